@@ -259,6 +259,19 @@ def test_newest_of_overlapping_lists_is_trusted() -> None:
     assert [m.id for m in fed(*readings).members] == ["x", "z"]
 
 
+def test_lists_of_members_that_no_longer_answer_at_their_endpoints_are_void() -> None:
+    """A restore gives the cluster and every member a new id."""
+    readings = []
+    for at, cluster in enumerate("ab"):
+        listed = MemberList(tuple(Member(f"{cluster}{i}", f"m{i}") for i in range(3)))
+        for i in range(3):
+            who = {"member": f"{cluster}{i}", "url": f"http://{i}"}
+            readings += [reading(at, CLUSTER_ID, cluster, **who)]
+            readings += [reading(at, MEMBER_LIST, listed, **who)]
+
+    assert [m.id for m in fed(*readings).members] == ["b0", "b1", "b2"]
+
+
 def test_learner_does_not_count_for_quorum() -> None:
     listed = MemberList(tuple(Member(f"a{i}", f"m{i}", is_learner=i == 3) for i in range(4)))
     window = fed(reading(0, MEMBER_LIST, listed))

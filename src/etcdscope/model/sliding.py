@@ -144,7 +144,9 @@ def _with_membership(window: Window, readings: Iterable[Reading]) -> Window:
     """
     if not any(seen.signal is MEMBER_LIST for r in readings for seen in r.observations):
         return window
-    publishers = {member for member, signal in window.series if signal is MEMBER_LIST}
+    # After a restore other members answer at the endpoints, and the lists of the old ones are void.
+    polled = {window.endpoints.get(endpoint) or endpoint for _, endpoint in window.targets}
+    publishers = {m for m, signal in window.series if signal is MEMBER_LIST and m in polled}
     points = {m: p for m in publishers if (p := window.last(m, MEMBER_LIST))}
     lists = [
         (p.at, p.value, window.word(member, CLUSTER_ID, within=SAME_CLUSTER) or "")
