@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -21,13 +22,14 @@ from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.settings import Access
 from etcdscope.fleet import FIRST_PAUSE, LONGEST_PAUSE, ClusterWatcher, SharedParts, watch_all
 from etcdscope.model.incident import Event, EventKind
-from etcdscope.model.persisted import PersistedState
+from etcdscope.model.persisted import HighWaterMark, PersistedState
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure, Observation
 from etcdscope.model.signal import CLUSTER_ID
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.outbox import Outbox
 from etcdscope.store.history import History
+from etcdscope.store.persisted import PersistedStates
 
 
 class Still:
@@ -289,13 +291,13 @@ def seen(cluster: str) -> State:
 
 
 async def test_history_is_found_by_the_configured_name(tmp_path: Path) -> None:
-    """Two clusters in one file: each takes up its own incidents, and not the other's."""
+    """Each cluster was once monitored alone, and so stored under its id."""
     clock = Still()
     async with History.open(tmp_path) as history:
         for name, cluster in (("a", "cdf8"), ("b", "beef")):
             down = replace(LEADER_DOWN, id=f"member-down/{cluster}/m2/1", cluster=cluster)
             told = [Event(EventKind.OPENED, BEGAN, cluster, down)]
-            one = watching(clock, calm, name=name, history=history)
+            one = watching(clock, calm, name=name, alone=True, history=history)
             history.append(cluster, Evaluation(BEGAN, ()), told)
             one._persisted_states.keep(seen(cluster).window, last=True)
         await history.flush()
@@ -308,6 +310,38 @@ async def test_history_is_found_by_the_configured_name(tmp_path: Path) -> None:
             await one.recall(clusters)
             found[name] = ({i.cluster for i in one.incidents}, one.stored_as)
 
-    assert found["a"] == ({"cdf8"}, ("cdf8", "a"))
-    assert found["b"] == ({"beef"}, ("beef", "b"))
+    assert found["a"] == ({"cdf8"}, ("a", "cdf8"))
+    assert found["b"] == ({"beef"}, ("b", "beef"))
     assert found["c"] == (set(), ("c",))
+
+
+async def test_clusters_with_the_same_id_have_histories_of_their_own(tmp_path: Path) -> None:
+    """Sites that are built alike have the same peer URLs, and so the same cluster id."""
+    clock, alike = Still(), seen("cdf8")
+
+    def at_revision(revision: float) -> Run:
+        def life(engine: Engine, _: Deliver) -> None:
+            known = replace(alike.window.persisted, revision=HighWaterMark(revision, BEGAN))
+            window = replace(alike.window, persisted=known)
+            engine.state = replace(alike, window=window, fast_polling=True)
+
+        return life
+
+    clock.at = alike.window.now
+    async with History.open(tmp_path) as history:
+        for name, revision in (("a", 7_000.0), ("b", 9_000.0)):
+            one = watching(clock, at_revision(revision), name=name, history=history)
+            async with running(one):
+                await until(partial(evaluated, one, clock.at + 0.5))
+
+    async with History.open(tmp_path) as history:
+        clusters, endpoints = await history.archive.clusters(), alike.window.persisted.endpoints
+        states = [PersistedStates(history, name, name) for name in "abc"]
+        found = [await state.recall(endpoints, await state.claimed()) for state in states]
+
+    assert sorted(clusters) == ["a", "b"]
+    assert [state and state.revision.value for state in found] == [7_000.0, 9_000.0, None]
+
+
+def evaluated(one: ClusterWatcher, at: float) -> bool:
+    return one.state.window.now >= at

@@ -73,7 +73,7 @@ class ClusterWatcher:
     ``alone``: it is the only cluster, so that its failure ends the agent. ``troubled``: receives
     the reason of a failure, and empty text once the cluster is monitored again. ``switches``:
     returns whether another engine is to go on from this state. ``shown``: returns whether somebody
-    looks at its numbers.
+    looks at its numbers. ``key``: its name in the history for good, if it is one of several.
     """
 
     def __init__(
@@ -104,7 +104,9 @@ class ClusterWatcher:
         self._switched = asyncio.Event()
         self._state = start
         self._engine: RunningEngine | None = None
-        self._persisted_states = PersistedStates(shared.history, name)
+        # etcd derives a cluster id from the peer URLs, so that sites built alike have the same.
+        self.key = "" if alone else name
+        self._persisted_states = PersistedStates(shared.history, name, self.key)
         self._persisted: PersistedState | None = None
         self._before: tuple[Reading, ...] = ()
         self._claimed: tuple[str, ...] = ()
@@ -120,7 +122,7 @@ class ClusterWatcher:
         """Return the names of this cluster in the history, the newest first."""
         persisted = self.state.window.persisted
         known = (self._cluster(), persisted.cluster, persisted.home, *self._claimed, self._called)
-        return tuple(dict.fromkeys(name for name in known if name))
+        return tuple(dict.fromkeys(name for name in (self.key, *known) if name))
 
     def also_publish(self, publish: Publish) -> None:
         self._publishers.append(publish)
@@ -233,7 +235,8 @@ class ClusterWatcher:
         if shared.history:
             with bugs_logged():
                 self._persisted_states.keep(engine.state.window)
-                shared.history.append(self._cluster() or self._called, evaluation, events)
+                key = self.key or self._cluster() or self._called
+                shared.history.append(key, evaluation, events)
         if shared.exporter:
             with bugs_logged():
                 name = self.name or self._cluster() or self._called

@@ -32,6 +32,16 @@ async def test_counts_survive_a_restart(tmp_path: Path) -> None:
         assert await KeyspaceCounts(history).recall("") == CountHistory()
 
 
+async def test_counts_under_a_key_are_not_those_of_other_clusters_with_that_id(
+    tmp_path: Path,
+) -> None:
+    async with History.open(tmp_path) as history:
+        KeyspaceCounts(history, "a").keep(counted(BOTH))
+
+        assert await KeyspaceCounts(history, "a").recall("c1") == BOTH
+        assert await KeyspaceCounts(history, "b").recall("c1") == CountHistory()
+
+
 async def test_unchanged_counts_are_not_written_again(tmp_path: Path) -> None:
     async with History.open(tmp_path) as history:
         keyspaces = KeyspaceCounts(history)

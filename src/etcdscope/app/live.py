@@ -183,7 +183,6 @@ def watcher_of(
     logs = (
         read_logs(one, lambda: watching.state.window) if direct and (serves or one.logs) else None
     )
-    keyspaces = KeyspaceCounts(shared.history)
     scraped = (
         ScrapedOpener(called, one.direct, poller, shared.clock, start, own) if poller else None
     )
@@ -217,5 +216,6 @@ def watcher_of(
         troubled=partial(troubled, one.name) if troubled else None,
         switches=scraped.switches if scraped else None,
     )
+    keyspaces = KeyspaceCounts(shared.history, watching.key)
     watching.also_publish(lambda _, state: keyspaces.keep(state.window))
     return watching, logs

@@ -21,16 +21,21 @@ _KEY: Final = "registry"
 
 
 class KeyspaceCounts:
-    """Stores the count history of one cluster."""
+    """Stores the count history of one cluster, under its id or under ``key``."""
 
-    def __init__(self, history: "History | None") -> None:
+    def __init__(self, history: "History | None", key: str = "") -> None:
         self._history = history
+        self._key = key
         self._kept = CountHistory()
 
     async def recall(self, cluster: str) -> CountHistory:
-        found = await self._history.recall(cluster, _KEY) if self._history and cluster else None
-        self._kept = found if isinstance(found, CountHistory) else CountHistory()
-        return self._kept
+        """Return the counts under the key, else those under that id."""
+        for name in filter(None, (self._key, cluster)):
+            found = await self._history.recall(name, _KEY) if self._history else None
+            if isinstance(found, CountHistory):
+                self._kept = found
+                return found
+        return CountHistory()
 
     def keep(self, window: Window) -> None:
         point, cluster = window.last(REGISTRY_AT, REGISTRY), window.persisted.home
@@ -38,7 +43,7 @@ class KeyspaceCounts:
         if self._history is None or not cluster or known is self._kept:
             return
         if isinstance(known, CountHistory):
-            self._history.persist(cluster, _KEY, known)
+            self._history.persist(self._key or cluster, _KEY, known)
             self._kept = known
 
 

@@ -16,10 +16,14 @@ _NAME: Final = "name"
 
 
 class PersistedStates:
-    """Stores the state of one cluster, and finds it again by its endpoints or configured name."""
+    """Stores the state of one cluster, and finds it again by its endpoints or configured name.
 
-    def __init__(self, history: "History | None", name: str = "") -> None:
+    ``key``: its name in the history; without one, its id at first contact.
+    """
+
+    def __init__(self, history: "History | None", name: str = "", key: str = "") -> None:
         self._history = history
+        self._key = key
         self._name, self._named = name, ""
         self._kept, self._at = PersistedState(), 0.0
 
@@ -36,11 +40,13 @@ class PersistedStates:
         """Return the saved state of the cluster with one of these endpoints or ids."""
         if self._history is None:
             return None
+        # At other sites the same addresses lead to other clusters.
+        others = await self._history.recall_all(_NAME) if self._key else {}
         known = [
             m
             for cluster, m in (await self._history.recall_all(_MEMORY)).items()
             if isinstance(m, PersistedState)
-            and (cluster in claimed or set(given) & set(m.endpoints))
+            and (cluster in claimed or (cluster not in others and set(given) & set(m.endpoints)))
         ]
         return max(known, key=lambda m: m.index.at, default=None)
 
@@ -50,10 +56,11 @@ class PersistedStates:
             return
         same = _lasting(persisted) == _lasting(self._kept)
         if not same or last or window.now - self._at >= SAVE_EVERY:
-            self._history.persist(persisted.home, _MEMORY, persisted)
-            if self._name and self._named != persisted.home:
-                self._history.persist(persisted.home, _NAME, self._name)
-                self._named = persisted.home
+            key = self._key or persisted.home
+            self._history.persist(key, _MEMORY, persisted)
+            if self._name and self._named != key:
+                self._history.persist(key, _NAME, self._name)
+                self._named = key
             self._kept, self._at = persisted, window.now
 
 
