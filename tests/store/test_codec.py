@@ -15,7 +15,7 @@ from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure, Histogram, Observation, Reading
 from etcdscope.model.signal import LOG_EVENT, MEMBER_LIST, RAFT_STATE, STATUS_ERRORS, TABLE, Signal
 from etcdscope.model.source import SourceName
-from etcdscope.store.codec import FrameError, FrameTally, decode, encode, frames
+from etcdscope.store.codec import FrameError, FrameTally, Merger, decode, encode, frames
 
 words = st.text(max_size=8)
 numbers = st.floats() | st.integers() | st.booleans()
@@ -59,6 +59,25 @@ def test_any_evaluations_round_trip(judged: list[Evaluation]) -> None:
     # a repr tells 1 from 1.0 from True, and -0.0 from 0.0; NaN does not equal itself
     assert repr(decode(encode(judged), tally)) == repr(judged)
     assert not str(tally)
+
+
+@settings(deadline=None, max_examples=40)
+@given(st.lists(st.lists(evaluations, min_size=1, max_size=2), min_size=1, max_size=3))
+def test_merged_frames_hold_the_same_evaluations(parts: list[list[Evaluation]]) -> None:
+    merger, twice = Merger(), parts * 2
+    for part in twice:
+        merger.add(encode(part))
+
+    assert repr(decode(merger.encode(3), FrameTally())) == repr([e for p in twice for e in p])
+
+
+def test_merged_frame_is_as_small_as_one_that_was_encoded_at_once() -> None:
+    judged, merger = Cluster().take(120), Merger()
+    for first in range(0, len(judged), 3):
+        merger.add(encode(judged[first : first + 3]))
+
+    assert decode(merger.encode(9), FrameTally()) == judged
+    assert len(merger.encode(9)) < 1.02 * len(encode(judged, 9))
 
 
 @given(st.lists(st.floats() | st.integers(-(2**70), 2**70), min_size=1, max_size=30))

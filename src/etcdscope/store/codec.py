@@ -7,6 +7,7 @@ makes frames of several minutes far smaller. Signals are stored by name; unknown
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -17,7 +18,7 @@ from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import TABLE, Signal
 from etcdscope.model.source import SourceName
-from etcdscope.store.columns import CONST, LOST, PLAIN, Packed, pack, size_of, unpack
+from etcdscope.store.columns import CONST, LOST, PLAIN, Packed, joined, pack, size_of, unpack
 from etcdscope.store.facts import Plain
 
 FORMAT: Final = 1
@@ -130,6 +131,10 @@ def encode(evaluations: Sequence[Evaluation], level: int = 3) -> bytes:
         [_shape(shape[4], readings, signals) for shape, (_, readings) in shapes.items()],
     )
     frame.signals = [signal.name for signal in signals]
+    return _zipped(frame, level)
+
+
+def _zipped(frame: _Frame, level: int) -> bytes:
     try:
         raw = _to_bytes.encode(frame)
     except UnicodeEncodeError:  # surrogates for invalid bytes in a host name or file name
@@ -170,10 +175,71 @@ def _valid_utf8(value: Plain) -> Plain:
     return value
 
 
+class Merger:
+    """Joins frames column by column, without building their evaluations."""
+
+    def __init__(self) -> None:
+        self._frames: list[_Frame] = []
+        self._values = 0
+
+    @property
+    def full(self) -> bool:
+        return self._values >= _WRITE_VALUES
+
+    def add(self, data: bytes) -> None:
+        """Append a frame. Errors: ``FrameError``; it is left out then."""
+        with _as_frame_error():
+            frame = _checked(_from_bytes.decode(_unzipped(data)))
+        self._frames.append(frame)
+        self._values += sum(shape.rows * len(shape.columns) for shape in frame.shapes)
+
+    def encode(self, level: int) -> bytes:
+        """Return one frame for all, of which there is one at least. Errors: ``FrameError``."""
+        with _as_frame_error():
+            return _zipped(_merged(self._frames), level)
+
+
+def _merged(frames: Sequence[_Frame]) -> _Frame:
+    signals: dict[str, int] = {}
+    shapes: dict[tuple[Any, ...], tuple[int, list[_Shape]]] = {}
+    order: list[int] = []
+    for frame in frames:
+        moved = [signals.setdefault(name, len(signals)) for name in frame.signals]
+        indexes = []
+        for one in frame.shapes:
+            slots = tuple([(moved[signal], key) for signal, key in one.slots])
+            shape = (one.source, one.endpoint, one.member, one.failure, slots)
+            index, parts = shapes.setdefault(shape, (len(shapes), []))
+            parts.append(one)
+            indexes.append(index)
+        order += [indexes[index] for index in frame.order]
+    return _Frame(
+        FORMAT,
+        [*signals],
+        joined([(frame.nows, len(frame.counts)) for frame in frames]),
+        [count for frame in frames for count in frame.counts],
+        order,
+        [_merged_shape(shape[4], parts) for shape, (_, parts) in shapes.items()],
+    )
+
+
+def _merged_shape(slots: Iterable[tuple[int, str]], parts: Sequence[_Shape]) -> _Shape:
+    rows = [part.rows for part in parts]
+    by_column = zip(*(part.columns for part in parts), strict=True)
+    columns = [joined([*zip(column, rows, strict=True)]) for column in by_column]
+    return msgspec.structs.replace(parts[0], slots=[*slots], rows=sum(rows), columns=columns)
+
+
 def decode(data: bytes, tally: FrameTally) -> list[Evaluation]:
     """Decode a frame; ``tally`` counts skipped values. Errors: ``FrameError``."""
+    with _as_frame_error():
+        return _decoded(_checked(_from_bytes.decode(_unzipped(data))), tally)
+
+
+@contextmanager
+def _as_frame_error() -> Iterator[None]:
     try:
-        return _decoded(_from_bytes.decode(_unzipped(data)), tally)
+        yield
     except (
         ValueError,
         TypeError,
@@ -194,7 +260,7 @@ def _unzipped(data: bytes) -> bytes:
     return zstandard.ZstdDecompressor(max_window_size=_READ_BYTES).decompress(data)
 
 
-def _decoded(frame: _Frame, tally: FrameTally) -> list[Evaluation]:
+def _checked(frame: _Frame) -> _Frame:
     if frame.format != FORMAT:
         raise FrameError(f"unknown frame format {frame.format}; this version reads {FORMAT}")
     if any(shape.rows < 0 for shape in frame.shapes):
@@ -204,6 +270,10 @@ def _decoded(frame: _Frame, tally: FrameTally) -> list[Evaluation]:
         raise FrameError("the frame is too large, or its number of rows is wrong")
     if sum(frame.counts) != len(frame.order) or min(frame.counts, default=0) < 0:
         raise FrameError("the frame's number of readings is wrong")
+    return frame
+
+
+def _decoded(frame: _Frame, tally: FrameTally) -> list[Evaluation]:
     rows = [iter(_readings(shape, frame.signals, tally)) for shape in frame.shapes]
     readings = [next(rows[index]) for index in frame.order]
     nows = _times(frame.nows, len(frame.counts))

@@ -9,7 +9,7 @@ import sys
 from array import array
 from collections.abc import Sequence
 from itertools import accumulate, pairwise
-from math import copysign
+from operator import sub
 from typing import Any, Final
 
 from etcdscope.model.reading import Histogram
@@ -83,6 +83,14 @@ def unpack(column: Packed, rows: int) -> Sequence[Any]:
     return values
 
 
+def joined(parts: Sequence[tuple[Packed, int]]) -> Packed:
+    """Encode columns, each with its number of rows, as one. Errors: those of ``unpack``."""
+    first = parts[0][0]
+    if first[0] == CONST and len({repr(column) for column, _ in parts}) == 1:
+        return first
+    return pack([value for column, rows in parts for value in unpack(column, rows)])
+
+
 def size_of(column: Packed, rows: int) -> int:
     """Return how many values a column will have: a few bytes can say that they repeat."""
     if column and column[0] == HISTOGRAMS:
@@ -118,8 +126,8 @@ def _packed_one_by_one(values: Sequence[object]) -> Packed:
     return [PLAIN, kept]
 
 
-def _differences(values: Sequence[Any]) -> tuple[int, list[int]]:
-    return int(values[0]), [b - a for a, b in pairwise(map(int, values))]
+def _differences(values: Sequence[int]) -> tuple[int, list[int]]:
+    return values[0], [*map(sub, values[1:], values)]
 
 
 def _summed(column: Packed) -> list[int]:
@@ -132,10 +140,10 @@ def _packed_floats(values: Sequence[Any]) -> Packed:
     raw = doubles.tobytes()
     if raw == raw[:8] * len(values):
         return _const(values[0])
-    if all(v.is_integer() and -_EXACT < v < _EXACT for v in values) and not any(
-        v == 0.0 and copysign(1.0, v) < 0 for v in values
-    ):
-        return [WHOLE, *_differences(values)]
+    if all(map(float.is_integer, doubles)) and max(map(abs, doubles)) < _EXACT:
+        whole = [*map(int, doubles)]
+        if array("d", whole).tobytes() == raw:  # no -0.0
+            return [WHOLE, *_differences(whole)]
     bits = array("q", raw)
     return [FLOATS, _planes(array("Q", [bits[0] % 2**64, *_wrapped(bits)]))]
 
@@ -171,9 +179,8 @@ def _packed_histograms(values: Sequence[Any]) -> Packed | None:
     if not buckets or any(len(v.counts) != buckets for v in values):
         return None
     bounds = pack(first.bounds) if first.bounds else [CONST, None]
-    for value in values:
-        if value.bounds is not first.bounds and pack(value.bounds or (None,)) != bounds:
-            return None
+    if len({array("d", value.bounds).tobytes() for value in values}) > 1:
+        return None
     counts = [count for bucket in zip(*(v.counts for v in values), strict=True) for count in bucket]
     totals = [v.total for v in values]
     return [HISTOGRAMS, len(first.bounds), bounds, buckets, pack(counts), pack(totals)]

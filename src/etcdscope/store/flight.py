@@ -12,13 +12,21 @@ from typing import Any, Final
 import apsw
 
 from etcdscope.model.protocols import Evaluation
-from etcdscope.store.codec import FrameError, FrameTally, decode, encode, frames
+from etcdscope.store.codec import FrameError, FrameTally, Merger, decode, encode
 from etcdscope.store.database import rows, transaction
 
 log = logging.getLogger(__name__)
 
 SPAN: Final = 120.0  # seconds in a merged row; longer rows save only 4 % and need more memory
 _SLICE: Final = 16  # rows per deletion: a clock that jumps ahead must not empty the history
+
+_SPANS: Final = "SELECT id, begin, end FROM flight_fresh WHERE cluster = ? ORDER BY id"
+_DATA: Final = "SELECT id, data FROM flight_fresh WHERE cluster = ? AND id <= ? ORDER BY id"
+_MERGED: Final = """
+INSERT INTO flight (cluster, begin, end, sweeps, bytes, data)
+SELECT cluster, min(begin), max(end), sum(sweeps), ?, ? FROM flight_fresh
+WHERE cluster = ? AND id <= ?
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,53 +39,37 @@ class Frame:
     data: bytes
 
 
-def framed(evaluations: Sequence[Evaluation], level: int = 3) -> Frame:
+def framed(evaluations: Sequence[Evaluation]) -> Frame:
     """Encode at least one evaluation."""
     nows = [evaluation.now for evaluation in evaluations]
-    return Frame(min(nows), max(nows), len(evaluations), encode(evaluations, level))
+    return Frame(min(nows), max(nows), len(evaluations), encode(evaluations))
 
 
-def keep(connection: apsw.Connection, cluster: int, frame: Frame) -> int:
-    """Write a new row; return its id."""
+def keep(connection: apsw.Connection, cluster: int, frame: Frame) -> None:
+    """Write a new row."""
     connection.execute(
         "INSERT INTO flight_fresh (cluster, begin, end, sweeps, data) VALUES (?, ?, ?, ?, ?)",
         (cluster, frame.begin, frame.end, frame.evaluations, frame.data),
     )
-    return connection.last_insert_rowid()
 
 
-def compact(
-    connection: apsw.Connection, cluster: int, held: dict[int, Sequence[Evaluation]]
-) -> bool:
-    """Merge the oldest new rows once they span ``SPAN`` seconds; return whether there were any.
-
-    ``held``: decoded evaluations of some rows by id; merged ones are removed.
-    """
-    last = _end_of_first_span(
-        rows(
-            connection,
-            "SELECT id, begin, end FROM flight_fresh WHERE cluster = ? ORDER BY id",
-            (cluster,),
-        )
-    )
+def compact(connection: apsw.Connection, cluster: int) -> bool:
+    """Merge the oldest new rows once they span ``SPAN`` seconds; return whether there were any."""
+    last = _end_of_first_span(rows(connection, _SPANS, (cluster,)))
     if last is None:
         return False
-    evaluations: list[Evaluation] = []
-    with transaction(connection):
-        for row, data in rows(
-            connection,
-            "SELECT id, data FROM flight_fresh WHERE cluster = ? AND id <= ? ORDER BY id",
-            (cluster, last),
-        ):
-            try:
-                evaluations += held.pop(row, ()) or decode(data, FrameTally())
-            except FrameError as error:
-                log.warning("lost a damaged row of the flight recorder: %s", error)
-        for batch in frames(evaluations):
-            _write(connection, cluster, batch)
-        connection.execute(
-            "DELETE FROM flight_fresh WHERE cluster = ? AND id <= ?", (cluster, last)
-        )
+    merger, merged = Merger(), []
+    for row, data in rows(connection, _DATA, (cluster, last)):
+        try:
+            merger.add(data)
+            merged.append(row)
+        except FrameError as error:
+            log.warning("lost a damaged row of the flight recorder: %s", error)
+            connection.execute("DELETE FROM flight_fresh WHERE id = ?", (row,))
+        if merger.full:
+            break
+    if merged:
+        _replace(connection, cluster, merged[-1], merger)
     return True
 
 
@@ -90,12 +82,17 @@ def _end_of_first_span(fresh: Sequence[tuple[Any, ...]]) -> int | None:
     return None
 
 
-def _write(connection: apsw.Connection, cluster: int, evaluations: Sequence[Evaluation]) -> None:
-    frame = framed(evaluations, level=9)
-    connection.execute(
-        "INSERT INTO flight (cluster, begin, end, sweeps, bytes, data) VALUES (?, ?, ?, ?, ?, ?)",
-        (cluster, frame.begin, frame.end, frame.evaluations, len(frame.data), frame.data),
-    )
+def _replace(connection: apsw.Connection, cluster: int, last: int, merger: Merger) -> None:
+    """Replace the new rows up to ``last`` by one."""
+    with transaction(connection):
+        try:
+            data = merger.encode(level=9)
+            connection.execute(_MERGED, (len(data), data, cluster, last))
+        except FrameError as error:
+            log.warning("lost damaged rows of the flight recorder: %s", error)
+        connection.execute(
+            "DELETE FROM flight_fresh WHERE cluster = ? AND id <= ?", (cluster, last)
+        )
 
 
 def forget(connection: apsw.Connection, before: float, keep_bytes: int) -> bool:

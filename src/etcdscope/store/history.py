@@ -99,7 +99,8 @@ class History:
                 self._since = evaluation.now
             since = self._since
         self._now = evaluation.now
-        if events or not 0 <= evaluation.now - since < self._settings.flush_seconds:
+        every = self._settings.flush_seconds / self._writer.pace
+        if events or not 0 <= evaluation.now - since < every:
             self._write_soon()
 
     def persist(self, cluster: str, key: str, value: object) -> None:

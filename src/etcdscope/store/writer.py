@@ -2,7 +2,7 @@
 
 import logging
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from math import inf
 from pathlib import Path
@@ -28,13 +28,8 @@ from etcdscope.store.settings import StoreSettings
 
 log = logging.getLogger(__name__)
 
-# Evaluations in new rows stay in memory until the rows are merged, 4 MB a cluster. That halves the
-# cost. With very large or several clusters they are read again instead.
-_HELD_CLUSTERS: Final = 2  # one is known by two names, before and after its first answer
-_HELD: Final = 400
-_HELD_BYTES: Final = 8_000
 _TIDY: Final = 60.0  # seconds between two clean-ups
-# A cluster needs a step a minute, and each write, once a second, does one for so many.
+# A cluster needs a step of clean-up a minute: one a second is enough for so many.
 _CLUSTERS_A_STEP: Final = 40
 # After a clock jump of more than a minute no old rows are deleted for ten minutes.
 _JUMP: Final = 60.0
@@ -56,12 +51,11 @@ class Batch:
 
 @dataclass(slots=True)
 class _Parcel:
-    """Data to write for one cluster; ``evaluations``: the content of ``frame``."""
+    """Data to write for one cluster."""
 
     cluster: str
     batch: Batch
     frame: flight.Frame | None = None
-    evaluations: list[Evaluation] = field(default_factory=list)
     slots: list[SampleStep] = field(default_factory=list)
 
 
@@ -79,8 +73,7 @@ class StoreWriter:
         self._names = samples.NameTable()
         self._samplers: dict[str, Sampler] = {}
         self._slices: Iterator[None] = iter(())
-        self._held: dict[int, Sequence[Evaluation]] = {}
-        self._now = self._steady_since = self._tidied = 0.0
+        self._now = self._steady_since = self._tidied = self._stepped = 0.0
         self.error = ""
         self.failing_since: float | None = None
         self.lost_evaluations = 0
@@ -108,6 +101,14 @@ class StoreWriter:
             self._forget_rows()
             raise
 
+    @property
+    def pace(self) -> int:
+        """Return how many steps of clean-up are needed a second.
+
+        The event loop gets little done during a step, so each should follow a write of its own.
+        """
+        return 1 + len(self._samplers) // _CLUSTERS_A_STEP
+
     def close(self) -> None:
         """Write the unfinished sample steps and close the file."""
         for cluster, sampler in self._samplers.items():
@@ -129,7 +130,7 @@ class StoreWriter:
         for evaluations in frames(batch.evaluations):
             slots = [slot for evaluation in evaluations if (slot := sampler.add(evaluation))]
             self._note(evaluations[-1].now)
-            yield _Parcel(cluster, Batch(), flight.framed(evaluations), evaluations, slots)
+            yield _Parcel(cluster, Batch(), flight.framed(evaluations), slots)
         batch.evaluations = []
         yield _Parcel(cluster, batch)
 
@@ -202,10 +203,7 @@ class StoreWriter:
         connection, batch = self._connection, parcel.batch
         cluster = ledger.cluster_id(connection, parcel.cluster)
         if parcel.frame:
-            row = flight.keep(connection, cluster, parcel.frame)
-            small = len(self._samplers) <= _HELD_CLUSTERS and len(parcel.frame.data) < _HELD_BYTES
-            if small and len(self._held) < _HELD:
-                self._held[row] = parcel.evaluations
+            flight.keep(connection, cluster, parcel.frame)
         for slot in parcel.slots:
             samples.keep(connection, self._names, cluster, slot)
         for event in batch.events:
@@ -237,9 +235,6 @@ class StoreWriter:
         """Drop caches of rows that may not be in the file."""
         self._names.forget()
         self._slices = iter(())
-        self._held.clear()
-        for parcel in self._pending:
-            parcel.evaluations = []  # the encoded frame is much smaller
 
     def _join_emptied(self) -> None:
         """Merge the parcels without evaluations into one per cluster."""
@@ -270,8 +265,9 @@ class StoreWriter:
     # --- clean-up --------------------------------------------------------------------------------
 
     def _tidy(self) -> None:
-        """Do small steps of merging and deleting old rows: one, or more for many clusters."""
-        for _ in range(1 + len(self._samplers) // _CLUSTERS_A_STEP):
+        """Do small steps of merging and deleting old rows: one, or more after a late write."""
+        seconds, self._stepped = min(self._now - self._stepped, 1.0), self._now
+        for _ in range(max(round(seconds * self.pace), 1)):
             if next(self._slices, self) is self and not 0 <= self._now - self._tidied < _TIDY:
                 self._tidied = self._now
                 self._slices = self._round()
@@ -281,7 +277,7 @@ class StoreWriter:
             clusters = rows(self._connection, "SELECT id, name FROM cluster")
             own = [row for row, name in clusters if not self._shared or name in self._samplers]
             for turn, cluster in enumerate(own):
-                while flight.compact(self._connection, cluster, self._held):
+                while flight.compact(self._connection, cluster):
                     yield
                 for _ in samples.compact(self._connection, cluster):
                     yield
