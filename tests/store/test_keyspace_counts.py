@@ -73,6 +73,17 @@ async def test_last_count_before_a_time_is_found(
     assert keyspace.revision == found.revision  # type: ignore[attr-defined]
 
 
+async def test_counts_of_several_clusters_are_not_mixed(tmp_path: Path) -> None:
+    async with History.open(tmp_path) as history:
+        KeyspaceCounts(history, "a").keep(counted(CountHistory().extended(LIVE)))
+        KeyspaceCounts(history, "b").keep(counted(BOTH))
+
+    assert (await nearest(tmp_path, LATER.at, "a")).revision == LIVE.revision
+    for unclear in ("", "c"):
+        with pytest.raises(StoreError, match=r"counts of a, b\. Name one of them, as in 24h@a"):
+            await nearest(tmp_path, LATER.at, unclear)
+
+
 async def test_no_count_before_the_first(tmp_path: Path) -> None:
     async with History.open(tmp_path) as history:
         KeyspaceCounts(history).keep(counted(BOTH))

@@ -34,7 +34,8 @@ def registry(
         str,
         Parameter(
             help="Snapshot or member/snap/db; the live cluster by default. Or diff A B, each a"
-            " file, earlier --json output, live, or with --data-dir a time: 24h (ago), now."
+            " file, earlier --json output, live, or with --data-dir a time: 24h (ago), now;"
+            " of several clusters, 24h@NAME."
         ),
     ],
     json: Json = False,
@@ -114,8 +115,11 @@ class RegistryQuery:
         path = Path(where)
         if path.is_file():
             return self._printed(path) or self._file(path, since)
-        if self._data_dir and (at := _moment(where)) is not None:
-            return run(self._kept(self._data_dir, at))
+        moment, _, cluster = where.partition("@")
+        if self._data_dir and (at := _moment(moment)) is not None:
+            from etcdscope.store.keyspace_counts import nearest
+
+            return run(nearest(self._data_dir, at, cluster))
         raise SettingsError(
             f"registry: {where} is no file"
             + ("" if self._data_dir else "; times such as 24h need --data-dir as well")
@@ -142,11 +146,6 @@ class RegistryQuery:
 
         with bar("reading", "bytes") as progress:
             return keyspace(path, hashed=self._hashed, since=since, progress=progress)
-
-    async def _kept(self, directory: Path, at: float) -> "KeyspaceCount":
-        from etcdscope.store.keyspace_counts import nearest
-
-        return await nearest(directory, at)
 
     async def _live(self, since: int) -> "KeyspaceCount":
         from etcdscope.app.access import route_to

@@ -13,6 +13,7 @@ from etcdscope.model.keyspace import (
 from etcdscope.model.protocols import StoreError
 from etcdscope.model.signal import REGISTRY
 from etcdscope.model.window import Window
+from etcdscope.store.persisted import NAME
 
 if TYPE_CHECKING:
     from etcdscope.store.history import History
@@ -47,18 +48,29 @@ class KeyspaceCounts:
             self._kept = known
 
 
-async def nearest(directory: Path, at: float) -> KeyspaceCount:
-    """Return the last count at or before a time in a data directory. Errors: StoreError."""
+async def nearest(directory: Path, at: float, cluster: str = "") -> KeyspaceCount:
+    """Return the last count at or before a time in a data directory. Errors: StoreError.
+
+    ``cluster``: its name or id, where the directory has counts of several.
+    """
     from etcdscope.store.archive import Archive  # noqa: PLC0415  # `check` works without SQLite
 
     async with Archive.open(directory) as archive:
-        found = [await archive.recall(cluster, _KEY) for cluster in await archive.clusters()]
-    known = [c for one in found if isinstance(one, CountHistory) for c in one.keyspaces]
-    if not known:
+        found, names = await archive.recall_all(_KEY), await archive.recall_all(NAME)
+    counts: dict[str, list[KeyspaceCount]] = {}
+    for key, one in found.items():
+        if isinstance(one, CountHistory) and one.keyspaces:
+            counts.setdefault(str(names.get(key, key)), []).extend(one.keyspaces)
+    if not counts:
         raise StoreError(
             f"{directory} contains no key-space count yet. The agent counts once an hour."
         )
+    if cluster not in counts and (cluster or len(counts) > 1):
+        raise StoreError(
+            f"{directory} has key-space counts of {', '.join(sorted(counts))}."
+            f" Name one of them, as in 24h@{min(counts)}."
+        )
     try:
-        return last_count(known, at)
+        return last_count(counts[cluster or min(counts)], at)
     except NotCounted as error:
         raise StoreError(str(error)) from None

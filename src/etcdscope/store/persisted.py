@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 # Seconds between two writes if only revisions and indexes grew; other changes are written at once.
 SAVE_EVERY: Final = 5.0
 _MEMORY: Final = "memory"
-_NAME: Final = "name"
+NAME: Final = "name"
 
 
 class PersistedStates:
@@ -31,7 +31,7 @@ class PersistedStates:
         """Return which clusters of the history have had the configured name."""
         if self._history is None or not self._name:
             return ()
-        names = await self._history.recall_all(_NAME)
+        names = await self._history.recall_all(NAME)
         return tuple(cluster for cluster, name in names.items() if name == self._name)
 
     async def recall(
@@ -41,7 +41,7 @@ class PersistedStates:
         if self._history is None:
             return None
         # At other sites the same addresses lead to other clusters.
-        others = await self._history.recall_all(_NAME) if self._key else {}
+        others = await self._history.recall_all(NAME) if self._key else {}
         known = [
             m
             for cluster, m in (await self._history.recall_all(_MEMORY)).items()
@@ -59,7 +59,7 @@ class PersistedStates:
             key = self._key or persisted.home
             self._history.persist(key, _MEMORY, persisted)
             if self._name and self._named != key:
-                self._history.persist(key, _NAME, self._name)
+                self._history.persist(key, NAME, self._name)
                 self._named = key
             self._kept, self._at = persisted, window.now
 
