@@ -106,14 +106,14 @@ LEARNER: Final = Truth(("learner-stuck",), ("etcdMembersDown",), MISSED)
 QUOTA_NEAR: Final = Truth(
     ("quota-near",),
     ("etcdDatabaseQuotaLowSpace", "etcdExcessiveDatabaseGrowth"),
-    STALLED | {"quota-forecast"},
+    # The repair compacts, then defragments one member after the other.
+    STALLED | {"quota-forecast", "db-fragmented"},
     About.CLUSTER,
 )
 QUOTA: Final = Truth(
     ("quota-exhausted",),
     QUOTA_NEAR.alerts,
-    # A member that is down during the repair is not defragmented.
-    STALLED | {"quota-near", "quota-forecast", "db-fragmented"},
+    QUOTA_NEAR.effects | {"quota-near"},
     About.CLUSTER,
 )
 FRAGMENTED: Final = Truth(

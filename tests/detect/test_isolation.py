@@ -2,7 +2,7 @@
 
 import pytest
 from tests.detect.silent import DARK, FOLLOWS, HEARS_M2, LEADS, LOST_M2, OPEN, ORDERLY, without_m2
-from tests.detect.windows import Signals, ago, found, window
+from tests.detect.windows import Signals, ago, found, look, window
 
 from etcdscope.detect.isolation import member_isolated, member_unreachable
 from etcdscope.model.signal import (
@@ -97,6 +97,17 @@ def test_follower_without_leader_that_reaches_a_third_member_has_lost_a_link(
     seen = window({"m1": LEADS | reads(1.0), "m2": follower | received, "m3": gave_up(0.75)})
 
     assert found(member_isolated, seen) == ([("m3", "warning")] if isolated else [])
+
+
+@pytest.mark.parametrize(("seconds", "isolated"), [(3.0, False), (8.0, True)])
+def test_late_agent_waits_for_the_metrics_of_the_third_member(
+    seconds: float, isolated: bool
+) -> None:
+    scraped = [look("metrics", "m2", at=2 * seconds)]
+
+    seen = window({"m1": LEADS, "m2": FOLLOWS, "m3": gave_up(seconds)}, targets=scraped)
+
+    assert bool(found(member_isolated, seen)) == isolated
 
 
 def test_no_member_is_isolated_without_a_leader_of_a_quorum() -> None:

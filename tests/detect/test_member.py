@@ -121,6 +121,36 @@ def test_own_delay_of_etcdscope_does_not_count_as_silence(lags: list[float]) -> 
     assert found(member_frozen, seen) == []
 
 
+@pytest.mark.parametrize(("failed", "frozen"), [(6.0, False), (0.1, True)])
+def test_member_whose_path_is_mended_is_frozen_only_if_a_later_poll_fails(
+    failed: float, frozen: bool
+) -> None:
+    """A late agent may have no answer yet, seconds after a firewall lets it through again."""
+    mended: Signals = {PORT_STATE: {"client": ago((6.0, "silent"), (1.8, "open"), (0.1, "open"))}}
+    polls = [look(s, "m2", Failure.TIMEOUT, at=failed, ok=20.0) for s in ("status", "raftvars")]
+
+    seen = window({"m2": mended}, away={"m2": timing_out(20.0)}, targets=polls)
+
+    assert bool(found(member_frozen, seen)) == frozen
+
+
+def test_frozen_member_waits_for_the_probe_that_shows_a_lost_quorum() -> None:
+    both = {"m1": timing_out(1.5), "m2": timing_out(1.5)}
+
+    assert found(member_frozen, window({"m2": OPEN}, away=both)) == []
+    assert len(found(member_frozen, window({"m1": OPEN, "m2": OPEN}, away=both))) == 2
+
+
+@pytest.mark.parametrize(("away", "aftermath"), [("m2", False), ("m1 m2", True)])
+def test_members_that_start_are_the_aftermath_of_a_lost_quorum(away: str, aftermath: bool) -> None:
+    starts: Signals = {PORT_STATE: {"client": ago((4.0, "refused"), (0.1, "open"))}}
+    names = away.split()
+
+    seen = window(dict.fromkeys(names, starts), away=dict.fromkeys(names, timing_out(8.0)))
+
+    assert [finding.aftermath for finding in member_down(seen)] == [aftermath] * len(names)
+
+
 def test_member_that_was_slow_before_may_lack_cpu_instead() -> None:
     quick = member_frozen(without_m2(OPEN | {STATUS_SECONDS: [0.01] * 4}))
     late = member_frozen(without_m2(OPEN | {STATUS_SECONDS: [0.4] * 4}))

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 import pytest
-from tests.diagnose.detectors import Following, T, finding
+from tests.diagnose.detectors import CATALOG, Following, T, detector, finding
 
 from etcdscope.diagnose.incidents import CALMED, OpenIncident, Tracking
 from etcdscope.diagnose.tracks import FORGOTTEN
@@ -50,6 +50,17 @@ def test_finding_that_ends_before_its_delay_opens_no_incident() -> None:
     following.see(slow, seconds=2.9)
 
     assert following.see(seconds=10) == []
+
+
+def test_finding_of_a_late_agent_lasts_from_one_evaluation_to_the_next(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setitem(CATALOG, "member-down", detector("", opens_after=0.2, closes_after=1.0))
+    following = Following()
+    following.see(DOWN)
+    following.now += 1.25
+
+    assert following.see(DOWN) == ["opened member-down m2 warning"]
 
 
 def test_flapping_finding_is_one_incident() -> None:
@@ -176,6 +187,36 @@ def test_new_cause_sets_its_own_severity() -> None:
     following.see(LOST, DOWN, seconds=5)
 
     assert following.see(DOWN, seconds=5) == ["changed member-down m2 warning"]
+
+
+def test_finding_that_is_over_lends_its_severity_to_no_new_cause() -> None:
+    """A compaction has ended the danger; what is left is to defragment."""
+    near, free = finding("quota-near", "a1"), finding("db-fragmented", "a1")
+    following = Following()
+    following.see(finding("quota-forecast", "a1", Severity.CRITICAL), near, seconds=10)
+
+    assert following.see(near, free, seconds=10)[-1] == "changed db-fragmented m1 warning"
+
+
+def test_effect_that_ended_with_its_cause_opens_no_incident_when_that_closes(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setitem(CATALOG, "quota-forecast", detector("", closes_after=40.0))
+    near, free = finding("quota-near", "a1"), finding("db-fragmented", "a1")
+    following = Following()
+    following.see(finding("quota-forecast", "a1", Severity.CRITICAL), near, seconds=10)
+    following.see(near, free, seconds=4)
+
+    assert following.see(seconds=60) == ["closed db-fragmented m1 warning"]
+
+
+def test_aftermath_on_several_members_is_one_incident_that_recovers() -> None:
+    both = [DOWN, finding("member-down", "a3")]
+    following = Following()
+    following.see(LOST, *both, seconds=5)
+
+    assert following.see(*(replace(one, aftermath=True) for one in both), seconds=10) == []
+    assert [one.shown.recovering for one in following.tracking.open] == [True]
 
 
 def test_effects_of_planned_work_are_info() -> None:

@@ -1,11 +1,13 @@
 """An incident is over when its source shows that, not when its source goes blind."""
 
+from dataclasses import replace
+
 import pytest
 from tests.detect.windows import NOW, look, refused, window
 
 from etcdscope.diagnose.incidents import OpenIncident, Tracking
 from etcdscope.diagnose.tracks import Track
-from etcdscope.diagnose.unobserved import unobserved
+from etcdscope.diagnose.unobserved import awaiting_scrape, unobserved
 from etcdscope.model.finding import Evidence, Finding, Severity, Subject
 from etcdscope.model.incident import Incident
 from etcdscope.model.reading import Failure
@@ -119,3 +121,17 @@ def test_incident_stays_open_while_its_source_is_blind(
     assert [finding.summary for finding in unobserved(seen, tracking, ())] == (
         [says] if says else []
     )
+
+
+@pytest.mark.parametrize(
+    ("signal", "scraped", "goes_on"),
+    [
+        pytest.param(WAL_FSYNC, 33.0, True, id="no scrape since it was found"),
+        pytest.param(WAL_FSYNC, 20.0, False, id="a later scrape did not show it"),
+        pytest.param(LOG_EVENT, 33.0, False, id="it does not rest on metrics"),
+    ],
+)
+def test_finding_waits_for_the_next_scrape(signal: Signal, scraped: float, goes_on: bool) -> None:
+    seen = window(targets=[replace(look("metrics", "m2"), at=NOW - scraped)])
+
+    assert bool(awaiting_scrape(seen, opened(signal), ())) == goes_on

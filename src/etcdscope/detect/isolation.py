@@ -1,6 +1,6 @@
 """A member that runs, but that its peers or etcdscope cannot reach."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from etcdscope.detect.causality import LOSS, SLOW_REQUESTS, anywhere, same
 from etcdscope.detect.detector import detector, present
@@ -18,6 +18,8 @@ from etcdscope.detect.facts.liveness import (
     silence,
 )
 from etcdscope.detect.facts.reachability import (
+    ON_ITS_WAY,
+    SCRAPED,
     NotFollowing,
     keeps_quorum,
     not_following,
@@ -30,6 +32,7 @@ from etcdscope.detect.facts.shutdown import shut_down_gracefully
 from etcdscope.model.finding import Alternative, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import LINEARIZABLE_OK, RAFT_LEAD, RAFT_STATE
+from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
 
 # Members learn of a leader with its first message: two polls without one, while a quorum follows
@@ -94,7 +97,8 @@ def _cut_off(window: Window, lead: str) -> Iterator[tuple[str, Mapping[str, bool
         peers = {w: receives(window, w, member.id, lead, alone) for w in alone.agreeing}
         if any(peers.values()) and not _recovering(window, member.id, lead, peers, alone):
             continue  # a peer receives from it: only a link is cut
-        if early and not _led(window, member.id) and _not_scraped_yet(peers, lead):
+        waits = early or _scrape_is_due(window, [p for p in peers if p != lead], alone)
+        if waits and not _led(window, member.id) and _not_scraped_yet(peers, lead):
             continue
         yield member.id, peers
 
@@ -163,6 +167,13 @@ def _not_scraped_yet(peers: Mapping[str, bool | None], lead: str) -> bool:
     """Return whether the next scrape of the followers will show if they still receive from it."""
     followers = [heard for peer, heard in peers.items() if peer != lead]
     return bool(followers) and all(heard is None for heard in followers)
+
+
+def _scrape_is_due(window: Window, followers: Sequence[str], alone: NotFollowing) -> bool:
+    """Return whether their metrics can be read, but a late agent has not read them since."""
+    polls = [window.targets_of(follower).get(SourceName.METRICS) for follower in followers]
+    oldest, newest = window.now - 2 * SCRAPED, alone.shown + ON_ITS_WAY
+    return any(poll and not poll.failure and oldest < poll.at <= newest for poll in polls)
 
 
 def _confirmed(window: Window, member: str, alone: NotFollowing) -> bool:

@@ -5,6 +5,7 @@ requests, and whether its peers still receive from it.
 """
 
 from collections.abc import Iterator
+from itertools import pairwise
 from statistics import median_high
 
 from etcdscope.detect.causality import (
@@ -28,6 +29,7 @@ from etcdscope.detect.facts.liveness import (
     accepts_connections,
     failed_by,
     joining,
+    loss_severity,
     others_up,
     port_evidence,
     port_state,
@@ -38,7 +40,8 @@ from etcdscope.detect.facts.liveness import (
 )
 from etcdscope.detect.facts.reachability import peer_evidence, peer_reachability
 from etcdscope.detect.facts.shutdown import shut_down_gracefully
-from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
+from etcdscope.detect.facts.voters import voters
+from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import (
@@ -110,13 +113,15 @@ def _starting(window: Window, member: str) -> Finding:
     quiet = window.quiet_for(member)
     return Finding(
         Subject.member(member),
-        _severity(window),
+        loss_severity(window),
         f"{window.label(member)} is starting: its port is open, but it has not answered"
         + (f" for {quiet:.0f} s" if quiet is not None else " yet"),
         (port_evidence(window, member, "etcd opens its port before it replays its WAL"),),
         ruled_out=(RuledOut("member-frozen", "its port was closed since its last answer"),),
         confidence=0.9,
         next_test="If this lasts, check its log: it replays its WAL, or it finds no leader.",
+        # etcd serves nobody before it knows a leader: the lost quorum is not over yet.
+        aftermath=sum(window.reachable(m.id) for m in window.voters) < window.quorum,
     )
 
 
@@ -141,7 +146,7 @@ def _refused(window: Window, member: str) -> Iterator[Finding]:
     fatal = logs.last_words(window, member)
     yield Finding(
         Subject.member(member),
-        _severity(window),
+        loss_severity(window),
         f"{window.label(member)} is down: "
         + (f"it exited with '{fatal.text}'" if fatal else "connection refused")
         + (f", {stopped:.0f} s after a graceful shutdown" if stopped else ""),
@@ -160,11 +165,6 @@ def _refused(window: Window, member: str) -> Iterator[Finding]:
         ),
         confidence=0.97,
     )
-
-
-def _severity(window: Window) -> Severity:
-    """A cluster of one is lost with its member; for others quorum-lost reports it."""
-    return Severity.CRITICAL if len(window.members) == 1 else Severity.WARNING
 
 
 def _peer_port_open(window: Window, member: str, since: float) -> bool:
@@ -195,7 +195,7 @@ def _host_gone(window: Window, member: str) -> Iterator[Finding]:
         return
     yield Finding(
         Subject.member(member),
-        _severity(window),
+        loss_severity(window),
         f"{window.label(member)} is down: its host answers neither etcdscope nor its peers",
         (
             port_evidence(window, member, "no answer to a TCP connection"),
@@ -245,7 +245,7 @@ def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
             continue
         if shut_down_gracefully(window, member.id) is not None:
             continue
-        if starting(window, member.id) or joining(window, member.id):
+        if starting(window, member.id) or joining(window, member.id) or _back(window, member.id):
             continue
         others = others_up(window, member.id)
         sure = others or (len(window.members) == 1 and quiet > 2 * SILENCE)
@@ -256,7 +256,7 @@ def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
         says = f"{window.labels(others)} answer{'s' if len(others) == 1 else ''}"
         yield Finding(
             Subject.member(member.id),
-            _severity(window),
+            loss_severity(window),
             f"{member.label} is frozen: its port is open, but etcd has not answered for"
             f" {quiet:.1f} s",
             present(
@@ -280,7 +280,8 @@ def _quorum_follows(window: Window, quiet: float) -> bool:
     """Return whether so many are overdue that the next moment may show a lost quorum."""
     silences = [silence(window, m.id) for m in window.voters]
     punctual, up = (sum(s < limit for s in silences) for limit in (FAILS_AFTER, SILENCE))
-    return punctual < window.quorum <= up and quiet < SILENCE + NEXT_POLL
+    undecided = up >= window.quorum or bool(voters(window).unsure)  # far away a probe takes longer
+    return punctual < window.quorum and undecided and quiet < SILENCE + NEXT_POLL
 
 
 def _timed_out(window: Window, member: str) -> bool:
@@ -291,6 +292,17 @@ def _timed_out(window: Window, member: str) -> bool:
     return any(t.failure in NO_ANSWER for t in targets) or all(
         t.at < window.now - SILENCE for t in targets
     )
+
+
+def _back(window: Window, member: str) -> bool:
+    """Return whether the path to its port was cut, and no poll has failed since it is mended."""
+    answered = window.answered(member) or window.began
+    probes = window.changes(member, PORT_STATE, "client", over=window.now - answered)
+    for cut, mended in reversed([*pairwise(probes)]):
+        if (cut.value, mended.value) == (PortState.SILENT.value, PortState.OPEN.value):
+            polls = (t for source, t in window.targets_of(member).items() if source in FASTEST)
+            return all(poll.at < mended.at + SILENCE for poll in polls)
+    return False
 
 
 def _was_slow(window: Window, member: str) -> bool:

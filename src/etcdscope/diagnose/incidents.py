@@ -4,7 +4,7 @@ Pure: the same tracks and findings always give the same incidents. An incident's
 finding that opened it; a better cause may be found later.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from msgspec import structs
@@ -111,13 +111,28 @@ def follow(
             explains(group.root, groups[other].root, now) for other in taken
         ):
             continue  # if it lasts, it becomes the cause of that incident
-        one, reported = _resumed(kept, group, tracks, now, catalog, context) or _opened(
-            group, ended, now, catalog, context
-        )
+        resumed = _resumed(kept, group, tracks, now, catalog, context)
+        if resumed is None and not group.is_found(now):
+            continue  # it is left over from an incident that has closed
+        one, reported = resumed or _opened(group, ended, now, catalog, context)
         kept = [*(other for other in kept if other.incident.id != one.incident.id), one]
         lasting.add(one.incident.id)
         begun.extend(reported)
-    still_open = []
+    still_open, closed = _settled(kept, lasting, tracks, now, context)
+    ended |= {(one.incident.cause, one.incident.subject): now for one in closed}
+    events += [_closed(one, now, context, _ending(one, tracks, now)) for one in closed]
+    return Tracking(tracks, tuple(still_open), ended, now), events + begun
+
+
+def _settled(
+    kept: Sequence[OpenIncident],
+    lasting: Collection[str],
+    tracks: Mapping[Key, Track],
+    now: float,
+    context: Context,
+) -> tuple[list[OpenIncident], list[OpenIncident]]:
+    """Return the incidents that stay open, and the others. ``lasting``: ids with findings."""
+    still_open, closed = [], []
     for one in kept:
         known = any(key in tracks for key in one.keys)
         why = recovers(one.incident, context.recovering) if known else ""
@@ -126,9 +141,8 @@ def follow(
         elif why or now < one.hold_until:
             still_open.append(replace(one, recovers=why))
         else:
-            events.append(_closed(one, now, context, _ending(one, tracks, now)))
-            ended[one.incident.cause, one.incident.subject] = now
-    return Tracking(tracks, tuple(still_open), ended, now), events + begun
+            closed.append(one)
+    return still_open, closed
 
 
 def _matched(
@@ -220,13 +234,12 @@ def _match(
 
 
 def _severity(group: Group, catalog: Mapping[str, Detector]) -> Severity:
-    if detector_of(
-        group.root, catalog
-    ).planned:  # effects of planned work do not raise the severity
-        return group.root.finding.severity
-    # An ordinary election is no outage: without a leader for seconds, the cluster has one.
-    lasting = (track for track in group.tracks.values() if is_due(track, catalog))
-    return max(track.finding.severity for track in (group.root, *lasting))
+    root = group.root
+    if detector_of(root, catalog).planned:  # effects of planned work do not raise the severity
+        return root.finding.severity
+    # Nor does an ordinary election, which is not due, or what ended before the cause.
+    effects = (t for t in group.tracks.values() if is_due(t, catalog) and t.last >= root.last)
+    return max(track.finding.severity for track in (root, *effects))
 
 
 def _opened(

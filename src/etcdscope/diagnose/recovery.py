@@ -77,7 +77,7 @@ def sequel(
     follows = incident.cause in DISTURBING and _meet(found.subject, incident.subject)
     # The members of one partition come back one by one.
     network = {incident.cause, found.detector} <= NETWORK
-    effect = found.key in keys and (network or found.detector not in FAULTS)
+    effect = found.key in keys and (network or found.aftermath or found.detector not in FAULTS)
     symptom = effect or (follows and found.detector in kinds)
     # A note, such as that pre-vote is off, hides no trouble of the members.
     pages = incident.severity > Severity.INFO and found.subject != CLUSTER

@@ -54,6 +54,10 @@ class Group(Struct, frozen=True):
     def is_due(self, catalog: Mapping[str, Detector]) -> bool:
         return any(is_due(track, catalog) for track in self.tracks.values())
 
+    def is_found(self, now: float) -> bool:
+        """Return whether any of it was found just now, and is not only held."""
+        return any(t.last == now for t in self.tracks.values())
+
     def remains(self, now: float) -> str:
         """Return what is left of a cause that is over; empty if it is not."""
         last = max(self.tracks.values(), key=lambda track: track.last)
@@ -90,7 +94,9 @@ def tracked(
     for finding in (*findings, *unobserved):
         holds = catalog.get(finding.detector, NO_DETECTOR).closes_after
         before = new.get(finding.key)
-        since = before.since if before and before.present(now) else now
+        # The evaluations of a late agent may be further apart than a finding holds.
+        stood = finding.key in tracks and tracks[finding.key].last == previous
+        since = before.since if before and (before.present(now) or stood) else now
         new[finding.key] = Track(finding, since, now, holds, now, interval)
     for finding in unobserved:
         old = tracks.get(finding.key)

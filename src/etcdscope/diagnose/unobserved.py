@@ -6,11 +6,12 @@ does not mean that it is over.
 
 from collections.abc import Iterator, Sequence
 from datetime import UTC
+from math import inf
 
 from etcdscope.detect.facts.scrapes import overdue
 from etcdscope.detect.facts.sources import SURE
 from etcdscope.diagnose.incidents import OpenIncident, Tracking
-from etcdscope.model.finding import Finding, Severity
+from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.formatting import clock
 from etcdscope.model.incident import Incident
 from etcdscope.model.signal import HOST_VIEW, TABLE
@@ -35,6 +36,8 @@ _OF_THE_CLUSTER = frozenset({SourceName.KUBERNETES, SourceName.BACKUP, SourceNam
 FOUND_AGAIN = 12.0
 # A source that was not read within this time after a restart is not configured any more.
 FIRST_READ = 60.0
+# In trouble metrics are read every second, and detectors look at the last five or six.
+SELDOM = 2.5
 _SUFFIX = " (not observed since "
 
 
@@ -46,6 +49,21 @@ def unobserved(window: Window, tracking: Tracking, found: Sequence[Finding]) -> 
         for one in tracking.open
         if (one.incident.cause, one.incident.subject) not in known
         for finding in _held(window, tracking, one)
+    ]
+
+
+def awaiting_scrape(window: Window, tracking: Tracking, found: Sequence[Finding]) -> list[Finding]:
+    """Return the causes of open incidents that only ran out of metrics, as a late agent's do."""
+    if window.interval:  # then detectors look at the last scrapes, however old
+        return []
+    known = {finding.key for finding in found}
+    return [
+        track.finding
+        for one in tracking.open
+        if (key := (one.incident.cause, one.incident.subject)) not in known
+        and (track := tracking.tracks.get(key))
+        and _source(one.incident) is SourceName.METRICS
+        and _scraped(window, key[1]) < min(track.observed, window.now - SELDOM)
     ]
 
 
@@ -74,6 +92,14 @@ def _held(window: Window, tracking: Tracking, one: OpenIncident) -> Iterator[Fin
         incident.next_test,
         incident.cause,
         alternatives=incident.alternatives,
+    )
+
+
+def _scraped(window: Window, subject: Subject) -> float:
+    """Return when the last scrape of the subject ended; infinity if there was none."""
+    targets = (t for t in window.targets.values() if t.source is SourceName.METRICS)
+    return max(
+        (t.at for t in targets if subject == CLUSTER or subject.touches(t.member)), default=inf
     )
 
 

@@ -5,7 +5,7 @@ from enum import Enum
 from etcdscope.detect.facts.distance import travel_time
 from etcdscope.detect.facts.leader import leader
 from etcdscope.model.cluster import MemberList
-from etcdscope.model.finding import Evidence
+from etcdscope.model.finding import Evidence, Severity
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import LOOP_LAG, MEMBER_LIST, PORT_STATE, PROGRESS_MATCH
 from etcdscope.model.window import Window, once
@@ -109,6 +109,11 @@ def accepts_connections(window: Window, member: str) -> bool:
     return port_state(window, member) is PortState.OPEN and any(
         p.value == PortState.OPEN.value and p.at > since for p in probes
     )
+
+
+def loss_severity(window: Window) -> Severity:
+    """Return how bad one missing member is: critical only if it is the whole cluster."""
+    return Severity.CRITICAL if len(window.members) == 1 else Severity.WARNING
 
 
 def joining(window: Window, member: str) -> bool:

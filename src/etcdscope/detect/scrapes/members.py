@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.liveness import loss_severity
 from etcdscope.detect.facts.scrapes import (
     RESTARTS_WITHIN,
     ScrapeState,
@@ -38,10 +39,6 @@ from etcdscope.model.window import Window
 RESTARTED = 90.0
 
 
-def _severity(window: Window) -> Severity:
-    return Severity.CRITICAL if len(window.members) == 1 else Severity.WARNING
-
-
 def down(window: Window, limits: Limits) -> Iterator[Finding]:
     for one in window.members:
         state, seconds = scrape_state(window, one.id), failed_for(window, one.id)
@@ -55,7 +52,7 @@ def down(window: Window, limits: Limits) -> Iterator[Finding]:
         refused = RuledOut("member-frozen", "its host refuses connections to it")
         yield Finding(
             Subject.member(one.id),
-            _severity(window),
+            loss_severity(window),
             f"{one.label} is down: Prometheus has not reached it for {duration(seconds)}"
             + ("" if alone else ", and its peers have lost it"),
             (failed_scrape(window, one.id), *peer_links(window, one.id)),
@@ -75,7 +72,7 @@ def frozen(window: Window, limits: Limits) -> Iterator[Finding]:
             continue
         yield Finding(
             Subject.member(one.id),
-            _severity(window),
+            loss_severity(window),
             f"{one.label} is frozen: it accepts connections, but neither Prometheus nor its peers"
             " get an answer",
             (failed_scrape(window, one.id), *peer_links(window, one.id)),
