@@ -119,7 +119,7 @@ QUOTA: Final = Truth(
 FRAGMENTED: Final = Truth(
     ("db-fragmented",),
     ("etcdDatabaseHighFragmentationRatio",),
-    QUOTA_NEAR.effects | {"quota-near", *QUOTA_NEAR.alerts},
+    STALLED | {"quota-forecast", "quota-near", *QUOTA_NEAR.alerts},
     About.CLUSTER,
 )
 SLOW_LINK: Final = Truth(("link-slow",), ("etcdMemberCommunicationSlow",), MISSED)

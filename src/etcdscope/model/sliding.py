@@ -145,7 +145,7 @@ def _with_membership(window: Window, readings: Iterable[Reading]) -> Window:
     if not any(seen.signal is MEMBER_LIST for r in readings for seen in r.observations):
         return window
     # After a restore other members answer at the endpoints, and the lists of the old ones are void.
-    polled = {window.endpoints.get(endpoint) or endpoint for _, endpoint in window.targets}
+    polled = {window.endpoints.get(at, t.member or at) for (_, at), t in window.targets.items()}
     publishers = {m for m, signal in window.series if signal is MEMBER_LIST and m in polled}
     points = {m: p for m in publishers if (p := window.last(m, MEMBER_LIST))}
     lists = [
