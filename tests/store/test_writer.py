@@ -23,3 +23,17 @@ def test_merging_keeps_up_with_many_clusters(tmp_path: Path) -> None:
         oldest = file.execute("SELECT min(begin) FROM flight_fresh").get
 
     assert oldest > START + seconds - 300
+
+
+def test_old_rows_expire_although_clusters_come_out_of_order(tmp_path: Path) -> None:
+    """That is no jump of the clock, after which nothing would be deleted."""
+    path = tmp_path / "history"
+    with closing(StoreWriter(path, StoreSettings(flight_seconds=300.0))) as writer:
+        for second in range(0, 1_500, 5):
+            late = {"a": 0.5, "b": 0.0}
+            writer.write(
+                {c: Batch([Evaluation(START + second + by, ())]) for c, by in late.items()}
+            )
+
+    with closing(apsw.Connection(str(path))) as file:
+        assert file.execute("SELECT min(begin) FROM flight").get > START + 600

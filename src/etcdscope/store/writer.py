@@ -135,9 +135,10 @@ class StoreWriter:
         yield _Parcel(cluster, batch)
 
     def _note(self, now: float) -> None:
-        if not 0 <= now - self._now < _JUMP:
-            self._steady_since = now
-        self._now = now
+        """Follow the clock; the evaluations of several clusters come a little out of order."""
+        if abs(now - self._now) >= _JUMP:
+            self._steady_since = self._now = now
+        self._now = max(self._now, now)
 
     @property
     def _waiting(self) -> int:
@@ -266,8 +267,8 @@ class StoreWriter:
 
     def _tidy(self) -> None:
         """Do small steps of merging and deleting old rows: one, or more after a late write."""
-        seconds, self._stepped = min(self._now - self._stepped, 1.0), self._now
-        for _ in range(max(round(seconds * self.pace), 1)):
+        seconds, self._stepped = self._now - self._stepped, self._now
+        for _ in range(max(round(self.pace * (seconds if 0 < seconds < 1 else 1)), 1)):
             if next(self._slices, self) is self and not 0 <= self._now - self._tidied < _TIDY:
                 self._tidied = self._now
                 self._slices = self._round()
