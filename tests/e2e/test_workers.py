@@ -57,6 +57,6 @@ async def test_killed_worker_is_replaced_and_its_open_incident_goes_on(tmp_path:
     opened, closed = receiver.events[:2], receiver.events[2:]
     assert {kind for kind, _ in opened} == {"opened"}
     assert sorted(closed) == sorted(("closed", incident) for _, incident in opened)
-    # The history has both: it is one etcd cluster under two names.
-    assert {(one["event"], one["incident"]) for one in past["incidents"]} == {*closed}
+    (own,) = past["incidents"]  # both clusters have the same id, but each its own history
+    assert (own["event"], own["incident"]) in closed
     assert "Traceback" not in str(served.run)
