@@ -138,6 +138,7 @@ def _pod_fails(window: Window, endpoint: str) -> bool:
     "apiserver-etcd-slow",
     # Kubernetes' own objective for a whole request about one object is 1 s.
     limits={"warning": 1.0, "critical": 5.0},
+    eases={"warning": 0.5},
     closes_after=35.0,
     single=True,
     impact="Every request through this API server waits at least that long; at 10 s clients give"
@@ -243,6 +244,7 @@ def _compared(waits: float, own: float | None) -> str:
     "apiserver-writes-failing",
     # Retries hide a few failures; above 5 % they do not. Half of all writes is an outage.
     limits={"warning": 0.05, "critical": 0.5},
+    eases={"warning": 0.5},
     closes_after=35.0,
     single=True,
     explains=(anywhere("node-leases-stale", "node-not-ready", within=60),),

@@ -45,6 +45,7 @@ def compacted(window: Window, member: str, over: float) -> bool:
     # etcd's documentation wants a p99 under 25 ms; etcd-mixin alerts at ten times that. etcd
     # commits every 100 ms, so a commit of 250 ms delays writes.
     limits={"warning": 0.25, "critical": 2.0},
+    eases={"warning": 0.5},  # one bucket of the histogram
     opens_after=1.0,
     closes_after=4.0,
     explains=(

@@ -40,6 +40,7 @@ class Descriptors(Struct, frozen=True):
     # etcd's own log warns at 80 % (monitorFileDescriptor in server/etcdserver/metrics.go), but
     # checks only every ten minutes.
     limits={"share": 0.8},
+    eases={"share": 0.9},
     closes_after=4.0,
     # purgeFile in server/etcdserver/server.go, every 30 s: "failed to purge snap file".
     explains=(

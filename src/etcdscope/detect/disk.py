@@ -74,6 +74,7 @@ def _only_its_disk(window: Window, member: str) -> bool:
     over=5.0,
     # The p90 must be over the limit, so that a single hiccup of a busy machine does not count.
     limits={"warning": SLOW, "critical": 2.0, "times_others": 4.0},
+    eases={"warning": 0.5},  # one bucket of the histogram
     opens_after=0.5,
     closes_after=4.0,
     fault=True,
@@ -189,6 +190,7 @@ BUSY_STALL = 0.25
     # As for one disk, but for the median: when all disks are slow, nothing else separates a stall
     # from the hiccups of a busy machine.
     limits={"warning": 0.1, "critical": 2.0},
+    eases={"warning": 0.5},
     opens_after=1.0,
     closes_after=4.0,
     explains=(

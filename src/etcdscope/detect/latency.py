@@ -82,6 +82,7 @@ def _applies(window: Window, member: str) -> bool:
     "link-slow",
     needs=(RAFT_LEAD, LINEARIZABLE_OK),
     limits={"round_trips": ROUND_TRIPS},
+    eases={"round_trips": 1.25},
     opens_after=0.5,
     closes_after=10.0,  # one fast read among the slow ones is no recovery
     fault=True,

@@ -38,6 +38,7 @@ RECENT = 3.0
     needs=(COMMITTED_INDEX, APPLIED_INDEX),
     over=5.0,
     limits={"warning": REFUSAL_GAP // 5, "critical": REFUSAL_GAP},
+    eases={"warning": 0.5},
     opens_after=1.0,
     explains=(
         anywhere(*SLOW_REQUESTS, within=15),

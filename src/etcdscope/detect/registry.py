@@ -32,6 +32,7 @@ def _counted(name: str, value: float, unit: str, limit: float | None, says: str 
     # Events expire after an hour. A cluster of a thousand nodes has some ten thousand, a CI cluster
     # always has more: so their usual number counts, unless events are half of the database.
     limits={"keys": 20_000, "share": 0.5, "share_unusual": 0.2, "times_usual": 3.0},
+    eases={"keys": 0.9, "share": 0.9, "share_unusual": 0.9, "times_usual": 0.9},
     closes_after=CLOSES_AFTER,
     explains=(same("registry-growing", before=EVER),),
     impact="Events use up space, writes and watch traffic. Listing them is slow.",

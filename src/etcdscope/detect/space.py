@@ -207,6 +207,7 @@ FREED_LATELY = 600.0
     # quota: info below a quarter of it, a warning above half. In between it is a warning, unless
     # the pages were freed lately; then a defragmentation is probably next.
     limits={"in_use": 0.5, "of_quota": 0.05, "harmless": 0.25, "harmful": 0.5},
+    eases={"in_use": 1.2, "of_quota": 0.8},
     opens_after=3.0,
     closes_after=3.0,
     single=True,
@@ -262,6 +263,7 @@ TIMES_SMALLEST = 2.0
     # One full member stops writes in the whole cluster. So above half of its quota the largest file
     # is a danger that the others' sizes hide.
     limits={"times": TIMES_SMALLEST, "of_quota": 0.05, "warning": 0.5, "round": ROUND},
+    eases={"times": 0.9, "of_quota": 0.8},
     opens_after=5.0,
     closes_after=5.0,
     explains=(anywhere("db-fragmented", before=EVER), same("quota-near", before=EVER)),

@@ -98,6 +98,7 @@ def transaction_huge(window: Window, limits: Limits) -> Iterator[Finding]:
     # Node leases, the busiest keys of a healthy Kubernetes cluster, are renewed every 10 s. If on
     # average every key is rewritten twice as often, a few are written all the time.
     limits={"rate": 100.0, "of_keys": 0.2},
+    eases={"rate": 0.75, "of_keys": 0.75},
     opens_after=3.0,
     closes_after=6.0,
     kubernetes="overload",
@@ -127,7 +128,7 @@ def write_hotspot(window: Window, limits: Limits) -> Iterator[Finding]:
             CLUSTER,
             Severity.INFO,
             f"{rate:.0f} writes a second to {keys:.0f} keys: on average each is rewritten every"
-            f" {keys / rate:.1f} s, so a few are written all the time",
+            f" {keys / rate:.1f} s",
             (
                 window.evidence(member, PUTS, round(rate, 1), limit=limits["rate"]),
                 window.evidence(member, KEYS, keys),
@@ -142,6 +143,7 @@ def write_hotspot(window: Window, limits: Limits) -> Iterator[Finding]:
     needs=(APPLIED_INDEX, REVISION),
     over=COVER,
     limits={"rate": 20.0, "share": 0.5},
+    eases={"rate": 0.75, "share": 0.75},
     opens_after=3.0,
     closes_after=6.0,
     kubernetes="overload",

@@ -1,0 +1,39 @@
+"""A measure that hovers about its limit is one incident, which ends when it is well again."""
+
+import pytest
+from tests.scenarios.replay import effects
+from tests.scenarios.story import parse
+
+from etcdscope.model.incident import EventKind
+
+
+@pytest.mark.parametrize(
+    ("cause", "well", "over", "under"),
+    [
+        ("wal-fsync-slow", "m2 usual", "m2 fsync=120ms", "m2 fsync=60ms"),
+        ("backend-commit-slow", "m2 usual", "m2 commit=300ms", "m2 commit=200ms"),
+        ("apply-lag", "m2 behind=0", "m2 behind=1100", "m2 behind=900"),
+        ("link-slow", "m3 usual", "m3 rtt=120ms", "m3 rtt=90ms"),
+        (
+            "file-descriptors-exhausted",
+            "m3 fds_used=300 fds_limit=1024", "m3 fds_used=830", "m3 fds_used=800",
+        ),
+        (
+            "db-fragmented",
+            "m2 db=600MiB in_use=590MiB", "m2 in_use=290MiB", "m2 in_use=310MiB",
+        ),
+        ("write-hotspot", "all puts=+5/s keys=500", "all puts=+110/s", "all puts=+90/s"),
+    ],
+)  # fmt: skip
+def test_it_is_reported_once(cause: str, well: str, over: str, under: str) -> None:
+    story = parse(
+        "cluster m1 m2 m3 leader=m1 term=2 writes=50/s\n"
+        f"1s {well}\n10s {over}\n30s {under}\n50s {over}\n65s {well}\n85s end\n----\n"
+    )
+
+    told = [e.kind for e in effects(story) if e.incident and e.incident.cause == cause]
+
+    assert [kind for kind in told if kind is not EventKind.CHANGED] == [
+        EventKind.OPENED,
+        EventKind.CLOSED,
+    ]
