@@ -96,7 +96,23 @@ def _run(words: list[str]) -> int:
                 if not error.filename:
                     raise
                 return _complain(f"{error.filename}: {(error.strerror or '').lower()}.", FAILED)
-    return _parse(words)
+    try:
+        if words[:1] == ["check"]:
+            from etcdscope.cli.checking import check_plainly, plain_flags
+
+            if (flags := plain_flags(words[1:], os.environ)) is not None:
+                return check_plainly(flags)
+        return _parse(words or ["--help"])
+    except Exception as error:
+        from etcdscope.cli.complaints import complaint, leaves
+        from etcdscope.surfaces.outlet import is_of_output
+
+        if all(map(is_of_output, errors := [*leaves(error)])):
+            raise errors[0] from None
+        known = complaint(error)
+        if known is None:
+            raise  # a bug is loud
+        return _complain(known.sentence, _failed(words, MISUSED if known.misuse else FAILED))
 
 
 def _parse(words: list[str]) -> int:
@@ -104,23 +120,12 @@ def _parse(words: list[str]) -> int:
 
     from etcdscope.cli.commands import app, extend
 
-    words = words or ["--help"]
     try:
         if words[0] not in app or words[0] in HELP:
             extend(words[0])
         result = app(words)
     except CycloptsError as error:
         return _complain(_misuse(error), _failed(words, MISUSED), _help_of(words))
-    except Exception as error:
-        from etcdscope.cli.complaints import complaint, leaves
-        from etcdscope.surfaces.outlet import is_of_output
-
-        if all(map(is_of_output, found := [*leaves(error)])):
-            raise found[0] from None
-        known = complaint(error)
-        if known is None:
-            raise  # a bug is loud
-        return _complain(known.sentence, _failed(words, MISUSED if known.misuse else FAILED))
     return result if isinstance(result, int) else 0
 
 

@@ -1,16 +1,12 @@
 """The flags that several commands share."""
 
-import logging
-import sys
 from dataclasses import dataclass, fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from cyclopts import Group, Parameter
 
-from etcdscope.cli import report
-from etcdscope.cli.repeated import CountRepeated
-from etcdscope.model.printable import json_text, log_record
+from etcdscope.cli.output import Colour, open_log, write
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -148,9 +144,7 @@ class Cluster:
 class Output:
     """Colours and the log."""
 
-    color: Annotated[
-        Literal["auto", "always", "never"], Parameter(help="auto honours NO_COLOR and FORCE_COLOR.")
-    ] = "auto"
+    color: Annotated[Colour, Parameter(help="auto honours NO_COLOR and FORCE_COLOR.")] = "auto"
     log_level: Annotated[
         LEVELS | None, Parameter(help="Log level on standard error; warning, for serve info.")
     ] = None
@@ -159,60 +153,9 @@ class Output:
     )
 
     def open_log(self, otherwise: str = "warning") -> None:
-        """Log to standard error; libraries only warnings, or everything with debug."""
-        level = (self.log_level or otherwise).upper()
-        handler = logging.StreamHandler(sys.stderr)
-        handler.setFormatter(_Json() if self.log_format == "json" else _TEXT)
-        handler.addFilter(CountRepeated())
-        logging.basicConfig(
-            level="WARNING" if level == "INFO" else level, handlers=[handler], force=True
-        )
-        logging.getLogger("etcdscope").setLevel(level)
+        """Log to standard error, at this level unless the flag names another."""
+        open_log(self.log_level or otherwise, json=self.log_format == "json")
 
     def write(self, lines: "Callable[[int | None], Iterable[Text]]") -> None:
         """Print lines, which are given the terminal's width; None for a pipe or a file."""
-        from etcdscope.surfaces.console import open_console, say, width_of
-
-        console = open_console(colour=self.color)
-        say(console, lines(width_of(console)))
-
-
-def write_json(found: object) -> None:
-    """Print JSON on one line; bytes are JSON already."""
-    import msgspec
-
-    sys.stdout.flush()
-    text = found if isinstance(found, bytes) else msgspec.json.encode(found)
-    sys.stdout.buffer.write(json_text(text.decode()).encode() + b"\n")
-    sys.stdout.buffer.flush()
-
-
-def notice(*sentences: str) -> None:
-    """Report several sentences."""
-    for sentence in sentences:
-        report(sentence)
-
-
-class _Text(logging.Formatter):
-    def format(self, record: logging.LogRecord) -> str:
-        return log_record(super().format(record))
-
-
-_TEXT = _Text("%(asctime)s %(levelname)s %(name)s: %(message)s", "%H:%M:%S")
-
-
-class _Json(logging.Formatter):
-    def format(self, record: logging.LogRecord) -> str:
-        import msgspec
-
-        from etcdscope.model.reshaping import moment
-
-        said = {
-            "at": moment(record.created),
-            "level": record.levelname.lower(),
-            "logger": record.name,
-            "message": record.getMessage(),
-        }
-        if record.exc_info:
-            said["traceback"] = self.formatException(record.exc_info)
-        return json_text(msgspec.json.encode(said).decode())
+        write(lines, self.color)

@@ -20,7 +20,7 @@ def dashboard(
     ] = "",
 ) -> int:
     """Print dashboards for Grafana, which read the metrics that Prometheus scrapes from etcd."""
-    from etcdscope.cli.access import write_json
+    from etcdscope.cli.output import write_json
     from etcdscope.surfaces import grafana
 
     if board:

@@ -8,16 +8,15 @@ import os
 import stat
 import sys
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Final, Literal, NamedTuple, cast
+from typing import IO, TYPE_CHECKING, Final, NamedTuple, cast
 
 from etcdscope.cli import report
+from etcdscope.cli.output import Colour, write
 from etcdscope.model.printable import json_text
 
 if TYPE_CHECKING:
-    from rich.text import Text
-
     from etcdscope.paste.evidence import PastedText
     from etcdscope.surfaces.explain.page import ManualPage
 
@@ -34,9 +33,6 @@ _NOTHING: Final = (
 )
 # More words are no name, but a text.
 _FEW_WORDS: Final = 12
-
-
-Colour = Literal["auto", "always", "never"]
 
 
 class Asked(NamedTuple):
@@ -90,7 +86,7 @@ def answer(found: Asked) -> int:
     if found.json:
         _write_json(shown.object())
     else:
-        _write(lambda width: page(shown, width), found.colour)
+        write(lambda width: page(shown, width), found.colour)
     return NOT_UNDERSTOOD if shown.name == "not-understood" else EXPLAINED
 
 
@@ -101,15 +97,8 @@ def _contents(found: Asked) -> int:
         names = ("family", "name", "says")
         _write_json([dict(zip(names, row, strict=True)) for row in contents()])
     else:
-        _write(index, found.colour)
+        write(index, found.colour)
     return EXPLAINED
-
-
-def _write(lines: "Callable[[int | None], Iterable[Text]]", colour: Colour) -> None:
-    from etcdscope.surfaces.console import open_console, say, width_of
-
-    console = open_console(colour=colour)
-    say(console, lines(width_of(console)))
 
 
 def _write_json(found: object) -> None:

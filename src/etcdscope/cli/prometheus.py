@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Annotated
 
 from cyclopts import Group, Parameter
 
-from etcdscope.cli.access import CaCert, Cert, Cluster, Insecure, Key, notice
+from etcdscope.cli.access import CaCert, Cert, Cluster, Insecure, Key
 from etcdscope.cli.configuration import read
+from etcdscope.cli.output import notice
 from etcdscope.cli.running import run
 from etcdscope.cli.settings import configured
 from etcdscope.etcd.errors import SettingsError

@@ -7,7 +7,8 @@ from typing import Annotated
 
 from cyclopts import Parameter
 
-from etcdscope.cli.access import Cluster, Output, notice, write_json
+from etcdscope.cli.access import Cluster, Output
+from etcdscope.cli.output import notice, write_json
 
 
 def logs(

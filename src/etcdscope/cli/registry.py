@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, Annotated
 from cyclopts import Parameter
 
 from etcdscope.cli import FAILED, INTERRUPTED
-from etcdscope.cli.access import Cluster, Json, Output, notice, write_json
+from etcdscope.cli.access import Cluster, Json, Output
+from etcdscope.cli.output import notice, write_json
 from etcdscope.cli.running import run
 from etcdscope.etcd.errors import SettingsError
 

@@ -6,7 +6,8 @@ from typing import Annotated, Literal
 
 from cyclopts import Parameter
 
-from etcdscope.cli.access import Output, write_json
+from etcdscope.cli.access import Output
+from etcdscope.cli.output import write_json
 from etcdscope.etcd.errors import SettingsError
 
 

@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from cyclopts import Group, Parameter
 
-from etcdscope.cli.access import Cluster, Json, Output, notice
+from etcdscope.cli.access import Cluster, Json, Output
 from etcdscope.cli.agents import addresses, workers_for
 from etcdscope.cli.configuration import Options, known, options, read, variables_of
+from etcdscope.cli.output import notice
 from etcdscope.cli.prometheus import Prometheus, through
 from etcdscope.cli.running import run, use_all_descriptors
 from etcdscope.cli.settings import Notices, settings_of

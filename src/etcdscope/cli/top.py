@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 from cyclopts import Parameter
 
-from etcdscope.cli.access import Cluster, Output, notice
+from etcdscope.cli.access import Cluster, Output
 from etcdscope.cli.debug_pod import DebugPod
+from etcdscope.cli.output import notice
 from etcdscope.cli.prometheus import Prometheus, through
 from etcdscope.cli.running import run
 from etcdscope.cli.settings import settings_of

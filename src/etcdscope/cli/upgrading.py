@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING, Annotated
 
 from cyclopts import Parameter
 
-from etcdscope.cli.access import Cluster, Json, Output, write_json
+from etcdscope.cli.access import Cluster, Json, Output
+from etcdscope.cli.output import write_json
 from etcdscope.cli.running import run
 from etcdscope.cli.settings import settings_of
 from etcdscope.etcd.errors import SettingsError

@@ -7,9 +7,11 @@ from typing import TYPE_CHECKING, Annotated
 from cyclopts import Parameter
 
 from etcdscope.cli import FAILED
-from etcdscope.cli.access import Cluster, Json, Output, notice, write_json
+from etcdscope.cli.access import Cluster, Json, Output
+from etcdscope.cli.checking import print_verdict
 from etcdscope.cli.configuration import read
 from etcdscope.cli.debug_pod import DebugPod
+from etcdscope.cli.output import notice, write_json
 from etcdscope.cli.prometheus import (
     LAST,
     PROMETHEUS,
@@ -69,17 +71,7 @@ def check(
         checked = run(check_scraped(settings))
     else:
         checked = run(look(settings, observe=_seconds(for_)))
-    found = (checked.verdict, checked.incidents, checked.blind_spots)
-    if json:
-        from etcdscope.model.contract import check_object
-
-        write_json(check_object(*found, checked.at))
-    else:
-        from etcdscope.surfaces import text
-
-        notices += checked.notices
-        output.write(lambda width: text.check(*found, notices=notices, at=checked.at, width=width))
-    return checked.verdict.level.exit_code
+    return print_verdict(checked, notices, json=json, colour=output.color)
 
 
 def watch(
