@@ -1,14 +1,14 @@
 """What watching costs: our CPU and memory beside Prometheus', and what etcd feels of it.
 
-    python -m bench.cost                        # 120 s, then 121 slices: about 15 minutes
+    python -m bench.cost                        # 120 s, then 121 slices: about 20 minutes
     python -m bench.cost --seconds 60 --pairs 5
 
 On one real three-member cluster under load. First ``etcdscope watch --json``, ``etcdscope serve
 --data-dir`` and a Prometheus that scrapes the same members every second run side by side, all from
-the kernel's books (/proc). Then slices without anything, with one ``watch`` and with a control
-alternate (A B A C A B …): each B and C is compared with the mean of the two A around it, so that a
-drift counts on both sides. The control uses as much CPU as ``watch`` and asks etcd nothing: what
-both have in common comes from sharing this machine, not from being watched.
+the kernel's books (/proc). Then slices without anything and with one ``watch`` alternate
+(A B A C A B …): each B and C is compared with the mean of the two A around it, so that a drift
+counts on both sides. In B ``watch`` competes with etcd for the cores. In C it gets only those that
+are idle, as if it had a host of its own: what is left comes from being polled.
 """
 
 import argparse
@@ -39,16 +39,7 @@ LOAD = LoadSpec(rate=200)
 # Start-up is not counted: imports, first connections, Prometheus' own WAL.
 WARM_S = 10.0
 SETTLE_S = 4.0
-# About 1 % of a core, in pieces as short as our own.
-CONTROL = """
-import time
-while True:
-    end = time.process_time() + 0.0005
-    while time.process_time() < end:
-        pass
-    time.sleep(0.05)
-"""
-NOBODY, WATCH, BURN = "without", "with `watch`", "with the control"
+NOBODY, WATCH, APART = "without", "with `watch`", "with `watch` on idle cores"
 ETCDSCOPE = str(Path(sys.executable).with_name("etcdscope"))
 
 
@@ -161,11 +152,11 @@ class Slice:
 
 async def take(lab: Lab, seconds: float, beside: str) -> Slice:
     """Measure one slice, after things have settled."""
-    commands = {WATCH: watch(lab), BURN: (sys.executable, "-c", CONTROL)}
+    commands = {WATCH: watch(lab), APART: ("chrt", "--idle", "0", *watch(lab))}
     async with AsyncExitStack() as stack:
         argv = commands.get(beside)
         other = await stack.enter_async_context(process(*argv)) if argv else None
-        await asyncio.sleep(SETTLE_S if beside == WATCH else 0.5)
+        await asyncio.sleep(SETTLE_S if other else 0.0)
         pids = [member.pid for member in lab.members if member.pid]
         since = datetime.now(UTC)
         before = sum(map(cpu_seconds, pids))
@@ -198,14 +189,14 @@ def against(slices: Sequence[Slice], beside: str, what: str) -> list[float]:
 
 async def felt(lab: Lab, pairs: int, seconds: float) -> None:
     """Print what etcd and its clients feel of being watched."""
-    order = [NOBODY, *(kind for _ in range(pairs) for kind in (WATCH, NOBODY, BURN, NOBODY))]
+    order = [NOBODY, *(kind for _ in range(pairs) for kind in (WATCH, NOBODY, APART, NOBODY))]
     slices = [await take(lab, seconds, beside) for beside in order]
 
     def middle(what: str, beside: str) -> float:
         return statistics.median(float(getattr(s, what)) for s in slices if s.beside == beside)
 
     print(f"\n### What etcd feels: {pairs} slices of {seconds:.0f} s of each kind\n")
-    print(f"| | {NOBODY} | {WATCH} | ratio (95 %) | {BURN} | ratio (95 %) |")
+    print(f"| | {NOBODY} | {WATCH} | ratio (95 %) | {APART} | ratio (95 %) |")
     print("|---|---|---|---|---|---|")
     for what, name in (
         ("etcd_cpu", "etcd's CPU, % of a core a member"),
@@ -214,7 +205,7 @@ async def felt(lab: Lab, pairs: int, seconds: float) -> None:
         ("other_cpu", "CPU of the other process, %"),
     ):
         row = [name, f"{middle(what, NOBODY):.2f}"]
-        for beside in (WATCH, BURN):
+        for beside in (WATCH, APART):
             row.append(f"{middle(what, beside):.2f}")
             row.append("" if what == "other_cpu" else _spread(against(slices, beside, what)))
         print(f"| {' | '.join(row)} |")
@@ -240,7 +231,7 @@ async def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=float, default=120.0, help="side by side; 0: leave out")
     parser.add_argument("--pairs", type=int, default=30, help="slices with us; 0: leave out")
-    parser.add_argument("--slice", type=float, default=5.0, help="seconds of a slice")
+    parser.add_argument("--slice", type=float, default=6.0, help="seconds; the first is left out")
     parser.add_argument("--etcd", default="3.5")
     asked = parser.parse_args()
     spec = LabSpec(members=3, version=asked.etcd, network="loopback", load=LOAD)

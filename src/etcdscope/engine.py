@@ -294,7 +294,7 @@ class Engine:
             before = reading
             if reading.failure is Failure.BUG:  # an event-driven source would fail in a tight loop
                 await self._clock.sleep(AFTER_A_BUG)
-            await self._pause(source, began)
+            await self._pause(source, endpoint, began)
 
     def _take(self, reading: Reading, before: Reading | None) -> None:
         """Keep a reading for the next evaluation, which a new state brings forward."""
@@ -325,7 +325,7 @@ class Engine:
         self._fast.set()
         self._failed.set()
 
-    async def _pause(self, source: Source, began: float) -> None:
+    async def _pause(self, source: Source, endpoint: str, began: float) -> None:
         """Wait for the next poll; the fast interval applies as soon as the state is suspect."""
         schedule = source.schedule
         interval, fast = schedule.interval, schedule.fast_interval
@@ -338,6 +338,10 @@ class Engine:
             wakes = self._never if self._failed.is_set else self._failed
             await wakes.wait(self._clock.now() + min(rest, 1.0))  # the overload may end
         due = self._aligned(began, interval)
+        if schedule.stagger:
+            due += schedule.stagger * sum(
+                s is source.name and e <= endpoint for s, e in self._polls
+            )
         if fast is None or due <= self._clock.now():
             await self._never.wait(due)
             return

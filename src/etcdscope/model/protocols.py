@@ -29,12 +29,13 @@ class Schedule:
     """How often a source is polled, and the timeout of one poll; seconds.
 
     ``interval`` 0: the source itself waits for an event, up to ``timeout``. ``fast_interval``: used
-    while something is suspicious.
+    while something is suspicious. ``stagger``: between the polls of two members, otherwise.
     """
 
     interval: float
     timeout: float
     fast_interval: float | None = None
+    stagger: float = 0.0
 
 
 class Source(Protocol):

@@ -39,7 +39,8 @@ class MetricsSource:
     """
 
     name = SourceName.METRICS
-    schedule = Schedule(interval=5.0, timeout=4.0, fast_interval=1.0)
+    # A scrape costs a member 7 ms of CPU: while one answers, the others are a quorum with time.
+    schedule = Schedule(interval=5.0, timeout=4.0, fast_interval=1.0, stagger=0.04)
 
     def __init__(
         self,
