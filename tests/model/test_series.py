@@ -5,7 +5,7 @@ from array import array
 import pytest
 
 from etcdscope.model.reading import Value
-from etcdscope.model.series import NO_POINTS, Columns, Point, SharedTimes
+from etcdscope.model.series import NO_POINTS, Columns, Point, Shared
 
 
 @pytest.mark.parametrize(
@@ -26,10 +26,10 @@ def test_values_keep_their_type(values: list[Value], compact: bool) -> None:
 
 
 def test_series_of_the_same_readings_share_their_times() -> None:
-    shared: SharedTimes = {}
+    shared: Shared = {}
     one, other = (NO_POINTS.extended([1.0, 2.0], [v, v], 0.0, shared) for v in (7.0, "a1"))
 
-    later: SharedTimes = {}
+    later: Shared = {}
     longer, shorter = (
         one.extended([3.0], [8.0], 0.0, later),
         other.extended([3.0], [""], 2.5, later),
@@ -39,3 +39,15 @@ def test_series_of_the_same_readings_share_their_times() -> None:
     assert [*one] == [(1.0, 7.0), (2.0, 7.0)]
     assert [*longer] == [(1.0, 7.0), (2.0, 7.0), (3.0, 8.0)]
     assert [*shorter] == [(2.0, "a1"), (3.0, "")]
+
+
+def test_series_are_one_object_until_their_numbers_differ() -> None:
+    shared: Shared = {}
+    one, same, whole = (NO_POINTS.extended([1.0], [v], 0.0, shared) for v in (0.0, 0.0, 0))
+
+    later: Shared = {}
+    rose, stayed = one.extended([2.0], [1.0], 0.0, later), same.extended([2.0], [0.0], 0.0, later)
+
+    assert one is same
+    assert type(whole.newest.value) is int
+    assert ([*rose.values], [*stayed.values]) == ([0.0, 1.0], [0.0, 0.0])

@@ -2,11 +2,11 @@
 
 from array import array
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import repeat
 from math import inf
-from typing import Final, NamedTuple, TypeAlias, cast, overload
+from typing import Any, Final, NamedTuple, TypeAlias, cast, overload
 
 from etcdscope.model.reading import Value
 
@@ -20,8 +20,9 @@ class Point(NamedTuple):
 
 Series = Sequence[Point]
 Values: TypeAlias = "array[float] | tuple[Value, ...]"
-# By the id of the old times, how many of them leave, and the new ones; valid while the old exist.
-SharedTimes: TypeAlias = "dict[tuple[float, ...], array[float]]"
+# Times and whole series, by the id of the old one, how many points leave, and what is new. Valid
+# while the old ones exist.
+Shared: TypeAlias = dict[tuple[Hashable, ...], Any]
 _CODES: Final[Mapping[type, str]] = {float: "d", int: "q"}
 # Makes a Point in a third of the time of its own constructor.
 _new: Final = tuple.__new__
@@ -46,19 +47,28 @@ class Columns(Sequence[Point]):
         return NO_POINTS.extended(columns[0], columns[1], -inf, {}) if columns else NO_POINTS
 
     def extended(
-        self, times: Sequence[float], values: Sequence[Value], oldest: float, shared: SharedTimes
+        self, times: Sequence[float], values: Sequence[Value], oldest: float, shared: Shared
     ) -> "Columns":
         """Return the series with further points, and without its own before ``oldest``.
 
-        One of those stays: a rate over the whole span starts there. ``shared``: keeps the new
-        times, so that the series of the same readings have one array for them.
+        One of those stays: a rate over the whole span starts there. With ``shared``, series of
+        the same readings have one array of times, and those with the same numbers all along are one
+        object: half of a member's metrics stay at 0.
         """
         first = (bisect_left(self.times, oldest) or 1) - 1
+        whole = None
+        if type(values[0]) is float:
+            whole = (id(self), first, *times, *values, *map(type, values))
+            if (same := shared.get(whole)) is not None:
+                return cast("Columns", same)
         key = (id(self.times), first, *times)
         if (all_times := shared.get(key)) is None:
             all_times = shared[key] = self.times[first:] + array("d", times)
         joined = _joined(self.values[first:], values)
-        return Columns(all_times, joined, _new(Point, (times[-1], joined[-1])))
+        series = Columns(all_times, joined, _new(Point, (times[-1], joined[-1])))
+        if whole:
+            shared[whole] = series
+        return series
 
     def first_from(self, time: float) -> int:
         """Return the index of the first point at that time or later."""

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from etcdscope.model.cluster import MemberList, quorum
 from etcdscope.model.reading import Reading, Value
-from etcdscope.model.series import NO_POINTS, Columns, Point, SharedTimes
+from etcdscope.model.series import NO_POINTS, Columns, Point, Shared
 from etcdscope.model.signal import (
     CLUSTER_ID,
     LONG,
@@ -82,7 +82,7 @@ def _appended(
             if signal in LONG:
                 _add_long(new, subject, LONG[signal], ended, value)
     changed: dict[tuple[str, Signal], dict[str, Columns]] = {}
-    shared: SharedTimes = {}
+    shared: Shared = {}
     for (subject, signal, key), (times, values) in came.items():
         if (by_key := changed.get(of := (subject, signal))) is None:
             by_key = changed[of] = {**series.get(of, _NONE)}  # the old window stays as it is

@@ -36,7 +36,6 @@ class _Page:
     # Of each line the group, or _NOBODY.
     owners: "array[int]" = field(default_factory=lambda: array("i"))
     beside: dict[int, list[int]] = field(default_factory=dict)  # a line's further groups
-    asleep: bytearray = field(default_factory=bytearray)  # 1: ignored while its value is 0
     groups: list[SeriesGroup] = field(default_factory=list)
     seen: list[Observation] = field(default_factory=list)  # one a group
 
@@ -49,7 +48,7 @@ class _Page:
         values = {}
         for i in changed:
             line, head = lines[i], heads[i]
-            if not head or line[:head] != before[i][:head] or self.asleep[i]:
+            if not head or line[:head] != before[i][:head]:
                 return False
             try:
                 value = number_of(line[head:])
@@ -112,7 +111,6 @@ class Layout:
         page = _Page(lines=[self._known.keep(line) for line in lines])
         page.values = [0.0] * len(lines)
         page.owners = array("i", [_NOBODY]) * len(lines)
-        page.asleep = bytearray(len(lines))
         found: Found = {}
         read: set[tuple[bytes, frozenset[tuple[str, str]]]] = set()
         for i, line in enumerate(lines):
@@ -129,7 +127,7 @@ class Layout:
             page.values[i] = value_of(line, sample.head, i)
             for part, key, bound in sample.uses:
                 if part.signal.sparse and not page.values[i]:
-                    page.asleep[i] = 1
+                    page.heads[i] = 0  # any other value is news
                 else:
                     join(found, part, key, bound, i)
         page.settle(found)
