@@ -431,12 +431,11 @@ def test_writers_are_named_only_while_the_disk_is_busy(tmp_path: Path) -> None:
         try:
             quiet = tuple(writers.read(files, name, idle, frozenset(), 0.0))
             still = tuple(writers.read(files, name, idle, frozenset(), 5.0))
-            told = [
-                seen
-                for i in range(2, 6)  # a round looks at some of many processes
-                for busy in [machine.Disk(1e9 * i, 1e3, 5.0, 5.0 * i)]
-                for seen in writers.read(files, name, busy, frozenset(), 5.0 * i)
-            ]
+            told: list[Observation] = []
+            for i in range(2, 10):  # a round looks at some of many processes
+                busy = machine.Disk(1e9 * i, 1e3, 5.0, 5.0 * i)
+                told += writers.read(files, name, busy, frozenset(), 5.0 * i)
+                time.sleep(0.2)
         finally:
             neighbour.kill()
 

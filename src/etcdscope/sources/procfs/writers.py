@@ -1,6 +1,5 @@
 """Other processes that write to a busy disk."""
 
-import time
 from collections.abc import Iterator
 from threading import Lock
 
@@ -16,8 +15,8 @@ from etcdscope.sources.procfs.storage import disk_of
 # A disk with less load is not checked: busy 20 % of the time, or the bytes of some thousand puts.
 BUSY_SHARE = 0.2
 BUSY_BYTES = 4 << 20
-# Seconds between the two readings of a rate.
-APART = 0.25
+# Seconds between the two readings of a rate, at least; the members on one disk share them.
+APART = 0.5
 # Processes in one search, each read twice in 15 µs. The heaviest of the last search are added.
 BUDGET = 48
 TOP = 3
@@ -41,6 +40,7 @@ class Writers:
         self._lock = Lock()
         self._before: dict[str, tuple[Disk, float]] = {}
         self._found_at: dict[str, tuple[float, tuple[DiskWriter, ...]]] = {}
+        self._counted: dict[str, tuple[float, dict[int, int]]] = {}
         self._heavy: tuple[int, ...] = ()
         self._kernel: set[int] = set()
         self._next = 0
@@ -51,9 +51,12 @@ class Writers:
         """Yield the heaviest other writers, if the disk is busy."""
         with self._lock:
             at, writers = self._found_at.get(name, (0.0, ()))
-            if now - at > 2 * APART:
-                busy = self._busy(name, disk, now)
-                writers = self._find(files, name, members) if busy else ()
+            if now - at > APART:
+                first, busy = name not in self._before, self._busy(name, disk, now)
+                writers = self._since_counted(files, name, now) if busy else ()
+                self._counted.pop(name, None)
+                if busy or first:  # `check` has few polls
+                    self._count(files, name, members, now)
                 self._found_at[name] = (now, writers)
         for rank, writer in enumerate(writers, 1):
             yield Observation(WRITER, f"{writer.name}/{writer.pid}", str(rank))
@@ -68,20 +71,22 @@ class Writers:
             or disk.written - before.written > BUSY_BYTES * seconds
         )
 
-    def _find(self, files: Files, name: str, members: frozenset[int]) -> tuple[DiskWriter, ...]:
-        pids = self._next_pids(files, members)
-        first = {pid: n for pid in pids if (n := bytes_written(files, pid)) is not None}
-        began = time.monotonic()
-        time.sleep(APART)
-        rates = []
-        for pid, before in first.items():
-            after = bytes_written(files, pid)
-            rate = ((after or before) - before) / (time.monotonic() - began)
-            if rate > _MIN_RATE:
-                rates.append((rate, pid))
+    def _since_counted(self, files: Files, name: str, now: float) -> tuple[DiskWriter, ...]:
+        """Return who wrote most since the last poll, which counted some processes' bytes."""
+        at, counted = self._counted.get(name, (now, {}))
+        rates = [
+            (rate, pid)
+            for pid, before in counted.items()
+            if (rate := ((bytes_written(files, pid) or before) - before) / (now - at)) > _MIN_RATE
+        ]
         heaviest = sorted(rates, reverse=True)[: 2 * TOP]
         self._heavy = tuple(pid for _, pid in heaviest)
         return tuple(_named(files, heaviest, name))[:TOP]
+
+    def _count(self, files: Files, name: str, members: frozenset[int], now: float) -> None:
+        pids = self._next_pids(files, members)
+        written = {pid: n for pid in pids if (n := bytes_written(files, pid)) is not None}
+        self._counted[name] = (now, written)
 
     def _next_pids(self, files: Files, members: frozenset[int]) -> list[int]:
         there = sorted(files.pids(), reverse=True)  # the newest first
