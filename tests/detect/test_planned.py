@@ -73,6 +73,15 @@ def test_member_that_still_serves_its_peers_drains_for_ten_seconds_at_most(
     assert (shut_down_gracefully(seen, "m2") is not None) is stopped
 
 
+def test_member_did_not_restart_when_a_firewall_lets_its_clients_in_again() -> None:
+    client = ago((15, "refused"), (4, "refused"), (3, "refused"), (0.4, "open"))
+    ports = {"client": client, "peer": ago(*((at, "open") for at in (15, 4, 3, 0.4)))}
+
+    seen = window({"m2": {DISCONNECT: ago((16, 1.0)), PORT_STATE: ports}})
+
+    assert shut_down_gracefully(seen, "m2") is None
+
+
 def test_graceful_shutdown_is_info() -> None:
     seen = window({"m2": {DISCONNECT: ago((5, 1.0))}}, away={"m2": refused(5.5)})
 

@@ -81,3 +81,26 @@ def test_transactions_fail_their_compare(
     }
 
     assert found(txn_conflicts, seen(reported)) == ([("cluster", "info")] if expected else [])
+
+
+@pytest.mark.parametrize(
+    ("seconds_ago", "revoked"),
+    [
+        pytest.param(0, (0, 0, 0, 0, 0), id="since the last scrape"),
+        pytest.param(13, (0, 0, 2_000, 2_000, 2_000), id="three scrapes ago"),
+    ],
+)
+def test_leases_that_are_revoked_at_once_are_no_failed_transactions(
+    seconds_ago: int, revoked: tuple[float, ...]
+) -> None:
+    reported = {
+        RAFT_STATE: "leader",
+        LEADER: "m1",
+        APPLIED_INDEX: [1_000 + 20 * i + 2_000 * (i >= 27 - 2 * seconds_ago) for i in range(28)],
+        REVISION: [500 + 20 * i for i in range(28)],
+        GRPC_STARTED: {"etcdserverpb.KV/Txn": growing(40.0)},
+        LEASES_GRANTED: growing(0.0),
+        LEASES_REVOKED: scraped(*revoked),
+    }
+
+    assert found(txn_conflicts, seen(reported)) == []

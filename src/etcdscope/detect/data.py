@@ -80,7 +80,8 @@ def _by_hash(window: Window, comparison: Comparison) -> Iterator[Finding]:
     others = [m for group in comparison.groups[1:] for m in group]
     sure = [m for m in others if surely_differ(window, first, m)]
     at = comparison.at
-    where = f"at revision {at.revision} (compacted at {at.compact_revision})"
+    compacted = f" (compacted at {at.compact_revision})" if at.compact_revision > 0 else ""
+    where = f"at revision {at.revision}{compacted}"
     evidence = tuple(
         window.evidence(m, HASHED, f"{hash_of(window, m):08x}", name="hash_kv", says=where)
         for group in comparison.groups

@@ -169,14 +169,7 @@ def txn_conflicts(window: Window, limits: Limits) -> Iterator[Finding]:
     if not txns or txns < limits["rate"]:
         return
     who = leader(window) or next(iter(window.judgeable), "")
-    paired = [*window.paired(who, APPLIED_INDEX, REVISION, over=2 * COVER)]
-    points = window.points(who, APPLIED_INDEX, over=2 * COVER)
-    if who not in window.judgeable or len(paired) < 2 or points[-1].at - points[0].at < COVER:
-        return
-    seconds = points[-1].at - points[0].at
-    entries, revisions = (paired[-1][i] - paired[0][i] for i in (0, 1))
-    leases = sum(mean(window, who, s) or 0.0 for s in (LEASES_GRANTED, LEASES_REVOKED))
-    failed = min((entries - revisions) / seconds - leases, txns)
+    failed = min(_unchanging(window, who), txns) if who in window.judgeable else 0.0
     if failed < limits["rate"] or failed < limits["share"] * txns:
         return
     yield Finding(
@@ -193,3 +186,23 @@ def txn_conflicts(window: Window, limits: Limits) -> Iterator[Finding]:
         ),
         confidence=0.75,
     )  # fmt: skip
+
+
+def _unchanging(window: Window, member: str) -> float:
+    """Return the entries a second that made no revision, and granted or revoked no lease.
+
+    Leases are counted by the scrapes, so entries count only up to the last one.
+    """
+    scraped = window.columns(member, METRICS_SECONDS).newest.at
+    span = window.now - scraped + 1.5 * COVER
+    revisions = dict(window.samples(member, REVISION, over=span))
+    points = [
+        (at, applied - revisions[at])
+        for at, applied in window.samples(member, APPLIED_INDEX, over=span)
+        if at in revisions and at <= scraped
+    ]
+    if not points or (seconds := points[-1][0] - points[0][0]) < COVER:
+        return 0.0
+    since = window.now - points[0][0]
+    leases = (window.increase(member, s, over=since) for s in (LEASES_GRANTED, LEASES_REVOKED))
+    return (points[-1][1] - points[0][1] - sum(filter(None, leases))) / seconds

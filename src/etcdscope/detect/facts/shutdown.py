@@ -37,13 +37,13 @@ def _signalled(window: Window, member: str, closed: float) -> bool:
 
 
 def _still_runs(window: Window, member: str, closed: float) -> bool:
-    """Return whether only its client port refuses, as behind a firewall that rejects clients."""
+    """Return whether only its client port refuses or did, as behind a rejecting firewall."""
     later = window.now - closed - STOPS_WITHIN
     if later <= 0:
         return False
     peer = [p.value for p in window.points(member, PORT_STATE, "peer", over=later)]
     client = [p.value for p in window.points(member, PORT_STATE, "client", over=later)]
-    return len(peer) > 1 and set(peer) == {"open"} and set(client) == {"refused"}
+    return set(peer) == {"open"} and client.count("refused") > 1
 
 
 def graceful_shutdowns(window: Window, member: str, over: float) -> set[float]:
