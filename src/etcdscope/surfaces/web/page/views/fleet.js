@@ -78,7 +78,8 @@ function Summary({ all }) {
   const [critical, warning, unknown] = ["critical", "warning", "unknown"].map(of);
   const level = critical ? "critical" : warning ? "warning" : unknown ? "unknown" : "ok";
   const parts = [critical && `${critical} critical`, warning && `${warning} degraded`, unknown && `${unknown} unknown`].filter(Boolean);
-  const say = parts.length ? `${parts.join(", ")}.` : all.length === 1 ? "The cluster is healthy." : `All ${all.length} clusters are healthy.`;
+  const well = { 1: "The cluster is", 2: "Both clusters are" }[all.length] ?? `All ${all.length} clusters are`;
+  const say = parts.length ? `${parts.join(", ")}.` : `${well} healthy.`;
   const healthy = all.length - critical - warning - unknown;
   return html`<section class=${`headline is-${level} fleet-headline`} aria-label="Verdict">
     <div class="headline-say" aria-live="polite"><h1><${Level} level=${level} size=${30} /><span>${say}</span></h1>
