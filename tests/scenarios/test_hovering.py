@@ -1,10 +1,17 @@
 """A measure that hovers about its limit is one incident, which ends when it is well again."""
 
+from collections.abc import Iterator
+
 import pytest
+from tests.scenarios.looking import T0
 from tests.scenarios.replay import effects
 from tests.scenarios.story import parse
 
+from etcdscope.detect.detector import detector
+from etcdscope.diagnose.step import State, step
+from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity
 from etcdscope.model.incident import EventKind
+from etcdscope.model.window import Window
 
 
 @pytest.mark.parametrize(
@@ -37,3 +44,17 @@ def test_it_is_reported_once(cause: str, well: str, over: str, under: str) -> No
         EventKind.OPENED,
         EventKind.CLOSED,
     ]
+
+
+@pytest.mark.parametrize(("over_for", "incidents"), [(1, 0), (5, 1)])
+def test_the_lower_limit_opens_no_incident(over_for: int, incidents: int) -> None:
+    @detector("high", limits={"warning": 1.0}, eases={"warning": 0.5}, opens_after=3.0)
+    def high(window: Window, limits: Limits) -> Iterator[Finding]:
+        if (1.1 if window.now <= T0 + over_for else 0.9) > limits["warning"]:
+            yield Finding(CLUSTER, Severity.WARNING, "It is high")
+
+    state = State((high,))
+    for second in range(12):
+        state, _ = step(state, (), T0 + second)
+
+    assert len(state.incidents) == incidents

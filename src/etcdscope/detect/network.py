@@ -12,7 +12,7 @@ from statistics import median
 from etcdscope.detect.causality import LOSS, SLOW_REQUESTS, anywhere, touching
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.cpu import overloaded, starved
-from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.leader import followed_for, leader
 from etcdscope.detect.facts.links import (
     FLAT_FOR,
     RETRANSMITS,
@@ -104,9 +104,9 @@ def link_lossy(window: Window, limits: Limits) -> Iterator[Finding]:
 
     Signal:  the follower's match index lags the leader's last index by over a second and moves in
              bursts, or lags again and again; or the follower loses its leader again and again. Its
-             own disk and CPU are fine, and it answers etcdscope quickly. Or it has no leader, and
-             its host has retransmitted packets for half a minute. Or its reads wait, and its host
-             alone retransmits.
+             own disk and CPU are fine, and it answers etcdscope quickly. Or it lags or has no
+             leader, and its host has retransmitted packets for half a minute. Or its reads wait,
+             and its host alone retransmits.
     Source:  progress at /debug/vars of the leader; WAL fsync of the follower; TCP retransmits on
              watched hosts.
     Means:   A bad cable or port, an overloaded switch, or a wrong MTU. etcd's log may blame "clock
@@ -197,8 +197,14 @@ def _is_no_loss(window: Window, lead: str, member: str) -> bool:
 
 
 def _resends(window: Window, lead: str, member: str) -> Evidence | None:
-    """Return that its host keeps retransmitting while the member has no leader."""
-    if not_following(window, member, lead) is None:
+    """Return that its host keeps retransmitting while the member has no leader, or lags.
+
+    After a repair a member that has its leader again needs no more retransmits within two spans.
+    """
+    leaderless = not_following(window, member, lead) is not None
+    if not leaderless and not (
+        replication_lag(window, lead, member) and followed_for(window, member, lead, SPANS[2])
+    ):
         return None
     totals = [window.increase(member, TCP_RETRANSMITTED, over=over) or 0.0 for over in SPANS]
     peers = len(window.voters) - 1
@@ -214,7 +220,8 @@ def _resends(window: Window, lead: str, member: str) -> Evidence | None:
         round(again / sent, 3),
         limit=RETRANSMITS,
         name="sent_again",
-        says=f"{window.label(member)} has no leader and {again / sent:.0%} TCP retransmits",
+        says=f"{window.label(member)} {'has no leader' if leaderless else 'lags'}, with"
+        f" {again / sent:.0%} TCP retransmits",
     )
 
 

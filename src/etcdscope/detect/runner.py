@@ -18,7 +18,7 @@ def judge(
     limits: Mapping[str, Limits] | None = None,
     standing: Collection[tuple[str, Subject]] = (),
 ) -> Judged:
-    """Return findings and blind spots of the window; ``standing``: keys of the last findings."""
+    """Return findings and blind spots of the window; ``standing``: what incidents last had."""
     findings: list[Finding] = []
     blind_spots: list[BlindSpot] = []
     if window.memo is None:

@@ -39,6 +39,8 @@ _NAMED = {"node": "node", "apiserver": "node", "namespace": "namespace"}
 FLAPS = 20.0
 # The severity of an open incident falls after this long without findings as severe.
 CALMED = 30.0
+# After a short cut, TCP's next retry comes within this time.
+RECONNECTING = 5.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,7 +114,7 @@ def follow(
         ):
             continue  # if it lasts, it becomes the cause of that incident
         resumed = _resumed(kept, group, tracks, now, catalog, context)
-        if resumed is None and not group.is_found(now):
+        if resumed is None and (not group.is_found(now) or _was_told(group, ended, catalog)):
             continue  # it is left over from an incident that has closed
         one, reported = resumed or _opened(group, ended, now, catalog, context)
         kept = [*(other for other in kept if other.incident.id != one.incident.id), one]
@@ -120,8 +122,19 @@ def follow(
         begun.extend(reported)
     still_open, closed = _settled(kept, lasting, tracks, now, context)
     ended |= {(one.incident.cause, one.incident.subject): now for one in closed}
+    ended |= {
+        key: now for one in closed for key in one.keys if catalog.get(key[0], NO_DETECTOR).momentary
+    }
     events += [_closed(one, now, context, _ending(one, tracks, now)) for one in closed]
     return Tracking(tracks, tuple(still_open), ended, now), events + begun
+
+
+def _was_told(group: Group, ended: Mapping[Key, float], catalog: Mapping[str, Detector]) -> bool:
+    """Return whether all that is left is a note of an event, which a closed incident has had."""
+    return not group.lasting(catalog) and all(
+        track.finding.severity is Severity.INFO and track.since < ended.get(key, track.since)
+        for key, track in group.tracks.items()
+    )
 
 
 def _settled(
@@ -276,7 +289,7 @@ def _continued(
 ) -> tuple[OpenIncident, list[Event]]:
     before, root = one.incident, group.root.finding
     same = (root.detector, root.subject) == (before.cause, before.subject)
-    if not same and root.aftermath:
+    if not same and (root.aftermath or _may_be_a_repair(before, group)):
         return replace(one, keys=group.keys | one.keys, recovers=root.summary), []
     if not same and not group.root.present(now):
         # Both its own cause and the cause of the remaining effects are over: nothing changed.
@@ -306,6 +319,17 @@ def _continued(
     hold = now + FLAPS if one.flaps else 0.0
     remains = group.remains(now)
     return OpenIncident(incident, keys, hold, one.flaps, graded, recovers=remains), events
+
+
+def _may_be_a_repair(incident: Incident, group: Group) -> bool:
+    """Return whether a fault of the network has ended, and another has just taken its place.
+
+    After a repair the connections come back one by one.
+    """
+    new, old = group.root, group.tracks.get((incident.cause, incident.subject))
+    ended = old is None or old.last < new.last
+    network = {incident.cause, new.finding.detector} <= NETWORK
+    return network and ended and new.last - new.since < RECONNECTING
 
 
 def _described(

@@ -155,7 +155,8 @@ def _judged(state: State, window: Window) -> tuple[State, list[Event]]:
     now = window.now
     detectors = from_scrapes(window.interval) if window.interval else state.detectors
     standing = {finding.key for finding in state.judged.findings}
-    judged = judge(detectors, window, state.limits, standing)
+    reported = standing & {key for one in state.tracking.open for key in one.keys}
+    judged = judge(detectors, window, state.limits, reported)
     context = _context(window, state, state.judged.blind_spots)
     catalog = {d.id: d for d in detectors}
     before = state.tracking if window.members else _unobserved(state.tracking, now)
