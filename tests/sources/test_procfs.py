@@ -380,6 +380,39 @@ def test_stopped_and_ended_processes_are_seen_as_such(
     assert values(gone, s.FS_FREE)  # where it last sat is looked at all the same
 
 
+@pytest.mark.system
+def test_the_successor_of_a_process_is_searched_among_new_ones(
+    etcd: tuple[subprocess.Popen[str], int], tmp_path: Path
+) -> None:
+    asked = []
+
+    class Watched(Files):
+        def link(self, path: str, what: str = "") -> str:
+            asked.append(path)
+            return super().link(path, what)
+
+    def start(port: int) -> subprocess.Popen[str]:
+        argv = [str(tmp_path / "etcd"), "-I", "-S", "-c", _LISTENS.replace(", 0)", f", {port})")]
+        return subprocess.Popen(argv, stdout=subprocess.PIPE, text=True)
+
+    (process, port), look = etcd, LocalProcesses(Watched)
+    with start(0) as beside:
+        assert here(port, look)
+        process.kill()
+        process.wait()
+        asked.clear()
+        with start(port) as successor:
+            assert successor.stdout
+            successor.stdout.readline()
+            seen = here(port, look, 2.0)
+            successor.kill()
+        beside.kill()
+
+    assert seen
+    assert value(seen, s.PROC_PID) == successor.pid
+    assert not [path for path in asked if f"/{beside.pid}/" in path]
+
+
 def _until(
     look: Callable[[], tuple[Observation, ...] | None], signal: s.Signal, wanted: str
 ) -> bool:

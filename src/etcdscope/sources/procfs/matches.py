@@ -44,6 +44,7 @@ class ProcessMatcher:
         self._processes = Processes()
         self._listeners = Listeners()
         self._matches: dict[tuple[Address, int], ProcessMatch] = {}
+        self._beside: dict[tuple[Address, int], frozenset[int]] = {}  # pids of other etcds
         self._missed: dict[tuple[Address, int], float] = {}
 
     def pids(self) -> frozenset[int]:
@@ -79,8 +80,14 @@ class ProcessMatcher:
     def _search(
         self, files: Files, at: tuple[Address, int], known: ProcessMatch | None, now: float
     ) -> ProcessMatch | None:
-        for pid in self._processes.etcds(files, now):
-            if self._listens(files, pid, *at, now) and (match := _match(files, pid, now)):
+        etcds = self._processes.etcds(files, now)
+        # What ran beside the member is not its successor, and to ask a process takes 10 ms.
+        beside = self._beside.get(at, frozenset()).intersection(etcds)
+        self._beside[at] = beside
+        for pid in etcds:
+            listens = pid not in beside and self._listens(files, pid, *at, now)
+            if listens and (match := _match(files, pid, now)):
+                self._beside[at] = frozenset(etcds) - {pid}
                 return match
         return replace(known, pid=0, state="gone") if known else None
 
