@@ -192,8 +192,8 @@ def test_members_take_turns_where_a_poll_costs_them_time() -> None:
     metrics = Fake(SourceName.METRICS, schedule=Schedule(interval=5.0, timeout=4.0, stagger=0.04))
     watch(11.0, Fake(), metrics, given=(M1, M2))
 
-    assert metrics.times(M1) == [0.0, 5.04, 10.04]
-    assert metrics.times(M2) == [0.0, 5.08, 10.08]
+    assert metrics.times(M1) == [0.0, 5.0, 10.0]
+    assert metrics.times(M2) == [0.0, 5.04, 10.04]
 
 
 def test_exception_in_one_source_does_not_stop_others(

@@ -339,9 +339,7 @@ class Engine:
             await wakes.wait(self._clock.now() + min(rest, 1.0))  # the overload may end
         due = self._aligned(began, interval)
         if schedule.stagger:
-            due += schedule.stagger * sum(
-                s is source.name and e <= endpoint for s, e in self._polls
-            )
+            due += schedule.stagger * sum(s is source.name and e < endpoint for s, e in self._polls)
         if fast is None or due <= self._clock.now():
             await self._never.wait(due)
             return

@@ -57,7 +57,7 @@ class Columns(Sequence[Point]):
         """
         first = (bisect_left(self.times, oldest) or 1) - 1
         whole = None
-        if type(values[0]) is float:
+        if type(values[0]) is float and len(values) < 4:  # what is polled more often differs
             whole = (id(self), first, *times, *values, *map(type, values))
             if (same := shared.get(whole)) is not None:
                 return cast("Columns", same)
