@@ -1,6 +1,7 @@
 """The watch of one of several clusters: what it takes up, and what it does with its own trouble."""
 
 import asyncio
+import time
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
@@ -105,8 +106,9 @@ def calm(_: Engine, __: Deliver) -> None:
 
 
 async def until(holds: Callable[[], object]) -> None:
-    """Ask at every turn of the loop: in virtual time, what it waits for is soon over."""
-    for _ in range(2_000):
+    """Ask at every turn of the loop; the threads of a history take their own time."""
+    deadline = time.monotonic() + HANG_S
+    while time.monotonic() < deadline:
         if holds():
             return
         await asyncio.sleep(0)
