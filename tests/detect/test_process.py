@@ -99,6 +99,28 @@ def test_throttled_member_lacks_cpu_with_fewer_late_answers(
     assert found(cpu_starved, seen) == ([("m2", "warning")] if said else [])
 
 
+THROTTLED: Signals = {
+    CPU_PERIODS: ago((5.1, 0.0), (0.1, 50.0)),
+    CPU_PERIODS_THROTTLED: ago((5.1, 0.0), (0.1, 40.0)),
+}
+OFTEN_LATE: Signals = {
+    STATUS_SECONDS: [0.09, 0.002] * 3,
+    RAFT_STATUS_SECONDS: [0.09, 0.002, 0.002] * 2,
+}
+
+
+@pytest.mark.parametrize(
+    ("signals", "says"),
+    [
+        (answers(0.4) | THROTTLED, "answers from memory take 400 ms"),
+        (answers(0.002) | LATE | THROTTLED, "the kernel throttles it in 80 % of periods"),
+        (answers(0.002) | OFTEN_LATE, "42 % of its answers from memory take over 15 ms"),
+    ],
+)
+def test_lack_of_cpu_quotes_what_is_abnormal(signals: Signals, says: str) -> None:
+    assert [f.summary for f in cpu_starved(beside(signals))] == [f"m2 lacks CPU: {says}"]
+
+
 def test_single_member_is_compared_with_the_limit_only() -> None:
     assert found(cpu_starved, window({"m1": answers(0.4)}, members="m1")) == [("m1", "warning")]
 

@@ -24,7 +24,7 @@ from etcdscope.detect.facts.cpu import (
     starved,
 )
 from etcdscope.detect.facts.distance import connect_times
-from etcdscope.detect.facts.host import cpu_evidence
+from etcdscope.detect.facts.host import cpu_evidence, throttled
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import PortState, own_stall, port_state
 from etcdscope.model.finding import (
@@ -36,6 +36,7 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
+from etcdscope.model.formatting import duration, share
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import (
     HEARTBEAT_SEND_FAILURES,
@@ -120,7 +121,7 @@ def _throttled(window: Window, member: str) -> Finding:
     )
 
 
-def _is_late(window: Window, member: str, own: AnswerTimes, share: float) -> bool:
+def _is_late(window: Window, member: str, own: AnswerTimes, limit: float) -> bool:
     """Return whether the process is slow, and not etcdscope or the network.
 
     The times are without the way to the member, but the way may vary by a part of itself.
@@ -129,7 +130,7 @@ def _is_late(window: Window, member: str, own: AnswerTimes, share: float) -> boo
     varies = median(connects) - STEADY * min(connects) if connects else 0.0
     elsewhere = max(own_stall(window), varies)
     shut = port_state(window, member) is PortState.REFUSED
-    return own.late >= share and elsewhere <= own.median / 2 and not shut
+    return own.late >= limit and elsewhere <= own.median / 2 and not shut
 
 
 def _woke(window: Window, member: str) -> bool:
@@ -152,8 +153,7 @@ def _starved(window: Window, member: str, own: AnswerTimes, others: float | None
     return Finding(
         Subject.member(member),
         Severity.WARNING,
-        f"{window.label(member)}{leads} lacks CPU: answers from memory take"
-        f" {own.median * 1000:.0f} ms",
+        f"{window.label(member)}{leads} lacks CPU: {_sign(window, member, own)}",
         (*_late_answers(window, member, own, others), *from_host),
         ruled_out=present(
             RuledOut("member-frozen", "it still answers"),
@@ -165,6 +165,15 @@ def _starved(window: Window, member: str, own: AnswerTimes, others: float | None
         confidence=0.97 if sure else 0.88,
         alternatives=() if sure else _ALSO_LATE,
     )
+
+
+def _sign(window: Window, member: str, own: AnswerTimes) -> str:
+    """Return the measurement that is abnormal: the median may be fast although many are late."""
+    if own.median > LATE:
+        return f"answers from memory take {duration(own.median)}"
+    if is_throttled(window, member):
+        return f"the kernel throttles it in {share(throttled(window, member) or 0.0, 1)} of periods"
+    return f"{share(own.late, 1)} of its answers from memory take over {duration(LATE)}"
 
 
 _ALSO_LATE = (
@@ -181,10 +190,9 @@ def _late_answers(
     source = f"{STATUS_SECONDS.source}, {RAFT_STATUS_SECONDS.source}"
     says = f"of the answers from memory took over {LATE * 1000:.0f} ms"
     median_ = round(own.median, 4)
+    limit = LATE_SHARE / 2 if is_throttled(window, member) else LATE_SHARE
     return present(
-        Evidence(
-            "late_answers", round(own.late, 2), "ratio", LATE_SHARE, source, member, True, says
-        ),
+        Evidence("late_answers", round(own.late, 2), "ratio", limit, source, member, True, says),
         window.evidence(member, STATUS_SECONDS, median_, name="in_memory_answer", says="median"),
         window.evidence(
             "",
