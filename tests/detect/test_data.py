@@ -17,6 +17,7 @@ from etcdscope.model.signal import (
     AUTH_REVISION,
     COMMITTED_INDEX,
     HASHED,
+    RAFT_STATE,
     REVISION,
     STATUS_ERRORS,
     VERSION,
@@ -234,3 +235,26 @@ def test_comparison_takes_the_round_that_most_members_share() -> None:
     assert comparison
     assert comparison.at.revision == 50
     assert comparison.groups == (("m1", "m2"),)
+
+
+def leads(seconds: float) -> Signals:
+    ages = [0.1 + i / 2 for i in range(20, -1, -1)]
+    return {RAFT_STATE: ago(*((age, "leader" if age < seconds else "follower") for age in ages))}
+
+
+@pytest.mark.parametrize(
+    ("m2", "hashed_ago", "reported"),
+    [
+        pytest.param(leads(0.0), 1.0, True, id="one leader"),
+        pytest.param(leads(2.0), 1.0, False, id="reads will show whether it is a split brain"),
+        pytest.param(leads(6.0), 1.0, True, id="they had the time to"),
+        pytest.param(leads(2.0), 20.0, True, id="the data differed before the leader changed"),
+    ],
+)
+def test_mismatch_beside_a_second_leader_waits_for_the_split_brain(
+    m2: Signals, hashed_ago: float, reported: bool
+) -> None:
+    right, wrong = (hashed((hashed_ago + 2, value), (hashed_ago, value)) for value in (7, 8))
+    seen = window({"m1": right | leads(10.0), "m2": wrong | m2, "m3": right})
+
+    assert found(data_diverged, seen) == [("m2", "critical")] * reported

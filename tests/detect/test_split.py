@@ -56,9 +56,15 @@ FOLLOWS: Signals = {
         pytest.param(leads("m1") | reads(0.0), leads("m3", 5.0), False, id="the other is cut off"),
         pytest.param(
             leads("m1", 5.0, lead="m3"),
-            leads("m3") | reads(1.0, until=0.05),
+            leads("m3") | {LINEARIZABLE_OK: ago((6.0, 1.0), (2.0, 0.0), (1.0, 0.0), (0.05, 1.0))},
             False,
             id="a leader that was frozen has just answered",
+        ),
+        pytest.param(
+            leads("m1"),
+            leads("m3", 5.0) | reads(1.0, until=0.05),
+            True,
+            id="between a read and the next poll of its raft",
         ),
         pytest.param(leads("m1"), leads("m3", 0.9), False, id="leadership may be moving"),
     ],

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from etcdscope.detect.causality import EVER, anywhere
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.hashes import Comparison, compared, hash_of, sides, surely_differ
+from etcdscope.detect.facts.leader import SETTLED, two_lead_for
 from etcdscope.detect.facts.replication import has_applied
 from etcdscope.detect.facts.sources import DENIED, SURE, back_since, refused_as_learner
 from etcdscope.model.cluster import Alarm
@@ -27,6 +28,8 @@ from etcdscope.model.window import Window
 STEADY_POLLS, STEADY_SECONDS = 4, 2.0
 # Three scrapes: users and roles change rarely, and the members are scraped one after the other.
 AUTH_STEADY = 11.0
+# Reads are a second apart and time out after one: then they have shown if two leaders both serve.
+SPLIT_SHOWS = SETTLED + 3.0
 REPLACE = (
     Step(
         "Save a snapshot of every member first, including the wrong one.",
@@ -71,8 +74,17 @@ def data_diverged(window: Window, limits: Limits) -> Iterator[Finding | BlindSpo
     """
     comparison = compared(window)
     by_hash = list(_by_hash(window, comparison)) if comparison else []
-    yield from by_hash or _by_revision(window)
+    if not _may_be_split(window):
+        yield from by_hash or _by_revision(window)
     yield from _blind_spots(window, comparison)
+
+
+def _may_be_split(window: Window) -> bool:
+    """Return whether hashes were just taken beside a second leader, who may write another log."""
+    seconds = two_lead_for(window)
+    if seconds is None or seconds > SPLIT_SHOWS:
+        return False
+    return window.now - _hashed_at(window, [m.id for m in window.members]) <= seconds + SETTLED
 
 
 def _by_hash(window: Window, comparison: Comparison) -> Iterator[Finding]:

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from etcdscope.detect.causality import EVER, LINKS, LOSS, anywhere, same, touching
 from etcdscope.detect.detector import detector
-from etcdscope.detect.facts.leader import has_quorum, leader
+from etcdscope.detect.facts.leader import SETTLED, has_quorum, leader
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
@@ -58,10 +58,7 @@ def split_brain(window: Window, limits: Limits) -> Iterator[Finding]:
         since = window.now - min(
             window.held(one, RAFT_STATE, "leader") for one in (member.id, lead)
         )
-        if all(
-            has_quorum(window, one, since) and _still_leads(window, one)
-            for one in (member.id, lead)
-        ):
+        if all(_served_as_leader(window, one, since) for one in (member.id, lead)):
             yield _split(window, member.id, lead)
 
 
@@ -69,13 +66,16 @@ def _leads(window: Window, member: str) -> bool:
     return window.reachable(member) and window.word(member, RAFT_STATE) == "leader"
 
 
-def _still_leads(window: Window, member: str) -> bool:
-    """Return whether it called itself leader since its last linearizable read.
+def _served_as_leader(window: Window, member: str, since: float) -> bool:
+    """Return whether it answers linearizable reads, and still called itself leader after one.
 
     A leader that was frozen wakes up as leader, and answers its clients once it follows the next.
     """
-    state, read = window.last(member, RAFT_STATE), window.last(member, LINEARIZABLE_OK)
-    return state is not None and read is not None and state.at >= read.at
+    led = window.columns(member, RAFT_STATE).newest.at
+    reads = window.points(member, LINEARIZABLE_OK, over=window.now - since)
+    return has_quorum(window, member, since) and any(
+        read.value == 1 and since + SETTLED < read.at <= led for read in reads
+    )
 
 
 def _split(window: Window, member: str, lead: str) -> Finding:

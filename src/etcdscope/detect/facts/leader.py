@@ -57,6 +57,16 @@ def has_quorum(window: Window, member: str, since: float) -> bool:
     return read is not None and read.value == 1 and read.at > since + SETTLED
 
 
+def two_lead_for(window: Window) -> float | None:
+    """Return for how long two members have called themselves leader; None if they do not."""
+    claims = [
+        window.held(m.id, RAFT_STATE, "leader")
+        for m in window.members
+        if window.reachable(m.id) and window.word(m.id, RAFT_STATE) == "leader"
+    ]
+    return sorted(claims)[-2] if len(claims) > 1 else None
+
+
 def followed_for(window: Window, member: str, lead: str, seconds: float) -> bool:
     # A little more than the span, so that the interval between polls does not shorten it.
     return window.held(member, RAFT_LEAD, lead, over=seconds + 2.0) >= seconds
