@@ -1,6 +1,7 @@
 """The runner: only who can be judged is judged, and a bug is reported as what it is."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 import pytest
 from tests.detect.windows import ago, window
@@ -64,6 +65,9 @@ def edgy(window: Window, limits: Limits) -> Iterator[Finding]:
             yield Finding(Subject.member(member), Severity.WARNING, "too much")
 
 
+STANDS = Finding(Subject.member("m1"), Severity.WARNING, "too much", detector="edgy")
+
+
 @pytest.mark.parametrize(
     ("amount", "stands", "expected"),
     [
@@ -77,7 +81,7 @@ def test_standing_finding_ends_below_its_eased_limit(
     amount: float, stands: bool, expected: list[str]
 ) -> None:
     seen = window({"m1": {DB_BYTES: amount}, "m2": {DB_BYTES: 95.0}})
-    standing = {("edgy", Subject.member("m1"))} if stands else set()
+    standing = [STANDS] if stands else []
 
     judged = judge([edgy], seen, standing=standing)
 
@@ -85,11 +89,18 @@ def test_standing_finding_ends_below_its_eased_limit(
     assert all(f.detector == "edgy" for f in judged.findings)
 
 
+@pytest.mark.parametrize(("amount", "severity"), [(95.0, Severity.INFO), (101.0, Severity.WARNING)])
+def test_finding_gets_more_severe_only_past_its_limit(amount: float, severity: Severity) -> None:
+    note = replace(STANDS, severity=Severity.INFO)
+
+    judged = judge([edgy], window({"m1": {DB_BYTES: amount}}), standing=[note])
+
+    assert [f.severity for f in judged.findings] == [severity]
+
+
 def test_configured_limits_are_eased_as_well() -> None:
     seen = window({"m1": {DB_BYTES: 46.0}})
-    judged = judge(
-        [edgy], seen, {"edgy": Limits({"warning": 50})}, {("edgy", Subject.member("m1"))}
-    )
+    judged = judge([edgy], seen, {"edgy": Limits({"warning": 50})}, [STANDS])
 
     assert len(judged.findings) == 1
 

@@ -1,11 +1,11 @@
 """Runs the detectors over one window; a bug in one of them is itself a finding."""
 
 import traceback
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from etcdscope.detect.detector import Detector
-from etcdscope.model.finding import SELF, BlindSpot, Finding, Limits, Severity, Subject
+from etcdscope.model.finding import SELF, BlindSpot, Finding, Limits, Severity
 from etcdscope.model.incident import Judged
 from etcdscope.model.window import Window
 
@@ -16,7 +16,7 @@ def judge(
     detectors: Sequence[Detector],
     window: Window,
     limits: Mapping[str, Limits] | None = None,
-    standing: Collection[tuple[str, Subject]] = (),
+    standing: Sequence[Finding] = (),
 ) -> Judged:
     """Return findings and blind spots of the window; ``standing``: what incidents last had."""
     findings: list[Finding] = []
@@ -42,17 +42,22 @@ def _run(
     detector: Detector,
     window: Window,
     limits: Limits | None,
-    standing: Collection[tuple[str, Subject]],
+    standing: Sequence[Finding],
 ) -> Iterator[Finding | BlindSpot]:
-    """Yield what a detector finds; a standing finding ends only below its eased limit."""
+    """Yield what a detector finds; a standing finding ends only below its eased limit.
+
+    Below the limit itself it is receding, and so gets no more severe than it was.
+    """
     keys = set()
     for found in detector.evaluate(window, limits):
         keys.add(found.key)
         yield found
-    held = {key for key in standing if key[0] == detector.id} - keys if detector.eases else ()
-    if held:
-        eased = detector.evaluate(window, detector.eased(limits))
-        yield from (f for f in eased if isinstance(f, Finding) and f.key in held)
+    if not detector.eases:
+        return
+    held = {f.key: f.severity for f in standing if f.detector == detector.id and f.key not in keys}
+    for found in detector.evaluate(window, detector.eased(limits)) if held else ():
+        if isinstance(found, Finding) and found.key in held:
+            yield replace(found, severity=min(found.severity, held[found.key]))
 
 
 def _failed(detector: Detector) -> Finding:

@@ -155,7 +155,8 @@ def _judged(state: State, window: Window) -> tuple[State, list[Event]]:
     now = window.now
     detectors = from_scrapes(window.interval) if window.interval else state.detectors
     standing = {finding.key for finding in state.judged.findings}
-    reported = standing & {key for one in state.tracking.open for key in one.keys}
+    keys = {key for one in state.tracking.open for key in one.keys}
+    reported = [finding for finding in state.judged.findings if finding.key in keys]
     judged = judge(detectors, window, state.limits, reported)
     context = _context(window, state, state.judged.blind_spots)
     catalog = {d.id: d for d in detectors}
