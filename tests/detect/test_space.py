@@ -130,6 +130,18 @@ def test_pages_that_became_free_of_late_are_a_note(
 
 
 @pytest.mark.parametrize(
+    ("told", "aftermath"),
+    [
+        pytest.param(db(600) | FREED_MORE, True, id="it was full until a compaction"),
+        pytest.param(db(900) | FREED, False, id="it is fragmented between all compactions"),
+        pytest.param(db(600, 20), False, id="nothing was freed lately"),
+    ],
+)
+def test_compaction_of_a_full_database_is_its_repair(told: Signals, aftermath: bool) -> None:
+    assert [f.aftermath for f in db_fragmented(window({"m1": told}))] == [aftermath]
+
+
+@pytest.mark.parametrize(
     ("m3", "expected"),
     [
         pytest.param(db(210, 100), [], id="twice the size is at the limit"),

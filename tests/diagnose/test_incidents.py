@@ -7,7 +7,7 @@ from tests.diagnose.detectors import CATALOG, Following, T, detector, finding
 
 from etcdscope.diagnose.incidents import CALMED, OpenIncident, Tracking
 from etcdscope.diagnose.tracks import FORGOTTEN
-from etcdscope.model.finding import Evidence, Severity, Subject
+from etcdscope.model.finding import Evidence, Finding, Severity, Subject
 from etcdscope.model.incident import Step
 
 DOWN = finding("member-down", "a2")
@@ -210,6 +210,15 @@ def test_effect_that_ended_with_its_cause_opens_no_incident_when_that_closes(
     assert following.see(seconds=60) == ["closed db-fragmented m1 warning"]
 
 
+def test_finding_that_is_only_held_renames_no_incident(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(CATALOG, "quota-forecast", detector("", closes_after=40.0))
+    following = Following()
+    following.see(finding("quota-forecast", "a1"), seconds=10)
+    following.see(finding("quota-forecast", "a1"), finding("quota-near", "a1"), seconds=10)
+
+    assert following.see(seconds=60) == ["closed quota-near m1 warning"]
+
+
 def test_aftermath_on_several_members_is_one_incident_that_recovers() -> None:
     both = [DOWN, finding("member-down", "a3")]
     following = Following()
@@ -217,6 +226,35 @@ def test_aftermath_on_several_members_is_one_incident_that_recovers() -> None:
 
     assert following.see(*(replace(one, aftermath=True) for one in both), seconds=10) == []
     assert [one.shown.recovering for one in following.tracking.open] == [True]
+
+
+MISSING = finding("leader-missing", severity=Severity.CRITICAL)
+RAISED = ["changed member-down m2 critical"]
+
+
+@pytest.mark.parametrize(
+    ("cause", "effect", "seconds", "reported"),
+    [
+        pytest.param([DOWN], MISSING, 4, RAISED, id="the cause lasts"),
+        pytest.param([], MISSING, 4, [], id="an election after its end"),
+        pytest.param([replace(DOWN, aftermath=True)], MISSING, 4, [], id="or in its aftermath"),
+        pytest.param([], MISSING, 6, RAISED, id="the cluster stays without a leader"),
+        pytest.param(
+            [],
+            finding("proposals-failing", severity=Severity.CRITICAL),
+            8,
+            [],
+            id="writes that hung are counted at their end",
+        ),
+    ],
+)
+def test_recovery_does_not_raise_the_severity(
+    cause: list[Finding], effect: Finding, seconds: float, reported: list[str]
+) -> None:
+    following = Following()
+    following.see(DOWN, seconds=5)
+
+    assert following.see(*cause, effect, seconds=seconds) == reported
 
 
 def test_effects_of_planned_work_are_info() -> None:

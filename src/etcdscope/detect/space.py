@@ -236,7 +236,8 @@ def _fragmented(window: Window, limits: Limits) -> Iterator[Finding]:
         if used / size >= limits["in_use"] or size - used < limits["of_quota"] * quota:
             continue
         share = size / quota
-        fresh = used < 0.8 * max(window.numbers(member, DB_IN_USE_BYTES, over=FREED_LATELY))
+        most = max(window.numbers(member, DB_IN_USE_BYTES, over=FREED_LATELY))
+        fresh = used < 0.8 * most
         note = share < limits["harmless"] or (fresh and share < limits["harmful"])
         yield Finding(
             Subject.member(member),
@@ -248,6 +249,8 @@ def _fragmented(window: Window, limits: Limits) -> Iterator[Finding]:
                 window.evidence(member, DB_BYTES, size),
             ),
             confidence=0.97,
+            # A compaction is the first step in the repair of a database that is nearly full.
+            aftermath=fresh and most >= limits["in_use"] * size,
         )
 
 

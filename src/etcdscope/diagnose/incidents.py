@@ -13,7 +13,14 @@ from etcdscope.detect.causality import KUBERNETES
 from etcdscope.detect.detector import Detector
 from etcdscope.diagnose.causes import rows
 from etcdscope.diagnose.ranking import ranked
-from etcdscope.diagnose.recovery import NETWORK, Sequel, may_be_a_repair, recovers, sequel
+from etcdscope.diagnose.recovery import (
+    NETWORK,
+    Sequel,
+    may_be_a_repair,
+    may_worsen,
+    recovers,
+    sequel,
+)
 from etcdscope.diagnose.tracks import (
     NO_DETECTOR,
     Group,
@@ -23,6 +30,7 @@ from etcdscope.diagnose.tracks import (
     explains,
     grouped,
     is_due,
+    moved_to,
     tracked,
 )
 from etcdscope.model.finding import BlindSpot, Finding, Severity, Subject
@@ -233,12 +241,13 @@ def _match(
     Of an incident from the previous run only the cause is known, not its other findings. One that
     is held open, or recovers, has none at present.
     """
-    cause = (one.incident.cause, one.incident.subject)
+    cause = moved_to((one.incident.cause, one.incident.subject), tracks)
+    keys = one.keys | {cause}
     last = tracks.get(cause) if now < one.hold_until or one.recovers else None
     best = [
-        (cause in group.keys, len(group.keys & one.keys), -index)
+        (cause in group.keys, len(group.keys & keys), -index)
         for index, group in enumerate(groups)
-        if (group.keys & one.keys or one.restored or (last and explains(group.root, last, now)))
+        if (group.keys & keys or one.restored or (last and explains(group.root, last, now)))
         and (cause in group.keys or rows(group.root.finding.detector, cause[0]))
     ]
     return -max(best)[2] if best else None
@@ -289,10 +298,13 @@ def _continued(
     same = (root.detector, root.subject) == (before.cause, before.subject)
     if not same and (root.aftermath or may_be_a_repair(before, group)):
         return replace(one, keys=group.keys | one.keys, recovers=root.summary), []
-    if not same and not group.root.present(now):
-        # Both its own cause and the cause of the remaining effects are over: nothing changed.
-        return replace(one, keys=group.keys | one.keys, recovers=group.remains(now)), []
-    severity = _severity(group, catalog)
+    if not same and group.root.last < now:
+        # The other cause is over or only held: what was found earlier renames nothing.
+        remains = group.remains(now) or one.recovers
+        return replace(one, keys=group.keys | one.keys, recovers=remains), []
+    present = {key: t for key, t in group.tracks.items() if may_worsen(group.root, t, now)}
+    ceiling = max(before.severity, _severity(Group(group.root, present), catalog))
+    severity = min(_severity(group, catalog), ceiling)
     graded = now if severity >= before.severity else one.graded or now
     planned = detector_of(group.root, catalog).planned
     if root.detector == before.cause and not planned and now - graded < CALMED:

@@ -6,7 +6,7 @@ from typing import Final
 
 from etcdscope.detect.causality import KUBERNETES, LINKS, LOSS, SLOW_REQUESTS, WRITES
 from etcdscope.diagnose.causes import FAULTS, SINGLE, TABLE
-from etcdscope.diagnose.tracks import Group
+from etcdscope.diagnose.tracks import Group, Track
 from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.incident import Incident
 
@@ -103,6 +103,17 @@ def may_be_a_repair(incident: Incident, group: Group) -> bool:
     ended = old is None or old.last < new.last
     network = {incident.cause, new.finding.detector} <= NETWORK
     return network and ended and new.last - new.since < RECONNECTING
+
+
+def may_worsen(cause: Track, effect: Track, now: float) -> bool:
+    """Return whether an effect may raise the severity of the open incident of its cause.
+
+    Once the cause is over, counters of requests describe the past, and a member that returns may
+    force an election. Only what raft still shows after that is worse than before.
+    """
+    if cause.last == now and not cause.finding.aftermath:
+        return True
+    return effect.finding.detector in LOSS and effect.last - effect.since >= RECONNECTING
 
 
 def _meet(one: Subject, other: Subject) -> bool:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from msgspec import Struct
 
 from etcdscope.detect.detector import Detector
-from etcdscope.diagnose.causes import Explanation, meet, rows
+from etcdscope.diagnose.causes import SINGLE, Explanation, meet, rows
 from etcdscope.model.finding import Finding, Subject
 
 Key = tuple[str, Subject]
@@ -122,6 +122,13 @@ def _moved(
     left = [key for key in tracks if key[0] in heirs and key not in keys]
     moved = {heirs[key[0]]: tracks[key] for key in left if tracks[key].present(now)}
     return moved | {key: track for key, track in tracks.items() if key not in left}
+
+
+def moved_to(key: Key, tracks: Mapping[Key, Track]) -> Key:
+    """Return the key under which the track of a ``single`` finding goes on; else the same one."""
+    if key in tracks or key[0] not in SINGLE:
+        return key
+    return next((other for other in tracks if other[0] == key[0]), key)
 
 
 def grouped(
