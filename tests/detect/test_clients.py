@@ -120,7 +120,7 @@ def test_a_code_is_reported_in_words(told: dict[Any, Any], words: str) -> None:
     (finding,) = errors_rising(seen(told))
 
     assert words in finding.summary
-    assert "(also m2, m3)" in finding.summary
+    assert "(also m2 and m3)" in finding.summary
     assert finding.evidence[0].value == 9
 
 

@@ -258,3 +258,9 @@ def test_mismatch_beside_a_second_leader_waits_for_the_split_brain(
     seen = window({"m1": right | leads(10.0), "m2": wrong | m2, "m3": right})
 
     assert found(data_diverged, seen) == [("m2", "critical")] * reported
+
+
+def test_members_are_listed_by_name() -> None:
+    seen = window({"m4": TWICE, "m2": TWICE, "m3": OTHER, "m1": TWICE}, members="m4 m2 m3 m1")
+
+    assert data_diverged(seen)[0].summary.startswith("m3 has other data than m1, m2 and m4:")

@@ -104,7 +104,7 @@ def blind(seen: Signals, *, looked: bool = True) -> list[tuple[str, str]]:
 
 
 def test_unseen_hosts_are_one_blind_spot() -> None:
-    assert blind({}) == [("host", "host of m1, m2, m3 not seen")]
+    assert blind({}) == [("host", "host of m1, m2 and m3 not seen")]
     assert blind({HOST_VIEW: "proc"}) == [("host", "host of m2 not seen")]
 
 
@@ -119,5 +119,5 @@ def test_unreadable_parts_of_hosts_are_one_blind_spot() -> None:
     }
 
     assert blind(reported)[1:] == [
-        ("proc", "bytes written of m1, m3 not readable; pressure of m1, m3 not readable")
+        ("proc", "bytes written of m1 and m3 not readable; pressure of m1 and m3 not readable")
     ]

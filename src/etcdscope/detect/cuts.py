@@ -373,11 +373,11 @@ def _followers_apart(window: Window, lead: str) -> tuple[str, str] | None:
 
 
 def _between_followers(window: Window, near: str, far: str) -> Finding:
-    a, b, lead = window.label(near), window.label(far), window.label(leader(window))
+    both, lead = window.labels((near, far)), window.label(leader(window))
     return Finding(
         Subject.link(near, far),
         Severity.WARNING,
-        f"Link between followers {a} and {b} is cut: no effect while {lead} leads",
+        f"Link between followers {both} is cut: no effect while {lead} leads",
         tuple(
             window.evidence(
                 member,

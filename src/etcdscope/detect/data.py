@@ -103,7 +103,7 @@ def _by_hash(window: Window, comparison: Comparison) -> Iterator[Finding]:
     if comparison.odd:
         for m in comparison.odd:
             if m in sure:
-                right = _names(window, comparison.groups[0])
+                right = window.labels(comparison.groups[0])
                 yield Finding(
                     Subject.member(m),
                     Severity.CRITICAL,
@@ -113,7 +113,7 @@ def _by_hash(window: Window, comparison: Comparison) -> Iterator[Finding]:
                     confidence=0.98,
                 )
     elif sure:
-        sides = " against ".join(_names(window, group) for group in comparison.groups)
+        sides = " against ".join(window.labels(group) for group in comparison.groups)
         yield Finding(
             CLUSTER,
             Severity.CRITICAL,
@@ -139,7 +139,7 @@ def _by_revision(window: Window) -> Iterator[Finding]:
         window.evidence(m, REVISION, revision, says=f"at applied index {index:.0f}")
         for m, revision in revisions.items()
     )
-    right = _names(window, groups[0])
+    right = window.labels(groups[0])
     for m in odd or ("",):
         yield Finding(
             Subject.member(m) if m else CLUSTER,
@@ -193,10 +193,6 @@ MIXED_FOR = 30.0
 
 def _hashed_at(window: Window, members: Sequence[str]) -> float:
     return max((p.at for m in members if (p := window.last(m, HASHED))), default=0.0)
-
-
-def _names(window: Window, members: Sequence[str]) -> str:
-    return " and ".join(window.label(m) for m in members)
 
 
 @detector(
@@ -291,7 +287,7 @@ def auth_diverged(window: Window, limits: Limits) -> Iterator[Finding]:
     for m in odd or ("",):
         summary = (
             f"Users and roles of {window.label(m)} are at revision {known[m]:.0f}, those of"
-            f" {_names(window, groups[0])} at {known[groups[0][0]]:.0f}"
+            f" {window.labels(groups[0])} at {known[groups[0][0]]:.0f}"
             if m
             else "The members hold different revisions of users and roles"
         )

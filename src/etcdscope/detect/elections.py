@@ -57,7 +57,7 @@ def timeouts_differ(window: Window, limits: Limits) -> Iterator[Finding]:
         if (own := flags(window, m)) is not None and "config-file" not in own
     }
     for flag, default in DEFAULTS.items():
-        values = {m: known[m].get(flag, default) for m in sorted(known)}
+        values = {m: known[m].get(flag, default) for m in sorted(known, key=window.label)}
         if len(set(values.values())) < 2:
             continue
         explicit = [m for m, own in known.items() if flag in own]

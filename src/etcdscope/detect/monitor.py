@@ -324,16 +324,18 @@ def host_unseen(window: Window, limits: Limits) -> Iterator[BlindSpot]:
         t.member for t in window.targets.values() if t.source is SourceName.HOST and t.last_ok
     }
     views = {m: window.word(m, HOST_VIEW, within=LATE_VIEW) for m in polled}
-    blind = [m.label for m in window.members if m.id in polled and not views[m.id]]
+    blind = [m.id for m in window.members if m.id in polled and not views[m.id]]
     if blind:
         remedy = "set --node-exporter MEMBER=http://HOST:9100, or run etcdscope there"
-        yield BlindSpot(SourceName.HOST, CLUSTER, f"host of {', '.join(blind)} not seen", remedy)
+        yield BlindSpot(
+            SourceName.HOST, CLUSTER, f"host of {window.labels(blind)} not seen", remedy
+        )
     partly: dict[str, list[str]] = {}
     for member in window.members:
         for what in window.keys(member.id, HOST_UNREADABLE):
             if window.number(member.id, HOST_UNREADABLE, what):
-                partly.setdefault(what, []).append(member.label)
+                partly.setdefault(what, []).append(member.id)
     if partly:
-        parts = [f"{what} of {', '.join(names)} not readable" for what, names in partly.items()]
+        parts = [f"{what} of {window.labels(ids)} not readable" for what, ids in partly.items()]
         remedies = dict.fromkeys(_REMEDIES.get(what, _RIGHTS) for what in partly)
         yield BlindSpot("proc", CLUSTER, "; ".join(parts), "; ".join(remedies))

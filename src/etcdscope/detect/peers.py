@@ -8,6 +8,7 @@ from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.member_lists import published
 from etcdscope.detect.facts.starts import failed_starts
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
+from etcdscope.model.formatting import listed
 from etcdscope.model.incident import Step
 from etcdscope.model.logs import PEER_NAME_UNRESOLVED, PEER_WAS_REMOVED, SELF_REMOVED, LogEvent
 from etcdscope.model.signal import LOG_EVENT
@@ -62,7 +63,7 @@ def peer_name_unresolvable(window: Window, limits: Limits) -> Iterator[Finding]:
                 failing.setdefault((host, peer or _owner(window, host)), {})[writer] = of_host[-1]
     for (host, peer), by_writer in failing.items():
         writers = sorted(by_writer)
-        names = ", ".join(logs.called(window, writer) for writer in writers)
+        names = listed(sorted(logs.called(window, writer) for writer in writers))
         yield Finding(
             Subject.member(peer) if peer else logs.about(window, writers[0]),
             Severity.WARNING,
@@ -124,11 +125,11 @@ def member_removed_running(window: Window, limits: Limits) -> Iterator[Finding]:
 def _logged_removals(window: Window) -> dict[str, tuple[float, float, Evidence]]:
     """Return the removed members that logs name: the first and the last time, and the last line."""
     reports: dict[str, list[tuple[str, LogEvent]]] = {}
-    listed = {m.id for m in window.members}
+    members = {m.id for m in window.members}
     for writer in logs.writers(window):
         for event in logs.events(window, writer, SELF_REMOVED, PEER_WAS_REMOVED, within=600.0):
             removed = event.peer if event.kind == PEER_WAS_REMOVED else writer
-            if removed and removed not in listed:
+            if removed and removed not in members:
                 reports.setdefault(removed, []).append((writer, event))
     found = {}
     for removed, events in reports.items():
@@ -139,12 +140,12 @@ def _logged_removals(window: Window) -> dict[str, tuple[float, float, Evidence]]
 
 
 def _was_listed(window: Window, member: str) -> bool:
-    return any(m.id == member for _, listed in published(window) for m in listed.members)
+    return any(m.id == member for _, one in published(window) for m in one.members)
 
 
 def _name(window: Window, removed: str) -> str:
     """Return the name that it had in the member list, else that of its log."""
-    names = (m.label for _, listed in published(window) for m in listed.members if m.id == removed)
+    names = (m.label for _, one in published(window) for m in one.members if m.id == removed)
     return next(names, logs.called(window, removed))
 
 

@@ -20,6 +20,7 @@ from etcdscope.detect.facts.nodes import (
 from etcdscope.model.addresses import hosts, is_address
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Finding, Limits, RuledOut, Severity, Subject
+from etcdscope.model.formatting import listed
 from etcdscope.model.incident import Step
 from etcdscope.model.kubernetes import ETCD, Node, Nodes, StaticPod
 from etcdscope.model.signal import MEMBER_LIST
@@ -93,7 +94,7 @@ def member_without_node(window: Window, limits: Limits) -> Iterator[Finding]:
 
 
 def _names(known: Nodes | None) -> str:
-    return ", ".join(n.name for n in known.servers) if known else ""
+    return listed(sorted(n.name for n in known.servers)) if known else ""
 
 
 @detector(
@@ -244,7 +245,7 @@ def etcd_pod_missing(window: Window, limits: Limits) -> Iterator[Finding]:
         if one.node is None or _has_pod(window, one):
             continue
         alive = window.reachable(one.member.id)
-        others = ", ".join(sorted(p.node for p in etcds))
+        others = listed(sorted(p.node for p in etcds))
         yield Finding(
             Subject.member(one.member.id),
             Severity.WARNING if alive else Severity.INFO,

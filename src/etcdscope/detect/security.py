@@ -214,10 +214,10 @@ def _refused(window: Window, member: Member) -> Iterator[_Problem]:
     target = window.targets_of(member.id).get(SourceName.STATUS)
     if target is None or target.failure not in REFUSALS or target.failures < SURE:
         return
-    good = [m.label for m in window.members if m.id != member.id and _accepts_us(window, m)]
+    good = [m.id for m in window.members if m.id != member.id and _accepts_us(window, m)]
     if not good:
         return  # etcdscope's own certificate or authority may be wrong
-    others = " and ".join(good)
+    others = window.labels(good)
     problem = (
         f"presents an untrusted certificate on its client port, unlike {others}"
         if target.failure is Failure.TLS_UNTRUSTED

@@ -12,6 +12,7 @@ from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.leader import SETTLED, has_quorum, leader
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
+from etcdscope.model.formatting import listed
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import LINEARIZABLE_OK, MEMBER_LIST, RAFT_STATE, RAFT_TERM
 from etcdscope.model.window import Window
@@ -79,11 +80,11 @@ def _served_as_leader(window: Window, member: str, since: float) -> bool:
 
 
 def _split(window: Window, member: str, lead: str) -> Finding:
-    a, b = window.label(member), window.label(lead)
+    a, both = window.label(member), window.labels((member, lead))
     return Finding(
         Subject.member(member),
         Severity.CRITICAL,
-        f"Split brain: {a} and {b} both lead a cluster and accept writes",
+        f"Split brain: {both} both lead a cluster and accept writes",
         (
             *_listed(window, member),
             *(
@@ -105,7 +106,7 @@ def _split(window: Window, member: str, lead: str) -> Finding:
 
 
 def _listed(window: Window, member: str) -> Iterator[Evidence]:
-    listed = window.last(member, MEMBER_LIST)
-    if listed and isinstance(listed.value, MemberList):
-        names = ", ".join(m.name or m.id for m in listed.value.members)
+    own = window.last(member, MEMBER_LIST)
+    if own and isinstance(own.value, MemberList):
+        names = listed(sorted(m.label for m in own.value.members))
         yield window.evidence(member, MEMBER_LIST, names, says="its own member list")

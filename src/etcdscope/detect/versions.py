@@ -201,7 +201,7 @@ def members_returned(window: Window, limits: Limits) -> Iterator[Finding]:
     """
     if not window.returned:
         return
-    names = listed(f"{m.label} ({m.id})" for m in window.returned)
+    names = listed(sorted(f"{m.label} ({m.id})" for m in window.returned))
     who = "Removed members are" if len(window.returned) > 1 else "A removed member is"
     yield Finding(
         CLUSTER,

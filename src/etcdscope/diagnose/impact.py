@@ -11,6 +11,7 @@ from etcdscope.detect.detector import KubernetesImpact
 from etcdscope.detect.facts.apiservers import SPAN, WRITES, failing_share, one_process
 from etcdscope.detect.facts.nodes import apiservers, fact, name_of, pinned_to
 from etcdscope.model.finding import Finding, Severity
+from etcdscope.model.formatting import listed
 from etcdscope.model.kubernetes import Leases
 from etcdscope.model.signal_kubernetes import APISERVER_SECONDS, KUBE_LEASES, KUBERNETES
 from etcdscope.model.source import SourceName
@@ -74,7 +75,7 @@ def _pinned(window: Window, root: Finding) -> Iterator[str]:
         return
     nodes = pinned_to(window, root.subject.name)
     if nodes:
-        on, many = ", ".join(sorted(nodes)), len(nodes) > 1
+        on, many = listed(sorted(nodes)), len(nodes) > 1
         yield (
             f"API server{'s' if many else ''} on {on} {'fail' if many else 'fails'} with this"
             " member, because its --etcd-servers names no other."

@@ -150,7 +150,7 @@ def _all_up(window: Window, members: str, lead: str | None, margin: int | None) 
     led = f"{members}, leader {window.label(lead)}." if lead else f"{members}."
     if strays:
         follow = "follows" if len(strays) == 1 else "follow"
-        return f"{led} {listed(map(window.label, strays))} {follow} another leader or none."
+        return f"{led} {window.labels(strays)} {follow} another leader or none."
     whole = margin == tolerance(len(window.voters))
     healthy = f"{'Healthy: ' if whole else ''}{led} {_tolerates(window, margin)}"
     states = [one for e in apiservers(window) if (one := health(window, e))]
@@ -166,7 +166,7 @@ def _led(window: Window, missing: Sequence[Member], lead: str | None, margin: in
 
 def _why(incidents: Sequence[Incident], missing: Sequence[Member]) -> str:
     known = (i.summary for i in incidents if any(m.id == i.subject.name for m in missing))
-    return next(known, f"No answer from {listed(m.label for m in missing)}")
+    return next(known, f"No answer from {listed(sorted(m.label for m in missing))}")
 
 
 def _leader(window: Window) -> str | None:

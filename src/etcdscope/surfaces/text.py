@@ -16,6 +16,7 @@ from etcdscope.model.formatting import (
     clock,
     day,
     duration,
+    listed,
     measured,
     share,
 )
@@ -169,7 +170,7 @@ def grouped(spots: Iterable[BlindSpot]) -> list[list[BlindSpot]]:
 
 def unobserved(group: Sequence[BlindSpot], names: Mapping[str, str]) -> str:
     """Return source, subjects, reason and remedy of similar blind spots."""
-    subjects = ", ".join(sorted(about(spot.subject, names) for spot in group))
+    subjects = listed(sorted(about(spot.subject, names) for spot in group))
     return _blind(group[0], subjects)
 
 

@@ -158,8 +158,8 @@ def refused(window: Window, limits: Limits) -> Iterator[Evidence]:
 def sentence(window: Window, found: Sequence[FailingCalls]) -> str:
     """Return the headline: the worst errors, and the other members with errors."""
     worst = found[0]
-    others = {window.label(o.member) for o in found if o.member != worst.member}
-    also = f" (also {', '.join(sorted(others))})" if others else ""
+    others = {o.member for o in found if o.member != worst.member}
+    also = f" (also {window.labels(others)})" if others else ""
     return (
         f"{worst.share:.0%} of {worst.method} calls through {window.label(worst.member)} fail with"
         f" {worst.code.metric}: {_decoded(window, worst.code, worst.method)}{also}"

@@ -108,7 +108,7 @@ def _notes(facts: UpgradeFacts) -> Iterator[str]:
             "the member list in the database files was not checked (--snapshot FILE); etcd"
             f" {dotted(REQUIRED[3, 6])} and later repairs it at its start"
         )
-    blind = [m.name for m in answering(facts) if _without_variables(facts, m.id)]
+    blind = sorted(m.name for m in answering(facts) if _without_variables(facts, m.id))
     if blind:
         yield f"ETCD_* variables of {listed(blind)} are unknown; run etcdscope on the member's host"
     if configured := [member for member, one in facts.options.items() if _has_file(one)]:
