@@ -42,9 +42,66 @@ def test_a_static_pod_is_started_by_its_manifest() -> None:
 
 
 def test_talos_offers_no_shell_and_no_etcdctl() -> None:
-    (step,) = fit_to("talos", RUNBOOKS["member-down"][2:3])
+    runs = [step.run for step in fit_to("talos", RUNBOOKS["member-down"])]
 
-    assert step.run == "talosctl -n {healthy_node} etcd remove-member {member_id}"
+    assert "talosctl -n {healthy_node} etcd remove-member {member_id}" in runs
+
+
+REPLACING = [
+    *("member-down", "wal-corrupt", "backend-corrupt", "raft-state-rolled-back", "split-brain"),
+    *("data-diverged", "alarm-corrupt", "auth-diverged", "data-dir-empty", "cluster-id-mixed"),
+]
+REJOINS = {
+    "k3s": "kubectl delete node cp-2",
+    "rke2": "systemctl start rke2-server",
+    "k0s": "k0s etcd leave --peer-address 10.0.0.2",
+    "talos": "talosctl -n cp-2 reset",
+    "openshift": """-p '{"spec":{"forceRedeploymentReason":"replace-member"}}\'""",
+    "bitnami": "member add m2 --peer-urls=http://10.0.0.2:2380 && kubectl delete pvc data-m2",
+}
+M2 = {
+    "member": "m2",
+    "member_node": "cp-2",
+    "peer_host": "10.0.0.2",
+    "peer_url": "http://10.0.0.2:2380",
+}
+
+
+def printed(name: str, cause: str) -> str:
+    values = defaultdict(lambda: "VALUE", M2)
+    steps = fit_to(name, RUNBOOKS[cause])
+    return "\n".join(f"{step.say} $ {step.run}".format_map(values) for step in steps)
+
+
+@pytest.mark.parametrize("cause", REPLACING)
+@pytest.mark.parametrize("name", REJOINS)
+def test_a_member_is_replaced_as_the_place_does_it_and_never_the_only_one(
+    name: str, cause: str
+) -> None:
+    _, _, after = printed(name, cause).partition("Never replace a cluster's only member")
+
+    assert REJOINS[name] in after
+    assert "--initial-cluster-state" not in after
+
+
+def test_the_condition_of_a_replacement_survives() -> None:
+    assert "Only if its disk is lost, and the other members" in printed("k3s", "member-down")
+
+
+@pytest.mark.parametrize("name", REJOINS)
+def test_a_lost_quorum_is_recovered_as_the_place_does_it(name: str) -> None:
+    assert "etcdutl" not in printed(name, "quorum-lost")
+
+
+def test_no_node_is_rebooted_only_because_its_lease_has_ended() -> None:
+    assert [step for step in fit_to("talos", RUNBOOKS["quorum-lost"]) if "{node}" in step.run] == []
+
+
+@pytest.mark.parametrize("name", ["", *places()])
+def test_a_runbook_that_prints_data_dir_says_what_it_is(name: str) -> None:
+    texts = [printed(name, cause) for cause in RUNBOOKS]
+
+    assert [text for text in texts if "DATA_DIR" in text and "DATA_DIR is " not in text] == []
 
 
 def _kubernetes(*, pod: str = "", distribution: str = "") -> dict[str, Signals]:

@@ -11,6 +11,7 @@ from etcdscope.model.cluster import Alarm
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.reading import Failure
+from etcdscope.model.repair import Rejoin
 from etcdscope.model.signal import (
     ALARMS,
     APPLIED_INDEX,
@@ -33,11 +34,12 @@ REPLACE = (
         "for e in $(echo {endpoints} | tr , ' '); do etcdctl --endpoints $e snapshot save"
         " snapshot-$(echo $e | tr -dc a-z0-9).db; done",
     ),
-    Step(
+    Rejoin(
         "Move leadership away from the wrong member, then remove it.",
         "etcdctl --endpoints {endpoints} member remove {member_id}",
+        when="you know that this member has the wrong data",
     ),
-    Step("Delete its data directory and add it as a new member; the leader sends it the data."),
+    Rejoin("Delete its data directory and add it as a new member; the leader sends it the data."),
 )
 
 

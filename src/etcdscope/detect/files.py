@@ -16,6 +16,7 @@ from etcdscope.model.logs import (
     WAL_CORRUPT,
     LogEvent,
 )
+from etcdscope.model.repair import Rejoin
 from etcdscope.model.signal import LOG_EVENT
 from etcdscope.model.window import Window
 
@@ -26,16 +27,16 @@ _REPLACE = (
         "etcdctl --endpoints {endpoints} endpoint health",
     ),
     Step("Save a snapshot.", "etcdctl --endpoints {leader_url} snapshot save before-repair.db"),
-    Step(
+    Rejoin(
         "Remove the damaged member; the others have all committed data.",
         "etcdctl --endpoints {leader_url} member remove {member_id}",
     ),
-    Step("Move its data directory away, and keep it for the analysis."),
-    Step(
+    Rejoin("Move its data directory away, and keep it for the analysis."),
+    Rejoin(
         "Add it again.",
         "etcdctl --endpoints {leader_url} member add {member} --peer-urls {peer_url}",
     ),
-    Step(
+    Rejoin(
         "Start it with an empty data directory and --initial-cluster-state=existing. The leader"
         " sends it all data."
     ),

@@ -11,6 +11,7 @@ from etcdscope.model.formatting import ago
 from etcdscope.model.incident import Step
 from etcdscope.model.logs import CLUSTER_ID_MISMATCH
 from etcdscope.model.persisted import IdentityChange
+from etcdscope.model.repair import Rejoin
 from etcdscope.model.signal import (
     CLUSTER_ID,
     COMMITTED_INDEX,
@@ -111,11 +112,12 @@ def _last(window: Window, what: str) -> IdentityChange | None:
     " cluster. The cluster has one voter less.",
     runbook=(
         Step("Stop this etcd. Check that its volume is mounted and --data-dir points to it."),
-        Step(
+        Rejoin(
             "If the data is lost: remove the old member, then run member add.",
             "etcdctl --endpoints {endpoints} member remove {member_id}",
+            when="its data is lost",
         ),
-        Step("Start it with an empty data directory and --initial-cluster-state=existing."),
+        Rejoin("Start it with an empty data directory and --initial-cluster-state=existing."),
     ),
 )
 def data_dir_empty(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -281,9 +283,10 @@ def member_id_duplicate(window: Window, limits: Limits) -> Iterator[Finding]:
             "etcdctl --endpoints {endpoints} endpoint status -w fields | grep -i cluster",
         ),
         Step("If the endpoint list mixes two clusters, correct the list."),
-        Step(
+        Rejoin(
             "If the member was bootstrapped by mistake: stop it, set its data directory aside, and"
-            " add it as a new member."
+            " add it as a new member.",
+            when="the member was bootstrapped by mistake",
         ),
     ),
 )

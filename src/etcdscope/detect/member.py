@@ -44,6 +44,7 @@ from etcdscope.detect.facts.voters import voters
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.reading import Failure
+from etcdscope.model.repair import Rejoin
 from etcdscope.model.signal import (
     MEMBER_LIST,
     OOM_KILLS,
@@ -76,9 +77,10 @@ NEXT_POLL = 0.8
     runbook=(
         Step("Find out why it stopped.", "journalctl -u etcd -n 50   # on the host of {member}"),
         Step("Start it again, with its data directory as it is.", "systemctl start etcd"),
-        Step(
+        Rejoin(
             "Only if its disk is lost: remove the member, then add it as a new one.",
             "etcdctl --endpoints {endpoints} member remove {member_id}",
+            when="its disk is lost",
         ),
     ),
 )

@@ -22,6 +22,7 @@ from etcdscope.model.formatting import host, listed
 from etcdscope.model.incident import Step
 from etcdscope.model.kubernetes import ETCD
 from etcdscope.model.reading import Failure
+from etcdscope.model.repair import Recover
 from etcdscope.model.signal import (
     ASKED_EVERY,
     LEADER,
@@ -61,7 +62,7 @@ PAUSE = 1.8
             "Before you try anything else, copy the data of a surviving member.",
             "cp -a DATA_DIR DATA_DIR.before",
         ),
-        Step(
+        Recover(
             "Only if a majority of disks is lost: restore from the member with the highest"
             " term and index.",
             "etcdutl snapshot restore …",

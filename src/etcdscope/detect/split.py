@@ -13,6 +13,7 @@ from etcdscope.detect.facts.leader import has_quorum, leader
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.repair import Rejoin
 from etcdscope.model.signal import LINEARIZABLE_OK, MEMBER_LIST, RAFT_STATE, RAFT_TERM
 from etcdscope.model.window import Window
 
@@ -36,7 +37,7 @@ from etcdscope.model.window import Window
             "cp -a DATA_DIR DATA_DIR.split   # on {member}",
         ),
         Step("Do not reconnect the two before: the leader with the higher term deposes the other."),
-        Step(
+        Rejoin(
             "Remove the member, then add it again with an empty data directory.",
             "etcdctl --endpoints {leader_url} member remove {member_id}",
         ),

@@ -30,9 +30,8 @@ def blanks(window: Window) -> Mapping[str, Values]:
     for member in window.members:
         another = next((node for one, node in healthy.items() if one != member.id), "")
         own = _of_member(member, dialled.get(member.id, ""))
-        found[member.id] = (
-            common | own | _known(node=nodes.get(member.id, ""), healthy_node=another)
-        )
+        node = nodes.get(member.id, "")
+        found[member.id] = common | own | _known(node=node, member_node=node, healthy_node=another)
     return found
 
 
