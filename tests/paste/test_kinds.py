@@ -52,3 +52,20 @@ def test_a_place_keeps_the_space_behind_a_program() -> None:
 
 def test_no_situation_is_called_over_by_its_rank_alone() -> None:
     assert [name for name, entry in situations().items() if entry.rank == PASSED] == []
+
+
+REFUSED = "http: TLS handshake error from 10.0.0.7:4711: remote error: tls: bad certificate"
+SUPERVISOR = f'time="2024-01-02T03:04:05Z" level=info msg="Cluster-Http-Server {REFUSED}"'
+
+
+@pytest.mark.parametrize(
+    ("text", "name"),
+    [
+        (SUPERVISOR, "k3s-node-tries-system-ca"),
+        (f"Client of etcd: {REFUSED}", "our-certificate-refused-by-client"),
+        (f"{SUPERVISOR}\netcd: {REFUSED}", "our-certificate-refused-by-client"),
+        (f"{SUPERVISOR}\npublish error: etcdserver: request timed out", "cannot-announce-itself"),
+    ],
+)
+def test_only_the_lines_of_the_supervisor_of_k3s_are_skipped(text: str, name: str) -> None:
+    assert answer(text).name == name

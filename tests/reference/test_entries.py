@@ -179,7 +179,7 @@ def test_no_step_removes_a_member_without_a_condition() -> None:
 def test_a_situation_has_a_name_of_its_own_and_patterns_that_compile() -> None:
     assert not situations().keys() & (messages().keys() | CAUSES)
     for entry in situations().values():
-        Patterns([*entry.lines, *entry.also, *entry.unless, *entry.over])
+        Patterns([*entry.lines, *entry.also, *entry.unless, *entry.over, *entry.skips])
 
 
 def test_every_kind_that_detectors_ask_for_is_an_entry() -> None:

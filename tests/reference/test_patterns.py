@@ -15,7 +15,7 @@ MESSAGES = [regex(pattern) for one in messages().values() for pattern in one.pat
 SITUATIONS = [
     pattern
     for one in situations().values()
-    for pattern in (*one.lines, *one.also, *one.unless, *one.over)
+    for pattern in (*one.lines, *one.also, *one.unless, *one.over, *one.skips)
 ]
 PLACES = [pattern for one in places().values() for pattern in one.seen]
 TEXTS = [

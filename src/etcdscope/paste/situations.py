@@ -41,6 +41,9 @@ def matches(evidence: PastedText) -> Iterable[Match]:
     texts = [(lines, {at for _, found in lines for at in found}) for lines in (shown, prose)]
     for name, entry in situations().items():
         shown, anywhere = texts[entry.question]
+        if anywhere & (skipped := _positions(entry.skips)):
+            shown = [(line, fits) for line, fits in shown if not fits & skipped]
+            anywhere = {at for _, fits in shown for at in fits}
         wanted = _positions(entry.lines)
         found = [
             (line, min(fitting))
@@ -83,7 +86,9 @@ def command(text: str, values: Mapping[str, str]) -> str:
 @cache
 def _known() -> Mapping[str, int]:
     """Return every pattern of the table with its position."""
-    every = (p for e in situations().values() for p in (*e.lines, *e.also, *e.unless, *e.over))
+    every = (
+        p for e in situations().values() for p in e.lines + e.also + e.unless + e.over + e.skips
+    )
     return {pattern: at for at, pattern in enumerate(dict.fromkeys(every))}
 
 

@@ -166,6 +166,10 @@ class SituationEntry(Entry, frozen=True):
         _Patterns, Meta(description="Each must fit some line of the text as well.")
     ] = ()
     unless: Annotated[_Patterns, Meta(description="None may fit any line of the text.")] = ()
+    skips: Annotated[
+        _Patterns,
+        Meta(description="A line that one of them fits counts for no pattern of this entry."),
+    ] = ()
     over: Annotated[
         _Patterns, Meta(description="A later line that one of them fits shows that it has passed.")
     ] = ()
