@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 from tests.diagnose.upgrade.facts import BACKUP, M1, READY, started
@@ -11,7 +12,7 @@ from etcdscope.app.upgrading import with_backup_read, with_deployment
 from etcdscope.diagnose.upgrade.judge import judge
 from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.incident import Level, Step
-from etcdscope.model.upgrade import StoredMembers
+from etcdscope.model.upgrade import StartOptions, StoredMembers
 
 
 @pytest.mark.parametrize(("member", "level"), [(M1, Level.OK), ("abc", Level.CRITICAL)])
@@ -77,3 +78,22 @@ def test_the_runbook_of_an_incident_is_not_fitted_twice() -> None:
     (check,) = judge(with_deployment(replace(READY, incidents=(full,)), "kubeadm")).checks
 
     assert check.steps == runbook
+
+
+@pytest.mark.parametrize(
+    ("how", "port", "wanted"),
+    [
+        ({"in_docker": True}, 2379, "docker pull"),
+        ({"in_docker": True, "program": "/opt/bitnami/etcd/bin/etcd"}, 2379, "docker pull"),
+        ({"in_docker": True, "program": "/bin/k3s"}, 2379, "release of k3s"),
+        ({"variables": {"data-dir": "/rootfs/mnt/master-vol-1/data/a"}}, 2379, "kops edit"),
+        ({"program": "/opt/etcd-v3.5.33/etcd"}, 4001, "kops edit"),
+        ({"program": "/opt/etcd-v3.5.33/etcd"}, 2379, "systemctl start etcd"),
+    ],
+)
+def test_docker_and_kops_are_places(how: dict[str, Any], port: int, wanted: str) -> None:
+    members = tuple(replace(m, endpoint=f"https://{m.name}:{port}") for m in READY.verdict.members)
+    options = {member.id: StartOptions({}, **how) for member in members}
+    facts = replace(READY, verdict=replace(READY.verdict, members=members), options=options)
+
+    assert wanted in " ".join(f"{s.say} {s.run}" for s in judge(with_deployment(facts)).steps)

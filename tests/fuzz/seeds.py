@@ -193,6 +193,7 @@ _MADE = {
     "kubernetes-objects": _kubernetes_objects,
     "certificate": _certificate,
     "kubeconfig": _kubeconfig,
+    "etcd-config-file": lambda: iter([b"name: m1\nenable-v2: true\nlog-outputs: [stderr]\n"]),
     "settings": _settings,
     "database-file": _database,
     "v2-files": _v2,

@@ -28,6 +28,7 @@ from etcdscope.etcd import answers, mvcc
 from etcdscope.etcd.bolt.file import FileError
 from etcdscope.etcd.certificates import read_certificate
 from etcdscope.etcd.channel import MAX_ANSWER_BYTES, message_of
+from etcdscope.etcd.config_file import file_settings
 from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.errors import EtcdError, SettingsError
 from etcdscope.etcd.gateway import Gateway
@@ -321,6 +322,11 @@ def paste(data: bytes) -> None:
 def kubeconfig(data: bytes) -> None:
     with file(data) as path, suppress(SettingsError):
         kube.of_files([path])
+
+
+@target()
+def etcd_config_file(data: bytes) -> None:
+    file_settings(data)
 
 
 @target()

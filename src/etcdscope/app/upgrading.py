@@ -13,6 +13,7 @@ from msgspec import structs
 
 from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
 from etcdscope.app.checking import check
+from etcdscope.app.local_members import with_surroundings
 from etcdscope.app.settings import Settings
 from etcdscope.clock import SystemClock
 from etcdscope.detect.facts.nodes import fact, pods
@@ -29,7 +30,7 @@ from etcdscope.etcd.settings import Security
 from etcdscope.etcd.stored_members import stored_members
 from etcdscope.model.incident import MemberState, Step
 from etcdscope.model.kubernetes import ETCD, BackupJob, BackupSnapshot
-from etcdscope.model.place import place_by_flags
+from etcdscope.model.place import BITNAMI, DOCKER, KOPS, place_by_flags
 from etcdscope.model.signal import HASHED, PROC_PID
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_BACKUP_JOBS
 from etcdscope.model.upgrade import (
@@ -44,6 +45,7 @@ from etcdscope.paste.place import fitted
 from etcdscope.reference import places, step
 from etcdscope.sources.hashes import DENIED
 from etcdscope.sources.pages import page_url
+from etcdscope.sources.procfs.files import Files
 from etcdscope.sources.start_options import (
     LocalMember,
     StoredFiles,
@@ -90,8 +92,7 @@ async def upgrade(
 
 def with_deployment(facts: UpgradeFacts, name: str = "") -> UpgradeFacts:
     """Add how etcd runs: in the place of that name, else by its command line, else by systemd."""
-    words = (word for one in facts.options.values() for word in (one.program, *one.flags.values()))
-    entry = places()[name or place_by_flags(words) or "systemd"]
+    entry = places()[_place(facts, name)]
     commands = structs.replace(entry, flags="")  # the checks say that in a step of their own
 
     def fit(steps: tuple[Step, ...]) -> tuple[Step, ...]:
@@ -99,7 +100,25 @@ def with_deployment(facts: UpgradeFacts, name: str = "") -> UpgradeFacts:
         return tuple(Step(s.say, _BLANK.sub(lambda blank: blank[1].upper(), s.run)) for s in done)
 
     install = tuple(map(step, entry.install))
-    return replace(facts, deployment=Deployment(entry.flags, install, entry.rolls, fit))
+    return replace(facts, deployment=Deployment(entry.flags, install, entry.rolls, fit, entry.sets))
+
+
+def _place(facts: UpgradeFacts, name: str) -> str:
+    started = facts.options.values()
+    name = name or place_by_flags(
+        word
+        for one in started
+        for word in (one.program, *one.flags.values(), *(one.variables or {}).values())
+    )
+    if name in ("", BITNAMI) and any(one.in_docker for one in started):  # its image, not its chart
+        return DOCKER
+    return name or (KOPS if _by_etcd_manager(facts) else "systemd")
+
+
+def _by_etcd_manager(facts: UpgradeFacts) -> bool:
+    """From another host only this shows: kOps' path of etcd, no flag at all, and kOps' ports."""
+    bare = any(o.program.startswith("/opt/etcd-v") and not o.flags for o in facts.options.values())
+    return bare and any(m.endpoint.endswith((":4001", ":4002")) for m in facts.verdict.members)
 
 
 def _of_window(facts: UpgradeFacts, window: Window) -> UpgradeFacts:
@@ -181,13 +200,15 @@ async def _auth_on(endpoint: str, security: Security) -> bool | None:
 async def _of_this_machine(
     facts: UpgradeFacts, window: Window
 ) -> tuple[UpgradeFacts, list[StoredFiles]]:
-    """Add the variables of the members that run here; return what their directories hold."""
+    """Add the settings of the members that run here; return what their directories hold."""
     options, files = dict(facts.options), []
     for member in window.members:
         if pid := int(window.number(member.id, PROC_PID) or 0):
             local = LocalMember(member.id, pid)
             if found := await in_thread(local.options):
-                options[member.id] = found
+                options[member.id] = await in_thread(
+                    partial(with_surroundings, found, pid, Files())
+                )
             files.append(await in_thread(local.files))
     return replace(facts, options=options), files
 

@@ -9,6 +9,9 @@ from typing import Final
 KUBEADM: Final = "kubeadm"
 K3S: Final = "k3s"
 OPENSHIFT: Final = "openshift"
+BITNAMI: Final = "bitnami"
+DOCKER: Final = "docker"
+KOPS: Final = "kops"
 # In an etcd's command line. The first that fits counts.
 _PATHS: Final[Mapping[str, str]] = {
     "/rancher/k3s/": K3S,
@@ -17,7 +20,8 @@ _PATHS: Final[Mapping[str, str]] = {
     "/var/lib/k0s/": "k0s",
     "/system/secrets/etcd": "talos",
     "/etc/kubernetes/static-pod-": OPENSHIFT,
-    "/bitnami/": "bitnami",
+    "/bitnami/": BITNAMI,
+    "/rootfs/mnt/": KOPS,  # where etcd-manager finds the volume of a member
     "/microk8s/": "microk8s",
     "/etc/kubernetes/pki/": KUBEADM,
     "/var/lib/minikube/certs/": KUBEADM,

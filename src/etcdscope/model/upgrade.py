@@ -8,6 +8,10 @@ from msgspec import Struct
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.incident import Incident, Level, Step, Verdict
 from etcdscope.model.kubernetes import BackupSnapshot
+from etcdscope.model.place import K3S, place_by_flags
+
+# k3s writes it at every start for the etcd inside its process (pkg/etcd in k3s).
+_K3S_FILE = "/var/lib/rancher/k3s/server/db/etcd/config"
 
 
 @dataclass(frozen=True, slots=True)
@@ -16,12 +20,21 @@ class StartOptions:
 
     ``flags``: its command line without secrets. ``variables``: its ETCD_* by the flag's name; None
     where the environment could not be read. ``program``: the first word of the command line.
+    ``settings``: those of its configuration file; None where none was read.
     """
 
     flags: Mapping[str, str]
     variables: Mapping[str, str] | None = None
     program: str = ""
     source: str = ""
+    settings: Mapping[str, str] | None = None
+    in_docker: bool = False
+
+    @property
+    def config_file(self) -> str:
+        """Return the file whose settings etcd takes instead of flags and variables, if any."""
+        named = self.flags.get("config-file") or (self.variables or {}).get("config-file", "")
+        return named or (_K3S_FILE if place_by_flags([self.program]) == K3S else "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,12 +72,14 @@ class Deployment(Struct, frozen=True):
 
     ``flags``: a sentence on where they are set. ``install``: the steps that install RELEASE on a
     member, or on all if the place ``rolls`` by itself. ``fit``: gives steps the place's commands.
+    ``sets``: settings that the place writes itself, to fit the etcd that it ships.
     """
 
     flags: str = ""
     install: tuple[Step, ...] = ()
     rolls: bool = False
     fit: Callable[[tuple[Step, ...]], tuple[Step, ...]] = tuple
+    sets: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

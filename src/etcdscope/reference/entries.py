@@ -278,6 +278,10 @@ class PlaceEntry(Entry, frozen=True):
         Meta(description="Steps of steps/situations.toml by name, as they are done here."),
     ] = {}
     flags: Annotated[str, Meta(description="Where etcd's flags are set.")] = ""
+    sets: Annotated[
+        tuple[str, ...],
+        Meta(description="Settings that it writes itself: `upgrade` leaves them to it."),
+    ] = ()
     install: Annotated[
         tuple[str, ...], Meta(description="The steps of `upgrade` that install etcd RELEASE.")
     ] = ()

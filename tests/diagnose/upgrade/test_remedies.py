@@ -51,7 +51,11 @@ def test_the_flags_to_look_for_are_named_where_they_cannot_be_read() -> None:
     "options", [started({"config-file": "/etc/etcd.yaml"}), started({}, program="/usr/bin/k3s")]
 )
 def test_a_configuration_file_does_not_pass_as_checked(options: object) -> None:
-    assert "configuration file of m1 was not checked" in advice(**ON_36, options=options)
+    checks = judged(**ON_36, options=options).checks
+
+    assert [one.level for one in checks if "file of m1 was not checked" in one.summary] == [
+        Level.UNKNOWN
+    ]
 
 
 def test_v2_keys_are_deleted_at_the_cluster_and_without_an_old_etcdctl() -> None:

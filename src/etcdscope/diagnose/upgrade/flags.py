@@ -12,7 +12,7 @@ from etcdscope.diagnose.upgrade.seen import answering, labels, oldest
 from etcdscope.diagnose.upgrade.steps import set_flags
 from etcdscope.model.formatting import listed
 from etcdscope.model.incident import Level, Step
-from etcdscope.model.upgrade import Check, UpgradeFacts
+from etcdscope.model.upgrade import Check, StartOptions, UpgradeFacts
 
 GATES = "--feature-gates="
 _GATE = f"{GATES}{{}}=true"
@@ -137,7 +137,7 @@ def _refused(facts: UpgradeFacts, minor: Minor) -> dict[tuple[str, str], list[st
         for (name, value), successor in REFUSED_VALUES.get(minor, {}).items():
             if options.flags.get(name) == value:
                 found[f"--{name}={value}", successor].append(member)
-            elif (options.variables or {}).get(name) == value:
+            elif _variables(options).get(name) == value:
                 found[f"{_variable(name)}={value}", successor].append(member)
     return dict(sorted(found.items()))
 
@@ -179,8 +179,24 @@ def _refusal(
 
 
 def _ignored(facts: UpgradeFacts, minor: Minor) -> dict[str, str]:
-    given = {n: v for one in facts.options.values() for n, v in (one.variables or {}).items()}
-    return {n: _with_value(n, new, given[n]) for n, new in GONE[minor].items() if n in given}
+    given = {n: v for one in facts.options.values() for n, v in _variables(one).items()}
+    return lost(facts, minor, given)
+
+
+def lost(facts: UpgradeFacts, minor: Minor, given: Mapping[str, str]) -> dict[str, str]:
+    """Return the settings that stop working with a version, and what replaces them."""
+    return {
+        name: _with_value(name, new, given[name])
+        for name, new in GONE[minor].items()
+        if given.get(name)
+        and name not in facts.deployment.sets
+        and (new or given[name].lower() not in ("false", "off"))
+    }
+
+
+def _variables(options: StartOptions) -> Mapping[str, str]:
+    """With a configuration file etcd uses none of them."""
+    return {} if options.config_file else options.variables or {}
 
 
 def _variable(flag: str) -> str:

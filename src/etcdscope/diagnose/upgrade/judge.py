@@ -4,15 +4,14 @@ from collections.abc import Callable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from etcdscope.diagnose.upgrade import flags, health, stores, versions
+from etcdscope.diagnose.upgrade import config_files, flags, health, stores, versions
 from etcdscope.diagnose.upgrade.releases import REQUIRED, dotted, path
-from etcdscope.diagnose.upgrade.seen import answering, labels, newest, oldest
+from etcdscope.diagnose.upgrade.seen import answering, newest, oldest
 from etcdscope.diagnose.upgrade.seen import versions as versions_of
 from etcdscope.diagnose.upgrade.steps import install, save
 from etcdscope.model.formatting import listed
 from etcdscope.model.incident import Level
-from etcdscope.model.place import K3S, place_by_flags
-from etcdscope.model.upgrade import Check, StartOptions, UpgradeFacts, UpgradeReport
+from etcdscope.model.upgrade import Check, UpgradeFacts, UpgradeReport
 
 CHECKS: tuple[Callable[[UpgradeFacts], Iterator[Check]], ...] = (
     health.incidents,
@@ -27,6 +26,7 @@ CHECKS: tuple[Callable[[UpgradeFacts], Iterator[Check]], ...] = (
     stores.members,
     stores.v2_data,  # needs --enable-v2
     flags.flags,
+    config_files.settings,
     stores.v2_requests,  # must not come again
     versions.minor_first,
     versions.target,
@@ -111,25 +111,14 @@ def _notes(facts: UpgradeFacts) -> Iterator[str]:
     blind = [m.name for m in answering(facts) if _without_variables(facts, m.id)]
     if blind:
         yield f"ETCD_* variables of {listed(blind)} are unknown; run etcdscope on the member's host"
-    if configured := [member for member, one in facts.options.items() if _has_file(one)]:
-        yield (
-            f"the configuration file of {labels(facts, configured)} was not checked; etcd ignores"
-            " the settings there that it no longer knows"
-        )
     if len(facts.verdict.members) == 1:
         yield "a single member: etcd is down for some seconds while it restarts"
     yield "keep all data directories: the upgrade needs them"
 
 
-def _has_file(options: StartOptions) -> bool:
-    """k3s writes such a file for the etcd inside its process."""
-    named = "config-file" in {*options.flags, *(options.variables or ())}
-    return named or place_by_flags([options.program]) == K3S
-
-
 def _without_variables(facts: UpgradeFacts, member: str) -> bool:
     options = facts.options.get(member)
-    return options is not None and options.variables is None
+    return options is not None and options.variables is None and not options.config_file
 
 
 def _backwards(facts: UpgradeFacts, name: str) -> UpgradeReport:

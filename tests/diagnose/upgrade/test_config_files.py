@@ -1,0 +1,53 @@
+"""What a newer etcd makes of the settings in a configuration file."""
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from tests.diagnose.upgrade.facts import READY, started
+from tests.diagnose.upgrade.test_judge import ON_36, judged
+from tests.diagnose.upgrade.test_remedies import CORRUPT_CHECK, ON_34, advice
+
+from etcdscope.app.upgrading import with_deployment
+from etcdscope.diagnose.upgrade.judge import judge
+from etcdscope.model.incident import Level
+
+FILE = {"config-file": "/etc/etcd.yaml"}
+SAMPLE = {"enable-v2": "false", "proxy": "off", "proxy-dial-timeout": "1000", "discovery": ""}
+
+
+@pytest.mark.parametrize(
+    ("cluster", "settings", "expected"),
+    [
+        pytest.param({}, None, {"settings-unread": Level.UNKNOWN}, id="not read"),
+        pytest.param({}, SAMPLE, {}, id="what is off may go"),
+        pytest.param({}, {"enable-v2": "true"}, {"settings-ignored": Level.WARNING}, id="v2"),
+        pytest.param(ON_34, {"logger": "capnslog"}, {"settings-refused": Level.CRITICAL}, id="log"),
+    ],
+)
+def test_a_setting_is_judged_as_etcd_reads_the_file(
+    cluster: dict[str, Any], settings: dict[str, str] | None, expected: dict[str, Level]
+) -> None:
+    checks = judged(**cluster, options=started(FILE, settings=settings)).checks
+
+    assert {one.id: one.level for one in checks if one.id.startswith("settings")} == expected
+
+
+def test_the_successor_is_written_as_a_key_of_the_file() -> None:
+    options = started(FILE, settings={CORRUPT_CHECK: "true"})
+
+    assert "`feature-gates: InitialCorruptCheck=true`" in advice(**ON_36, options=options)
+
+
+def test_variables_do_not_count_beside_a_file() -> None:
+    options = started(FILE, settings={}, variables={"v2-deprecation": "not-yet"})
+
+    assert judged(options=options).level is Level.OK
+
+
+def test_what_k3s_writes_itself_is_left_to_k3s() -> None:
+    options = started({}, program="/usr/bin/k3s", settings={CORRUPT_CHECK: "true"})
+    changes: dict[str, Any] = {**ON_36, "options": options}
+    report = judge(with_deployment(replace(READY, **changes)))
+
+    assert [one.id for one in report.checks if one.id.startswith("settings")] == []
