@@ -14,7 +14,7 @@ from etcdscope.paste.marks import unmarked
 from etcdscope.paste.outputs import Printed, printed
 from etcdscope.paste.place import fitted, place_of, with_placeholders, without_removal
 from etcdscope.paste.situations import Match, command, filled
-from etcdscope.paste.troubles import HARMLESS, PASSED, Trouble, troubles
+from etcdscope.paste.troubles import HARMLESS, PASSED, Trouble, reason_first, troubles
 from etcdscope.reference import brief, situations, step
 from etcdscope.reference.entries import (
     Entry,
@@ -110,11 +110,11 @@ def _of_output(output: Printed, text: str, evidence: PastedText) -> Diagnosis:
     members = len(voters) if output.kind == "members" or len(voters) > 1 else 0
     found = [Trouble(situations()[name].rank, Match(name, (), values), [])]
     raised, _ = troubles(PastedText.of("\n".join(_alarms(output))))
-    beside = [
-        one
-        for one in troubles(evidence if len(evidence.head) >= HEAD else PastedText.of(text))[0]
-        if one.rank > max(found[0].rank, _WORTH) and not _repeats_etcdctl(one.entry)
-    ]
+    logged, _ = troubles(evidence if len(evidence.head) >= HEAD else PastedText.of(text))
+    _, *logged = reason_first([*found, *(t for t in logged if not _repeats_etcdctl(t.entry))])
+    beside = sorted(
+        (one for one in logged if one.rank > max(found[0].rank, _WORTH)), key=lambda t: -t.rank
+    )
     if raised and raised[0].rank > found[0].rank - 10:
         found = raised[:1]
     elif beside:  # a log, or the error that made somebody ask for the status

@@ -57,10 +57,10 @@ def recognised(line: ParsedLine) -> Recognised | None:
     found = _of_etcd(line)
     if (cause := _of_others(line)) and is_reason(cause):
         return cause._replace(rank=max(cause.rank, _REASON, found.rank if found else 0))
-    by_system = found and _by_system(found)
-    other = cause if not found or by_system or found.rank <= _NO_ANSWER else None
+    general = found and by_system(found)
+    other = cause if not found or general or found.rank <= _NO_ANSWER else None
     ranked = sorted(filter(None, (found, other)), key=lambda one: one.rank)
-    best = other if by_system and other else next(reversed(ranked), None)
+    best = other if general and other else next(reversed(ranked), None)
     if (best is None or only_fails(best)) and (inner := _error_of_etcd(line)):
         return inner if best is None or not only_fails(inner) else best
     quotes = not line.level or line.by == CLIENT or (line.level == "error" and not line.stamp)
@@ -85,7 +85,7 @@ def only_fails(found: Recognised) -> bool:
     entry = found.entry
     if not isinstance(entry, ErrorEntry):
         return False
-    return found.name.endswith(_VAGUE) or (entry.vague > 0 and not _by_system(found))
+    return found.name.endswith(_VAGUE) or (entry.vague > 0 and not by_system(found))
 
 
 def _error_of_etcd(line: ParsedLine) -> Recognised | None:
@@ -117,7 +117,7 @@ def _carried(line: ParsedLine) -> list[str]:
     return [str(line.fields[name]) for name in _CAUSES if line.fields.get(name)]
 
 
-def _by_system(found: Recognised) -> bool:
+def by_system(found: Recognised) -> bool:
     """Return whether this is "connection refused" and the like: who met it says more."""
     return found.table == "errors" and errors()[found.name].said_by == "the system"
 
@@ -141,7 +141,7 @@ def _of_etcd(line: ParsedLine) -> Recognised | None:
     for text in carried:
         if found := _within(text, line.level):
             # What could not be done says more than "i/o timeout".
-            if _by_system(found) and errors()[found.name].vague and _says_what_failed(name):
+            if by_system(found) and errors()[found.name].vague and _says_what_failed(name):
                 return Recognised("messages", name, max(found.rank, _rank(name, line.level)))
             return found
     inner = None if name != UNKNOWN and messages()[name].steps else _within(line.text, line.level)

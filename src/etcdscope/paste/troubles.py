@@ -6,7 +6,7 @@ from typing import Final, NamedTuple, cast
 
 from etcdscope.model.logs import ENDING, SERIOUS
 from etcdscope.paste.evidence import PastedText, SeenLine
-from etcdscope.paste.recognised import Recognised, is_reason, only_fails, recognised
+from etcdscope.paste.recognised import Recognised, by_system, is_reason, only_fails, recognised
 from etcdscope.paste.situations import Match, matches
 from etcdscope.reference import situations
 from etcdscope.reference.entries import Entry, SituationEntry
@@ -29,6 +29,8 @@ _PROBER_SILENT: Final = 15.0  # seconds
 # etcd refuses such a change because of another trouble, which its whole log shows too.
 _REFUSAL: Final = re.compile(r"rejecting member (?:add|remove|promote)")
 _CONSEQUENCE: Final = 30
+_ENDED: Final = "start-ended"  # "failed to start etcd", which systemd writes too
+_API: Final = re.compile(r":(?:644[34]|9345)\b")  # the API server, and the supervisor of RKE2
 # From this rank on a trouble may last without another line, as an alarm does.
 _LASTING: Final = 80
 _CRASH, _CANNOT_RUN = 74, 90
@@ -61,6 +63,8 @@ def troubles(evidence: PastedText) -> tuple[list[Trouble], list[SeenLine]]:
     if others := [one for one in exact if cast("SituationEntry", one.entry).elsewhere]:
         return others[:1], []
     entries, unknown = _entries(evidence, [one for one in exact if not _is_vague(one)])
+    failing = _signatures([one for one in exact if _is_vague(one)])
+    entries = [t for t in entries if t.what.name != _ENDED or not _signatures([t]) <= failing]
     known = _signatures([one for one in entries if one.rank >= HARMLESS])
     known |= _signatures([one for one in exact if one.rank < HARMLESS])
     found = [*exact, *entries, *(one for one in general if not _signatures([one]) <= known)]
@@ -71,26 +75,35 @@ def troubles(evidence: PastedText) -> tuple[list[Trouble], list[SeenLine]]:
     found = [one._replace(rank=PASSED) if _mended(one, evidence) else one for one in found]
     if evidence.total > _WHOLE_LOG:
         found = [_aged(one, evidence) for one in found]
-    found = _reason_first(found)
+    found = reason_first(found)
     return sorted(found, key=lambda one: (-one.rank, one.lines[0].number)), unexplained
 
 
 def _is_vague(trouble: Trouble) -> bool:
-    return isinstance(entry := trouble.entry, SituationEntry) and entry.vague
+    """Return whether it says what fails and not why, as a situation or as a single error."""
+    if isinstance(what := trouble.what, Match):
+        return situations()[what.name].vague
+    return only_fails(what)
 
 
-def _reason_first(found: list[Trouble]) -> list[Trouble]:
-    """Let what says why outweigh "the client cannot reach etcd"."""
+def reason_first(found: list[Trouble]) -> list[Trouble]:
+    """Let what says why outweigh "the client cannot reach etcd" and "the pod crashes".
+
+    Ranks cannot do that: a symptom is often fatal for its program, and its cause only a warning.
+    """
     vague = max((one.rank for one in found if _is_vague(one)), default=0)
     why = max(filter(_says_why, found), key=lambda one: one.rank, default=None)
     return [one._replace(rank=max(one.rank, vague + 1)) if one is why else one for one in found]
 
 
 def _says_why(trouble: Trouble) -> bool:
-    if isinstance(what := trouble.what, Match):
-        return trouble.rank > _CONSEQUENCE and not _is_vague(trouble)
-    least = HARMLESS if what.table == "errors" else _CONSEQUENCE
-    return trouble.rank > least and not only_fails(what)
+    if _is_vague(trouble):
+        return False
+    if isinstance(what := trouble.what, Match) or what.table == "messages":
+        return trouble.rank > _CONSEQUENCE
+    if by_system(what):  # whoever waits for the API server is refused as well
+        return trouble.rank > HARMLESS and not all(_API.search(one.whole) for one in trouble.lines)
+    return trouble.rank > HARMLESS
 
 
 def _mended(trouble: Trouble, evidence: PastedText) -> bool:

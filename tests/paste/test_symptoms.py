@@ -1,0 +1,56 @@
+"""A whole report also shows what fails because of the trouble. That never hides the cause."""
+
+import re
+
+import pytest
+from tests.paste.test_cases import answer
+
+from etcdscope.reference import situations
+
+SYMPTOMS = {
+    "k3s waits": 'level=error msg="Failed to test data store connection: context deadline exceeded"',
+    "a controller ends": "F0125 06:42:41.880363 1 controllermanager.go:293] leaderelection lost",
+    "the API server ends": "F0125 06:42:41.880363 1 instance.go:290] Error creating leases: error"
+    " creating storage factory: context deadline exceeded",
+    "the pod crashes": "etcd-0   0/1     CrashLoopBackOff   7          14m",
+    "a probe fails": "kubelet  Liveness probe failed: HTTP probe failed with statuscode: 503",
+    "the unit fails": "Jul 03 00:22:45 n1 systemd[1]: etcd.service: Failed with result 'exit-code'.",
+    "kubeadm gives up": "error execution phase check-etcd: etcd cluster is not healthy: context"
+    " deadline exceeded",
+    "etcdctl gives up": "https://10.0.0.1:2379 is unhealthy: failed to commit proposal: context"
+    " deadline exceeded\nError: unhealthy cluster",
+}
+# Causes that rank lower than these symptoms.
+CAUSES = [
+    '{"level":"warn","caller":"etcdserver/v3_server.go:897","msg":"waiting for ReadIndex response'
+    ' took too long, retrying","retry-timeout":"500ms"}',
+    '{"level":"warn","caller":"rafthttp/probing_status.go:68","msg":"prober detected unhealthy'
+    ' status","remote-peer-id":"bac29e825bf921c2","error":"dial tcp 10.0.0.2:2380: connect:'
+    ' connection refused"}',
+    "Error: etcdserver: Peer URLs already exists",
+]
+
+
+@pytest.mark.parametrize("symptom", SYMPTOMS)
+@pytest.mark.parametrize("cause", CAUSES, ids=["slow", "a peer is down", "an error"])
+def test_a_symptom_hides_no_cause(cause: str, symptom: str) -> None:
+    names = {
+        answer("\n".join(lines)).name
+        for lines in ((cause, SYMPTOMS[symptom]), (SYMPTOMS[symptom], cause))
+    }
+
+    assert names == {answer(f"{cause}\n").name}
+
+
+def test_an_api_server_that_refuses_is_no_reason_for_a_lost_lease() -> None:
+    refused = "E0125 06:42:40.1 1 event.go:9] dial tcp 10.0.0.1:6443: connect: connection refused"
+
+    assert answer(f"{refused}\n{SYMPTOMS['a controller ends']}").name != "connection refused"
+
+
+def test_a_situation_that_admits_to_know_no_reason_is_vague() -> None:
+    admits = re.compile(r"does not (?:say why|tell which)|Why stands in")
+
+    assert [
+        n for n, one in situations().items() if admits.search(one.means) and not one.vague
+    ] == []
