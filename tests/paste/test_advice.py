@@ -127,3 +127,9 @@ def test_steps_that_rke2_shares_with_k3s_do_not_say_k3s() -> None:
     steps = fitted((step(text) for one in shared for text in one.steps), places()["rke2"])
 
     assert [one.say for one in steps if "rke2" in one.run and "k3s" in one.say] == []
+
+
+def test_a_volume_is_retained_before_its_claim_is_deleted() -> None:
+    """A snapshot of the others is no backup: they may be a new, empty cluster."""
+    assert "Retain" in step("@keep-data", places()["bitnami"].replaces).run
+    assert "have your keys" in " ".join(situations()["pod-no-longer-member"].steps[:-2])
