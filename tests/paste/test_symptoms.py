@@ -8,27 +8,29 @@ from tests.paste.test_cases import answer
 from etcdscope.reference import situations
 
 SYMPTOMS = {
-    "k3s waits": 'level=error msg="Failed to test data store connection: context deadline exceeded"',
+    "k3s waits": 'level=error msg="Failed to test etcd connection: context deadline exceeded"',
     "a controller ends": "F0125 06:42:41.880363 1 controllermanager.go:293] leaderelection lost",
     "the API server ends": "F0125 06:42:41.880363 1 instance.go:290] Error creating leases: error"
     " creating storage factory: context deadline exceeded",
     "the pod crashes": "etcd-0   0/1     CrashLoopBackOff   7          14m",
     "a probe fails": "kubelet  Liveness probe failed: HTTP probe failed with statuscode: 503",
-    "the unit fails": "Jul 03 00:22:45 n1 systemd[1]: etcd.service: Failed with result 'exit-code'.",
+    "the unit fails": "systemd[1]: etcd.service: Failed with result 'exit-code'.",
     "kubeadm gives up": "error execution phase check-etcd: etcd cluster is not healthy: context"
     " deadline exceeded",
     "etcdctl gives up": "https://10.0.0.1:2379 is unhealthy: failed to commit proposal: context"
     " deadline exceeded\nError: unhealthy cluster",
 }
 # Causes that rank lower than these symptoms.
-CAUSES = [
+SLOW = (
     '{"level":"warn","caller":"etcdserver/v3_server.go:897","msg":"waiting for ReadIndex response'
-    ' took too long, retrying","retry-timeout":"500ms"}',
+    ' took too long, retrying","retry-timeout":"500ms"}'
+)
+PEER_DOWN = (
     '{"level":"warn","caller":"rafthttp/probing_status.go:68","msg":"prober detected unhealthy'
     ' status","remote-peer-id":"bac29e825bf921c2","error":"dial tcp 10.0.0.2:2380: connect:'
-    ' connection refused"}',
-    "Error: etcdserver: Peer URLs already exists",
-]
+    ' connection refused"}'
+)
+CAUSES = [SLOW, PEER_DOWN, "Error: etcdserver: Peer URLs already exists"]
 
 
 @pytest.mark.parametrize("symptom", SYMPTOMS)
@@ -54,3 +56,20 @@ def test_a_situation_that_admits_to_know_no_reason_is_vague() -> None:
     assert [
         n for n, one in situations().items() if admits.search(one.means) and not one.vague
     ] == []
+
+
+def test_an_endpoint_that_only_a_warning_names_is_no_all_clear() -> None:
+    text = (
+        '{"level":"warn","msg":"retrying of unary invoker failed","target":"endpoint://client-06/'
+        '10.0.0.9:2379","attempt":0,"error":"rpc error: code = DeadlineExceeded desc = context'
+        ' deadline exceeded"}\nhttps://10.0.0.1:2379 is healthy: successfully committed proposal:'
+        " took = 17ms"
+    )
+
+    assert "10.0.0.9:2379" in answer(text).says
+
+
+def test_the_status_of_a_build_with_a_suffix_is_read() -> None:
+    text = "https://10.0.0.1:2379, bba515b5b42ffb5c, 3.2.18+git, 1.2 GB, true, 2, 3115003\n"
+
+    assert answer(text).name == answer(text.replace("+git", "")).name

@@ -84,6 +84,11 @@ _FIELD: Final = re.compile(r'^"(\w+)" : (?!.*" : )(.*)$')
 _UNREACHED: Final = re.compile(
     r"^Failed to get the (?:status|hash) of endpoint (?P<endpoint>\S+) \((?P<error>.*)\)"
 )
+# The client's warning, which comes first: a text that was cut may lack that endpoint's own line.
+_TIMED_OUT: Final = re.compile(
+    r'"target":"[\w-]++://[^/"]*+/(?!127\.|localhost)([\w.\-]++:\d++)","attempt":\d++,'
+    r'"error":"rpc error: code = DeadlineExceeded'
+)
 # Names in JSON and fields that are not those of the table's columns in small letters.
 _FIELDS: Final[Mapping[str, str]] = {
     "dbsize": "db_size", "dbsizeinuse": "in_use", "dbsizequota": "quota",
@@ -106,7 +111,7 @@ _SIGNS: Final = (
     r"(?m)RAFT TERM|HEALTH|\bHASH\b|PEER (?:ADDRS|URLS)|MEMBER +ALARM|is (?:un)?healthy: "
     r"|\bmember \w+ is (?:healthy|unhealthy|unreachable)|: (?:name=\S* )?peerURLs="
     r"|raft_?[tT]erm|HashKV|\"(?:members|alarms|health)\"|memberID:\d+ alarm|, (?:un)?started, "
-    r"|\"(?:RaftTerm|Health)\" : |, \d+\.\d+\.\d+, .*(?:true|false), |:\d+, \d+(?:, \d+)?$"
+    r"|\"(?:RaftTerm|Health)\" : |, \d+\.\d+\.\d+[^,\s]*, .*(?:true|false), |:\d+, \d+(?:, \d+)?$"
 )
 _BETWEEN: Final = re.compile(r"\}\s*^\{", re.MULTILINE)
 _HEADERS: Final = re.compile(r'"member_id":(\d{1,20}),"revision":(\d{1,19})')
@@ -145,7 +150,19 @@ def _of_lines(lines: list[str]) -> Printed | None:
         return None
     failed = filter(None, (_UNREACHED.match(line.lstrip()) for line in lines))
     missed = {match["endpoint"]: match["error"] for match in failed}
-    return found._replace(rows=tuple(map(_WholeRow, found.rows)), unreached=missed)
+    rows = (*found.rows, *_timed_out(found, lines))
+    return found._replace(rows=tuple(map(_WholeRow, rows)), unreached=missed)
+
+
+def _timed_out(found: Printed, lines: list[str]) -> Iterator[Row]:
+    """Yield a row for each endpoint that only a warning names, where all rows are healthy."""
+    if found.kind != "health" or any(
+        r.get("health") not in ("true", "healthy") for r in found.rows
+    ):
+        return
+    for endpoint in dict.fromkeys(one for line in lines for one in _TIMED_OUT.findall(line)):
+        if not any(endpoint in row.get("endpoint", "") for row in found.rows):
+            yield {"endpoint": endpoint, "health": "false", "error": "context deadline exceeded"}
 
 
 class _WholeRow(dict[str, str]):
