@@ -48,6 +48,8 @@ _FOREIGN: Final = (
 _WAITED: Final = re.compile(r"took too long|^request stats|for read index|\(duration: [\d.]+s\)")
 _BARELY: Final = re.compile(r"took too long (?:took=|\()1\d\d(?:\.\d+)?ms")
 _ADDING: Final = re.compile(r"Adding member ([^\s=]++)=(\S++) to etcd cluster \[(.*)\]")
+_DIALLED: Final = re.compile(r"failed to connect to \{(?:https://)?([\w.\-]++):\d")
+_VALID_FOR: Final = re.compile(r"certificate is valid for (.{1,1000}?), not ([\w.\-]++)")
 _RARE: Final = 600.0  # seconds from one slow read to the next, on average
 
 
@@ -152,6 +154,15 @@ def _address_taken(evidence: PastedText) -> Mapping[str, str] | None:
     return None
 
 
+def _name_of_another_endpoint(evidence: PastedText) -> Mapping[str, str] | None:
+    """Agree if a certificate names the host that was dialled, and the client wants another."""
+    for line in evidence.lines:
+        dialled, names = _DIALLED.search(line.whole), _VALID_FOR.search(line.whole)
+        if dialled and names and dialled[1] in names[1].split(", "):
+            return {"host": dialled[1], "wanted": names[2].rstrip(".")}
+    return None
+
+
 CHECKS: Final[Mapping[str, Check]] = {
     "address-taken": _address_taken,
     "disk-stalls": measures.disk_stalls,
@@ -163,6 +174,7 @@ CHECKS: Final[Mapping[str, Check]] = {
     "free-pages": measures.free_pages,
     "live-data": _live_data,
     "many-leaders": _many_leaders,
+    "name-of-another-endpoint": _name_of_another_endpoint,
     "nearly-full": measures.nearly_full,
     "often-slow": lambda evidence: None if _rarely_slow(evidence) else {},
     "rarely-slow": lambda evidence: {} if _rarely_slow(evidence) else None,
