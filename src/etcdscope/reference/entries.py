@@ -166,6 +166,10 @@ class SituationEntry(Entry, frozen=True):
         _Patterns, Meta(description="Each must fit some line of the text as well.")
     ] = ()
     unless: Annotated[_Patterns, Meta(description="None may fit any line of the text.")] = ()
+    skips: Annotated[
+        _Patterns,
+        Meta(description="A line that one of them fits counts for no pattern of this entry."),
+    ] = ()
     over: Annotated[
         _Patterns, Meta(description="A later line that one of them fits shows that it has passed.")
     ] = ()
@@ -274,6 +278,10 @@ class PlaceEntry(Entry, frozen=True):
         Meta(description="Steps of steps/situations.toml by name, as they are done here."),
     ] = {}
     flags: Annotated[str, Meta(description="Where etcd's flags are set.")] = ""
+    sets: Annotated[
+        tuple[str, ...],
+        Meta(description="Settings that it writes itself: `upgrade` leaves them to it."),
+    ] = ()
     install: Annotated[
         tuple[str, ...], Meta(description="The steps of `upgrade` that install etcd RELEASE.")
     ] = ()
