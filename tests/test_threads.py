@@ -1,17 +1,21 @@
-"""Blocking work in turn."""
+"""Blocking work in turn, and with breaks."""
 
 import asyncio
 import threading
 
-from etcdscope.threads import Lane
+import pytest
+from tests.deadline import HANG_S
+
+from etcdscope import threads
+from etcdscope.threads import Breaks, Lane
 
 
 async def test_lane_runs_all_work_in_one_thread() -> None:
     lane = Lane(hangs_after=600.0)
 
-    threads = await asyncio.gather(*(lane.run(threading.current_thread) for _ in range(5)))
+    used = await asyncio.gather(*(lane.run(threading.current_thread) for _ in range(5)))
 
-    assert len({*threads} - {threading.current_thread()}) == 1
+    assert len({*used} - {threading.current_thread()}) == 1
 
 
 async def test_work_that_hangs_holds_up_no_other() -> None:
@@ -28,3 +32,31 @@ async def test_work_that_hangs_holds_up_no_other() -> None:
     assert not hanging.done()
     released.set()
     assert await hanging
+
+
+@pytest.fixture
+def breaks(monkeypatch: pytest.MonkeyPatch) -> Breaks:
+    """Return breaks that are always due, and last until they are ended."""
+    monkeypatch.setattr(threads, "WORKS", -1.0)
+    monkeypatch.setattr(threads, "RESTS", 600.0)
+    return Breaks()
+
+
+def test_no_break_is_taken_beyond_the_allowed_time(breaks: Breaks) -> None:
+    breaks.take()
+    breaks.allow(0.0)
+    breaks.take()
+
+
+@pytest.mark.system
+def test_break_lasts_until_there_is_a_hurry(breaks: Breaks) -> None:
+    breaks.allow(600.0)
+    busy = threading.Thread(target=breaks.take, daemon=True)
+    busy.start()
+    busy.join(0.05)
+    assert busy.is_alive()
+
+    breaks.end()
+
+    busy.join(HANG_S)
+    assert not busy.is_alive()

@@ -11,6 +11,8 @@ from queue import SimpleQueue
 from typing import TypeVar
 
 R = TypeVar("R")
+# Seconds of work and of a break: an event loop that needs three quarters of the core keeps up.
+WORKS, RESTS = 0.003, 0.015
 
 
 def in_thread(work: Callable[[], R]) -> "asyncio.Future[R]":
@@ -48,6 +50,30 @@ class Lane:
             work = self._waiting.get()
             self._hangs_at = time.monotonic() + self._hangs_after
             work()
+
+
+class Breaks:
+    """Lets a busy thread leave the core to the event loop, which gets little done beside it."""
+
+    def __init__(self) -> None:
+        self._hurry = threading.Event()
+        self._until = self._worked_since = 0.0
+
+    def allow(self, seconds: float) -> None:
+        """Take breaks from now on, for so many seconds or until ``end``."""
+        self._hurry.clear()
+        self._worked_since = time.monotonic()
+        self._until = self._worked_since + seconds
+
+    def end(self) -> None:
+        """Let the work go on at once. For any thread."""
+        self._hurry.set()
+
+    def take(self) -> None:
+        """Wait if it is time for a break. The busy thread calls it between pieces of its work."""
+        if self._worked_since + WORKS < time.monotonic() < self._until:
+            self._hurry.wait(RESTS)
+            self._worked_since = time.monotonic()
 
 
 def complete(future: "Future[R]", work: Callable[[], R]) -> None:

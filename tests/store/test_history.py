@@ -2,7 +2,7 @@ import asyncio
 import sqlite3
 import threading
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -29,6 +29,7 @@ from etcdscope.store.charts import Wanted
 from etcdscope.store.database import FILE
 from etcdscope.store.history import History
 from etcdscope.store.settings import StoreSettings
+from etcdscope.threads import Breaks
 
 C = "10e5e39849dab251"
 EVER = (0.0, 1e12)
@@ -104,6 +105,28 @@ async def test_evaluations_survive_a_restart_and_merging(tmp_path: Path) -> None
     connection.close()
     assert rows >= 2
     assert fresh < 200
+
+
+async def test_breaks_hold_up_no_other_writer(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    locked: list[bool] = []
+    async with History.open(tmp_path) as history:
+        with closing(sqlite3.connect(tmp_path / FILE, 0.0, check_same_thread=False)) as other:
+
+            def take(_: Breaks) -> None:
+                try:
+                    other.executescript("BEGIN IMMEDIATE; ROLLBACK")
+                    locked.append(False)
+                except sqlite3.OperationalError:
+                    locked.append(True)
+
+            with monkeypatch.context() as patched:
+                patched.setattr(Breaks, "take", take)
+                await _kept(history, Cluster().take(4 * 400))
+            assert other.execute("SELECT 1 FROM flight, sample").fetchone()
+
+    assert {*locked} == {False}
 
 
 async def test_evaluations_keep_their_order_when_the_clock_jumps(tmp_path: Path) -> None:

@@ -6,7 +6,7 @@ makes frames of several minutes far smaller. Signals are stored by name; unknown
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -176,9 +176,13 @@ def _valid_utf8(value: Plain) -> Plain:
 
 
 class Merger:
-    """Joins frames column by column, without building their evaluations."""
+    """Joins frames column by column, without building their evaluations.
 
-    def __init__(self) -> None:
+    ``pause`` is called between pieces of the work.
+    """
+
+    def __init__(self, pause: Callable[[], None] = lambda: None) -> None:
+        self._pause = pause
         self._frames: list[_Frame] = []
         self._values = 0
 
@@ -190,16 +194,17 @@ class Merger:
         """Append a frame. Errors: ``FrameError``; it is left out then."""
         with _as_frame_error():
             frame = _checked(_from_bytes.decode(_unzipped(data)))
+        self._pause()
         self._frames.append(frame)
         self._values += sum(shape.rows * len(shape.columns) for shape in frame.shapes)
 
     def encode(self, level: int) -> bytes:
         """Return one frame for all, of which there is one at least. Errors: ``FrameError``."""
         with _as_frame_error():
-            return _zipped(_merged(self._frames), level)
+            return _zipped(_merged(self._frames, self._pause), level)
 
 
-def _merged(frames: Sequence[_Frame]) -> _Frame:
+def _merged(frames: Sequence[_Frame], pause: Callable[[], None]) -> _Frame:
     signals: dict[str, int] = {}
     shapes: dict[tuple[Any, ...], tuple[int, list[_Shape]]] = {}
     order: list[int] = []
@@ -219,14 +224,18 @@ def _merged(frames: Sequence[_Frame]) -> _Frame:
         joined([(frame.nows, len(frame.counts)) for frame in frames]),
         [count for frame in frames for count in frame.counts],
         order,
-        [_merged_shape(shape[4], parts) for shape, (_, parts) in shapes.items()],
+        [_merged_shape(shape[4], parts, pause) for shape, (_, parts) in shapes.items()],
     )
 
 
-def _merged_shape(slots: Iterable[tuple[int, str]], parts: Sequence[_Shape]) -> _Shape:
+def _merged_shape(
+    slots: Iterable[tuple[int, str]], parts: Sequence[_Shape], pause: Callable[[], None]
+) -> _Shape:
     rows = [part.rows for part in parts]
-    by_column = zip(*(part.columns for part in parts), strict=True)
-    columns = [joined([*zip(column, rows, strict=True)]) for column in by_column]
+    columns = []
+    for column in zip(*(part.columns for part in parts), strict=True):
+        columns.append(joined([*zip(column, rows, strict=True)]))
+        pause()
     return msgspec.structs.replace(parts[0], slots=[*slots], rows=sum(rows), columns=columns)
 
 

@@ -5,7 +5,7 @@ size. Rows are ordered by id, not by time: clocks jump.
 """
 
 import logging
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -53,12 +53,15 @@ def keep(connection: apsw.Connection, cluster: int, frame: Frame) -> None:
     )
 
 
-def compact(connection: apsw.Connection, cluster: int) -> bool:
-    """Merge the oldest new rows once they span ``SPAN`` seconds; return whether there were any."""
+def compact(connection: apsw.Connection, cluster: int, pause: Callable[[], None]) -> bool:
+    """Merge the oldest new rows once they span ``SPAN`` seconds; return whether there were any.
+
+    ``pause`` is called between pieces of the work.
+    """
     last = _end_of_first_span(rows(connection, _SPANS, (cluster,)))
     if last is None:
         return False
-    merger, merged = Merger(), []
+    merger, merged = Merger(pause), []
     for row, data in rows(connection, _DATA, (cluster, last)):
         try:
             merger.add(data)
@@ -84,12 +87,14 @@ def _end_of_first_span(fresh: Sequence[tuple[Any, ...]]) -> int | None:
 
 def _replace(connection: apsw.Connection, cluster: int, last: int, merger: Merger) -> None:
     """Replace the new rows up to ``last`` by one."""
+    data = b""
+    try:
+        data = merger.encode(level=9)
+    except FrameError as error:
+        log.warning("lost damaged rows of the flight recorder: %s", error)
     with transaction(connection):
-        try:
-            data = merger.encode(level=9)
+        if data:
             connection.execute(_MERGED, (len(data), data, cluster, last))
-        except FrameError as error:
-            log.warning("lost damaged rows of the flight recorder: %s", error)
         connection.execute(
             "DELETE FROM flight_fresh WHERE cluster = ? AND id <= ?", (cluster, last)
         )

@@ -99,9 +99,8 @@ class History:
                 self._since = evaluation.now
             since = self._since
         self._now = evaluation.now
-        every = self._settings.flush_seconds / self._writer.pace
-        if events or not 0 <= evaluation.now - since < every:
-            self._write_soon()
+        if events or not 0 <= evaluation.now - since < self._every:
+            self._write_soon(urgent=bool(events))
 
     def persist(self, cluster: str, key: str, value: object) -> None:
         data = ledger.packed(value)
@@ -123,6 +122,7 @@ class History:
 
     async def flush(self) -> None:
         """Write all buffers; errors only affect ``health()``."""
+        self._writer.breaks.end()
         await self._worker.do(self._write)
 
     def _batch(self, cluster: str) -> Batch:
@@ -130,9 +130,17 @@ class History:
 
     # --- the writer thread -----------------------------------------------------------------------
 
-    def _write_soon(self) -> None:
+    @property
+    def _every(self) -> float:
+        return self._settings.flush_seconds / self._writer.pace
+
+    def _write_soon(self, *, urgent: bool) -> None:
+        """Begin a write. With many clusters it may last until the next is due, unless urgent."""
+        if urgent:
+            self._writer.breaks.end()
         if self._writing is None or self._writing.done():
             self._writing_since = self._now
+            self._writer.breaks.allow(0.0 if urgent or self._writer.pace == 1 else self._every)
             self._writing = self._worker.submit(self._write)
             self._writing.add_done_callback(self._written)
 
@@ -156,7 +164,7 @@ class History:
         if not future.cancelled() and (error := future.exception()):
             log.error("writing the history failed", exc_info=error)
         elif any(batch.events for batch in self._batches.values()):
-            self._write_soon()  # new events are written immediately
+            self._write_soon(urgent=True)  # new events are written immediately
 
     # --- state -----------------------------------------------------------------------------------
 

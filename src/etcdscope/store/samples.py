@@ -1,7 +1,7 @@
 """Tables of samples: new rows with one slot of all series, later merged into hours per series."""
 
 import logging
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -129,8 +129,10 @@ def fresh_row(slot: int, data: bytes) -> FreshRow:
     )
 
 
-def compact(connection: apsw.Connection, cluster: int, *, least: int = READY) -> Iterator[None]:
-    """Merge new rows into chunks. Yields between steps, so that the caller can pause."""
+def compact(
+    connection: apsw.Connection, cluster: int, pause: Callable[[], None], *, least: int = READY
+) -> Iterator[None]:
+    """Merge new rows into chunks. Yields between steps, and calls ``pause`` within them."""
     found = rows(
         connection,
         "SELECT id, slot, data FROM sample_fresh WHERE cluster = ? ORDER BY id LIMIT 400",
@@ -139,13 +141,16 @@ def compact(connection: apsw.Connection, cluster: int, *, least: int = READY) ->
     if len(found) < least:
         return
     fresh = [fresh_row(slot, data) for _, slot, data in found]
-    numbers = np.unique(np.concatenate([row.ids for row in fresh])).tolist()
+    numbers = {series for row in fresh for series in row.ids.tolist()}
     histograms = {series for row in fresh for series in row.histograms}
-    series = [*numbers, *sorted(histograms)]
+    series = [*sorted(numbers), *sorted(histograms)]
     for start in range(0, len(series), _SLICE):
+        merged = []
+        for number, chunk, values in _parts(fresh, series[start : start + _SLICE]):
+            merged.append((number, chunk, _merged(connection, number, chunk, values)))
+            pause()
         with transaction(connection):
-            for number, chunk, values in _parts(fresh, series[start : start + _SLICE]):
-                _merge(connection, number, chunk, values)
+            connection.executemany("INSERT OR REPLACE INTO sample VALUES (?, ?, ?)", merged)
         yield
     with transaction(connection):
         connection.execute(
@@ -172,7 +177,8 @@ def _parts(fresh: list[FreshRow], wanted: list[int]) -> Iterator[tuple[int, int,
         yield series, chunk, values
 
 
-def _merge(connection: apsw.Connection, series: int, chunk: int, values: _Values) -> None:
+def _merged(connection: apsw.Connection, series: int, chunk: int, values: _Values) -> bytes:
+    """Return the stored chunk with these values. Only one process writes a series."""
     before = connection.execute(
         "SELECT data FROM sample WHERE series = ? AND chunk = ?", (series, chunk)
     ).get
@@ -183,8 +189,7 @@ def _merge(connection: apsw.Connection, series: int, chunk: int, values: _Values
         whole = np.full((LENGTH, *new.shape[1:]), np.nan)
     whole[places] = new
     signal = connection.execute("SELECT signal FROM series WHERE id = ?", (series,)).get
-    data = pack(whole, rounded=is_duration(TABLE.get(signal)))
-    connection.execute("INSERT OR REPLACE INTO sample VALUES (?, ?, ?)", (series, chunk, data))
+    return pack(whole, rounded=is_duration(TABLE.get(signal)))
 
 
 def forget(connection: apsw.Connection, before_slot: int) -> bool:

@@ -25,6 +25,7 @@ from etcdscope.store.database import (
 from etcdscope.store.facts import UnknownFact
 from etcdscope.store.sampler import SLOT, Sampler, SampleStep
 from etcdscope.store.settings import StoreSettings
+from etcdscope.threads import Breaks
 
 log = logging.getLogger(__name__)
 
@@ -62,7 +63,8 @@ class _Parcel:
 class StoreWriter:
     """Writes data, buffers it while writes fail, and merges and deletes old rows in small steps.
 
-    ``shared``: other processes write other clusters into the same file.
+    ``shared``: other processes write other clusters into the same file. They would wait for a break
+    within a transaction, so ``breaks`` are taken only between two.
     """
 
     def __init__(self, path: Path, settings: StoreSettings, shared: bool = False) -> None:
@@ -74,6 +76,7 @@ class StoreWriter:
         self._samplers: dict[str, Sampler] = {}
         self._slices: Iterator[None] = iter(())
         self._now = self._steady_since = self._tidied = self._stepped = 0.0
+        self.breaks = Breaks()
         self.error = ""
         self.failing_since: float | None = None
         self.lost_evaluations = 0
@@ -86,6 +89,7 @@ class StoreWriter:
         try:
             for cluster, batch in batches.items():
                 self._pending.extend(self._parcels(cluster, batch))
+                self.breaks.take()
             self._deliver()
             self._tidy()
         except DamagedStoreError as error:
@@ -174,7 +178,7 @@ class StoreWriter:
         try:
             with translated(self._path):
                 for cluster, _ in clusters:
-                    for _ in samples.compact(connection, cluster, least=1):
+                    for _ in samples.compact(connection, cluster, self.breaks.take, least=1):
                         pass
                 samples.forget_series(connection)
         except DamagedStoreError:
@@ -278,9 +282,9 @@ class StoreWriter:
             clusters = rows(self._connection, "SELECT id, name FROM cluster")
             own = [row for row, name in clusters if not self._shared or name in self._samplers]
             for turn, cluster in enumerate(own):
-                while flight.compact(self._connection, cluster):
+                while flight.compact(self._connection, cluster, self.breaks.take):
                     yield
-                for _ in samples.compact(self._connection, cluster):
+                for _ in samples.compact(self._connection, cluster, self.breaks.take):
                     yield
                 if turn % 8 == 7:
                     yield
