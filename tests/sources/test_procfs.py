@@ -493,6 +493,16 @@ async def test_host_that_is_not_seen_gives_an_empty_reading() -> None:
     assert (reading.failure, reading.observations) == (None, ())
 
 
+def test_member_that_was_not_found_needs_no_thread_until_the_next_search() -> None:
+    local, address = LocalProcesses(), (ip_address("192.0.2.77"),)
+    assert not local.is_elsewhere(address, 2379, 100.0)
+
+    assert local.read(address, 2379, 100.0) is None
+
+    assert local.is_elsewhere(address, 2379, 105.0)
+    assert not local.is_elsewhere(address, 2379, 131.0)
+
+
 @pytest.mark.system
 async def test_local_member_is_seen_through_proc(etcd: tuple[subprocess.Popen[str], int]) -> None:
     reading = await source().read(f"http://127.0.0.1:{etcd[1]}", 100.0)

@@ -78,6 +78,8 @@ class HostSource:
     async def _read_local(self, endpoint: str, at: float) -> tuple[Observation, ...] | None:
         target = parse_endpoint(endpoint)
         addresses = await self._addresses(target.host, at)
+        if self._local.is_elsewhere(addresses, target.port, at):  # spares waking a thread
+            return None
         read = _LANE.run(lambda: self._local.read(addresses, target.port, at))
         self._reads[endpoint] = read
         return await asyncio.shield(read)  # the next poll sees whether the thread hangs

@@ -33,6 +33,10 @@ class LocalProcesses:
         )  # fmt: skip
         self._leftovers: dict[str, tuple[float, tuple[Observation, ...]]] = {}
 
+    def is_elsewhere(self, addresses: Sequence[Address], port: int, now: float) -> bool:
+        """Return whether ``read`` would return None without reading a file."""
+        return all(self._matcher.just_missed(address, port, now) for address in addresses)
+
     def read(
         self, addresses: Sequence[Address], port: int, now: float
     ) -> tuple[Observation, ...] | None:

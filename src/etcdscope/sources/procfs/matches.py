@@ -50,13 +50,18 @@ class ProcessMatcher:
     def pids(self) -> frozenset[int]:
         return frozenset(match.pid for match in list(self._matches.values()))
 
+    def just_missed(self, address: Address, port: int, now: float) -> bool:
+        """Return whether a recent search found no process, nor any before. It never blocks."""
+        at = (address, port)
+        return at not in self._matches and now - self._missed.get(at, -AGAIN) < AGAIN
+
     def find(self, files: Files, address: Address, port: int, now: float) -> ProcessMatch | None:
         """Return the member's process; None if it never ran on this machine."""
         at = (address, port)
         with self._lock:
-            known = self._matches.get(at)
-            if known is None and now - self._missed.get(at, -AGAIN) < AGAIN:
+            if self.just_missed(address, port, now):
                 return None
+            known = self._matches.get(at)
             match = self._refreshed(files, known, now) or self._search(files, at, known, now)
             if match is None:
                 self._missed[at] = now
