@@ -234,14 +234,13 @@ def test_a_body_of_another_member_is_learnt_anew() -> None:
     assert plain(seen) == plain(Layout(KnownSeries(ETCD)).read(recorded.metrics("3.6.14/member1")))
 
 
-def test_members_share_the_lines_that_say_zero() -> None:
+def test_members_share_names_and_labels() -> None:
     known = KnownSeries(SeriesNames({}))
-    lines = [b"".join((b"calls_total ", value)) for value in (b"0", b"0", b"5", b"5")]
 
-    first, second, third, fourth = map(known.keep, lines)
+    first, second = (known.parse(b'calls_total{code="OK"} %d' % value, 0) for value in (0, 5))
 
+    assert first
     assert first is second
-    assert third is not fourth
 
 
 # --- single lines -------------------------------------------------------------------------------

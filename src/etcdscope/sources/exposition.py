@@ -5,9 +5,10 @@ etcd's 1,800 lines count gRPC methods that nobody calls. So only lines that diff
 """
 
 from array import array
-from dataclasses import dataclass, field
 from itertools import compress
 from operator import ne
+
+from msgspec import Struct, field
 
 from etcdscope.model.reading import Observation
 from etcdscope.sources.samples import (
@@ -24,14 +25,14 @@ _NOBODY = -1
 MOST_WANTED = 10_000
 
 
-@dataclass(slots=True)
-class _Page:
+class _Page(Struct):
     """One endpoint's last body, its layout, and the observations from it."""
 
     member: str = ""
-    lines: list[bytes] = field(default_factory=list)
-    # Length of the name and labels at a line's start; 0 if the whole line must stay the same.
-    heads: "array[int]" = field(default_factory=lambda: array("I"))
+    # Of each line: 64 bits tell whether it has changed, in a fifth of the memory.
+    hashes: "array[int]" = field(default_factory=lambda: array("q"))
+    # Name and labels at a line's start; empty if the whole line must stay the same.
+    heads: list[bytes] = field(default_factory=list)
     values: list[float] = field(default_factory=list)
     # Of each line the group, or _NOBODY.
     owners: "array[int]" = field(default_factory=lambda: array("i"))
@@ -41,17 +42,17 @@ class _Page:
 
     def follow(self, lines: list[bytes]) -> bool:
         """Parse the changed values; return False, changing nothing, if the series are others."""
-        before, heads, owners = self.lines, self.heads, self.owners
+        before, heads, owners = self.hashes, self.heads, self.owners
         if len(lines) != len(before):
             return False
-        changed = list(compress(range(len(lines)), map(ne, lines, before)))
+        changed = list(compress(range(len(lines)), map(ne, map(hash, lines), before)))
         values = {}
         for i in changed:
             line, head = lines[i], heads[i]
-            if not head or line[:head] != before[i][:head]:
+            if not head or not line.startswith(head):
                 return False
             try:
-                value = number_of(line[head:])
+                value = number_of(line[len(head) :])
             except ValueError:
                 return False
             if owners[i] != _NOBODY:
@@ -59,7 +60,7 @@ class _Page:
         for i, value in values.items():
             self.values[i] = value
         for i in changed:
-            before[i] = lines[i]
+            before[i] = hash(lines[i])
         touched = {owners[i] for i in values}
         touched.update(*(self.beside[i] for i in values if i in self.beside))
         for owner in touched:
@@ -108,14 +109,14 @@ class Layout:
         return tuple(self._page.seen)
 
     def _learn(self, lines: list[bytes]) -> _Page:
-        page = _Page(lines=[self._known.keep(line) for line in lines])
+        page = _Page(hashes=array("q", map(hash, lines)))
         page.values = [0.0] * len(lines)
         page.owners = array("i", [_NOBODY]) * len(lines)
         found: Found = {}
         read: set[tuple[bytes, frozenset[tuple[str, str]]]] = set()
         for i, line in enumerate(lines):
             sample = self._known.parse(line, i)
-            page.heads.append(sample.head if sample else 0)
+            page.heads.append(sample.head if sample else b"")
             if sample is None:
                 continue
             page.member = sample.member or page.member
@@ -124,10 +125,10 @@ class Layout:
             read.add(sample.series)
             if len(read) > MOST_WANTED:
                 raise TooLargeError(f"more than {MOST_WANTED} series that etcdscope reads")
-            page.values[i] = value_of(line, sample.head, i)
+            page.values[i] = value_of(line, len(sample.head), i)
             for part, key, bound in sample.uses:
                 if part.signal.sparse and not page.values[i]:
-                    page.heads[i] = 0  # any other value is news
+                    page.heads[i] = b""  # any other value is news
                 else:
                     join(found, part, key, bound, i)
         page.settle(found)

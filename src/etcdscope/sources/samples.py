@@ -40,21 +40,20 @@ class Use(NamedTuple):
 
 
 class SeriesLine(NamedTuple):
-    """A line up to its value. ``head``: its length; ``member``: the id that it names."""
+    """A line up to its value. ``head``: that text; ``member``: the id that it names."""
 
-    head: int
+    head: bytes
     series: tuple[bytes, frozenset[tuple[str, str]]]
     uses: tuple[Use, ...] = ()
     member: str = ""
 
 
 class KnownSeries:
-    """Remembers what lines begin with, and the lines that never change: endpoints have the same."""
+    """Remembers what lines begin with: endpoints have the same."""
 
     def __init__(self, names: SeriesNames) -> None:
         self._names = names
         self._known: dict[bytes, SeriesLine] = {}
-        self._constant: dict[bytes, bytes] = {}
 
     def parse(self, line: bytes, i: int) -> SeriesLine | None:
         """Return what the line begins with, None for a comment. Errors: MalformedError."""
@@ -67,13 +66,13 @@ class KnownSeries:
         found = self._parsed(match, i)
         if len(self._known) >= _MOST_KNOWN:
             self._known.clear()
-        self._known[match[0]] = found
+        self._known[found.head] = found
         return found
 
     def _parsed(self, match: re.Match[bytes], i: int) -> SeriesLine:
         name, parts = match[1], self._names.parts.get(match[1], ())
         if not parts and name != _IDENTITY:
-            return SeriesLine(match.end(), (name, frozenset()))
+            return SeriesLine(match[0], (name, frozenset()))
         labels = labels_of(match[2] or b"", i)
         uses = tuple(
             Use(part, key_of(part.signal, labels), bound_of(labels, i) if part.bucket else None)
@@ -81,15 +80,7 @@ class KnownSeries:
             if selects(part.signal, labels)
         )
         member = labels.get("server_id", "") if name == _IDENTITY else ""
-        return SeriesLine(match.end(), (name, frozenset(labels.items())), uses, member)
-
-    def keep(self, line: bytes) -> bytes:
-        """Return the line, as one object for all endpoints if it is a comment or says 0."""
-        if not line.endswith(b" 0") and not line.startswith(b"#"):
-            return line
-        if len(self._constant) >= _MOST_KNOWN:
-            self._constant.clear()
-        return self._constant.setdefault(line, line)
+        return SeriesLine(match[0], (name, frozenset(labels.items())), uses, member)
 
 
 def sample_of(line: bytes, i: int) -> re.Match[bytes] | None:
