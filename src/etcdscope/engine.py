@@ -77,9 +77,9 @@ class Engine:
         shown: Callable[[], bool] = lambda: True,
     ) -> None:
         self.state = state
+        self.sources = sources
         self.notices: tuple[str, ...] = ()
         self._clock = clock
-        self._sources = sources
         self._given = tuple(given)
         self._deliver = deliver
         self._tick = tick
@@ -159,7 +159,7 @@ class Engine:
     @property
     def _event_driven(self) -> set[SourceName]:
         """Return the sources that wait for an event themselves, so that a poll has no end."""
-        return {s.name for s in self._sources if s.schedule.interval == 0}
+        return {s.name for s in self.sources if s.schedule.interval == 0}
 
     @property
     def complete(self) -> bool:
@@ -216,7 +216,7 @@ class Engine:
 
     def _update_polls(self, group: asyncio.TaskGroup) -> None:
         """Start and stop polls as endpoints appear and disappear."""
-        wanted = {(s.name, e): s for e in self._endpoints() for s in self._sources}
+        wanted = {(s.name, e): s for e in self._endpoints() for s in self.sources}
         wanted |= {(s.name, e): s for e, s in self._auxiliary().items()}
         done = [at for at in self._polls if at not in wanted and not self._awaits_first(at)]
         if done:
@@ -269,7 +269,7 @@ class Engine:
     async def _leave(self, ending: Mapping[At, asyncio.Task[None]]) -> None:
         """Once the polls have ended, close connections and drop state of unused endpoints."""
         await asyncio.wait(ending.values())
-        by_name: Mapping[str, object] = {s.name: s for s in self._sources}
+        by_name: Mapping[str, object] = {s.name: s for s in self.sources}
         for name, endpoint in ending.keys() - self._polls.keys():
             if isinstance(source := by_name.get(name), KeepsConnections):
                 source.leave(endpoint)
@@ -284,7 +284,7 @@ class Engine:
             began, late = self._clock.now(), self._clock.late()
             overdue = self._expect(source, before, late)
             try:
-                reading = await self._read(source, endpoint, began)
+                reading = await self.read(source, endpoint, began)
             finally:
                 if overdue:
                     overdue.cancel()
@@ -360,7 +360,8 @@ class Engine:
         early = min(EARLY / interval, 0.5)
         return self._phase + floor((began - self._phase) / interval + early + 1) * interval
 
-    async def _read(self, source: Source, endpoint: str, at: float) -> Reading:
+    async def read(self, source: Source, endpoint: str, at: float) -> Reading:
+        """Poll once. Errors: none leave."""
         timeout = source.schedule.timeout
         try:
             async with asyncio.timeout(timeout + GRACE):

@@ -1,12 +1,18 @@
 """One look, at members that are small servers."""
 
+import asyncio
+
 import pytest
+from grpc.aio import ServicerContext
 from tests.app.members import Member
+from tests.deadline import HANG_S
 from tests.etcd.servers import free_port, grpc_server
 
+from etcdscope.app import checking
 from etcdscope.app.checking import Checked, check
 from etcdscope.app.settings import Settings
 from etcdscope.diagnose.verdict import FIRST_POLLS
+from etcdscope.etcd.proto import Message
 from etcdscope.etcd.settings import Access
 
 pytestmark = pytest.mark.system  # the agent's own intervals pass
@@ -38,3 +44,23 @@ async def test_a_member_that_cannot_be_looked_at_is_not_waited_for_for_ever() ->
     assert found.seconds > FIRST_POLLS
     assert not found.verdict.sentence.startswith("Looking")
     assert any("m2 (a2) advertises only" in notice for notice in found.notices)
+
+
+async def test_response_time_is_not_that_of_the_first_call(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(checking, "TIMED_AGAIN", HANG_S)
+    m1, delays = Member(0xA1), [0.3]
+    answer = m1.answers["Maintenance", "Status"]
+
+    async def slow_at_first(
+        request: Message, context: ServicerContext[Message, Message]
+    ) -> Message:
+        await asyncio.sleep(delays.pop() if delays else 0.0)
+        return await answer(request, context)
+
+    async with grpc_server({**m1.answers, ("Maintenance", "Status"): slow_at_first}) as port:
+        url = f"http://127.0.0.1:{port}"
+        m1.listed = [{"ID": 0xA1, "name": "m1", "clientURLs": [url]}]
+        [member] = (await check(Settings(access=Access((url,))))).verdict.members
+
+    assert member.answer_seconds is not None
+    assert member.answer_seconds < 0.3

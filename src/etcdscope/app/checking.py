@@ -2,7 +2,10 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from contextlib import suppress
+from dataclasses import replace
+
+from msgspec import Struct
 
 from etcdscope.app.auxiliary import read_logs
 from etcdscope.app.settings import Settings
@@ -16,10 +19,10 @@ from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import in_doubt, unpolled
 from etcdscope.engine import Engine
 from etcdscope.model.finding import BlindSpot, Severity
-from etcdscope.model.incident import Event, Incident, Level, Verdict
+from etcdscope.model.incident import Event, Incident, Level, MemberState, Verdict
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.signal import ASKED_EVERY
-from etcdscope.model.source import FASTEST
+from etcdscope.model.source import FASTEST, SourceName
 from etcdscope.model.window import Window
 
 # `check` polls a troubled cluster for at most so many seconds.
@@ -30,10 +33,11 @@ KUBERNETES_TIMEOUT = 10.0
 MOST_DELAY = 10.0
 # Where nothing is wrong it does not wait for anything but the answers.
 CHECK_TICK = 0.01
+# Beside a longer response time the delay by our own start does not matter.
+TIMED_AGAIN = 0.05
 
 
-@dataclass(frozen=True, slots=True)
-class Checked:
+class Checked(Struct, frozen=True):
     """The result of `check`. ``seconds``: from the start to the verdict."""
 
     verdict: Verdict
@@ -75,6 +79,8 @@ async def check(
         assert verdict is not None
         if verdict.level is Level.OK and in_doubt(state.window, state.incidents):
             verdict = replace(verdict, level=Level.UNKNOWN)  # the time was too short to say why
+        if not _through_kubernetes(state.window):
+            verdict = await _timed_again(verdict, engine, clock.now())
         return Checked(
             verdict,
             state.incidents,
@@ -103,6 +109,28 @@ async def _run_until_sure(engine: Engine, clock: SystemClock, observe: float) ->
     finally:
         running.cancel()
         await asyncio.gather(running, return_exceptions=True)
+
+
+async def _timed_again(verdict: Verdict, engine: Engine, now: float) -> Verdict:
+    """Return the verdict with response times of now: the first responses waited for our start."""
+    status = next(source for source in engine.sources if source.name is SourceName.STATUS)
+    took: dict[str, float] = {}
+
+    async def ask(endpoint: str) -> None:
+        reading = await engine.read(status, endpoint, now)
+        if reading.failure is None:
+            took[reading.member] = reading.took
+
+    def timed(member: MemberState) -> MemberState:
+        before = member.answer_seconds
+        return replace(member, answer_seconds=before and min(before, took.get(member.id, before)))
+
+    with suppress(TimeoutError):
+        async with asyncio.timeout(TIMED_AGAIN), asyncio.TaskGroup() as group:
+            for target in engine.state.window.targets.values():
+                if target.source is status.name and target.failure is None:
+                    group.create_task(ask(target.endpoint))
+    return replace(verdict, members=tuple(map(timed, verdict.members)))
 
 
 def _through_kubernetes(window: Window) -> bool:
