@@ -8,6 +8,7 @@ from rich.text import Text
 from etcdscope.model.printable import LONGEST
 from etcdscope.surfaces import symbols
 from etcdscope.surfaces.console import Colour, open_console, say, width_of
+from etcdscope.surfaces.plain import is_plain, say_plainly
 
 LINE = Text.assemble(("✓ ", "bold green"), "m1 waits 412 ms · ♛ leader … ● ■ ▲ ◆ ★ ✚ ⬟ ▁█ − 水")
 
@@ -47,6 +48,22 @@ def test_a_pipe_has_no_width_and_no_colour(monkeypatch: pytest.MonkeyPatch) -> N
     assert width_of(console) is None
     say(console, [Text("long " * 60, style="red")])
     assert console.file.getvalue() == "long " * 60 + "\n"  # type: ignore[attr-defined]
+
+
+@pytest.mark.parametrize("encoding", ["ascii", "utf-8"])
+def test_a_pipe_gets_the_same_without_a_console(encoding: str) -> None:
+    lines = [LINE, Text(), Text("long " * 60 + "\x1b[2J\ta\nb", style="red")]
+    with_console, without = (TextIOWrapper(BytesIO(), encoding) for _ in range(2))
+
+    say(open_console(with_console, "never"), lines)
+    say_plainly(without, lines)
+
+    assert without.buffer.getvalue() == with_console.buffer.getvalue()
+
+
+def test_a_pipe_is_plain_unless_colour_is_forced() -> None:
+    assert is_plain(StringIO(), {})
+    assert not is_plain(StringIO(), {"FORCE_COLOR": "1"})
 
 
 def test_colour_may_be_asked_for_and_refused(monkeypatch: pytest.MonkeyPatch) -> None:

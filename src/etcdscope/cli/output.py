@@ -1,6 +1,7 @@
 """What commands print: text and JSON on standard output, notices and the log on standard error."""
 
 import logging
+import os
 import sys
 from typing import TYPE_CHECKING, Literal
 
@@ -18,6 +19,11 @@ Colour = Literal["auto", "always", "never"]
 
 def write(lines: "Callable[[int | None], Iterable[Text]]", colour: Colour = "auto") -> None:
     """Print lines, which are given the terminal's width; None for a pipe or a file."""
+    from etcdscope.surfaces.plain import is_plain, say_plainly
+
+    if colour != "always" and is_plain(sys.stdout, os.environ):
+        say_plainly(sys.stdout, lines(None))
+        return
     from etcdscope.surfaces.console import open_console, say, width_of
 
     console = open_console(colour=colour)

@@ -1,31 +1,21 @@
 """Standard output: width, colours and encoding."""
 
-import codecs
 import logging
 import sys
 from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from io import TextIOWrapper
 from typing import IO, Literal
 
 from rich.console import Console
 from rich.text import Text
 
 from etcdscope.surfaces.lines import harmless
-from etcdscope.surfaces.symbols import ASCII
+from etcdscope.surfaces.plain import fall_back_to_ascii
 
 Colour = Literal["auto", "always", "never"]
-_ERRORS = "etcdscope-ascii"
 # More log records than fit on any screen.
 HELD = 100
-
-
-def _plainer(error: UnicodeError) -> tuple[str, int]:
-    if not isinstance(error, UnicodeEncodeError):
-        raise error
-    missing = error.object[error.start : error.end]
-    return "".join(ASCII.get(sign, "?") for sign in missing), error.end
 
 
 class _Console(Console):
@@ -40,9 +30,7 @@ def open_console(stream: IO[str] | None = None, colour: Colour = "auto") -> Cons
     ``auto``: colours on terminals, subject to ``NO_COLOR``, ``FORCE_COLOR`` and ``TERM``.
     """
     stream = stream or sys.stdout
-    codecs.register_error(_ERRORS, _plainer)
-    if isinstance(stream, TextIOWrapper):
-        stream.reconfigure(errors=_ERRORS)
+    fall_back_to_ascii(stream)
     return _Console(
         file=stream,
         force_terminal=True if colour == "always" else None,
