@@ -3,11 +3,11 @@
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 
-@dataclass(slots=True)
-class CpuBudget:
+class CpuBudget(Struct):
     """A leaky bucket: ``burst`` CPU seconds at once, then ``share`` of a core."""
 
     share: float

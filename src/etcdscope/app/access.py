@@ -5,10 +5,12 @@ import logging
 import os
 from collections.abc import Iterable, Mapping
 from contextlib import AsyncExitStack, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
+
+from msgspec import Struct, field
 
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.clients import Clients
@@ -44,8 +46,7 @@ _ELSEWHERE: Final = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class EtcdRoute:
+class EtcdRoute(Struct, frozen=True):
     """How etcd is reached. ``found``: by Kubernetes. ``through``: by its pods only.
 
     ``logs``: of the members, by endpoint, where they can be read. ``place``: how etcd runs on this

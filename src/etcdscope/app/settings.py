@@ -5,11 +5,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from etcdscope.app.share import Share
 from etcdscope.etcd.settings import Access
 from etcdscope.model.finding import Limits
 
 if TYPE_CHECKING:
+    from etcdscope.app.share import Share
     from etcdscope.kubernetes.kubeconfig import KubernetesSettings
     from etcdscope.model.incident import Incident
     from etcdscope.prometheus.client import PrometheusAccess
@@ -74,7 +74,7 @@ class Settings:
     prometheus: PrometheusSettings | None = None
     scraped: "ScrapedCluster | None" = None
     direct: "Settings | None" = None
-    shares: tuple[Share, ...] = ()
+    shares: "tuple[Share, ...]" = ()
     own_health: bool = True
     workers: Workers | None = None
     agents: tuple["AgentAddress", ...] = ()

@@ -7,12 +7,12 @@ import asyncio
 import ssl
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
 from urllib.parse import unquote
 
 from google.protobuf.message import DecodeError
+from msgspec import Struct
 
 from etcdscope.etcd import http2, tls
 from etcdscope.etcd.endpoint import Endpoint
@@ -37,8 +37,7 @@ _PREFIX_BYTES: Final = 5
 Metadata = Sequence[tuple[str, str]]
 
 
-@dataclass(slots=True, eq=False)
-class _Line:
+class _Line(Struct, eq=False):
     """One connection, its running calls, and the time of the last answer.
 
     ``opening`` outlasts a call that times out: from far away a handshake may take several polls.

@@ -1,8 +1,9 @@
 """What a server may send over HTTP/2: not much more than the answers that were asked for."""
 
 import time
-from dataclasses import dataclass, field
 from typing import Final
+
+from msgspec import Struct, field
 
 from etcdscope.etcd.http_connection import BYTES_A_PIECE, FREE_PIECES, FragmentedAnswerError
 
@@ -14,8 +15,7 @@ FREE_PARSED, PARSED_A_REQUEST = 40_000, 1_500
 IN_FLIGHT: Final = 8 << 20
 
 
-@dataclass(slots=True)
-class FrameBudget:
+class FrameBudget(Struct):
     """The budget of one connection. Errors: FragmentedAnswerError once it is spent."""
 
     _pieces: float = FREE_PIECES

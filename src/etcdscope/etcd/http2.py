@@ -10,11 +10,11 @@ import logging
 import ssl
 import struct
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Final, cast
 
 import hpack
+from msgspec import Struct, field
 
 from etcdscope.etcd.endpoint import Endpoint
 from etcdscope.etcd.frame_budget import FrameBudget
@@ -81,16 +81,14 @@ _GREETING: Final = (
 )
 
 
-@dataclass(slots=True)
-class Http2Answer:
+class Http2Answer(Struct):
     """An answer. ``headers``: with ``:status``, and with the trailers."""
 
     headers: dict[str, str] = field(default_factory=dict)
     body: bytearray = field(default_factory=bytearray)
 
 
-@dataclass(slots=True)
-class _Stream:
+class _Stream(Struct):
     """A request. ``unsent``: its body beyond ``window``, the bytes that the server takes now."""
 
     done: asyncio.Future[Http2Answer]

@@ -4,10 +4,10 @@ import asyncio
 import ssl
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, field
 from typing import Final, TypeVar, cast
 
 import httptools
+from msgspec import Struct, field
 
 from etcdscope.etcd.endpoint import Endpoint
 from etcdscope.model.addresses import is_address
@@ -33,8 +33,7 @@ class FragmentedAnswerError(Exception):
     """The answer comes in so many pieces that it would take a core."""
 
 
-@dataclass(slots=True)
-class RawAnswer:
+class RawAnswer(Struct):
     """An answer as it was sent. ``began``: ``time.monotonic`` at its first byte, 0 before."""
 
     status: int = 0

@@ -1,7 +1,6 @@
 """Protocols between the packages."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Any, Protocol, runtime_checkable
 
 from msgspec import Struct
@@ -24,8 +23,7 @@ class LoopClock(Clock, Protocol):
     def late(self) -> float: ...
 
 
-@dataclass(frozen=True, slots=True)
-class Schedule:
+class Schedule(Struct, frozen=True):
     """How often a source is polled, and the timeout of one poll; seconds.
 
     ``interval`` 0: the source itself waits for an event, up to ``timeout``. ``fast_interval``: used

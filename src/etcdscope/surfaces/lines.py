@@ -5,9 +5,9 @@ foreign text: here before its width is measured, and finally in ``console.say``.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
 from itertools import pairwise
 
+from msgspec import Struct, field
 from rich.cells import cell_len
 from rich.text import Text
 
@@ -17,8 +17,7 @@ from etcdscope.model.printable import LONGEST, visible
 NARROWEST = 16
 
 
-@dataclass(frozen=True, slots=True)
-class WrappedLine:
+class WrappedLine(Struct, frozen=True):
     """``head``: precedes the first line. ``whole``: do not wrap, for example commands."""
 
     head: Text = field(default_factory=Text)

@@ -1,15 +1,15 @@
 """Symbols and colours. Every state and member has both, so that colour is never the only cue."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from etcdscope.model.cluster import Role
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Level
 
 
-@dataclass(frozen=True, slots=True)
-class Sign:
+class Sign(Struct, frozen=True):
     """A character and its rich style.
 
     States use the sixteen colours of the terminal, which suit its background.
