@@ -232,3 +232,22 @@ def test_restarted_member_is_compared_soon_and_a_crash_loop_not_each_time() -> N
     loops = Looping()
     looking(loops, 58)
     assert len([e for _, e, _ in loops.calls if e == M1]) <= 6
+
+
+def test_clusters_do_not_all_wake_at_the_same_moment() -> None:
+    async def first_wake(phase: float) -> float:
+        clock, woken = VirtualClock(), list[float]()
+
+        def targets() -> HashTargets:
+            woken.append(clock.now())
+            return HashTargets(50)
+
+        await HashesSource(Cluster().client, clock, targets, phase=phase).read(M1, clock.now())
+        return woken[1] - woken[0]
+
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+        first = runner.run(first_wake(0.7))
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+        second = runner.run(first_wake(1.2))
+
+    assert second - first == pytest.approx(0.5)

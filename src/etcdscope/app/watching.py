@@ -80,14 +80,15 @@ async def open_engine(
         stack.push_async_callback(clients.aclose)
         counted = await counting(clients) if counting else None
         sources = await _sources(settings, route, clients, window, stack, liveness=liveness)
+        phase = next(_PHASES) % 1.0 * LONGEST_INTERVAL
         engine = Engine(
-            phase=next(_PHASES) % 1.0 * LONGEST_INTERVAL,
+            phase=phase,
             clock=clock,
             state=start
             or State(DETECTORS, settings.limits, idle_interval=idle_interval, fit_to=fit_to),
             sources=(
                 *sources,
-                *((_hashes(route.access, clients, clock, window),) if hashes else ()),
+                *((_hashes(route.access, clients, clock, window, phase),) if hashes else ()),
             ),
             given=given,
             deliver=deliver,
@@ -180,10 +181,12 @@ def _of_members(
 
 
 def _hashes(
-    access: Access, clients: Clients, clock: Clock, window: Callable[[], Window]
+    access: Access, clients: Clients, clock: Clock, window: Callable[[], Window], phase: float
 ) -> HashesSource:
     anonymous = not (access.security.user or access.security.cert)
-    return HashesSource(clients, clock, lambda: hash_targets(window()), anonymous=anonymous)
+    return HashesSource(
+        clients, clock, lambda: hash_targets(window()), anonymous=anonymous, phase=phase
+    )
 
 
 def _peer_url(window: Callable[[], Window], endpoint: str) -> str:

@@ -1,8 +1,9 @@
 """Reads HashKV of all members at one revision, to compare their data."""
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
 from typing import Protocol
+
+from msgspec import Struct, field
 
 from etcdscope.etcd.answers import HashKV
 from etcdscope.etcd.errors import EtcdError
@@ -47,8 +48,7 @@ class HashReader(Protocol):
     async def hash_kv(self, revision: int = 0) -> HashKV: ...
 
 
-@dataclass(frozen=True, slots=True)
-class HashTargets:
+class HashTargets(Struct, frozen=True):
     """The revision that all members have (0: unknown), and sizes.
 
     ``bytes``: size in use by endpoint. ``starts``: start times of the processes.
@@ -73,8 +73,7 @@ def hash_targets(window: Window) -> HashTargets:
     return HashTargets(int(min(seen, default=0.0)), frozenset(s for s in starts if s), sizes)
 
 
-@dataclass(slots=True)
-class _Round:
+class _Round(Struct):
     """One comparison: its revision, the endpoints that were asked, and their hashes."""
 
     began: float
@@ -95,7 +94,7 @@ class HashesSource:
     """Reads the hashes of the members one after the other, at a revision that all of them have.
 
     All polls share a round: the first one chooses the revision. ``anonymous``: etcdscope sends
-    neither a user nor a certificate.
+    neither a user nor a certificate. ``phase``: seconds by which the cluster's polls are shifted.
     Returns: the hash with its revision and compact revision; a round takes place every minute, less
              often if hashing takes more than 60 ms.
     Errors:  none leave; PERMISSION_DENIED if auth is on and etcdscope is not root.
@@ -111,11 +110,13 @@ class HashesSource:
         targets: Callable[[], HashTargets],
         *,
         anonymous: bool = False,
+        phase: float = 0.0,
     ) -> None:
         self._client = client
         self._clock = clock
         self._targets = targets
         self._anonymous = anonymous
+        self._phase = phase
         self._round: _Round | None = None
         self._due = clock.now() + FIRST
         self._busy = ""
@@ -169,7 +170,9 @@ class HashesSource:
             now = self._clock.now()
             waits = POLL if self._busy else due - now
             # All endpoints wake at the same moments, so that none is late for a round.
-            await self._clock.sleep(max(min(waits, CALM_POLL - now % CALM_POLL), POLL))
+            await self._clock.sleep(
+                max(min(waits, CALM_POLL - (now - self._phase) % CALM_POLL), POLL)
+            )
 
     def _current_round(self) -> _Round | None:
         """Return the current round, a new one if it is due."""
