@@ -10,6 +10,7 @@ import pytest
 from tests.virtual_time import T0, VirtualClock, VirtualLoop
 
 from etcdscope.detect.catalog import DETECTORS
+from etcdscope.detect.facts.liveness import SILENCE
 from etcdscope.diagnose.step import State, step
 from etcdscope.engine import APPLIED, GRACE, NEWS_SPREADS, OVERDUE, RECHECK_DUPLICATES, TICK, Engine
 from etcdscope.model.cluster import Member, MemberList
@@ -291,6 +292,20 @@ def test_overdue_response_polls_all_others_at_once() -> None:
     _run(watching, (20.2, hang), (20.9, None))
 
     assert ports.times() == [0.0, pytest.approx(20.5 + OVERDUE + APPLIED, abs=0.05)]
+
+
+@pytest.mark.parametrize("at", [20.2, 21.2, 22.2])
+def test_member_is_judged_as_soon_as_its_silence_counts(at: float) -> None:
+    status, raft = Fake(gives=listed("a1")), Fake(SourceName.RAFTVARS, gives=raft_status())
+    watching = Watch(status, raft)
+
+    def freeze() -> None:
+        status.takes = raft.takes = 60.0
+
+    _run(watching, (at, freeze), (at + 3.0, None))
+    silent = (watching.engine.state.window.answered("a1") or 0.0) + SILENCE
+
+    assert any(silent < e.now < silent + TICK for e in watching.evaluations)
 
 
 # --- a calm cluster ------------------------------------------------------------------------------

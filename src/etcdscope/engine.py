@@ -7,7 +7,13 @@ from dataclasses import replace
 from math import floor
 
 from etcdscope.clock import TimedEvent
-from etcdscope.detect.polling import HARMLESS, is_unusual, state_changed, without_own_delay
+from etcdscope.detect.polling import (
+    HARMLESS,
+    falls_silent_at,
+    is_unusual,
+    state_changed,
+    without_own_delay,
+)
 from etcdscope.diagnose.step import State, step
 from etcdscope.model.cluster import Member
 from etcdscope.model.incident import Event
@@ -43,6 +49,8 @@ IN_TROUBLE = 5.0
 # A poll that began so many seconds early, because something failed, stands for the one that is due.
 EARLY = 1.0
 AFTER_A_BUG = 1.0
+# Timers may fire a little early, and a silence counts only past its limit.
+JUST_AFTER = 0.02
 # Seconds between two checks of whether a duplicate URL still leads to the same member.
 RECHECK_DUPLICATES = 60.0
 
@@ -133,6 +141,8 @@ class Engine:
         rest = self.state.idle_interval - self._tick
         if self.state.fast_polling:  # or a late agent would see trouble, and so get later still
             rest *= (self._stretch - 1.0) / (LONGEST_STRETCH - 1.0)
+        if self._fast.is_set:  # a silence brings no reading that would be news
+            rest = min(rest, falls_silent_at(window) + JUST_AFTER - earliest)
         if rest <= 0.0:
             await self._clock.sleep(earliest - self._clock.now())
         elif await self._news.wait(latest := earliest + rest):
@@ -316,6 +326,7 @@ class Engine:
         def miss() -> None:
             if self._clock.late() - late < OVERDUE / 2:
                 self._poll_fast()
+                self._news.set()
 
         return asyncio.get_running_loop().call_later(OVERDUE + 2 * before.took, miss)
 

@@ -8,6 +8,7 @@ from typing import cast
 
 from etcdscope.detect.facts.cpu import LATE as LATE_ANSWER
 from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.liveness import FAILS_AFTER, SILENCE, silence
 from etcdscope.detect.facts.replication import replication_lag
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.model.reading import Failure, Reading
@@ -111,6 +112,13 @@ def has_news(window: Window, since: float) -> bool:
         _slower(window, m.id, RAFT_STATUS_SECONDS) or _unapplied(window, m.id)
         for m in window.members
     )
+
+
+def falls_silent_at(window: Window) -> float:
+    """Return when the next member whose answer is overdue will count as silent; else infinity."""
+    quiet = (silence(window, m.id) for m in window.members if not window.interval)
+    left = (SILENCE - seconds for seconds in quiet if FAILS_AFTER < seconds <= SILENCE)
+    return window.now + min(left, default=inf)
 
 
 def is_unusual(window: Window, before: Reading | None, reading: Reading) -> bool:

@@ -7,7 +7,13 @@ from functools import partial
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.facts.place import place
 from etcdscope.detect.facts.recovery import recovering
-from etcdscope.detect.polling import TRIGGERS_FOR, has_news, state_changed, triggers
+from etcdscope.detect.polling import (
+    TRIGGERS_FOR,
+    falls_silent_at,
+    has_news,
+    state_changed,
+    triggers,
+)
 from etcdscope.detect.runner import judge
 from etcdscope.detect.scrape_catalog import from_scrapes
 from etcdscope.diagnose.blanks import blanks
@@ -119,7 +125,7 @@ def step(state: State, readings: Sequence[Reading], now: float) -> tuple[State, 
     ``readings``: all since the last step, in order of arrival. ``now``: unix seconds.
     """
     window = slide(state.window, readings, now)
-    changed = state_changed(state.window, readings)
+    changed = state_changed(state.window, readings) or now > falls_silent_at(state.window)
     if not changed and now - state.verdict_at < _pause(state, now):
         return replace(state, window=window), []
     memo: dict[Hashable, object] = {}
