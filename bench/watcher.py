@@ -4,7 +4,7 @@ import asyncio
 import json
 import sys
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -56,10 +56,13 @@ class Watcher:
 
 
 @asynccontextmanager
-async def watching(*flags: str, environ: dict[str, str] | None = None) -> AsyncIterator[Watcher]:
-    """Run ``etcdscope watch --json`` for the length of the block."""
+async def watching(
+    *flags: str, environ: dict[str, str] | None = None, inside: Sequence[str] = ()
+) -> AsyncIterator[Watcher]:
+    """Run ``etcdscope watch --json`` for the length of the block, behind the prefix ``inside``."""
     process = await asyncio.create_subprocess_exec(
         *leash(),  # it ends with us, however we end
+        *((*inside, *leash()) if inside else ()),
         str(Path(sys.executable).with_name("etcdscope")),
         "watch", "--json", *flags,
         stdout=asyncio.subprocess.PIPE,

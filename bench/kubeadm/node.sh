@@ -1,0 +1,48 @@
+#!/bin/bash
+# Process 1 of a node: gives it files of its own, and keeps containerd and the kubelet running.
+# usage: node.sh NAME FOLDER, in new network, mount, PID, IPC and UTS namespaces
+set -eu
+name=$1 folder=$2
+hostname "$name"
+
+# What the node writes stays in its folder.
+for top in etc var root; do
+  mkdir -p "$folder/$top" "$folder/.$top"
+  mount -t overlay -o "lowerdir=/$top,upperdir=$folder/$top,workdir=$folder/.$top" none "/$top"
+done
+mount -t tmpfs none /run
+for own in containerd kubelet; do
+  mkdir -p "$folder/$own" "/var/lib/$own"
+  mount --bind "$folder/$own" "/var/lib/$own"
+done
+
+# The kubelet sets these for the whole machine, unless they already have its values.
+for setting in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1 \
+  kernel/keys/root_maxkeys=1000000 kernel/keys/root_maxbytes=25000000; do
+  path=${setting%=*}
+  echo "${setting#*=}" >"/run/${path##*/}"
+  [ ! -e "/proc/sys/$path" ] || mount --bind "/run/${path##*/}" "/proc/sys/$path"
+done
+mount --make-rshared /
+
+# A node is Ready only with a pod network, though all pods here use the host's.
+mkdir -p /etc/cni/net.d /etc/containerd /etc/kubernetes
+echo '{"cniVersion": "0.3.1", "name": "none", "plugins": [{"type": "loopback"}]}' \
+  >/etc/cni/net.d/10-none.conflist
+cp "$folder/containerd.toml" /etc/containerd/config.toml
+
+set +e
+while :; do
+  containerd >>"$folder/containerd.log" 2>&1
+  sleep 1
+done &
+while :; do
+  # kubeadm writes this file last.
+  if . /var/lib/kubelet/kubeadm-flags.env 2>/dev/null; then
+    # shellcheck disable=SC2086
+    kubelet --config /var/lib/kubelet/config.yaml --kubeconfig /etc/kubernetes/kubelet.conf \
+      --bootstrap-kubeconfig /etc/kubernetes/bootstrap-kubelet.conf $KUBELET_KUBEADM_ARGS \
+      >>"$folder/kubelet.log" 2>&1
+  fi
+  sleep 1
+done

@@ -1,0 +1,158 @@
+"""What is done to the cluster, and what etcdscope may page for it."""
+
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
+from dataclasses import dataclass
+from typing import Final
+
+from bench.kubeadm.cluster import Cluster
+
+MANIFESTS: Final = "/etc/kubernetes/manifests"
+PEERS: Final = (
+    ("INPUT", "-p", "tcp", "-m", "multiport", "--ports", "2380", "-j", "DROP"),
+    ("OUTPUT", "-p", "tcp", "-m", "multiport", "--ports", "2380", "-j", "DROP"),
+)
+
+Doing = Callable[[Cluster], AbstractAsyncContextManager[None]]
+
+
+@dataclass(frozen=True)
+class Row:
+    """`doing` lasts for `lasts_s`, and begins with the leader on the first node.
+
+    `causes` are the right names of its one page; planned work has none. `blind`: the observer that
+    may stay silent.
+    """
+
+    id: str
+    doing: Doing
+    causes: Sequence[str] = ()
+    lasts_s: float = 0
+    blind: str = ""
+
+
+@asynccontextmanager
+async def nothing(_: Cluster) -> AsyncIterator[None]:
+    yield
+
+
+def restarts(*pods: str) -> Doing:
+    """Change these static pods on one node after the other, as `kubeadm upgrade` does."""
+
+    @asynccontextmanager
+    async def doing(cluster: Cluster) -> AsyncIterator[None]:
+        for node in cluster.nodes:
+            for pod in pods:
+                before = await node.pid(pod)
+                await node.shell(
+                    f"cd {MANIFESTS}\n"
+                    f'sed "/^  labels:/a \\    changed-$RANDOM: now" {pod}.yaml >../next\n'
+                    f"mv ../next {pod}.yaml"
+                )
+                await node.until(f"pid=$(pidof {pod}); test $pid != {before}")
+                await cluster.healthy()
+        yield
+
+    return doing
+
+
+@asynccontextmanager
+async def replaced(cluster: Cluster) -> AsyncIterator[None]:
+    node = cluster.nodes[1]
+    await node.shell("kubeadm reset --force; pkill -x kubelet || true")  # as systemd would
+    await cluster.kubectl("delete", "node", node.name, "--ignore-not-found")
+    await cluster.join(node)
+    yield
+
+
+def frozen(count: int) -> Doing:
+    @asynccontextmanager
+    async def doing(cluster: Cluster) -> AsyncIterator[None]:
+        async with AsyncExitStack() as undo:
+            for node in cluster.nodes[:count]:
+                await node.shell("kill -STOP $(pidof etcd)")
+                undo.push_async_callback(node.shell, "kill -CONT $(pidof etcd)")
+            yield
+
+    return doing
+
+
+def without(pod: str, count: int = 1) -> Doing:
+    @asynccontextmanager
+    async def doing(cluster: Cluster) -> AsyncIterator[None]:
+        async with AsyncExitStack() as undo:
+            for node in cluster.nodes[:count]:
+                await node.shell(f"mv {MANIFESTS}/{pod}.yaml /root")
+                undo.push_async_callback(node.shell, f"mv /root/{pod}.yaml {MANIFESTS}")
+            yield
+
+    return doing
+
+
+@asynccontextmanager
+async def killed(cluster: Cluster) -> AsyncIterator[None]:
+    await cluster.nodes[0].shell("kill -KILL $(pidof etcd)")
+    yield
+
+
+@asynccontextmanager
+async def powered_off(cluster: Cluster) -> AsyncIterator[None]:
+    node = cluster.nodes[0]
+    await node.shell("ip link set eth0 down")
+    await node.power_off()
+    try:
+        yield
+    finally:
+        await node.power_on()
+
+
+@asynccontextmanager
+async def isolated(cluster: Cluster) -> AsyncIterator[None]:
+    node = cluster.nodes[0]
+    await node.network.arm()
+    await node.network.block(node.place, PEERS)
+    try:
+        yield
+    finally:
+        await node.network.unblock(node.place, PEERS)
+
+
+@asynccontextmanager
+async def slow_disk(cluster: Cluster) -> AsyncIterator[None]:
+    node = cluster.nodes[0]
+    calls = "fsync,fdatasync"
+    inject = f"-e trace={calls} -e inject={calls}:delay_enter=300000"
+    await node.shell(f"strace -f -p $(pidof etcd) {inject} -o /dev/null &>/dev/null &")
+    try:
+        yield
+    finally:
+        await node.shell("kill $(pidof strace)")
+
+
+@asynccontextmanager
+async def data_lost(cluster: Cluster) -> AsyncIterator[None]:
+    node = cluster.nodes[1]
+    await node.shell("kill -KILL $(pidof etcd); mv /var/lib/etcd/member /var/lib/member")
+    try:
+        yield
+    finally:
+        await node.shell(
+            "rm -rf /var/lib/etcd/member; mv /var/lib/member /var/lib/etcd\n"
+            "kill $(pidof kubelet)"  # it forgets its back-off
+        )
+
+
+ROWS: Final = (
+    Row("healthy", nothing, lasts_s=60),
+    Row("rolling-restart", restarts("etcd")),
+    Row("upgrade", restarts("etcd", "kube-apiserver")),
+    Row("node-replaced", replaced),
+    Row("leader-killed", killed, ("member-down",), 20, blind="kubeconfig"),  # back in 2 s
+    Row("leader-frozen", frozen(1), ("member-frozen",), 45),
+    Row("leader-isolated", isolated, ("member-isolated",), 60),
+    Row("leader-disk-slow", slow_disk, ("wal-fsync-slow",), 45),
+    Row("node-powered-off", powered_off, ("member-down",), 70),
+    Row("two-frozen", frozen(2), ("quorum-lost", "apiserver-unready"), 45),
+    Row("data-lost", data_lost, ("start-failed", "member-down"), 70),
+    Row("apiserver-stopped", without("kube-apiserver"), ("apiserver-unready",), 80, blind="node"),
+)
