@@ -9,7 +9,7 @@ from etcdscope.paste.runs import parted
 # Typographic quotes, which editors make of those in JSON; spaces that do not break.
 _PLAIN: Final = str.maketrans({"“": '"', "”": '"', "„": '"', "‘": "'", "’": "'", "\xa0": " "})
 _ENTITIES: Final = {"&quot;": '"', "&#34;": '"', "&#39;": "'", "&lt;": "<", "&gt;": ">"}
-_QUOTE: Final = re.compile(r"^(?:> ?)+(?!=)")
+_QUOTE: Final = re.compile(r"^(?:>(?!=) ?)++")
 _EMPHASIS: Final = re.compile(r"\*\*(?=\S)([^*\n]++)(?<=\S)\*\*")
 _STRING: Final = r'"(?:[^"\\\n]|\\.)*+"'
 _ANSIBLE: Final = re.compile(rf'"(?:msg|stdout|stderr)": ({_STRING}?)')

@@ -8,6 +8,7 @@ import pytest
 from tests.etcd.logs.recorded import FAULTS, FORMATS, NAMES, NOW, lines
 from tests.growth import SQUARE, growth
 
+from etcdscope.etcd.logs.messages import recognise
 from etcdscope.etcd.logs.reader import LONGEST, MOST_UNKNOWN, OTHERS, Reader
 from etcdscope.model import logs
 from etcdscope.model.logs import LogEvent
@@ -428,3 +429,21 @@ def test_a_line_that_a_client_wrote_takes_no_longer_than_others(lead: str, piece
 
     assert growth(read, lead, piece) < SQUARE
     read(lead + piece * (LONGEST // len(piece)))
+
+
+def test_a_long_error_keeps_its_reason() -> None:
+    members = "&{ID:f14dfb7f997d03d8 RaftAttributes:{PeerURLs:[https://10.0.0.1:2380]}} " * 9
+    error = f"error validating peerURLs {{Members:[{members}]}}: member count is unequal"
+
+    event = only(zap("discovery failed", level="fatal", error=error))
+
+    assert len(event.error) <= 300
+    assert "has no data" in event.means
+
+
+def test_a_reset_during_the_handshake_blames_no_certificate() -> None:
+    error = "read tcp 127.0.0.1:2379->127.0.0.1:45144: read: connection reset by peer"
+
+    name, _ = recognise("rejected connection on client endpoint", {"error": error})
+
+    assert name == "connection-reset-early"

@@ -17,7 +17,7 @@ LONGEST: Final = 64 * 1024
 # Different unknown messages that are counted separately.
 MOST_UNKNOWN: Final = 200
 OTHERS: Final = "(more different messages than are counted separately)"
-_TEXT, _ERROR = 200, 300
+_TEXT, _ERROR, _REASON = 200, 300, 100
 _QUARTER: Final = 900.0  # seconds; time zones differ by multiples of it
 _REQUESTS: Final = frozenset({logs.REQUEST_SLOW, logs.APPLY_SLOW, "apply-failed"})
 
@@ -147,7 +147,7 @@ def _of_zap(line: dict[str, Any], otherwise: float) -> LogEvent:
         "index": _whole(_first(line, _INDEX)),
         "bytes": number(_first(line, _BYTES)),
         "entries": number(line.get("response count")),
-        "error": _bounded(line.get("error"), _ERROR),
+        "error": _shortened(line.get("error")),
     }
     fields |= _grouped(found)
     if isinstance(host := _first(line, _HOST), str):
@@ -219,7 +219,7 @@ def _event(at: float, kind: str, level: str, text: str, fields: dict[str, Any]) 
     if host:
         fields["host"] = host[:_TEXT]
     if kind == "panic" and not fields.get("error"):
-        fields["error"] = text[:_ERROR]
+        fields["error"] = _shortened(text)
     if kind == logs.UNKNOWN:
         text = pattern(text)
     elif kind in _REQUESTS:  # without the request
@@ -248,7 +248,7 @@ def _grouped(found: dict[str, str]) -> dict[str, Any]:
         elif name == "method":
             fields["operation"] = _method(text)
         elif name == "error":
-            fields["error"] = text[:_ERROR]
+            fields["error"] = _shortened(text)
         elif name in ("member", "peer", "operation"):
             fields[name] = text[:_TEXT]
     return fields
@@ -287,8 +287,10 @@ def _whole(value: object) -> int | None:
     return int(found) if found is not None and abs(found) < 2**63 else None
 
 
-def _bounded(value: object, most: int) -> str:
-    return "" if value is None else str(value)[:most]
+def _shortened(error: object) -> str:
+    """Return an error without its middle if it is long: in Go the reason comes last."""
+    text = "" if error is None else str(error)
+    return text if len(text) <= _ERROR else f"{text[: _ERROR - _REASON - 1]}…{text[-_REASON:]}"
 
 
 def _address(remote: str) -> str:

@@ -72,7 +72,7 @@ def sentence(event: LogEvent, often: int, names: Mapping[str, str]) -> str:
         parts.append(host(event.host))
     if event.term is not None:
         parts.append(f"term {event.term}")
-    if event.seconds is not None:
+    if event.seconds:  # a peer that was never reached has a round trip of 0
         parts.append(f"up to {duration(event.seconds)}" if often > 1 else duration(event.seconds))
     if often > 1:
         parts.append(_times(often))
@@ -199,12 +199,13 @@ def _requests(digest: LogDigest) -> Iterator[WrappedLine]:
     yield line("", ("Slow requests", "bold"))
     for row in rows[:MOST_REQUESTS]:
         parts = [f"{_times(row.count)}, up to {duration(row.seconds)}"]
-        if row.entries:
+        if row.entries and row.entries > 1:
             parts.append(f"up to {count(row.entries)} keys")
         if row.bytes:
             parts.append(f"up to {size(row.bytes)}")
         client = row.client or "(client not logged)"
-        yield line("  ", f"{client}  {row.operation} {row.prefix}  ", (", ".join(parts), DIM))
+        what = f"{row.operation} {row.prefix}".strip() or "other requests"
+        yield line("  ", f"{client}  {what}  ", (", ".join(parts), DIM))
     if len(rows) > MOST_REQUESTS:
         yield line("  ", (f"and {count(len(rows) - MOST_REQUESTS)} more", DIM))
 
