@@ -30,6 +30,15 @@ async def checked(other: str) -> Checked:
         return await check(Settings(access=Access((url,))))
 
 
+async def test_who_names_no_cluster_is_told_how(monkeypatch: pytest.MonkeyPatch) -> None:
+    nobody = f"127.0.0.1:{free_port()}"
+    monkeypatch.setattr(checking, "DEFAULT_ENDPOINTS", nobody)
+
+    found = await check(Settings(access=Access((f"http://{nobody}",))))
+
+    assert any("--kubernetes" in notice for notice in found.notices)
+
+
 async def test_every_member_is_looked_at_before_a_verdict() -> None:
     found = await checked(f"http://127.0.0.1:{free_port()}")
 

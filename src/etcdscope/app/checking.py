@@ -18,9 +18,11 @@ from etcdscope.detect.facts.sources import DENIED
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import in_doubt, unpolled
 from etcdscope.engine import Engine
+from etcdscope.etcd.settings import DEFAULT_ENDPOINTS
 from etcdscope.model.finding import BlindSpot, Severity
 from etcdscope.model.incident import Event, Incident, Level, MemberState, Verdict
 from etcdscope.model.protocols import Evaluation
+from etcdscope.model.reading import Failure
 from etcdscope.model.signal import ASKED_EVERY
 from etcdscope.model.source import FASTEST, SourceName
 from etcdscope.model.window import Window
@@ -85,10 +87,19 @@ async def check(
             verdict,
             state.incidents,
             state.judged.blind_spots,
-            engine.notices,
+            (*engine.notices, *_other_ways(settings, state.window)),
             clock.now(),
             clock.now() - began,
         )
+
+
+def _other_ways(settings: Settings, window: Window) -> tuple[str, ...]:
+    """Return how to name a cluster, if nobody did and none answers on this machine."""
+    default = settings.access.endpoints == (f"http://{DEFAULT_ENDPOINTS}",)
+    refused = any(target.failure is Failure.REFUSED for target in window.targets.values())
+    if not default or not refused or window.members or settings.kubernetes:
+        return ()
+    return ("For the etcd of a Kubernetes cluster add --kubernetes; for another, --endpoints.",)
 
 
 async def _run_until_sure(engine: Engine, clock: SystemClock, observe: float) -> None:

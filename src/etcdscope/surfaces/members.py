@@ -121,7 +121,7 @@ def _healthy_line(members: Sequence[MemberState], signs: Mapping[str, Sign]) -> 
     for member in members:
         sign = signs[member.id]
         name = shortened(member.name, NAME)
-        parts += [(sign.shape, sign.style), f" {name} {role(member)}, "]
+        parts += [", ", (sign.shape, sign.style), f" {name} {role(member)}"]
     slowest = max((m.answer_seconds or 0.0 for m in members), default=0.0)
-    answer = f"response time {duration(slowest)}" if slowest else ""
-    return line("  healthy: ", *parts, answer)
+    answer = f", response time {duration(slowest)}" if slowest else ""
+    return line("  healthy: ", *parts[1:], answer)
