@@ -49,7 +49,7 @@ class Kubelet:
         if pod in self.refusing and what != "exec":
             return web.Response(status=500, text=self.refusing[pod])
         if what == "log":
-            return self._log(request, pod)
+            return await self._log(request, pod)
         socket = web.WebSocketResponse(protocols=EXEC if what == "exec" else FORWARD)
         await socket.prepare(request)
         if what == "exec":
@@ -62,15 +62,24 @@ class Kubelet:
         await socket.close()
         return socket
 
-    def _log(self, request: web.BaseRequest, pod: str) -> web.Response:
+    async def _log(self, request: web.BaseRequest, pod: str) -> web.StreamResponse:
         if request.query.get("previous") == "true":
             said = f'previous terminated container "etcd" in pod "{pod}" not found'
             return web.json_response({"kind": "Status", "code": 400, "message": said}, status=400)
-        lines = self.logs(pod).splitlines()[-int(request.query.get("tailLines", "0")) :]
-        if request.query.get("timestamps") == "true":
-            at = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
-            lines = [f"{at} ".encode() + line for line in lines]
-        return web.Response(body=b"\n".join(lines) + b"\n")
+        answer = web.StreamResponse()
+        await answer.prepare(request)
+        sent, tail = 0, int(request.query.get("tailLines", "0"))
+        while request.transport and not request.transport.is_closing():
+            lines = self.logs(pod).split(b"\n")[:-1]
+            at = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ} " * ("timestamps" in request.query)
+            new = lines[sent:] if sent else lines[-tail:]
+            if new:
+                await answer.write(b"".join(at.encode() + line + b"\n" for line in new))
+            sent = len(lines)
+            if "follow" not in request.query or pod in self.stopped:
+                break
+            await asyncio.sleep(0.1)
+        return answer
 
     async def _exec(self, socket: web.WebSocketResponse, pod: str, command: list[str]) -> None:
         program = self.programs.get(command[0])

@@ -3,14 +3,14 @@
 import asyncio
 import logging
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import AsyncExitStack, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from msgspec import Struct, field
+from msgspec import Struct
 
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.clients import Clients
@@ -19,6 +19,7 @@ from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.settings import DEFAULT_ENDPOINTS, Access, Security
 from etcdscope.etcd.tls import client_context
+from etcdscope.model.kubernetes import ETCD, StaticPod
 from etcdscope.model.persisted import EtcdLocation
 from etcdscope.model.protocols import Clock
 from etcdscope.sources.tcp_probe import probe_port
@@ -49,15 +50,15 @@ _ELSEWHERE: Final = (
 class EtcdRoute(Struct, frozen=True):
     """How etcd is reached. ``found``: by Kubernetes. ``through``: by its pods only.
 
-    ``logs``: of the members, by endpoint, where they can be read. ``place``: how etcd runs on this
-    machine, as in ``model/place.py``.
+    ``logs``: returns those of the members by endpoint, where they can be read. ``place``: how etcd
+    runs on this machine, as in ``model/place.py``.
     """
 
     access: Access
     kubernetes: "Kubernetes | None" = None
     found: "Found | None" = None
     through: "ThroughPods | None" = None
-    logs: "Mapping[str, MemberLog]" = field(default_factory=dict)
+    logs: "Callable[[], Mapping[str, MemberLog]] | None" = None
     place: str = ""
 
     def clients(
@@ -100,12 +101,16 @@ async def route_to(
         if found.endpoints:
             files = found.security.files if found.security else ()
             locations.keep(kubernetes.server, EtcdLocation(found.endpoints, tuple(map(str, files))))
-        return EtcdRoute(access, kubernetes, found, logs=_logs(kubernetes, found))
+        return EtcdRoute(
+            access, kubernetes, found, logs=partial(_logs, kubernetes, found, found.pods)
+        )
     through = await _through_pods(settings.kubernetes, kubernetes, found, stack)
     if through is None:  # the API servers are all there is
         return EtcdRoute(replace(access, endpoints=()), kubernetes, found)
     log.info("asking etcd through pods, since %s", why)
-    return EtcdRoute(access, kubernetes, found, through, _logs(kubernetes, found))
+    return EtcdRoute(
+        access, kubernetes, found, through, partial(_logs, kubernetes, found, through.pods)
+    )
 
 
 async def _through_pods(
@@ -118,17 +123,21 @@ async def _through_pods(
         return await stack.enter_async_context(kubernetes.through_debug_pods(found.endpoints))
     if not found.pods:
         return None
-    return await stack.enter_async_context(ThroughPods(kubernetes.client, found.pods))
+    through = ThroughPods(kubernetes.client, found.pods, present=kubernetes.etcd_pods)
+    return await stack.enter_async_context(through)
 
 
-def _logs(kubernetes: "Kubernetes", found: "Found") -> "Mapping[str, MemberLog]":
+def _logs(
+    kubernetes: "Kubernetes", found: "Found", pods: "Mapping[str, StaticPod]"
+) -> "Mapping[str, MemberLog]":
     """Return the members' logs: on this node, else through Kubernetes."""
     from etcdscope.sources.kubernetes.pod_logs import PodLines
     from etcdscope.sources.logs.stopped import MemberLog
 
     return found.logs or {
         endpoint: MemberLog(pod.flag("name") or pod.name, partial(PodLines, kubernetes.client, pod))
-        for endpoint, pod in found.pods.items()
+        for endpoint, pod in pods.items()
+        if pod.kind == ETCD
     }
 
 
@@ -142,7 +151,7 @@ async def _of_this_node(access: Access) -> EtcdRoute:
         log.warning("%s", found.missing)
     if not found or not found.endpoints:
         return EtcdRoute(access)
-    return EtcdRoute(_completed(access, found), logs=found.logs, place=found.place)
+    return EtcdRoute(_completed(access, found), logs=lambda: found.logs, place=found.place)
 
 
 async def _found_here() -> "Found | None":

@@ -34,11 +34,13 @@ def read_logs(settings: Settings, window: Callable[[], Window]) -> "Logs":
     return Logs(settings.logs, partial(_identify, window))
 
 
-def stopped_logs(logs: "Mapping[str, MemberLog]", window: Callable[[], Window]) -> "StoppedLogs":
-    """Return what reads the logs of members that do not run; ``logs``: by endpoint."""
+def stopped_logs(
+    logs: "Callable[[], Mapping[str, MemberLog]]", window: Callable[[], Window], *, always: bool
+) -> "StoppedLogs":
+    """Return what reads the logs of members that do not run, or ``always``."""
     from etcdscope.sources.logs.stopped import StoppedLogs
 
-    return StoppedLogs(logs, window, partial(_identify, window))
+    return StoppedLogs(logs, window, partial(_identify, window), always=always)
 
 
 def _identify(window: Callable[[], Window], named: str) -> str:

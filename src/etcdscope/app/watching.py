@@ -88,7 +88,7 @@ async def open_engine(
             or State(DETECTORS, settings.limits, idle_interval=idle_interval, fit_to=fit_to),
             sources=(
                 *sources,
-                *((_hashes(route.access, clients, clock, window, phase),) if hashes else ()),
+                *((_hashes(route, clients, clock, window, phase),) if hashes else ()),
             ),
             given=given,
             deliver=deliver,
@@ -96,7 +96,15 @@ async def open_engine(
             own=own,
             left=clients.leave,
             shown=shown,
-            auxiliary=_auxiliary(settings, route, logs, counted, window, stack),
+            auxiliary=_auxiliary(
+                settings,
+                route,
+                logs,
+                counted,
+                window,
+                stack,
+                follow=liveness and bool(route.through),
+            ),
         )
         if route.place:
             engine.receive(Observation(PLACE, route.place))
@@ -141,9 +149,14 @@ def _auxiliary(
     counted: "RegistrySource | None",
     window: Callable[[], Window],
     stack: AsyncExitStack,
+    *,
+    follow: bool,
 ) -> Callable[[], Mapping[str, Source]]:
-    """Return what gives the sources without a member URL; the stack closes the logs."""
-    stopped = stopped_logs(route.logs, window) if route.logs else None
+    """Return what gives the sources without a member URL; the stack closes the logs.
+
+    ``follow``: the members' logs stand in for the liveness connection.
+    """
+    stopped = stopped_logs(route.logs, window, always=follow) if route.logs else None
     for read in (logs, stopped):
         if read:
             stack.push_async_callback(read.aclose)
@@ -181,9 +194,10 @@ def _of_members(
 
 
 def _hashes(
-    access: Access, clients: Clients, clock: Clock, window: Callable[[], Window], phase: float
+    route: EtcdRoute, clients: Clients, clock: Clock, window: Callable[[], Window], phase: float
 ) -> HashesSource:
-    anonymous = not (access.security.user or access.security.cert)
+    security = route.access.security
+    anonymous = not (security.user or security.cert or route.through)  # a pod has a certificate
     return HashesSource(
         clients, clock, lambda: hash_targets(window()), anonymous=anonymous, phase=phase
     )

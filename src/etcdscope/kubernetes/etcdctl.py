@@ -48,8 +48,8 @@ _COMMANDS: Final[Mapping[str, tuple[Callable[[Fields], Sequence[str]], str]]] = 
 class EtcdctlCaller:
     """Makes the calls of ``etcd.caller.Caller`` by running etcdctl in a pod.
 
-    It uses the certificate that it finds there. ``pod``: of the member, if it runs in one.
-    ``others``: pods that ask the member over the network if its own cannot be reached, as while the
+    It uses the certificate that it finds there. ``pods`` returns the member's pod, if it runs in
+    one, and others that ask the member over the network if its own cannot be reached, as while the
     API server of its node is down. Errors: EtcdError.
     """
 
@@ -60,15 +60,23 @@ class EtcdctlCaller:
         self,
         client: KubernetesClient,
         endpoint: str,
-        pod: StaticPod | None,
-        others: Iterable[StaticPod] = (),
+        pods: Callable[[], tuple[StaticPod | None, Iterable[StaticPod]]],
     ) -> None:
         self._client = client
-        self._own = Pod.of(pod) if pod else None
-        self._name = pod.name if pod else endpoint
+        self._endpoint = endpoint
+        self._pods = pods
+        self._own: Pod | None = None
         # The last way that worked comes first.
-        self._ways = deque([(Pod.of(pod), (*_program(pod), *_DEADLINES))] if pod else ())
-        self._ways += [(Pod.of(one), (*_program(one, endpoint), *_BRIEF)) for one in others]
+        self._ways = deque[tuple[Pod, tuple[str, ...]]]()
+
+    def _follow_pods(self) -> None:
+        """Take the pods that there are now: nodes join and leave."""
+        pod, others = self._pods()
+        self._own = Pod.of(pod) if pod else None
+        ways = [(Pod.of(pod), (*_program(pod), *_DEADLINES))] if pod else []
+        ways += [(Pod.of(one), (*_program(one, self._endpoint), *_BRIEF)) for one in others]
+        if set(ways) != set(self._ways):
+            self._ways = deque(ways)
 
     async def aclose(self) -> None:
         """Do nothing: every command has a connection of its own."""
@@ -76,7 +84,8 @@ class EtcdctlCaller:
     async def unary(self, service: str, name: str, **fields: object) -> Message:
         from google.protobuf import json_format  # noqa: PLC0415
 
-        where = self._name
+        self._follow_pods()
+        where = self._own.name if self._own else self._endpoint
         if name not in _COMMANDS or fields.get("range_end"):
             raise etcd_error(Failure.UNSUPPORTED, where, f"etcdctl does not offer {name}")
         words, key = _COMMANDS[name]

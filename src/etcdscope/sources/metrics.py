@@ -48,7 +48,7 @@ class MetricsSource:
         urls: Mapping[str, str] | None = None,
     ) -> None:
         self._http = http
-        self._urls = urls or {}
+        self._urls = {} if urls is None else urls
         self._layouts: dict[str, Layout] = {}
         self._budgets: dict[str, CpuBudget] = {}
 

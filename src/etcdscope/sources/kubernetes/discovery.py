@@ -66,7 +66,7 @@ def find(pods: Sequence[StaticPod], servers: Sequence[Node]) -> Found:
         return Found(missing=KINE if any(n.place == K3S for n in servers) else MANAGED)
     metrics, pages = _other_listeners(members)
     notices = [f"found etcd by {how}: {', '.join(endpoints)}"]
-    behind = {normalised(url): pod for pod in members for url in _advertised(pod)}
+    behind = pods_by_endpoint(members)
     found = Found(endpoints, None, metrics, pages, behind, notices=tuple(notices))
     if not any(url.startswith("https:") for url in endpoints):
         return found
@@ -82,6 +82,11 @@ def find(pods: Sequence[StaticPod], servers: Sequence[Node]) -> Found:
     )
     locked = f"its certificates{named} are not here"
     return replace(found, locked=locked, missing="" if behind else missing)
+
+
+def pods_by_endpoint(pods: Iterable[StaticPod]) -> dict[str, StaticPod]:
+    """Return the pods of etcd by the client URLs that they advertise."""
+    return {normalised(url): pod for pod in pods if pod.kind == ETCD for url in _advertised(pod)}
 
 
 def _advertised(pod: StaticPod) -> list[str]:

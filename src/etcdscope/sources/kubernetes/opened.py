@@ -10,14 +10,14 @@ from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.kubernetes.kubeconfig import KubernetesSettings, credentials
 from etcdscope.model.addresses import split_url
-from etcdscope.model.kubernetes import APISERVER, Health
+from etcdscope.model.kubernetes import APISERVER, Health, StaticPod
 from etcdscope.model.place import OPENSHIFT
 from etcdscope.model.protocols import Source
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal_kubernetes import APISERVER_PREFIX, KUBERNETES
 from etcdscope.sources.kubernetes.apiserver import ApiserverSource, read_health
 from etcdscope.sources.kubernetes.beside_etcd import beside, through_debug_pods
-from etcdscope.sources.kubernetes.discovery import Found, find
+from etcdscope.sources.kubernetes.discovery import Found, find, pods_by_endpoint
 from etcdscope.sources.kubernetes.source import KubernetesSource
 from etcdscope.sources.kubernetes.through_pods import ThroughPods
 
@@ -98,6 +98,10 @@ class Kubernetes:
             self._client, place, own.debug_image, own.namespace
         ) as through:
             yield through
+
+    def etcd_pods(self) -> Mapping[str, StaticPod]:
+        """Return the pods of etcd that are known now, by endpoint."""
+        return pods_by_endpoint(self._source.static_pods())
 
     async def uses_etcd(self) -> bool:
         """Return whether an API server can use etcd; unknown counts as yes."""

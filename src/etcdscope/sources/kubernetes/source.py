@@ -18,6 +18,7 @@ from etcdscope.model.kubernetes import (
     Namespaces,
     NodeLease,
     Nodes,
+    StaticPod,
 )
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
@@ -44,6 +45,8 @@ _LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 QUIET_SECONDS = 15.0
 # How often a lease is read directly while the watch shows no renewal.
 ASK_SECONDS = 5.0
+# One is not enough: when a control-plane node fails, so do its lease and the watch that it served.
+ASKED_LEASES = 3
 # An API server answers within milliseconds; without etcd it never does.
 LEASE_SECONDS = 1.5
 # A kind of object that has not answered by then is reported as unseen, so that the others can go.
@@ -140,6 +143,10 @@ class KubernetesSource:
         """Return why the static pods cannot be read."""
         return self._pods.failure
 
+    def static_pods(self) -> list[StaticPod]:
+        """Return the static pods as they are known now."""
+        return [pod for item in self._pod_items() if (pod := objects.static_pod(item))]
+
     def apiservers(self) -> Mapping[str, str]:
         """Return the URLs of the API servers that run as static pods, by node."""
         found: dict[str, str] = {}
@@ -202,8 +209,7 @@ class KubernetesSource:
         return nodes(self._nodes.items.values(), hosts)
 
     def _static_pods(self) -> object:
-        found = (objects.static_pod(p) for p in self._pod_items())
-        return tuple(sorted((p for p in found if p), key=lambda p: p.name))
+        return tuple(sorted(self.static_pods(), key=lambda p: p.name))
 
     def _all_namespaces(self) -> Namespaces:
         items = self._namespaces.items.values()
@@ -246,26 +252,30 @@ class KubernetesSource:
         return Leases(len(found), len(stale), newest, self._watched, tuple(stale[:_MOST_NAMED]))
 
     async def _ask(self, now: float) -> tuple[Observation, ...]:
-        """If the watch shows no renewals, read one lease to see whether the watch lags."""
+        """If the watch shows no renewals, read leases to see whether the watch lags."""
         leases = self._leases
         if not leases.items or leases.failure or now - self._asked_at < ASK_SECONDS:
             return ()
         if now - self._node_leases(now, {}).newest <= QUIET_SECONDS:
             return ()
         self._asked_at = now
-        known = max(leases.items.values(), key=lambda lease: lease.spec.renew_time or "")
+        newest = sorted(leases.items.values(), key=lambda lease: lease.spec.renew_time or "")
+        answers = await asyncio.gather(*map(self._read_lease, newest[-ASKED_LEASES:]))
+        if "newer" in answers:
+            leases.relist()
+        best = next((word for word in ("newer", "same") if word in answers), answers[-1])
+        return (Observation(KUBE_ASKED, best),)
+
+    async def _read_lease(self, known: objects.LeaseObject) -> str:
+        """Return "same", "newer", or why the lease cannot be read."""
         try:
             async with asyncio.timeout(LEASE_SECONDS):
                 _, body = await self._client.get(f"{_LEASES}/{known.metadata.name}")
         except KubernetesError as error:
-            return (Observation(KUBE_ASKED, error.detail),)
+            return error.detail
         except TimeoutError:
-            late = f"{self._client.server} returned no lease in {LEASE_SECONDS} s"
-            return (Observation(KUBE_ASKED, late),)
-        if objects.lease_renewed(body) == (known.spec.renew_time or ""):
-            return (Observation(KUBE_ASKED, "same"),)
-        leases.relist()
-        return (Observation(KUBE_ASKED, "newer"),)
+            return f"{self._client.server} returned no lease in {LEASE_SECONDS} s"
+        return "same" if objects.lease_renewed(body) == (known.spec.renew_time or "") else "newer"
 
 
 def nodes(items: Iterable[objects.NodeObject], hosts: Collection[str] = ()) -> Nodes:

@@ -1,10 +1,11 @@
 """Polls etcd's members from within their pods, where its certificates are not at hand."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import AsyncExitStack
 from dataclasses import replace
+from functools import partial
 from typing import Final, Self
-from urllib.parse import urlsplit
+from urllib.parse import SplitResult, urlsplit
 
 from msgspec import Struct
 
@@ -64,21 +65,25 @@ class PodPortsSource:
     name = SourceName.PORTS
     schedule = PORT
 
-    def __init__(self, client: KubernetesClient, pods: Mapping[str, StaticPod]) -> None:
+    def __init__(self, client: KubernetesClient, pod: Callable[[str], StaticPod | None]) -> None:
         self._client = client
-        self._pods = pods
+        self._pod = pod
 
     async def read(self, endpoint: str, at: float) -> Reading:
         poll = Poll(self.name, endpoint, at)
-        if endpoint not in self._pods:
+        if (pod := self._pod(endpoint)) is None:
             return poll.failure(Failure.UNSUPPORTED, f"{endpoint} belongs to no pod.")
-        pod, port = Pod.of(self._pods[endpoint]), urlsplit(endpoint).port or CLIENT_PORT
+        port = urlsplit(endpoint).port or CLIENT_PORT
         try:
-            refuses = await port_refuses(self._client, pod, port, REFUSES_WITHIN)
+            refuses = await port_refuses(self._client, Pod.of(pod), port, REFUSES_WITHIN)
         except KubernetesError as error:
             return poll.failure(error.failure, error.detail)
         state = "refused" if refuses else "open"
         return poll.result([Observation(PORT_STATE, state, "client")])
+
+
+def _metrics_url(pod: StaticPod) -> SplitResult:
+    return split_url(pod.flag("listen-metrics-urls").partition(",")[0])
 
 
 class PodMetricsSource:
@@ -86,21 +91,23 @@ class PodMetricsSource:
 
     name = SourceName.METRICS
 
-    def __init__(self, http: HttpClient, ports: Mapping[str, Forwarder]) -> None:
-        self._ports = ports
+    def __init__(self, http: HttpClient, through: "ThroughPods") -> None:
+        self._through = through
         self._read = 0
-        self._source = MetricsSource(http, {at: port.url for at, port in ports.items()})
+        self._urls: dict[str, str] = {}
+        self._source = MetricsSource(http, self._urls)
 
     @property
     def schedule(self) -> Schedule:
-        return PAGE if self._read > len(self._ports) else FIRST_PAGES
+        return PAGE if self._read > len(self._through.pods) else FIRST_PAGES
 
     async def read(self, endpoint: str, at: float) -> Reading:
         self._read += 1
-        if (port := self._ports.get(endpoint)) is None:
+        if (port := await self._through.metrics_port(endpoint)) is None:
             return Poll(self.name, endpoint, at).failure(
                 Failure.UNSUPPORTED, f"no pod can read the metrics of {endpoint}."
             )
+        self._urls[endpoint] = port.url
         reading = await self._source.read(endpoint, at)
         if reading.failure and (why := port.failure):
             return replace(reading, failure=why.failure, detail=why.detail)
@@ -114,6 +121,7 @@ class ThroughPods:
     """Sources and clients that reach each member through a pod.
 
     ``pods``: by endpoint, those on the members' own nodes. ``all_pods``: every one that can ask.
+    ``present``: returns by endpoint the pods that there are now, since nodes join later.
     """
 
     def __init__(
@@ -121,41 +129,54 @@ class ThroughPods:
         client: KubernetesClient,
         pods: Mapping[str, StaticPod],
         all_pods: Iterable[StaticPod] = (),
+        present: Callable[[], Mapping[str, StaticPod]] = dict,
     ) -> None:
         self._client = client
-        self._pods = pods
-        self._all = tuple(all_pods) or tuple(pods.values())
-        self._metrics: dict[str, Forwarder] = {}
+        self.pods = dict(pods)
+        self._all = tuple(all_pods)
+        self._present = present
+        self._metrics: dict[tuple[Pod, int], Forwarder] = {}
         self._stack = AsyncExitStack()
 
     async def __aenter__(self) -> Self:
-        for endpoint, pod in self._pods.items():
-            url = split_url(pod.flag("listen-metrics-urls").partition(",")[0])
-            if url.scheme == "http" and (port := url.port):
-                forwarder = Forwarder(self._client, Pod.of(pod), port)
-                self._metrics[endpoint] = await self._stack.enter_async_context(forwarder)
         return self
 
     async def __aexit__(self, *_: object) -> None:
         await self._stack.aclose()
 
+    def pod(self, endpoint: str) -> StaticPod | None:
+        """Return a member's pod; the last one while its manifest is being replaced."""
+        self.pods.update(self._present())
+        return self.pods.get(endpoint)
+
+    async def metrics_port(self, endpoint: str) -> Forwarder | None:
+        """Return the way to a member's metrics; None unless they are served as plain HTTP."""
+        pod = self.pods.get(endpoint)
+        if pod is None or (url := _metrics_url(pod)).scheme != "http" or not url.port:
+            return None
+        if (key := (Pod.of(pod), url.port)) not in self._metrics:
+            forwarder = Forwarder(self._client, *key)
+            self._metrics[key] = await self._stack.enter_async_context(forwarder)
+        return self._metrics[key]
+
     def calls(self, endpoint: str) -> EtcdctlCaller:
-        pod = self._pods.get(endpoint)
+        return EtcdctlCaller(self._client, endpoint, partial(self._askers, endpoint))
+
+    def _askers(self, endpoint: str) -> tuple[StaticPod | None, list[StaticPod]]:
+        """Return the member's own pod, and the others with the nearest first."""
+        pod = self.pods.get(endpoint)
         own = pod if pod and pod.kind == ETCD else None
-        # The nearest first.
-        others = sorted(
-            (one for one in self._all if one is not own), key=lambda one: one is not pod
-        )
-        return EtcdctlCaller(self._client, endpoint, own, others)
+        others = (one for one in self._all or self.pods.values() if one is not own)
+        return own, sorted(others, key=lambda one: one is not pod)
 
     def sources(self, clients: Clients, http: HttpClient) -> tuple[Source, ...]:
         """Return what can be asked there: less than over a connection, and more slowly."""
-        pages = (PodMetricsSource(http, self._metrics),) if self._metrics else ()
+        plain = any(_metrics_url(pod).scheme == "http" for pod in self.pods.values())
         return (
             Paced(StatusSource(clients), COMMAND),
             Paced(MembersSource(clients), MEMBERS),
-            PodPortsSource(self._client, self._pods),
-            *pages,
+            PodPortsSource(self._client, self.pod),
+            *((PodMetricsSource(http, self),) if plain else ()),
         )
 
 

@@ -24,15 +24,19 @@ class MemberLog(Struct, frozen=True):
 class StoppedLogs:
     """Reads a member's log from its first failure to answer on.
 
-    ``logs``: by endpoint. ``identify``: returns the hex id of a member's name.
+    ``logs``: returns them by endpoint. ``identify``: returns the hex id of a member's name.
+    ``always``: read from the start, where only the log tells a shutdown from a crash.
     """
 
     def __init__(
         self,
-        logs: Mapping[str, MemberLog],
+        logs: Callable[[], Mapping[str, MemberLog]],
         window: Callable[[], Window],
         identify: Callable[[str], str],
+        *,
+        always: bool = False,
     ) -> None:
+        self._always = always
         self._logs = logs
         self._window = window
         self._identify = identify
@@ -42,10 +46,10 @@ class StoppedLogs:
     def sources(self) -> Mapping[str, LogSource]:
         """Return the sources by their endpoint ``log:NAME``."""
         window = self._window()
-        for endpoint, log in self._logs.items():
+        for endpoint, log in self._logs().items():
             status = window.targets.get((SourceName.STATUS, endpoint))
             at = f"log:{log.named}"
-            if at in self._open or status is None or status.failure not in _SILENT:
+            if at in self._open or not status or not (self._always or status.failure in _SILENT):
                 continue
             # Other members name it at once; else its events would be of a nameless log.
             if self._identify(log.named) or (not window.members and status.failures > 1):
