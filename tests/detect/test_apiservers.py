@@ -9,7 +9,7 @@ from etcdscope.detect.apiserver_cache import apiserver_view_differs, watch_cache
 from etcdscope.detect.apiservers import apiserver_unready, apiserver_writes_failing
 from etcdscope.detect.unseen import kubernetes_unseen
 from etcdscope.model.finding import BlindSpot
-from etcdscope.model.kubernetes import APISERVER, Health, Nodes, StaticPod
+from etcdscope.model.kubernetes import APISERVER, Health, Node, Nodes, StaticPod
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import REVISION
 from etcdscope.model.signal_kubernetes import (
@@ -33,9 +33,10 @@ def at(name: str) -> str:
     return f"apiserver:{name}"
 
 
-def servers(pods_ready: bool = True, **states: Seen) -> Window:
+def servers(pods_ready: bool = True, *, silent: str = "", **states: Seen) -> Window:
     """Return a window with API servers; ``down``: answered once; ``away``: never."""
-    reported: dict[str, Signals] = {KUBERNETES: {KUBE_NODES: Nodes(3, 3)}}
+    known = Nodes(3, 3, (Node(silent, ready="Unknown"),) if silent else ())
+    reported: dict[str, Signals] = {KUBERNETES: {KUBE_NODES: known}}
     targets: list[TargetHealth] = []
     pods = []
     for name, state in states.items():
@@ -67,6 +68,11 @@ WELL = since(0, READY)
     [
         pytest.param(servers(a=WELL, b=WELL), [], id="all are ready"),
         pytest.param(servers(a=since(61, OTHER), b=WELL), [], id="one restarts"),
+        pytest.param(
+            servers(silent="a", a=since(61, OTHER), b=WELL),
+            [("a", "warning")],
+            id="and has taken its kubelet with it",
+        ),
         pytest.param(
             servers(a=since(131, OTHER), b=WELL), [("a", "warning")], id="one stays unready"
         ),

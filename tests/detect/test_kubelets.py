@@ -99,6 +99,10 @@ def _nodes(*unready: Node, server: Node | None = None) -> Nodes:
             [("cp", "warning")], "cp is not ready: ", id="a member sits there",
         ),
         pytest.param(
+            _nodes(server=Node("cp", ("m1",), ready="False", created=NOW - 40)), (),
+            [("cp", "info")], "cp is not ready: ", id="it is just joining",
+        ),
+        pytest.param(
             _nodes(Node("w1", ready="False", ready_since=NOW - 300)), (), [("w1", "info")],
             "w1 is not ready for 5 min", id="for a while",
         ),
@@ -112,3 +116,12 @@ def test_nodes_that_are_not_ready(
 
     assert found(node_not_ready, seen) == finds
     assert all(says in f.summary for f in node_not_ready(seen))
+
+
+def test_only_the_node_controller_calls_a_node_unknown() -> None:
+    nodes = _nodes(Node("w1", ready="Unknown", message="Kubelet stopped posting node status."))
+    leases = Leases(43, 0, NOW - 2, NOW - 300, ())
+
+    (finding,) = node_not_ready(window({KUBERNETES: {KUBE_NODES: nodes, KUBE_LEASES: leases}}))
+
+    assert finding.summary == "w1 is not ready: Kubelet stopped posting node status"

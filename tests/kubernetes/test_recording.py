@@ -1,6 +1,7 @@
 """The recorded Kubernetes, read over HTTP and judged: quiet where it is well, bent to each id."""
 
 from collections.abc import Callable
+from functools import partial
 
 import pytest
 from tests.deploy.objects import ROOT
@@ -135,10 +136,10 @@ def _other_size(w: World) -> None:
     w.bodies = with_value(first, name, 4 << 30), with_value(second, name, 4 << 30)
 
 
-def _uncounted(w: World) -> None:
+def _uncounted(w: World, looks: int = 6) -> None:
     first, second = w.bodies[:2]
     name = "apiserver_storage_objects"
-    w.bodies = with_value(first, name, -1), with_value(second, name, -1)
+    w.bodies = with_value(first, name, -1), *[with_value(second, name, -1)] * (looks - 1)
 
 
 _FALLBACK = (
@@ -242,6 +243,7 @@ BENDS = [
         {("apiserver-view-differs", f"cp-{i}") for i in (1, 2, 3)},
         id="apiserver-view-differs: counts",
     ),
+    pytest.param(partial(_uncounted, looks=4), set(), id="one count failed, until the next"),
     pytest.param(
         _falls_back,
         {("watch-cache-lagging", f"cp-{i}") for i in (1, 2, 3)},

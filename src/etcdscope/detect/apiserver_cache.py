@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from etcdscope.detect.causality import anywhere
 from etcdscope.detect.detector import detector
-from etcdscope.detect.facts.apiservers import SPAN, apiserver, grown, one_process
+from etcdscope.detect.facts.apiservers import SPAN, apiserver, grown, one_process, uses_etcd_for
 from etcdscope.detect.facts.nodes import apiservers, name_of, pods
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import listed, mib
@@ -29,6 +29,8 @@ SIZE_TOLERANCE = 64 * 2.0**20
 # some of them; but their revisions stay together.
 OBJECTS_RATIO, FEWEST_MISSING = 2.0, 3.0
 REVISIONS_APART = 0.1
+# That minute has a jitter of up to 120 %.
+COUNTS_WITHIN = 135.0
 # The cache gives up waiting for etcd after 3 s (blockTimeout in the cacher) and asks etcd itself.
 SLOW_WAIT = 2.0
 _MIN_READS = 10.0
@@ -165,8 +167,8 @@ def _failed_counts(window: Window, endpoint: str) -> Finding | None:
     return Finding(
         subject,
         Severity.WARNING,
-        f"API server {subject.name} cannot count {len(uncounted)} resources in etcd:"
-        f" {', '.join(uncounted[:3])}",
+        f"API server {subject.name} cannot count its objects in etcd: {', '.join(uncounted[:3])}"
+        + (f" and {len(uncounted) - 3} more resources" if uncounted[3:] else ""),
         (window.evidence("", APISERVER_OBJECTS, -1.0, says=", ".join(uncounted[:6])),),
         confidence=0.7,
     )
@@ -239,13 +241,14 @@ def _other_size(window: Window, endpoint: str) -> float | None:
 
 
 def _uncounted(window: Window, endpoint: str) -> list[str]:
+    """Return the resources whose count failed again: one that failed stays -1 until the next."""
+    if uses_etcd_for(window, endpoint) < COUNTS_WITHIN:
+        return []
     return [
         key
         for key in window.keys(endpoint, APISERVER_OBJECTS)
-        if (n := window.numbers(endpoint, APISERVER_OBJECTS, key, over=SPAN))
-        and len(n) >= 2
-        and n[-1] < 0
-        and n[-2] < 0
+        if window.number(endpoint, APISERVER_OBJECTS, key) == -1
+        and window.held(endpoint, APISERVER_OBJECTS, -1.0, key) > COUNTS_WITHIN
     ]
 
 

@@ -4,11 +4,13 @@ If they wait longer than etcd itself takes, the network or the API server is slo
 """
 
 from collections.abc import Iterable, Iterator
+from functools import partial
 
-from etcdscope.detect.causality import anywhere, same
+from etcdscope.detect.causality import anywhere, inside
 from etcdscope.detect.detector import detector, present
 from etcdscope.detect.facts.apiservers import (
     LEAST,
+    SCRAPED_EVERY,
     SINGLE,
     SPAN,
     apiserver,
@@ -18,11 +20,12 @@ from etcdscope.detect.facts.apiservers import (
     one_process,
     rate,
     total_rate,
+    uses_etcd_for,
 )
-from etcdscope.detect.facts.nodes import apiservers, name_of, pods
+from etcdscope.detect.facts.nodes import apiservers, name_of, nodes, pods
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import duration
+from etcdscope.model.formatting import duration, listed
 from etcdscope.model.incident import Step
 from etcdscope.model.kubernetes import APISERVER, Health
 from etcdscope.model.signal import BACKEND_COMMIT, LINEARIZABLE_SECONDS, WAL_FSYNC
@@ -41,6 +44,11 @@ from etcdscope.model.signal_kubernetes import (
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
 
+# After an election one scrape shows slow and failed requests; a trouble that lasts is in two.
+TWO_SCRAPES = SCRAPED_EVERY + 5.0
+# One that restarted has several containers; the newest comes first.
+_CONTAINER = "$(crictl ps -aq --name kube-apiserver | head -1)"
+
 
 @detector(
     "apiserver-unready",
@@ -49,16 +57,17 @@ from etcdscope.model.window import Window
     # fails it for as long as that member restarts.
     limits={"one": 120.0, "all": 45.0, "etcd": 30.0},
     closes_after=20.0,
+    single=True,
     explains=(
         anywhere("node-leases-stale", "node-not-ready", within=60),
-        same("apiserver-writes-failing", "watch-cache-lagging", within=60),
+        inside("apiserver-writes-failing", "watch-cache-lagging", within=60),
     ),
     impact="Clients move to the other API servers; those that use only this one fail. If none is"
     " left, nothing can be deployed or healed, but running pods go on.",
     runbook=(
         Step("See which check fails.", "kubectl get --raw '/readyz?verbose'"),
         Step("If it is etcd, look at etcd from a control-plane node.", "sudo etcdscope check"),
-        Step("Read its log on that node.", "crictl logs $(crictl ps -a -q --name kube-apiserver)"),
+        Step("Read its log on that node.", f"crictl logs {_CONTAINER}"),
     ),
 )
 def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -68,9 +77,9 @@ def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
     Source:  API server /readyz.
     Means:   If the etcd check fails, the API server cannot use etcd; this is reported early.
              Otherwise the API server starts, stops, or waits for something of its own.
-    Not:     a restart, which may take two minutes, or 45 s for the only API server. If an API
-             server refuses the request, or has never answered at its own address while Kubernetes
-             calls its pod ready, etcdscope reports a blind spot.
+    Not:     a restart, which may take two minutes, or 45 s for the only API server, as long as
+             its node stays Ready. If an API server refuses the request, or has never answered at
+             its own address while Kubernetes calls its pod ready, etcdscope reports a blind spot.
     """
     ends = [e for e in apiservers(window) if not never_answered(window, e) or _pod_fails(window, e)]
     bad = {e: found for e in ends if (found := _unready(window, e))}
@@ -84,9 +93,9 @@ def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
         lasted = window.now - since
         etcd_timeout = 0.0 if none_left else limits["etcd"]
         limit = min(etcd_timeout, timeout) if by_etcd else timeout
-        if lasted < limit:
-            continue
         name = name_of(window, endpoint)
+        if lasted < limit and not _silences_kubelet(window, name):
+            continue
         yield Finding(
             apiserver(window, endpoint),
             Severity.CRITICAL if none_left else Severity.WARNING,
@@ -95,6 +104,13 @@ def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
             (Evidence("unready_for", round(lasted), "s", limit, APISERVER_HEALTH.source),),
             confidence=0.95,
         )
+
+
+def _silences_kubelet(window: Window, name: str) -> bool:
+    """Return whether its node has gone silent too: kubeadm's kubelet uses no other API server."""
+    known = nodes(window)
+    node = known.node(name) if known else None
+    return node is not None and node.ready == "Unknown"
 
 
 def _none_can_use_etcd(servers: int, lasted: float) -> Finding:
@@ -139,6 +155,7 @@ def _pod_fails(window: Window, endpoint: str) -> bool:
     # Kubernetes' own objective for a whole request about one object is 1 s.
     limits={"warning": 1.0, "critical": 5.0},
     eases={"warning": 0.5},
+    opens_after=TWO_SCRAPES,
     closes_after=35.0,
     single=True,
     impact="Every request through this API server waits at least that long; at 10 s clients give"
@@ -160,7 +177,8 @@ def apiserver_etcd_slow(window: Window, limits: Limits) -> Iterator[Finding]:
     Source:  API server /metrics; probes and /metrics of etcd.
     Means:   If etcd itself is quick, the network or the API server is slow. If etcd is slow as
              well, its own incident names the cause. Where etcd is not watched, it may be either.
-    Not:     lists, whose latency grows with their size; they are not counted.
+    Not:     lists, whose latency grows with their size; they are not counted. Requests that hung
+             while the API server was without etcd, and end after its return.
     """
     slowest = {
         endpoint: max(slow)
@@ -189,8 +207,8 @@ def apiserver_etcd_slow(window: Window, limits: Limits) -> Iterator[Finding]:
 
 
 def _also(window: Window, endpoint: str, affected: Iterable[str]) -> str:
-    others = ", ".join(name_of(window, other) for other in affected if other != endpoint)
-    return f", also on {others}" if others else ""
+    others = sorted(name_of(window, other) for other in affected if other != endpoint)
+    return f", also on {listed(others)}" if others else ""
 
 
 def _slow(
@@ -198,10 +216,18 @@ def _slow(
 ) -> tuple[float, str, Severity] | None:
     if not one_process(window, endpoint):
         return None
-    seen = window.quantile(endpoint, APISERVER_ETCD_SECONDS, 0.99, op, over=SPAN)
+    p99 = partial(window.quantile, endpoint, APISERVER_ETCD_SECONDS, 0.99, op)
+    if (seen := p99(over=SPAN)) is None:
+        return None
+    # A request is counted when it ends: leave out the scrapes with those that began without etcd.
+    clean = uses_etcd_for(window, endpoint) - seen.value - SCRAPED_EVERY
+    if clean < SPAN:
+        seen = p99(over=clean) if clean > 0 else None
     if seen is None or seen.count < LEAST or not (severity := limits.graded(seen.value)):
         return None
-    return seen.value, op, severity
+    last = window.last(endpoint, APISERVER_ETCD_SECONDS, op)
+    still = p99(over=window.now - last.at + 0.1) if last else None
+    return (seen.value, op, severity) if still and limits.graded(still.value) else None
 
 
 def own_seconds(window: Window) -> float | None:
@@ -236,7 +262,8 @@ def own_evidence(window: Window) -> tuple[Evidence, ...]:
 def _compared(waits: float, own: float | None) -> str:
     if own is None:
         return ""
-    blame = ", so the network or the API server is slow" if own < waits / 2 else ""
+    # A request may wait for several commits, and for those of others.
+    blame = ", so the network or the API server is slow" if own < waits / 10 else ""
     return f"; etcd itself takes {duration(own)}{blame}"
 
 
@@ -245,6 +272,7 @@ def _compared(waits: float, own: float | None) -> str:
     # Retries hide a few failures; above 5 % they do not. Half of all writes is an outage.
     limits={"warning": 0.05, "critical": 0.5},
     eases={"warning": 0.5},
+    opens_after=TWO_SCRAPES,
     closes_after=35.0,
     single=True,
     explains=(anywhere("node-leases-stale", "node-not-ready", within=60),),
@@ -252,7 +280,7 @@ def _compared(waits: float, own: float | None) -> str:
     " Controllers retry, so most changes are late, not lost.",
     runbook=(
         Step("See which codes it returns.", "kubectl get --raw /metrics | grep request_total"),
-        Step("Find etcd's errors in its log.", "crictl logs APISERVER 2>&1 | grep etcdserver"),
+        Step("Find etcd's errors in its log.", f"crictl logs {_CONTAINER} 2>&1 | grep etcdserver"),
     ),
 )
 def apiserver_writes_failing(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -279,7 +307,7 @@ def apiserver_writes_failing(window: Window, limits: Limits) -> Iterator[Finding
             apiserver(window, endpoint),
             Severity.CRITICAL if outage else Severity.WARNING,
             f"{found.now:.0%} of writes through API server {name_of(window, endpoint)} fail"
-            f" ({found.each:.1f}/s){_also(window, endpoint, failing)}",
+            f" ({max(found.each, 0.1):.1f}/s){_also(window, endpoint, failing)}",
             present(
                 Evidence(
                     "apiserver_write_errors", round(found.share, 3), "ratio", limits["warning"],

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from etcdscope.detect.causality import inside
 from etcdscope.detect.detector import detector, present
 from etcdscope.detect.facts.apiservers import failing_share, health, serving
-from etcdscope.detect.facts.nodes import apiservers, binding_of, fact, nodes, said
+from etcdscope.detect.facts.nodes import apiservers, binding_of, fact, is_joining, nodes, said
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import elapsed
 from etcdscope.model.incident import Step
@@ -54,12 +54,12 @@ def node_leases_stale(window: Window, limits: Limits) -> Iterator[Finding]:
 
     Signal:  the age of the newest lease renewal of all nodes; the age of single leases compared
              with the Ready condition. A renewal that etcdscope observed needs no clock. If it
-             observes none, it reads one lease directly.
+             observes none, it reads some leases directly.
     Source:  leases and nodes of the Kubernetes API.
     Means:   If all leases are stale, writes through the API stall (etcd, API servers, or the
              network between them), or all kubelets are cut off: then other writes succeed. If one
              is and its node counts as Ready, the node controller does not act or cannot write.
-    Not:     a lagging watch of etcdscope; the lease that it reads directly is then newer.
+    Not:     a lagging watch of etcdscope; a lease that it reads directly is then newer.
     """
     leases = fact(window, KUBE_LEASES, Leases)
     if leases is None:
@@ -149,7 +149,7 @@ def node_not_ready(window: Window, limits: Limits) -> Iterator[Finding]:
     Source:  nodes and leases of the Kubernetes API.
     Means:   If the lease is renewed, the kubelet itself reports the problem, and neither the API
              nor etcd is the cause. If the lease has expired, the kubelet or its host is gone. A
-             warning if an etcd member runs on the node, otherwise info.
+             warning if an etcd member runs on the node and it is not just joining, otherwise info.
     """
     known = nodes(window)
     if known is None:
@@ -167,11 +167,12 @@ def _unready(window: Window, node: Node, leases: Leases | None) -> Finding:
     known_for = f" for {elapsed(lasted)}" if node.ready_since and lasted >= MIN_DURATION else ""
     why = (node.message or node.reason or "no reason given").rstrip(".")
     # A kubelet that is silent may run: kubeadm's uses only the API server of its own node.
-    by = "" if leases is None or stale else " (reported by its kubelet)"
-    ruled = () if stale else (RuledOut("etcd or the API", "its lease is renewed"),)
+    own = node.ready == "False" and not stale  # only the node controller sets Unknown
+    by = " (reported by its kubelet)" if leases and own else ""
+    ruled = (RuledOut("etcd or the API", "its lease is renewed"),) if own else ()
     return Finding(
         Subject("node", node.name),
-        Severity.WARNING if bound else Severity.INFO,
+        Severity.WARNING if bound and not is_joining(window, node) else Severity.INFO,
         f"{node.name} is not ready{known_for}: {why[:200]}{by}",
         present(
             said(KUBE_NODES, f"Ready={node.ready}", node.reason, bound.member.id if bound else ""),

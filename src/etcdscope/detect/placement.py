@@ -11,6 +11,7 @@ from etcdscope.detect.facts.nodes import (
     binding,
     binding_of,
     bindings,
+    is_joining,
     nodes,
     pods,
     pods_seen,
@@ -27,8 +28,6 @@ from etcdscope.model.signal import MEMBER_LIST
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBE_PODS, KUBERNETES
 from etcdscope.model.window import Window
 
-# A joining node may get its role before or after its member; the whole join takes minutes.
-JOINS_WITHIN = 300.0
 _STACKED = RuledOut("an external etcd", "other members run on nodes of this Kubernetes")
 
 
@@ -127,8 +126,7 @@ def node_without_member(window: Window, limits: Limits) -> Iterator[Finding]:
         return
     voters = len(window.voters)
     for node in _expected(known):
-        young = window.now - node.created < JOINS_WITHIN
-        if binding_of(window, node.name) or young or _had_member(window, node):
+        if binding_of(window, node.name) or is_joining(window, node) or _had_member(window, node):
             continue
         pod = next((p for p in pods(window, ETCD) if p.node == node.name), None)
         yield Finding(
@@ -236,13 +234,14 @@ def etcd_pod_missing(window: Window, limits: Limits) -> Iterator[Finding]:
     Source:  pods of kube-system in the Kubernetes API; Cluster.MemberList.
     Means:   The manifest was removed while the process runs on, the kubelet is stopped, or somebody
              started etcd by hand. Info if the member is down as well.
-    Not:     a manifest that is being replaced, which may take two minutes.
+    Not:     a manifest that is being replaced, which may take two minutes; a node that is just
+             joining.
     """
     etcds = pods(window, ETCD)
     if not etcds:
         return
     for one in bindings(window):
-        if one.node is None or _has_pod(window, one):
+        if one.node is None or is_joining(window, one.node) or _has_pod(window, one):
             continue
         alive = window.reachable(one.member.id)
         others = listed(sorted(p.node for p in etcds))

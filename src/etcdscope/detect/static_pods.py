@@ -7,7 +7,7 @@ from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.nodes import binding_of, dialled_by, pods, said
 from etcdscope.model.addresses import hosts, is_loopback
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import elapsed, mib
+from etcdscope.model.formatting import elapsed, listed, mib
 from etcdscope.model.incident import Step
 from etcdscope.model.kubernetes import APISERVER, ETCD, Ending, StaticPod
 from etcdscope.model.signal import PROCESS_START, QUOTA_BYTES
@@ -78,7 +78,7 @@ def apiserver_pinned(window: Window, limits: Limits) -> Iterator[Finding]:
             Severity.WARNING,
             f"All {len(those)} API servers use only {label}: it is a single point of failure"
             if everyone
-            else f"The API server on {', '.join(nodes)} uses only {label}, one of"
+            else f"The API server on {listed(nodes)} uses only {label}, one of"
             f" {len(window.members)} members",
             tuple(
                 said(KUBE_PODS, p.flag("etcd-servers"), f"--etcd-servers on {p.node}", member)

@@ -43,7 +43,7 @@ KUBE_ASKED = _kube(WORD, "kube_asked")
 
 # --- an API server's /readyz -------------------------------------------------------------------
 _health = partial(declare, SourceName.APISERVER)
-APISERVER_HEALTH = _health(FACT, "apiserver_health")
+APISERVER_HEALTH = _health(FACT, "apiserver_health", keep=LONGER)
 APISERVER_NODE = _health(WORD, "apiserver_node")
 
 # --- an API server's /metrics --------------------------------------------------------------------
@@ -82,7 +82,7 @@ APISERVER_OBJECTS = _number(
     "apiserver_storage_objects",
     "etcd_object_counts",
     by="resource",
-    keep=120.0,
+    keep=160.0,
 )
 APISERVER_CACHE_REVISION = _number(
     "apiserver_cache_revision",

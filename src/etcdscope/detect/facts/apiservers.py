@@ -16,8 +16,8 @@ from etcdscope.model.signal_kubernetes import (
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window, once
 
-# Four scrapes at the normal interval.
-SPAN = 60.0
+SCRAPED_EVERY = 15.0
+SPAN = 4 * SCRAPED_EVERY
 # With fewer requests in the span, p99 means nothing.
 LEAST = 20.0
 WRITES = frozenset({"POST", "PUT", "PATCH", "DELETE", "APPLY"})
@@ -61,6 +61,14 @@ def health(window: Window, endpoint: str) -> Health | None:
     """Return its last own health report."""
     point = window.last(endpoint, APISERVER_HEALTH)
     return point.value if point and isinstance(point.value, Health) else None
+
+
+def uses_etcd_for(window: Window, endpoint: str) -> float:
+    """Return the seconds since it last failed its check of etcd; infinite if it never did."""
+    for at, seen in reversed(window.points(endpoint, APISERVER_HEALTH)):
+        if isinstance(seen, Health) and any(check.startswith("etcd") for check in seen.failing):
+            return window.now - at
+    return float("inf")
 
 
 def unreadable(window: Window) -> tuple[str, ...] | None:

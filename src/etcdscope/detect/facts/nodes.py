@@ -27,6 +27,8 @@ from etcdscope.model.window import Window, once
 
 T = TypeVar("T")
 BY_ADDRESS, BY_POD, BY_NAME = "address", "pod", "name"
+# A joining node may get its role before or after its member; the whole join takes minutes.
+JOINS_WITHIN = 300.0
 
 
 class NodeBinding(Struct, frozen=True):
@@ -51,6 +53,11 @@ def pods(window: Window, kind: str) -> tuple[StaticPod, ...]:
     """Return the static pods of etcd or the API server."""
     found = fact(window, KUBE_PODS, tuple)
     return tuple(p for p in found or () if isinstance(p, StaticPod) and p.kind == kind)
+
+
+def is_joining(window: Window, node: Node) -> bool:
+    """Return whether the node is so new that its member, its pods or its network may be missing."""
+    return window.now - node.created < JOINS_WITHIN
 
 
 def uses_kine(window: Window) -> bool:
