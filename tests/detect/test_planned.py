@@ -12,6 +12,7 @@ from etcdscope.model.signal import (
     DISCONNECT,
     LEAD_TRANSFEREE,
     MEMBER_LIST,
+    PLACE,
     PORT_STATE,
     PROCESS_START,
 )
@@ -33,6 +34,24 @@ def listed(names: str) -> MemberList:
 )
 def test_goaway_is_a_graceful_shutdown(farewell: Seen, seconds: float | None) -> None:
     assert shut_down_gracefully(window({"m1": {DISCONNECT: farewell}}), "m1") == seconds
+
+
+@pytest.mark.parametrize(
+    ("place", "gone", "back", "expected"),
+    [
+        pytest.param("kubeadm", 70, False, True, id="the kubelet waits for its API server"),
+        pytest.param("kubeadm", 121, False, False, id="but not for ever"),
+        pytest.param("kubeadm", 70, True, False, id="once it is back, nothing more is excused"),
+        pytest.param("k3s", 70, False, False, id="no kubelet starts it"),
+    ],
+)
+def test_a_static_pod_takes_longer(place: str, gone: float, back: bool, expected: bool) -> None:
+    seen = window(
+        {"m1": {DISCONNECT: ago((gone, 1.0))}, "": {PLACE: place}},
+        away={} if back else {"m1": refused(gone)},
+    )
+
+    assert (shut_down_gracefully(seen, "m1") is not None) is expected
 
 
 @pytest.mark.parametrize(
@@ -115,6 +134,16 @@ def test_member_counts_as_restarting_for_a_while_after_its_return(
             [("cluster", "info")],
             id="m9 was removed",
         ),
+        pytest.param(
+            ago((300, listed("m1 m2 m9")), (290, listed("m1 m2")), (100, listed("m1 m2 m3"))),
+            [("cluster", "info")],
+            id="m3 has just taken its place",
+        ),
+        pytest.param(
+            ago((300, listed("m1 m2 m9")), (290, listed("m1 m2")), (200, listed("m1 m2 m3"))),
+            [],
+            id="that is over, and excuses nothing more",
+        ),
         pytest.param(ago((1, listed("m1 m2 m3 m9"))), [], id="m9 was added a moment ago"),
         pytest.param(ago((30, listed("m1 m2"))), [], id="m3 was added"),
         pytest.param(
@@ -123,7 +152,7 @@ def test_member_counts_as_restarting_for_a_while_after_its_return(
     ],
 )
 def test_removed_member_is_probably_replaced(lists: Seen, said: list[tuple[str, str]]) -> None:
-    assert found(membership_changing, window({"m1": {MEMBER_LIST: lists}})) == said
+    assert found(membership_changing, window({"m1": {MEMBER_LIST: lists}}, began=900)) == said
 
 
 @pytest.mark.parametrize(

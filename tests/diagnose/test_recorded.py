@@ -1,7 +1,7 @@
 """Real troubles that once paged twice or under a wrong name.
 
-`python -m bench.faults --record` recorded them on etcd 3.4.23 and 3.5.30, on a machine with little
-idle CPU. They are cut off after the moment that matters, and have no logs.
+`python -m bench.faults --record` and `python -m bench.kubeadm` recorded them on etcd 3.4.23 and
+3.5.30, on a machine with little idle CPU. They are cut to the moments and sources that matter.
 """
 
 from pathlib import Path
@@ -16,14 +16,17 @@ from etcdscope.store.recording import open_recording
 RECORDED = Path(__file__).parents[1] / "recorded" / "incidents"
 # For each incident that pages, its causes in turn.
 PAGES = {
+    "backlog-after-a-restart": [],
     "busy-members-look-distant": ["split-brain"],
     "busy-members-look-lossy": ["link-one-way"],
     "certificates-end-together": ["certificate-expiring"],
     "crash-loop-far-away": ["member-down member-restarting"],
     "errors-after-an-alarm": ["alarm-corrupt"],
     "heavy-loss-stops-a-follower": ["member-isolated link-lossy"],
+    "hung-requests-end-after-a-restart": [],
     "late-agent-and-a-dead-member": ["member-down"],
     "late-agent-and-a-throttled-member": ["member-isolated", "cpu-starved"],
+    "learner-starts-late": [],
     "loss-looks-one-way": ["link-lossy"],
     "loss-silences-replies": ["link-lossy"],
     "loss-towards-a-follower": ["link-lossy"],
@@ -32,13 +35,21 @@ PAGES = {
     "new-leader-before-the-others-know": [],
     "one-slow-disk-shows-first": ["storage-stalled-together"],
     "partition-heals-one-by-one": ["member-isolated"],
+    "peer-port-refused-before-the-return": ["member-down"],
+    "pod-is-shut-down": [],
+    "pods-of-a-node-without-power": ["member-down"],
+    "pods-show-a-member-without-leader": ["member-isolated"],
+    "pods-without-a-quorum": ["quorum-lost"],
     "quota-fills-then-a-kill": ["quota-near quota-exhausted", "member-down"],
+    "removed-member-confirmed-a-list": [],
     "repaired-partition-looks-cut": ["member-isolated"],
+    "replaced-at-the-same-url": [],
     "short-partition-heals": ["member-isolated"],
     "slow-disks-on-busy-hosts": ["storage-stalled-together"],
     "thin-link-pauses-at-first": ["link-saturated"],
     "thin-link-slows-reads": ["link-saturated"],
     "two-freeze-far-away": ["quorum-lost"],
+    "two-thaw-behind-queued-clients": ["quorum-lost"],
 }
 
 

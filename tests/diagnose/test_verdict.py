@@ -3,8 +3,9 @@
 import pytest
 from tests.detect.windows import refused, timing_out, window
 
+from etcdscope.detect.facts.voters import voters
 from etcdscope.diagnose.verdict import agreed, in_doubt, verdict
-from etcdscope.model.signal import LEADER, RAFT_LEAD
+from etcdscope.model.signal import ASKED_EVERY, LEADER, RAFT_LEAD
 from etcdscope.model.window import Window
 
 
@@ -63,3 +64,10 @@ def test_voter_that_has_just_gone_silent_is_not_counted_as_up() -> None:
 
     assert verdict(seen, ()).sentence.startswith("2 of 3 members up. No answer from m2.")
     assert in_doubt(seen, ())
+
+
+def test_a_member_that_has_only_refused_does_not_count() -> None:
+    """Through a pod a silence counts seconds later; `check` ends before."""
+    seen = window({"m2": {ASKED_EVERY: 3.0}}, away={"m2": refused(None)}, began=2.0)
+
+    assert voters(seen).counting == ("m1", "m3")

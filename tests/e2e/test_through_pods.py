@@ -250,6 +250,28 @@ async def test_a_member_that_is_down_is_named(stacked: Stacked) -> None:
     assert not any("systemctl start etcd" in run for run in runs)
 
 
+async def test_a_member_that_is_shut_down_is_a_note(stacked: Stacked) -> None:
+    """Its pod came after the agent's start, as that of a node that joins."""
+    api, config, lab = stacked
+    await lab.ready()
+    (pod,) = (one for one in api.lists[PODS] if one["metadata"]["name"] == pod_of("m3"))
+    await api.delete(PODS, pod_of("m3"))
+    async with running("watch", "--kubeconfig", config) as watch:
+        await watch.until(lambda: any(map(all_reachable, watch.events("verdict"))))
+        api.asked.clear()
+        await api.put(PODS, pod)
+        used = {f"{PODS}/{pod_of('m3')}/{what}" for what in ("log", "portforward")}
+        await until(lambda: used <= set(api.asked))
+        fault = await lab.fault("terminate", "m3")
+        try:
+            await watch.until(lambda: watch.events("opened", "changed", cause="member-stopped"))
+        finally:
+            await lab.heal(fault)
+
+    assert not watch.events("opened", "changed", cause="member-down")
+    assert not watch.events("opened", cause="auth-off"), "the pod has a certificate"
+
+
 @pytest.mark.skipif(which("strace") is None, reason="strace slows the disk")
 async def test_a_slow_disk_is_named(stacked: Stacked) -> None:
     """Two pages of metrics show it, and `check` waits for the second."""

@@ -9,6 +9,7 @@ from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severit
 from etcdscope.model.incident import Step
 from etcdscope.model.printable import shell_word
 from etcdscope.model.signal import ADVERTISED_STATE, MEMBER_LIST, PORT_STATE, Signal
+from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
 
 # Advertised URLs are probed every ten seconds, peer ports twice a second.
@@ -122,7 +123,9 @@ def _peer(window: Window, member: Member) -> Iterator[Finding]:
     # Behind TLS the peer port is only probed while the client port does not answer: older results
     # say nothing of a member that is back.
     fresh = window.last(member.id, PORT_STATE, "peer", within=PEERS_PROBED) is not None
-    held = window.held(member.id, PORT_STATE, "refused", "peer", over=60.0)
+    status = window.targets_of(member.id).get(SourceName.STATUS)
+    serves_for = window.now - status.since if status and not status.failure else 0.0
+    held = window.held(member.id, PORT_STATE, "refused", "peer", over=min(serves_for, 60.0))
     refused = fresh and held >= REFUSED_FOR
     if not (local or refused) or not member.peer_urls:
         return

@@ -334,7 +334,9 @@ def _strangers(window: Window) -> Iterator[Finding]:
     urls = {url: member for member in window.members for url in member.client_urls}
     for url, member in urls.items():
         other = window.endpoints.get(url, "")
-        began = window.points(other, PROCESS_START) if window.member(other) is None else ()
+        # One that has answered is a member that was just replaced.
+        unknown = window.member(other) is None and not window.points(other, CLUSTER_ID)
+        began = window.points(other, PROCESS_START) if unknown else ()
         lists = [seen for m in window.members if (seen := window.last(m.id, MEMBER_LIST))]
         if began and not window.reachable(member.id) and any(o.at > began[0].at for o in lists):
             yield Finding(

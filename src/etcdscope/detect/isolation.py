@@ -6,7 +6,7 @@ from etcdscope.detect.causality import LOSS, SLOW_REQUESTS, anywhere, same
 from etcdscope.detect.detector import detector, present
 from etcdscope.detect.facts.cpu import overloaded
 from etcdscope.detect.facts.flags import election_timeout
-from etcdscope.detect.facts.leader import has_quorum, leader
+from etcdscope.detect.facts.leader import followers_without, has_quorum, leader
 from etcdscope.detect.facts.links import RECONNECTS
 from etcdscope.detect.facts.liveness import (
     SILENCE,
@@ -31,7 +31,7 @@ from etcdscope.detect.facts.reachability import (
 from etcdscope.detect.facts.shutdown import shut_down_gracefully
 from etcdscope.model.finding import Alternative, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.signal import LINEARIZABLE_OK, RAFT_LEAD, RAFT_STATE
+from etcdscope.model.signal import LEADER, LINEARIZABLE_OK, RAFT_LEAD, RAFT_STATE
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
 
@@ -70,6 +70,7 @@ def member_isolated(window: Window, limits: Limits) -> Iterator[Finding]:
              receives anything from the member, or they receive its messages again and it has no
              leader yet.
     Source:  raft.status at /debug/vars of every member; received bytes; linearizable reads.
+             Through pods: Status and /metrics, which do not show how many links are cut.
     Means:   The member answers only serializable reads, with stale data.
     Not:     the first second after a leader was cut off, in which some members still follow it. It
              answers no linearizable read, and nobody acknowledges its entries.
@@ -79,6 +80,26 @@ def member_isolated(window: Window, limits: Limits) -> Iterator[Finding]:
     cut_off = dict(_cut_off(window, lead))
     for member, peers in cut_off.items():
         yield _isolated(window, member, lead, peers, tuple(cut_off))
+    for voter in window.voters:
+        if silence(window, voter.id) < SILENCE and (others := followers_without(window, voter.id)):
+            yield _without_leader(window, voter.id, lead, others)
+
+
+def _without_leader(window: Window, member: str, lead: str, others: Sequence[str]) -> Finding:
+    """Return what Status and the metrics show where raft cannot be read, as through pods."""
+    name, led = window.label(member), window.label(lead)
+    return Finding(
+        Subject.member(member),
+        Severity.WARNING,
+        f"{name} is cut off from leader {led}: it has no leader, while a quorum follows {led}",
+        (
+            window.evidence(member, LEADER, "none", says=f"{name} answers, without a leader"),
+            window.evidence(lead, LEADER, led, says=f"according to {window.labels(others)}"),
+        ),
+        ruled_out=(RuledOut("member-down", f"{name} answers etcdscope"),),
+        confidence=0.75,
+        alternatives=(Alternative("link-one-way", 0.2, f"only its link to {led} may be cut"),),
+    )
 
 
 def _cut_off(window: Window, lead: str) -> Iterator[tuple[str, Mapping[str, bool | None]]]:

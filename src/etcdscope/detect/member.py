@@ -46,13 +46,14 @@ from etcdscope.model.incident import Step
 from etcdscope.model.reading import Failure
 from etcdscope.model.repair import Rejoin
 from etcdscope.model.signal import (
+    ASKED_EVERY,
     MEMBER_LIST,
     OOM_KILLS,
     PORT_STATE,
     PROGRESS_MATCH,
     STATUS_SECONDS,
 )
-from etcdscope.model.source import FASTEST
+from etcdscope.model.source import FASTEST, SourceName
 from etcdscope.model.window import Window
 
 # Failures of the path or the process; a refused certificate or password is neither.
@@ -88,7 +89,7 @@ def member_down(window: Window, limits: Limits) -> Iterator[Finding]:
     """The member's process or its whole host is down.
 
     Signal:  its client port refuses connections (the host is up, the process is not); or nothing on
-             the host answers, and its peers have lost it too.
+             the host answers, not even its kubelet, and its peers have lost it too.
     Source:  liveness connection and TCP probes; peers' received bytes, progress and active_peers.
     Means:   One more voter is missing. The cluster tolerates one failure less.
     """
@@ -109,6 +110,8 @@ def member_down(window: Window, limits: Limits) -> Iterator[Finding]:
             yield from _host_gone(window, member.id)
         elif starting(window, member.id) and silence(window, member.id) > 0:
             yield _starting(window, member.id)
+        elif window.number(member.id, ASKED_EVERY) and silence(window, member.id) > SILENCE:
+            yield from _node_gone(window, member.id)
 
 
 def _starting(window: Window, member: str) -> Finding:
@@ -123,8 +126,12 @@ def _starting(window: Window, member: str) -> Finding:
         confidence=0.9,
         next_test="If this lasts, check its log: it replays its WAL, or it finds no leader.",
         # etcd serves nobody before it knows a leader: the lost quorum is not over yet.
-        aftermath=sum(window.reachable(m.id) for m in window.voters) < window.quorum,
+        aftermath=_few_answer(window),
     )
+
+
+def _few_answer(window: Window) -> bool:
+    return sum(window.reachable(m.id) for m in window.voters) < window.quorum
 
 
 def _refused(window: Window, member: str) -> Iterator[Finding]:
@@ -212,6 +219,28 @@ def _host_gone(window: Window, member: str) -> Iterator[Finding]:
     )
 
 
+def _node_gone(window: Window, member: str) -> Iterator[Finding]:
+    """Yield a member that is asked through its pod, whose kubelet is as silent as the member."""
+    kubelet, since = window.targets_of(member).get(SourceName.PORTS), failed_by(window, member)
+    if not kubelet or kubelet.failure not in NO_ANSWER or (kubelet.last_ok or 0.0) > since:
+        return
+    peers = peer_reachability(window, member, since)
+    if peers.reached or not peers.lost:
+        return
+    yield Finding(
+        Subject.member(member),
+        loss_severity(window),
+        f"{window.label(member)} is down: its peers lost it, and its kubelet does not answer",
+        (
+            window.evidence(member, PORT_STATE, "unknown", name="client_port", says=kubelet.detail),
+            *peer_evidence(window, member, peers.lost, reached=False),
+        ),
+        ruled_out=(RuledOut("member-unreachable", "its peers lost it too"),),
+        confidence=0.7,
+        next_test="Log in to its node: if that works, run `sudo etcdscope check` there.",
+    )
+
+
 @detector(
     "member-frozen",
     closes_after=1.0,
@@ -253,6 +282,8 @@ def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
         sure = others or (len(window.members) == 1 and quiet > 2 * SILENCE)
         if not sure or not _timed_out(window, member.id) or _quorum_follows(window, quiet):
             continue
+        if _only_its_pod_is_silent(window, member.id):
+            continue
         slow = _was_slow(window, member.id)
         state = state_evidence(window, member.id)
         says = f"{window.labels(others)} answer{'s' if len(others) == 1 else ''}"
@@ -275,7 +306,17 @@ def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
                 None if slow else RuledOut("cpu-starved", "its last answers were fast"),
             ),
             confidence=0.98 if state else 0.7 if slow else 0.92,
+            # After a pause raft works at once, but the clients that queued up come first.
+            aftermath=_few_answer(window),
         )
+
+
+def _only_its_pod_is_silent(window: Window, member: str) -> bool:
+    """Return whether just an API server on the way may hang; the next command takes another."""
+    every = window.number(member, ASKED_EVERY)
+    if not every or silence(window, member) > every + NEXT_POLL:
+        return False
+    return not peer_reachability(window, member, failed_by(window, member)).lost
 
 
 def _quorum_follows(window: Window, quiet: float) -> bool:

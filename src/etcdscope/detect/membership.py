@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from etcdscope.detect.causality import EVER, LINKS, anywhere, same, touching
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.leader import leader
-from etcdscope.detect.facts.member_lists import LISTS_HOLD, listed_for, steady_list
+from etcdscope.detect.facts.member_lists import LISTS_HOLD, listed_for, published, steady_list
 from etcdscope.detect.facts.replication import has_applied
 from etcdscope.detect.facts.voters import voters
 from etcdscope.model.cluster import Member
@@ -145,7 +145,7 @@ def _stuck(window: Window, member: Member, lead: str, since: float) -> Finding |
     elif not member.started:
         why = "was added but has not started yet"
         severity = Severity.INFO if since < BEING_STARTED else Severity.WARNING
-    elif not moving and match[-1].at - match[0].at > COMES_WITHIN - 1:
+    elif not moving and match[-1].at - match[0].at > COMES_WITHIN - 1 and _ran(window, member):
         why, severity = f"is stuck at {share:.0%} of the leader's log", Severity.WARNING
     else:
         return None
@@ -156,6 +156,12 @@ def _stuck(window: Window, member: Member, lead: str, since: float) -> Finding |
         evidence,
         confidence=0.93,
     )
+
+
+def _ran(window: Window, member: Member) -> bool:
+    """Return whether it started a while ago: it may have been added long before."""
+    lists = (listed for _, listed in published(window, over=2 * COMES_WITHIN))
+    return all(m.started for listed in lists for m in listed.members if m.id == member.id)
 
 
 # --- member lists that differ ------------------------------------------------------------------

@@ -4,10 +4,10 @@ from collections.abc import Iterator
 
 from etcdscope.detect.causality import KUBERNETES, LINKS, SLOW_REQUESTS, anywhere, same, touching
 from etcdscope.detect.detector import detector
-from etcdscope.detect.facts.member_lists import removed
+from etcdscope.detect.facts.member_lists import listed_for, removed
 from etcdscope.detect.facts.shutdown import STOPS_WITHIN, shut_down_gracefully
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity, Subject
-from etcdscope.model.signal import DISCONNECT, LEAD_TRANSFEREE, MEMBER_LIST
+from etcdscope.model.signal import ASKED_EVERY, DISCONNECT, LEAD_TRANSFEREE, MEMBER_LIST
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
 
@@ -15,6 +15,8 @@ from etcdscope.model.window import Window
 SETTLING = 15.0
 # The time to replace a member: remove, prepare the host, add, start, catch up.
 REPLACEMENT = 600.0
+# From `member add` until the new member has caught up, and the API server of its node is ready.
+JOINED = 180.0
 
 
 @detector(
@@ -41,8 +43,10 @@ def member_stopped(window: Window, limits: Limits) -> Iterator[Finding]:
 
     Signal:  the member ended etcdscope's HTTP/2 connection with GOAWAY, or closed its client port
              while its peer port still answered. A crash or a kill closes both at once.
-    Source:  etcdscope's liveness connection (measured on etcd 3.4.23, 3.5.1 and 3.5.30).
-    Means:   Somebody, or a supervisor, restarts the member. It should be back within a minute.
+    Source:  etcdscope's liveness connection (measured on etcd 3.4.23, 3.5.1 and 3.5.30). Through
+             pods, its log.
+    Means:   Somebody, or a supervisor, restarts the member. It should be back within a minute,
+             a static pod within two.
     Next:    If it stays away longer, member-down reports it.
     """
     for member in window.members:
@@ -50,7 +54,9 @@ def member_stopped(window: Window, limits: Limits) -> Iterator[Finding]:
         if gone is None:
             continue
         stopped = window.now - gone
-        back = (window.answered(member.id) or 0.0) > stopped + 0.5
+        # Its log names the signal, and it answers for a while; a connection ends at the last.
+        ends = STOPS_WITHIN if window.number(member.id, ASKED_EVERY) else 0.5
+        back = (window.answered(member.id) or 0.0) > stopped + ends
         if back and _back_for(window, member.id, stopped) > SETTLING:
             continue
         ending = "and is back" if back else "probably for a restart"
@@ -90,10 +96,13 @@ def membership_changing(window: Window, limits: Limits) -> Iterator[Finding]:
     Source:  Cluster.MemberList.
     Means:   During a replacement an even number of voters, a smaller margin and a member that has
              not started yet are expected.
-    Next:    After ten minutes etcdscope reports whatever is still missing.
+    Next:    After ten minutes etcdscope reports whatever is still missing. Once a new member votes,
+             the note ends three minutes after it was added.
     """
     gone = removed(window, over=REPLACEMENT)
     for label, at in gone.values():
+        if _replaced(window, at):
+            continue
         yield Finding(
             CLUSTER,
             Severity.INFO,
@@ -102,6 +111,13 @@ def membership_changing(window: Window, limits: Limits) -> Iterator[Finding]:
             (window.evidence("", MEMBER_LIST, label, says="no longer listed"),),
         )
         return
+
+
+def _replaced(window: Window, removed_at: float) -> bool:
+    """Return whether a member came after the removal, and all have been voters for a while."""
+    newest = min((listed_for(window, m.id) for m in window.members), default=0.0)
+    complete = all(m.started and not m.is_learner for m in window.members)
+    return complete and len(window.members) % 2 == 1 and JOINED < newest < window.now - removed_at
 
 
 @detector(

@@ -299,9 +299,12 @@ def quorum_margin_zero(window: Window, limits: Limits) -> Iterator[Finding]:
     "voters-even",
     closes_after=1.0,
     opens_after=2.0,
-    impact="None. One voter less tolerates as many failures, with a smaller quorum.",
+    impact="The last voter adds no fault tolerance, but is one more that can fail.",
     runbook=(
-        Step("Add or remove one voter.", "etcdctl --endpoints {endpoints} member list -w table"),
+        Step(
+            "Add a voter. Remove one only if at least three remain.",
+            "etcdctl --endpoints {endpoints} member list -w table",
+        ),
     ),
 )
 def voters_even(window: Window, limits: Limits) -> Iterator[Finding]:

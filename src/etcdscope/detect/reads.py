@@ -72,8 +72,9 @@ def watchers_slow(window: Window, limits: Limits) -> Iterator[Finding]:
         yield Finding(
             Subject.member(member),
             Severity.WARNING,
-            f"{slow:.0f} watchers on {window.label(member)} have lagged for {seconds:.0f} s;"
-            f" {waiting:.0f} events wait for them",
+            f"{slow:.0f} watcher{'' if slow == 1 else 's'} on {window.label(member)}"
+            f" {'has' if slow == 1 else 'have'} lagged for {seconds:.0f} s"
+            + (f"; {waiting:.0f} events wait for them" if waiting else ""),
             (
                 window.evidence(member, SLOW_WATCHERS, slow, limit=0.0),
                 window.evidence(member, EVENTS_PENDING, waiting),

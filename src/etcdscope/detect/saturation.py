@@ -7,6 +7,7 @@ from etcdscope.detect.causality import LOSS, SLOW_REQUESTS, anywhere, touching
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.flags import ROUND_TRIPS, election_timeout
 from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.recovery import was_silent
 from etcdscope.detect.facts.replication import LAGS, lag_evidence, replication_lag, was_behind
 from etcdscope.detect.facts.round_trips import (
     BEFORE,
@@ -93,6 +94,7 @@ def link_saturated(window: Window, limits: Limits) -> Iterator[Finding]:
             and sent > limits["times_before"] * before
             and _alone(window, lead, member, sent)
             and not was_behind(window, lead, member, since)
+            and not was_silent(window, member, over=BEFORE)
         )
         if (snapshot or bulk) and (
             late := _late(window, lead, member, trips, limit, since, snapshot=snapshot)

@@ -5,7 +5,7 @@ from functools import partial
 from math import isfinite
 
 from etcdscope.detect.facts.apiservers import SINGLE, SPAN, health, serving, unreadable
-from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.leader import follows, leader
 from etcdscope.detect.facts.liveness import is_up, silence
 from etcdscope.detect.facts.nodes import apiservers, uses_kine
 from etcdscope.detect.facts.scrapes import overdue
@@ -174,7 +174,7 @@ def _leader(window: Window) -> str | None:
     lead = leader(window)
     if lead or any(window.word(m.id, RAFT_LEAD) is not None for m in window.members):
         return lead
-    named = [word for m in window.members if (word := window.word(m.id, LEADER)) is not None]
+    named = [word for m in window.members if (word := follows(window, m.id)) is not None]
     return max(named, key=named.count, default=None)
 
 
@@ -190,14 +190,14 @@ def _missing(window: Window) -> tuple[Member, ...]:
 def _astray(window: Window) -> tuple[str, ...]:
     """Return the voters that answer, but follow another leader than most, or none."""
     lead = leader(window)
-    seen = {m.id: window.word(m.id, RAFT_LEAD) for m in window.voters if is_up(window, m.id)}
-    return tuple(m for m, follows in seen.items() if follows is not None and follows != lead)
+    seen = {m.id: follows(window, m.id) for m in window.voters if is_up(window, m.id)}
+    return tuple(m for m, named in seen.items() if named is not None and named != lead)
 
 
 def agreed(window: Window) -> bool:
     """Return whether all voters follow one leader; True if that cannot be read."""
-    follows = {window.word(voter.id, RAFT_LEAD) for voter in window.voters} - {None}
-    return len(follows) <= 1 and "" not in follows
+    named = {follows(window, voter.id) for voter in window.voters} - {None}
+    return len(named) <= 1 and "" not in named
 
 
 def in_doubt(window: Window, incidents: Sequence[Incident]) -> bool:

@@ -20,7 +20,7 @@ class Code(Struct, frozen=True):
 _ROWS = (
     ("OK", "usual", ""),
     ("CANCELLED", "usual", ""),
-    ("UNKNOWN", "server", "an error for which etcd has no code"),
+    ("UNKNOWN", "server", "mostly calls that the client gave up waiting for"),
     ("INVALID_ARGUMENT", "client", "the request is invalid, and a retry fails too"),
     ("DEADLINE_EXCEEDED", "server", "the request timed out on the client"),
     ("NOT_FOUND", "usual", ""),

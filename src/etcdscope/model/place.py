@@ -9,6 +9,8 @@ from typing import Final
 KUBEADM: Final = "kubeadm"
 K3S: Final = "k3s"
 OPENSHIFT: Final = "openshift"
+# Where a kubelet runs etcd from a manifest on the node.
+STATIC_PODS: Final = frozenset({KUBEADM, OPENSHIFT, "rke2"})
 BITNAMI: Final = "bitnami"
 DOCKER: Final = "docker"
 KOPS: Final = "kops"

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from etcdscope.model.cluster import MemberList, quorum
-from etcdscope.model.reading import Reading, Value
+from etcdscope.model.reading import Failure, Reading, Value
 from etcdscope.model.series import NO_POINTS, Columns, Point, Shared
 from etcdscope.model.signal import (
     CLUSTER_ID,
@@ -146,6 +146,9 @@ def _with_membership(window: Window, readings: Iterable[Reading]) -> Window:
         return window
     # After a restore other members answer at the endpoints, and the lists of the old ones are void.
     polled = {window.endpoints.get(at, t.member or at) for (_, at), t in window.targets.items()}
+    before = {m.id for m in window.members}
+    # So is the last list of a member that was removed and has exited, though a quorum confirmed it.
+    polled -= {t.member for t in window.targets.values() if t.failure is Failure.REFUSED} - before
     publishers = {m for m, signal in window.series if signal is MEMBER_LIST and m in polled}
     points = {m: p for m in publishers if (p := window.last(m, MEMBER_LIST))}
     lists = [
@@ -157,7 +160,6 @@ def _with_membership(window: Window, readings: Iterable[Reading]) -> Window:
         return window
     clusters = [cluster for _, _, cluster in lists]
     votes = Counter(_ids(listed) for _, listed, _ in lists)
-    before = {m.id for m in window.members}
     _, trusted, _ = max(
         lists,
         key=lambda t: (

@@ -19,7 +19,7 @@ from etcdscope.model.formatting import listed
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.reading import Failure, Histogram, Value, quantile
 from etcdscope.model.series import NO_POINTS, Columns, Point, Series
-from etcdscope.model.signal import LOOP_LAG, Signal
+from etcdscope.model.signal import ASKED_EVERY, LOOP_LAG, Signal
 from etcdscope.model.source import FASTEST, SourceName
 
 P = ParamSpec("P")
@@ -28,6 +28,8 @@ T = TypeVar("T")
 
 # A member that has not responded for this many seconds does not count as reachable.
 SILENT = 3.0
+# A command in a pod starts every 2 s, and on a busy node it takes as long again.
+POD_FRESH = 6.0
 # A silence from before such a delay of etcdscope's own event loop, in seconds, proves nothing.
 LONG_DELAY = 0.5
 # Where Prometheus reads the members, a value holds until the scrape after the next is overdue: one
@@ -182,15 +184,20 @@ class Window:
         point = self.series.get((member, signal), _NONE).get(key, NO_POINTS).newest
         if point.at >= self.now - (within or signal.fresh):
             return None if point is NO_POINTS.newest else point
-        return point if point.at >= self.now - SCRAPES_FRESH * self.interval else None
+        return point if point.at >= self.now - self._polled_within(member, within) else None
 
     def fresh(self, member: str, signal: Signal) -> bool:
         """Return whether the signal has a fresh value under any key."""
-        oldest = self.now - max(signal.fresh, SCRAPES_FRESH * self.interval)
         for series in self.series.get((member, signal), _NONE).values():  # called most of all
-            if series.newest.at >= oldest:
+            age = self.now - series.newest.at
+            if age <= signal.fresh or age <= self._polled_within(member):
                 return True
         return False
+
+    def _polled_within(self, member: str, within: float | None = None) -> float:
+        """Return how long any value is fresh where polls are rare: from Prometheus, or a pod."""
+        seldom = not within and (member, ASKED_EVERY) in self.series
+        return POD_FRESH if seldom else SCRAPES_FRESH * self.interval
 
     def number(
         self, member: str, signal: Signal, key: str = "", *, within: float | None = None

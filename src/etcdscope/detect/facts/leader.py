@@ -2,11 +2,66 @@
 
 from itertools import pairwise
 
-from etcdscope.model.signal import LEADER, LINEARIZABLE_OK, RAFT_LEAD, RAFT_STATE, RAFT_TERM
+from etcdscope.model.signal import (
+    APPLIED_TERM,
+    HAS_LEADER,
+    LEADER,
+    LINEARIZABLE_OK,
+    RAFT_LEAD,
+    RAFT_STATE,
+    RAFT_TERM,
+    Signal,
+)
 from etcdscope.model.window import Window, once
 
 # A read that succeeds this long after a leader change was sent after it.
 SETTLED = 1.0
+# Three polls through a pod, which are 2 s apart: longer than an election.
+SLOW_POLLS = 3.5
+
+
+def leader_signal(window: Window, member: str) -> Signal:
+    """Return the signal in which a member names its leader: of raft, else of Status."""
+    return RAFT_LEAD if window.points(member, RAFT_LEAD) else LEADER
+
+
+def follows(window: Window, member: str) -> str | None:
+    """Return the id of the leader that a member names; empty for none, None if not known.
+
+    Where its raft cannot be read, as through pods, Status and the metrics show it, but later.
+    """
+    if leader_signal(window, member) is RAFT_LEAD:
+        return window.word(member, RAFT_LEAD)
+    named, has = window.last(member, LEADER), window.last(member, HAS_LEADER)
+    if has and has.value == 0 and (named is None or has.at > named.at):
+        return ""
+    terms = {m.id: window.number(m.id, APPLIED_TERM) or 0.0 for m in window.members}
+    outdated = named and named.value and 0 < terms.get(member, 0.0) < max(terms.values(), default=0)
+    return str(named.value) if named and not outdated else None
+
+
+def stays_leaderless(window: Window, member: str) -> bool:
+    """Return whether a member whose raft cannot be read has had no leader for some polls."""
+    if leader_signal(window, member) is RAFT_LEAD or follows(window, member) != "":
+        return False
+    return max(window.held(member, LEADER, ""), window.held(member, HAS_LEADER, 0.0)) >= SLOW_POLLS
+
+
+@once
+def followers_without(window: Window, member: str) -> tuple[str, ...]:
+    """Return the quorum that follows a leader, while this member has had none for seconds.
+
+    Only where its raft cannot be read; empty otherwise.
+    """
+    if not stays_leaderless(window, member):
+        return ()
+    lead = leader(window)
+    others = tuple(
+        m.id
+        for m in window.voters
+        if follows(window, m.id) == lead and window.held(m.id, LEADER, lead) >= SLOW_POLLS
+    )
+    return others if lead and len(others) >= window.quorum else ()
 
 
 @once
@@ -14,8 +69,7 @@ def leader(window: Window) -> str:
     """Return the id of raft's leader according to most reachable members; empty for none."""
     votes: dict[str, int] = {}
     for m in window.members:
-        seen = RAFT_LEAD if window.points(m.id, RAFT_LEAD) else LEADER  # of Status, which is slower
-        lead = window.word(m.id, seen)
+        lead = follows(window, m.id)
         if lead and window.reachable(m.id):
             votes[lead] = votes.get(lead, 0) + 1
     if not votes:

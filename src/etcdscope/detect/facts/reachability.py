@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from etcdscope.detect.facts.distance import travel_time
 from etcdscope.detect.facts.flags import election_timeout
+from etcdscope.detect.facts.leader import leader_signal
 from etcdscope.detect.facts.liveness import FAILS_AFTER, others_up, own_stall
 from etcdscope.model.finding import Evidence
 from etcdscope.model.series import Point, Series
@@ -82,7 +83,7 @@ def _leaders(window: Window, since: float) -> set[str]:
     return {
         str(p.value)
         for m in window.members
-        for p in window.points(m.id, RAFT_LEAD, over=window.now - since + 2.0)
+        for p in window.points(m.id, leader_signal(window, m.id), over=window.now - since + 2.0)
         if p.value != ""
     }
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.leader import follows, leader
 from etcdscope.detect.facts.liveness import own_stall
 from etcdscope.detect.facts.replication import replication_lag
 from etcdscope.detect.facts.shutdown import disconnects
@@ -30,7 +30,7 @@ def _recovers(window: Window, lead: str, member: str) -> str:
     name = window.label(member)
     if not window.reachable(member):
         return ""  # that is a finding of its own
-    if not window.word(member, RAFT_LEAD):
+    if follows(window, member) == "":
         return f"{name} has no leader yet"
     sent = window.points(lead, PROGRESS_STATE, member, over=CALM)
     if any(p.value == "snapshot" for p in sent) or replication_lag(window, lead, member):

@@ -1,12 +1,18 @@
 """Graceful shutdowns and process restarts."""
 
 from etcdscope.detect.facts import logs
-from etcdscope.model.logs import SERVER_STOPPING
-from etcdscope.model.signal import DISCONNECT, LIVENESS, PORT_STATE, PROCESS_START
+from etcdscope.detect.facts.liveness import silence
+from etcdscope.detect.facts.place import place
+from etcdscope.model.logs import SERVER_STARTING, SERVER_STOPPING
+from etcdscope.model.place import STATIC_PODS
+from etcdscope.model.signal import ASKED_EVERY, DISCONNECT, LIVENESS, PORT_STATE, PROCESS_START
 from etcdscope.model.window import Window, once
 
-# A package upgrade or a restart of a static pod takes less, a reboot of the host takes longer.
+# A package upgrade takes less, a reboot of the host takes longer.
 EXPECTED_BACK = 60.0
+# Before a kubelet starts a changed static pod, it tries to delete the old mirror pod. If its API
+# server uses this very member, that times out: with kubeadm 1.34 etcd was away for 50 to 70 s.
+STATIC_POD_BACK = 120.0
 # After SIGTERM etcd refuses new clients at once, and waits up to 7 s for open watches and requests.
 # It stays in raft meanwhile. With 200 watches the process of 3.5.30 ended after 8.4 s.
 STOPS_WITHIN = 10.0
@@ -15,16 +21,35 @@ CLOCKS = 2.0
 
 
 @once
-def shut_down_gracefully(
-    window: Window, member: str, within: float = EXPECTED_BACK
-) -> float | None:
-    """Return how many seconds ago the member shut down gracefully; None if it did not."""
+def shut_down_gracefully(window: Window, member: str, within: float = 0.0) -> float | None:
+    """Return how many seconds ago the member shut down gracefully; None if it did not.
+
+    ``within``: seconds to look back; by default as long as a restart may take.
+    """
+    left = _by_log if window.number(member, ASKED_EVERY) else _by_connection
+    if (at := left(window, member, within or STATIC_POD_BACK)) is None:
+        return None
+    away = (window.answered(member) or 0.0) < at + STOPS_WITHIN
+    takes = STATIC_POD_BACK if away and place(window) in STATIC_PODS else EXPECTED_BACK
+    return window.now - at if window.now - at <= (within or takes) else None
+
+
+def _by_connection(window: Window, member: str, within: float) -> float | None:
     point = window.last(member, DISCONNECT, within=within)
     if point is None or _still_runs(window, member, point.at):
         return None
-    return (
-        window.now - point.at if point.value == 1 or _signalled(window, member, point.at) else None
-    )
+    return point.at if point.value == 1 or _signalled(window, member, point.at) else None
+
+
+def _by_log(window: Window, member: str, within: float) -> float | None:
+    """Return when it got SIGTERM, unless it has failed since; no connection leads to a pod."""
+    if (told := logs.last(window, member, SERVER_STOPPING, within=within)) is None:
+        return None
+    if (answered := window.answered(member)) is None:
+        started = logs.last(window, member, SERVER_STARTING)
+        return None if started and started.at > told.at else told.at
+    failed_again = answered > told.at + STOPS_WITHIN and silence(window, member) > 0
+    return None if failed_again else told.at
 
 
 def _signalled(window: Window, member: str, closed: float) -> bool:

@@ -2,11 +2,12 @@
 
 from msgspec import Struct
 
-from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.leader import followers_without, leader, stays_leaderless
 from etcdscope.detect.facts.liveness import (
     PortState,
     accepts_connections,
     failed_by,
+    others_up,
     port_state,
     refused_since,
     silence,
@@ -65,7 +66,7 @@ def _state(  # noqa: PLR0911 - one line a case reads best
         return _scraped(window, member)
     refused = refused_since(window, member)
     if port_state(window, member) is PortState.REFUSED and (
-        refused is not None or silence(window, member) > 0.2
+        refused is not None or silence(window, member) > 0.2 or window.answered(member) is None
     ):
         closed = refused or window.answered(member) or window.began
         if still_listed(window, member, closed) is False:
@@ -77,16 +78,26 @@ def _state(  # noqa: PLR0911 - one line a case reads best
         peers = peer_reachability(window, member, failed_by(window, member))
         if peers.reached:
             return "counting"
-        known = peers.lost or accepts_connections(window, member)
+        known = peers.lost or accepts_connections(window, member) or _missed(window, member)
         return "gone" if known else "unsure"
-    if lead and lead != member:
-        seen = window.word(member, RAFT_LEAD)
-        if seen is not None and seen != lead and window.held(member, RAFT_LEAD, seen) > GONE:
-            # Up, but cut off from its peers; or not polled since the election.
-            return "unsure" if not seen and _just_elected(window, lead, member) else "gone"
-        if _behind(window, lead, member):
-            return "lagging"
-    return "counting"
+    return _as_follower(window, member, lead) if lead and lead != member else "counting"
+
+
+def _missed(window: Window, member: str) -> bool:
+    """Return whether all who answer find no leader; without a quorum no pod's port is probed."""
+    others = others_up(window, member)
+    return bool(others) and all(stays_leaderless(window, other) for other in others)
+
+
+def _as_follower(window: Window, member: str, lead: str) -> str:
+    """Return the state of a member that answers, while another one leads."""
+    seen = window.word(member, RAFT_LEAD)
+    if seen is not None and seen != lead and window.held(member, RAFT_LEAD, seen) > GONE:
+        # Up, but cut off from its peers; or not polled since the election.
+        return "unsure" if not seen and _just_elected(window, lead, member) else "gone"
+    if followers_without(window, member):
+        return "gone"
+    return "lagging" if _behind(window, lead, member) else "counting"
 
 
 def _just_elected(window: Window, lead: str, member: str) -> bool:
