@@ -36,6 +36,7 @@ PAGES = {
     "one-slow-disk-shows-first": ["storage-stalled-together"],
     "partition-heals-one-by-one": ["member-isolated"],
     "peer-port-refused-before-the-return": ["member-down"],
+    "pod-is-removed": [],
     "pod-is-shut-down": [],
     "pods-of-a-node-without-power": ["member-down"],
     "pods-show-a-member-without-leader": ["member-isolated"],

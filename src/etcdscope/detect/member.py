@@ -43,6 +43,7 @@ from etcdscope.detect.facts.shutdown import shut_down_gracefully
 from etcdscope.detect.facts.voters import voters
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.logs import SELF_REMOVED
 from etcdscope.model.reading import Failure
 from etcdscope.model.repair import Rejoin
 from etcdscope.model.signal import (
@@ -142,6 +143,8 @@ def _refused(window: Window, member: str) -> Iterator[Finding]:
     since = refused_since(window, member) or window.answered(member) or window.began
     if _peer_port_open(window, member, since):
         return
+    if window.number(member, ASKED_EVERY) and logs.last(window, member, SELF_REMOVED, within=15.0):
+        return  # through pods its log is seconds ahead of the member lists
     listed = still_listed(window, member, since)
     if listed is False or (listed is None and _next_poll_shows(window, member, since)):
         return  # it was removed, or the next poll shows if it was

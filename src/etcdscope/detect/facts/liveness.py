@@ -7,7 +7,7 @@ from etcdscope.detect.facts.leader import leader
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.finding import Evidence, Severity
 from etcdscope.model.reading import Failure
-from etcdscope.model.signal import LOOP_LAG, MEMBER_LIST, PORT_STATE, PROGRESS_MATCH
+from etcdscope.model.signal import ASKED_EVERY, LOOP_LAG, MEMBER_LIST, PORT_STATE, PROGRESS_MATCH
 from etcdscope.model.window import Window, once
 
 # Three sources get an answer every ~150 ms, and election timeouts start at 1 s: a member that is
@@ -69,10 +69,10 @@ def still_listed(window: Window, member: str, since: float) -> bool | None:
     """Return whether the other members still list the member; None if not polled since.
 
     A removed member exits before etcdscope reads the new member list. The leader's progress lacks
-    it at once; if it was the leader itself, the others' own lists do.
+    it at once; if it was the leader itself, or through pods, the others' own lists do.
     """
     lead = leader(window)
-    if lead in ("", member):
+    if lead in ("", member) or window.number(member, ASKED_EVERY):
         lists = [
             p.value
             for m in window.members
