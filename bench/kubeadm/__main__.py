@@ -54,6 +54,8 @@ def main() -> int:
             return 0 if asyncio.run(measure(rows, Path(folder), given.out.resolve())) else 1
         except LabError as error:
             parser.exit(2, f"{error}\n")
+        except (KeyboardInterrupt, asyncio.CancelledError):
+            return 130
 
 
 if __name__ == "__main__":

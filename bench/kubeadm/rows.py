@@ -153,6 +153,11 @@ ROWS: Final = (
     Row("leader-disk-slow", slow_disk, ("wal-fsync-slow",), 45),
     Row("node-powered-off", powered_off, ("member-down",), 70),
     Row("two-frozen", frozen(2), ("quorum-lost", "apiserver-unready"), 45),
-    Row("data-lost", data_lost, ("start-failed", "member-down"), 70),
+    Row(
+        "data-lost",
+        data_lost,
+        ("start-failed", "raft-state-rolled-back", "member-restarting", "member-down"),
+        70,
+    ),
     Row("apiserver-stopped", without("kube-apiserver"), ("apiserver-unready",), 80, blind="node"),
 )

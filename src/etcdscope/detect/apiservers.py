@@ -191,7 +191,7 @@ def apiserver_etcd_slow(window: Window, limits: Limits) -> Iterator[Finding]:
             apiserver(window, endpoint),
             severity,
             f"API server {name_of(window, endpoint)} waits {duration(waits)} (p99) for"
-            f" {op} requests to etcd{_also(window, endpoint, slowest)}{_compared(waits, own)}",
+            f" {op} requests to etcd{_also(window, endpoint, slowest)}{_compared(window, waits, own)}",
             (
                 Evidence(
                     f"{APISERVER_ETCD_SECONDS.name}_p99_{op}",
@@ -259,11 +259,13 @@ def own_evidence(window: Window) -> tuple[Evidence, ...]:
     return tuple(found)
 
 
-def _compared(waits: float, own: float | None) -> str:
+def _compared(window: Window, waits: float, own: float | None) -> str:
     if own is None:
         return ""
     # A request may wait for several commits, and for those of others.
-    blame = ", so the network or the API server is slow" if own < waits / 10 else ""
+    # Through pods only its disks are timed, and it may wait for something else.
+    timed = any(window.points(m.id, LINEARIZABLE_SECONDS) for m in window.members)
+    blame = ", so the network or the API server is slow" if timed and own < waits / 10 else ""
     return f"; etcd itself takes {duration(own)}{blame}"
 
 
