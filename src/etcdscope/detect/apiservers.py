@@ -191,7 +191,8 @@ def apiserver_etcd_slow(window: Window, limits: Limits) -> Iterator[Finding]:
             apiserver(window, endpoint),
             severity,
             f"API server {name_of(window, endpoint)} waits {duration(waits)} (p99) for"
-            f" {op} requests to etcd{_also(window, endpoint, slowest)}{_compared(window, waits, own)}",
+            f" {op} requests to etcd{_also(window, endpoint, slowest)}"
+            + _compared(window, waits, own),
             (
                 Evidence(
                     f"{APISERVER_ETCD_SECONDS.name}_p99_{op}",
