@@ -245,7 +245,7 @@ async def test_a_member_that_is_down_is_named(stacked: Stacked) -> None:
         await lab.heal(fault)
 
     assert causes(found)["member-down"] == fault.members[0]
-    runs = [s["run"] for i in found["incidents"] for s in i["runbook"]]
+    runs = [s.get("run", "") for i in found["incidents"] for s in i["runbook"]]
     assert any("/etc/kubernetes/manifests/etcd.yaml" in run for run in runs)
     assert not any("systemctl start etcd" in run for run in runs)
 
