@@ -36,8 +36,8 @@ def follows(window: Window, member: str) -> str | None:
     if has and has.value == 0 and (named is None or has.at > named.at):
         return ""
     terms = {m.id: window.number(m.id, APPLIED_TERM) or 0.0 for m in window.members}
-    outdated = named and named.value and 0 < terms.get(member, 0.0) < max(terms.values(), default=0)
-    return str(named.value) if named and not outdated else None
+    outdated = 0 < terms.get(member, 0.0) < max(terms.values(), default=0.0)
+    return str(named.value) if named and (named.value == "" or not outdated) else None
 
 
 def stays_leaderless(window: Window, member: str) -> bool:
