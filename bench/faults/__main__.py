@@ -38,7 +38,7 @@ from bench.faults.peer import PeerBroken, Programs
 from bench.faults.plan import Wanted, jobs, known
 from bench.faults.precision import Precision, calm, load, measured, save, worse
 from bench.faults.report import page, results, scored
-from bench.faults.specs import SERIES
+from bench.faults.specs import SERIES, VARIANTS
 from bench.faults.table import FAULTS
 from bench.faults.trial import ALONE, WITH_PEER, Company
 from bench.faults.works import WORKS
@@ -58,10 +58,12 @@ def arguments(words: Sequence[str] | None = None) -> argparse.Namespace:
     add("--repeats", type=int, default=1, help="trials a fault")
     add("--soak", type=float, default=10.0, metavar="MINUTES", help="of the healthy run")
     add("--window", type=float, metavar="SECONDS", help="how long each fault lasts, at the most")
+    add("--whole", action="store_true", help="let a fault last its window, although it was named")
     add("--warm", type=float, metavar="SECONDS", help="of looking on before anything is done")
     add("--recovery", type=float, metavar="SECONDS", help="of looking on after the healing")
     add("--etcd", default=SERIES, metavar="SERIES", help="of the clusters, as 3.7")
     add("--seed", type=int, help="draws members, moments, load and clusters; 0: as written")
+    add("--variant", nargs="+", default=[], choices=VARIANTS, help="of every cluster")
     add("--record", action="store_true", help="record each trial; check that a replay agrees")
     add("--budget", type=float, metavar="SECONDS", help="begin no trial that would end later")
     add("--out", type=Path, default=Path("build/bench-faults"), help="folder of the results")
@@ -141,14 +143,15 @@ async def campaign(asked: argparse.Namespace, book: Book) -> bool:
     peer = await asyncio.to_thread(Programs.of, asked.peer_rules) if asked.peer_rules else None
     pace = WITH_PEER if peer else ALONE
     pace = replace(pace, window=asked.window, warm=asked.warm or pace.warm)
-    pace = replace(pace, recovery=asked.recovery or pace.recovery)
+    pace = replace(pace, recovery=asked.recovery or pace.recovery, whole=asked.whole or pace.whole)
     recordings = book.folder / "recordings" if asked.record else None
     if recordings:
         recordings.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="etcdscope-bench-") as folder:
         company = Company(Path(folder), peer, recordings=recordings)
         only, skip = tuple(asked.only), tuple(asked.skip)
-        wanted = Wanted(only, skip, asked.repeats, asked.soak, seed_of(asked.seed, book))
+        seed = seed_of(asked.seed, book)
+        wanted = Wanted(only, skip, asked.repeats, asked.soak, seed, tuple(asked.variant))
         looking = frozenset({"etcdscope"} | ({t.name for t in company.tempos} if peer else set()))
         todo = jobs(wanted, book.times(looking), company, pace)
         minutes = sum(job.seconds for job in todo) / 60

@@ -10,7 +10,7 @@ from bench.faults.facts import Trial
 from bench.faults.rows import Row
 from bench.faults.table import FAULTS
 from bench.faults.trial import Company, Schedule, take_fault, take_soak, take_work
-from bench.faults.variation import draw
+from bench.faults.variation import Draw, draw
 from bench.faults.works import WORKS, Work
 from etcdscope_lab.cluster import Lab
 
@@ -45,6 +45,13 @@ class Wanted:
     repeats: int = 1
     soak_minutes: float = 10.0
     seed: int = 0
+    variants: tuple[str, ...] = ()  # of every cluster, besides those that the seed draws
+
+    def drawn(self, name: str, number: int, spec: str) -> Draw:
+        """Return what the seed draws for a trial, with the variants that were asked for."""
+        one = draw(self.seed, name, number, spec)
+        names = dict.fromkeys((*one.cluster.split("+"), *self.variants))
+        return replace(one, cluster="+".join(names))
 
     def has(self, id: str, kind: str) -> bool:  # noqa: A002
         def among(patterns: Sequence[str]) -> bool:
@@ -64,24 +71,24 @@ def jobs(wanted: Wanted, done: Counter[str], company: Company, pace: Schedule) -
     found = []
     for number in range(1, wanted.repeats + 1):
         faults = [
-            _fault(row, number, company, pace, wanted.seed)
+            _fault(row, number, company, pace, wanted)
             for row in FAULTS
             if wanted.has(row.id, "faults") and done[row.id] < number
         ]
         order = list(dict.fromkeys(job.spec for job in faults))
         found += sorted(faults, key=lambda job: order.index(job.spec))  # one lab a cluster
         found += [
-            _work(work, number, company, pace, wanted.seed)
+            _work(work, number, company, pace, wanted)
             for work in WORKS
             if wanted.has(work.id, "works") and done[work.id] < number
         ]
     if wanted.has(HEALTHY, HEALTHY) and wanted.soak_minutes and not done[HEALTHY]:
-        found.append(_soak(wanted.soak_minutes * 60, company, pace, wanted.seed))
+        found.append(_soak(wanted.soak_minutes * 60, company, pace, wanted))
     return found
 
 
-def _fault(row: Row, number: int, company: Company, pace: Schedule, seed: int) -> Job:
-    drawn = draw(seed, row.id, number, row.spec)
+def _fault(row: Row, number: int, company: Company, pace: Schedule, wanted: Wanted) -> Job:
+    drawn, seed = wanted.drawn(row.id, number, row.spec), wanted.seed
     row = replace(row, spec=drawn.cluster)
     window = pace.lasts(row)
     lasts = window if pace.whole or row.whole else min(window, NAMED_S) + pace.recovery
@@ -92,11 +99,12 @@ def _fault(row: Row, number: int, company: Company, pace: Schedule, seed: int) -
         drawn.cluster,
         pace.warm + lasts + AROUND_S,
         lambda lab: _seeded(take_fault(row, number, lab, company, pace, drawn), seed),
+        alone=row.after is not None,
     )
 
 
-def _work(work: Work, number: int, company: Company, pace: Schedule, seed: int) -> Job:
-    drawn = draw(seed, work.id, number, work.spec)
+def _work(work: Work, number: int, company: Company, pace: Schedule, wanted: Wanted) -> Job:
+    drawn, seed = wanted.drawn(work.id, number, work.spec), wanted.seed
     work = replace(work, spec=drawn.cluster)
     return Job(
         work.id,
@@ -109,8 +117,8 @@ def _work(work: Work, number: int, company: Company, pace: Schedule, seed: int) 
     )
 
 
-def _soak(seconds: float, company: Company, pace: Schedule, seed: int) -> Job:
-    drawn = draw(seed, HEALTHY, 1, SOAKED)
+def _soak(seconds: float, company: Company, pace: Schedule, wanted: Wanted) -> Job:
+    drawn, seed = wanted.drawn(HEALTHY, 1, SOAKED), wanted.seed
     return Job(
         HEALTHY,
         HEALTHY,

@@ -5,9 +5,13 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, Final
 
+from bench.faults.works import Doing
+
 # Targets that the lab does not know: a follower that this row has not hit yet, and the first two.
 SPARE: Final = "spare"
 TWO_FOLLOWERS: Final = "two followers"
+# The member that was added last, which is also the one that is restarted last.
+NEWEST: Final = "newest"
 
 
 class About(Enum):
@@ -76,7 +80,8 @@ class Row:
 
     Rows of one ``pair`` look alike: telling them apart is a feat of its own. ``spec`` is a name in
     ``specs.SPECS``. ``whole``: it lasts all its window, although it was named. ``rhythm``: it
-    comes and goes, for so many seconds each, during all its window.
+    comes and goes, for so many seconds each, during all its window. ``after``: planned work that
+    ends a moment before the harm.
     """
 
     id: str
@@ -88,6 +93,7 @@ class Row:
     start: Start = Start.WELL
     whole: bool = False
     rhythm: tuple[float, float] | None = None
+    after: Doing | None = None
 
     @property
     def double(self) -> bool:
@@ -104,9 +110,10 @@ def row(
     start: Start = Start.WELL,
     whole: bool = False,
     rhythm: tuple[float, float] | None = None,
+    after: Doing | None = None,
 ) -> Row:
     """Return a row; so that one fault is one line of the table."""
-    return Row(id, haste, harms, window, spec, pair, start, whole or bool(rhythm), rhythm)
+    return Row(id, haste, harms, window, spec, pair, start, whole or bool(rhythm), rhythm, after)
 
 
 def harm(fault: str, target: str, truth: Truth, **options: Any) -> Harm:  # noqa: ANN401

@@ -27,6 +27,12 @@ SPECS: Final = {
     "bulky": LabSpec(
         version=SERIES, load=LoadSpec(rate=80, value_bytes=4 * KIB, keys=200), extra_flags=FLAGS
     ),
+    # After a minute a member that is away needs a snapshot.
+    "snapshots": LabSpec(
+        version=SERIES,
+        load=LoadSpec(rate=120, value_bytes=4 * KIB),
+        extra_flags=(*FLAGS, "--snapshot-count=500"),
+    ),
     "tls": LabSpec(version=SERIES, tls=True, load=LOAD, extra_flags=FLAGS),
     "certificates-end": LabSpec(
         version=SERIES, tls=True, certificate_days=2, load=LOAD, extra_flags=FLAGS
@@ -39,6 +45,10 @@ VARIANTS: Final[dict[str, dict[str, Any]]] = {
     "near": {"distance": Distance(delay_ms=5, jitter_ms=2)},
     "five": {"members": 5},
     "3.4": {"version": "3.4"},
+    "secured": {"tls": True},
+    # Raft's timeouts as these distributions set them, where no command line shows them.
+    "k3s": {"heartbeat_ms": 500, "election_ms": 5_000, "timeouts_in_environment": True},
+    "kubespray": {"heartbeat_ms": 250, "election_ms": 5_000, "timeouts_in_environment": True},
 }
 
 

@@ -6,7 +6,7 @@ against it.
 
 from typing import Final
 
-from bench.faults.rows import SPARE, TWO_FOLLOWERS, Harm, Haste, Row, Start, harm, row
+from bench.faults.rows import NEWEST, SPARE, TWO_FOLLOWERS, Harm, Haste, Row, Start, harm, row
 from bench.faults.truths import (
     ALL_HUNG,
     APART,
@@ -70,6 +70,7 @@ from bench.faults.truths import (
     WRONG,
     everywhere,
 )
+from bench.faults.works import add_learner, replace_member, restart_newest
 
 HARD, SOFT, PATIENT = Haste
 
@@ -239,6 +240,26 @@ FAULTS: Final[tuple[Row, ...]] = (
     row("all-disks-stall-repeatedly", SOFT, harm("disk-hang", "all", ALL_HUNG), rhythm=(4, 12)),
     row("follower-starved-repeatedly", SOFT, harm("cpu-quota", "follower", STARVED, fraction=0.03),
         rhythm=(12, 12)),
+    row("disk-stalls-every-minute", SOFT, harm("disk-hang", "follower", STALLS), rhythm=(4, 56),
+        window=250),
+    # planned work, and then it fails
+    row("restarted-freezes", SOFT, harm("freeze", NEWEST, FROZEN), after=restart_newest),
+    row("restarted-killed", SOFT, harm("kill", NEWEST, DOWN), after=restart_newest),
+    row("restarted-host-cut", SOFT, harm("host-cut", NEWEST, HOST_GONE), after=restart_newest),
+    row("restarted-isolated", SOFT, harm("isolate", NEWEST, ISOLATED), after=restart_newest),
+    row("restarted-disk-slow", SOFT, harm("slow-disk", NEWEST, WAL), after=restart_newest),
+    row("restarted-disk-hung", SOFT, harm("disk-hang", NEWEST, HUNG), after=restart_newest),
+    row("newcomer-killed", SOFT, harm("kill", NEWEST, DOWN), after=replace_member),
+    row("newcomer-isolated", SOFT, harm("isolate", NEWEST, ISOLATED), after=replace_member),
+    row("learner-killed", SOFT, harm("kill", NEWEST, DOWN), after=add_learner, whole=True,
+        window=25),
+    row("learner-isolated", SOFT, harm("isolate", NEWEST, LEARNER), after=add_learner),
+    row("learner-and-leader-killed", SOFT, harm("kill", "leader", DOWN), after=add_learner),
+    # so long that it needs a snapshot
+    row("follower-killed-for-long", SOFT, harm("kill", "follower", DOWN), spec="snapshots",
+        window=75, whole=True),
+    row("follower-isolated-for-long", SOFT, harm("isolate", "follower", ISOLATED),
+        spec="snapshots", window=75, whole=True),
     # a cluster of one
     row("one-killed", SOFT, harm("kill", "all", ONLY_ONE), spec="one"),
     row("one-frozen", SOFT, harm("freeze", "all", ONLY_ONE), spec="one"),

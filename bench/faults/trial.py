@@ -14,10 +14,10 @@ from typing import Final
 from bench.faults.facts import Seen, Trial, still_open
 from bench.faults.observer import Etcdscope, Meter, Observer, etcdscope_beside, incident_lines
 from bench.faults.peer import FAST, STOCK, Programs, Tempo, peer_beside
-from bench.faults.rows import SPARE, TWO_FOLLOWERS, Harm, Row, Start
+from bench.faults.rows import NEWEST, SPARE, TWO_FOLLOWERS, Harm, Row, Start
 from bench.faults.score import all_named
 from bench.faults.variation import Draw
-from bench.faults.works import Work
+from bench.faults.works import Work, fill
 from etcdscope_lab.children import leash, run
 from etcdscope_lab.cluster import Fault, Lab
 from etcdscope_lab.spec import LabError
@@ -128,6 +128,8 @@ async def take_fault(
     async with beside(lab, company) as stand:
         if any(harm.fault for harm in row.harms):
             await warm_up(stand, pace, drawn)
+            if row.after:
+                await row.after(lab)
             started = time.time()
         else:  # the cluster is so from its start: they are reported as soon as they look
             stand.meters = [Meter(one) for one in stand.observers]
@@ -208,6 +210,8 @@ async def _inject(lab: Lab, harm: Harm, hit: frozenset[str], follower: int) -> F
 async def _whom(lab: Lab, target: str, hit: frozenset[str], follower: int) -> str:
     """Return names for the targets that the lab does not know, and for the drawn follower."""
     words = target.split(",")
+    if target == NEWEST:
+        return lab.members[-1].name
     if target not in {SPARE, TWO_FOLLOWERS} and "follower" not in words:
         return target
     leader = await lab.leader()
@@ -257,6 +261,7 @@ async def take_work(
 ) -> Trial:
     """Do planned work, and note what is reported of it."""
     trial = _blank(work.id, "work", number, work.spec, lab)
+    await fill(lab, work.megabytes)
     async with beside(lab, company) as stand:
         await warm_up(stand, pace, drawn)
         trial = replace(trial, started=time.time())

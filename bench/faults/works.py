@@ -1,33 +1,113 @@
 """Planned work, which is nobody's fault: whatever pages during it cries wolf."""
 
 import asyncio
+import os
+import signal
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Final
 
 from etcdscope_lab.children import run
 from etcdscope_lab.cluster import Lab
+from etcdscope_lab.gateway import encoded
 from etcdscope_lab.programs import find
+from etcdscope_lab.spec import KIB
 
 # An operator looks whether all is well before going on to the next member.
 LOOK_S: Final = 8.0
 SERIES: Final = "3.5"
 
+Doing = Callable[[Lab], Awaitable[None]]
+
 
 @dataclass(frozen=True, slots=True)
 class Work:
-    """What is done, on which cluster, and for how many seconds about."""
+    """What is done, on which cluster, and for how many seconds about.
+
+    ``megabytes``: so much data is written before anybody looks on.
+    """
 
     id: str
-    do: Callable[[Lab], Awaitable[None]]
+    do: Doing
     seconds: float
     spec: str = "three"
+    megabytes: int = 0
+
+
+async def fill(lab: Lab, megabytes: int) -> None:
+    """Write objects of the size of pods."""
+    leader, value = await lab.leader(), encoded(os.urandom(8 * KIB))
+    for batch in range(megabytes):
+        keys = (encoded(f"/registry/pods/filled/{batch}-{n}".encode()) for n in range(128))
+        puts = [{"requestPut": {"key": key, "value": value}} for key in keys]
+        await lab.call("kv/txn", member=leader, success=puts)
 
 
 async def rolling_restart(lab: Lab) -> None:
     """Stop and start every member in turn."""
     for name in [member.name for member in lab.members]:
         await lab.restart_member(name)
+        await asyncio.sleep(LOOK_S)
+
+
+async def restart_newest(lab: Lab) -> None:
+    """Restart one member, and wait until it has answered for a few seconds."""
+    await lab.restart_member(lab.members[-1].name)
+    await asyncio.sleep(LOOK_S / 2)
+
+
+async def add_learner(lab: Lab) -> None:
+    """Let a learner join."""
+    await lab.add_member(learner=True)
+    await asyncio.sleep(LOOK_S)
+
+
+async def hasty_restarts(lab: Lab) -> None:
+    """Restart every member as soon as the one before is healthy, three times over."""
+    for name in 3 * [member.name for member in lab.members]:
+        await lab.restart_member(name)
+
+
+async def impatient_restart(lab: Lab) -> None:
+    """Restart every member under a supervisor that kills it 2 s after SIGTERM."""
+    for member in lab.members:
+        member.signal(signal.SIGTERM)
+        await asyncio.sleep(2.0)
+        await member.kill()
+        await member.start()
+        await lab.ready()
+        await asyncio.sleep(LOOK_S)
+
+
+async def reboot(lab: Lab) -> None:
+    """Reboot the host of the leader, then that of another member; each is silent for 35 s."""
+    leader = await lab.leader()
+    for name in (leader, next(m.name for m in lab.members if m.name != leader)):
+        await lab.stop_member(name)
+        await lab.fault("host-cut", name)
+        await asyncio.sleep(35.0)
+        await lab.heal()
+        await asyncio.sleep(LOOK_S / 2)
+        await lab.start_member(name)
+        await lab.ready()
+        await asyncio.sleep(LOOK_S)
+
+
+async def renew_certificates(lab: Lab) -> None:
+    """Replace every member's certificate, and restart the member."""
+    for name in [member.name for member in lab.members]:
+        lab.renew_certificate(name)
+        await asyncio.sleep(LOOK_S / 2)
+        await lab.restart_member(name)
+
+
+async def change_timeouts(lab: Lab) -> None:
+    """Restart every member with longer timeouts for raft, and a larger quota."""
+    for member in lab.members:
+        member.with_quota(8 * 1024**3)
+        if not lab.spec.timeouts_in_environment:
+            member.with_flags("--heartbeat-interval=500", "--election-timeout=5000")
+        await lab.restart_member(member.name)
         await asyncio.sleep(LOOK_S)
 
 
@@ -60,6 +140,50 @@ async def replace_member(lab: Lab) -> None:
     await lab.replace_member(next(m.name for m in lab.members if m.name != leader))
     await lab.ready()
     await asyncio.sleep(2 * LOOK_S)
+
+
+async def replace_stopped(lab: Lab) -> None:
+    """Stop the leader, remove it, and let a learner take its part."""
+    leader = await lab.leader()
+    await lab.stop_member(leader)
+    await asyncio.sleep(LOOK_S)
+    await lab.remove_member(leader)
+    await _join(lab)
+
+
+async def replace_all(lab: Lab) -> None:
+    """Replace every member as Cluster API does: a learner joins, then an old host is deleted."""
+    for name in [member.name for member in lab.members]:
+        await _join(lab)
+        await lab.remove_member(name)
+        await asyncio.sleep(LOOK_S)
+
+
+async def grow(lab: Lab) -> None:
+    """Let two learners join, one after the other, and promote each."""
+    for _ in range(2):
+        await _join(lab)
+
+
+async def grow_by_voters(lab: Lab) -> None:
+    """Add two voters, one after the other; each starts 4 s later."""
+    for _ in range(2):
+        await lab.add_member(after_s=LOOK_S / 2)
+        await asyncio.sleep(LOOK_S)
+
+
+async def shrink(lab: Lab) -> None:
+    """Remove the leader, then a follower."""
+    await lab.remove_member(await lab.leader())
+    await asyncio.sleep(LOOK_S)
+    leader = await lab.leader()
+    await lab.remove_member(next(m.name for m in lab.members if m.name != leader))
+
+
+async def _join(lab: Lab) -> None:
+    member = await lab.add_member(learner=True, after_s=LOOK_S)
+    await lab.promote_member(member.name)
+    await asyncio.sleep(LOOK_S)
 
 
 async def move_leader(lab: Lab) -> None:
@@ -100,6 +224,29 @@ async def double_load(lab: Lab) -> None:
         await asyncio.sleep(2 * LOOK_S)
 
 
+async def restart_clients(lab: Lab) -> None:
+    """End all clients with their watches and leases, and start them again; twice."""
+    assert lab.load
+    spec = lab.load.spec
+    for _ in range(2):
+        await lab.stop_load()
+        await asyncio.sleep(LOOK_S)
+        await lab.start_load(spec)
+        await asyncio.sleep(LOOK_S)
+
+
+async def clean_up(lab: Lab) -> None:
+    """Delete most of the data, compact, and defragment."""
+    prefix = b"/registry/pods/filled"
+    ends = {"key": encoded(prefix + b"/"), "range_end": encoded(prefix + b"0")}
+    revision = (await lab.call("kv/deleterange", **ends))["header"]["revision"]
+    await lab.call("kv/compaction", revision=revision, physical=True)
+    await defragment(lab)
+
+
+# Enough for a defragmentation or a snapshot to take seconds.
+LARGE: Final = 400
+
 WORKS: Final = (
     Work("rolling-restart", rolling_restart, 60),
     Work("slow-shutdown", slow_shutdown, 15),
@@ -110,4 +257,20 @@ WORKS: Final = (
     Work("snapshot-save", save_snapshot, 15),
     Work("compaction", compact, 25),
     Work("load-doubling", double_load, 33),
+    Work("hasty-restarts", hasty_restarts, 90),
+    Work("impatient-restart", impatient_restart, 40),
+    Work("reboot", reboot, 115),
+    Work("certificate-renewal", renew_certificates, 45, "tls"),
+    Work("timeouts-changed", change_timeouts, 60),
+    Work("clients-restarted", restart_clients, 33),
+    Work("replace-stopped", replace_stopped, 40),
+    Work("replace-all", replace_all, 80),
+    Work("grow", grow, 40, "only-three"),
+    Work("grow-from-one", grow, 40, "one"),
+    Work("grow-by-voters", grow_by_voters, 30, "only-three"),
+    Work("shrink", shrink, 12, "five"),
+    Work("large-defragmentation", defragment, 45, "only-three", LARGE),
+    Work("large-snapshot-save", save_snapshot, 45, "only-three", LARGE),
+    Work("large-clean-up", clean_up, 45, "only-three", LARGE),
+    Work("large-replacement", replace_stopped, 70, "only-three", LARGE),
 )

@@ -105,7 +105,7 @@ class LabMember:
             raise LabError(
                 f"{self.name} was added to the member list only: it has no etcd to start"
             )
-        argv = (*self.inside, *self.program.argv, *self._arguments())
+        argv = (*self.inside, *self._environment(), *self.program.argv, *self._arguments())
         self.process = await spawn(argv, lab_id=self.lab_id, log=self.log_path)
 
     async def stop(self) -> None:
@@ -149,6 +149,13 @@ class LabMember:
     def _scheme(self) -> str:
         return "https" if self.flags.certificates else "http"
 
+    def _environment(self) -> Sequence[str]:
+        spec = self.spec
+        if not spec.timeouts_in_environment:
+            return ()
+        heartbeat = f"ETCD_HEARTBEAT_INTERVAL={spec.heartbeat_ms}"
+        return ("env", heartbeat, f"ETCD_ELECTION_TIMEOUT={spec.election_ms}")
+
     def _arguments(self) -> Sequence[str]:
         spec, own = self.spec, self.flags
         flags = {
@@ -161,9 +168,10 @@ class LabMember:
             "initial-cluster": ",".join(f"{name}={url}" for name, url in own.cluster.items()),
             "initial-cluster-state": own.state,
             "initial-cluster-token": own.token,
-            "heartbeat-interval": str(spec.heartbeat_ms),
-            "election-timeout": str(spec.election_ms),
         }
+        if not spec.timeouts_in_environment:
+            flags["heartbeat-interval"] = str(spec.heartbeat_ms)
+            flags["election-timeout"] = str(spec.election_ms)
         if own.quota_bytes:
             flags["quota-backend-bytes"] = str(own.quota_bytes)
         if spec.metrics_listener:

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 # etcd refuses to change a membership until all peers have been connected for 5 s
 # (HealthInterval in server/etcdserver/server.go).
 HEALTHY_AFTER_S: Final = 15.0
+NOT_YET: Final = ("unhealthy cluster", "in sync with leader")
 READY_S: Final = 60.0
 
 
@@ -122,6 +123,11 @@ class LabCluster:
         self._authority = Authority(self.directory / "certificates")
         self.certificates = self._authority.issue("client", (), self._lasting)
 
+    def renew_certificate(self, name: str) -> None:
+        """Replace the member's certificate and key in their files."""
+        assert self._authority
+        self._authority.issue(name, (self.member(name).address, "127.0.0.1"), self._lasting)
+
     @property
     def _lasting(self) -> timedelta:
         return timedelta(days=self.spec.certificate_days)
@@ -184,8 +190,10 @@ class LabCluster:
         await self.ready()
         return member
 
-    async def add_member(self, *, learner: bool = False, start: bool = True) -> LabMember:
-        """Add a member to the cluster; without `start`, nothing listens at its peer URL."""
+    async def add_member(
+        self, *, learner: bool = False, start: bool = True, after_s: float = 0.0
+    ) -> LabMember:
+        """Add a member, and start it `after_s` later; without `start`, it has no host at all."""
         program = self.member(await self.leader()).program if start else None
         member = await self._announce(program, "existing")
         member.learner = learner
@@ -198,9 +206,16 @@ class LabCluster:
         cluster = {one.name: one.peer_url for one in self.members}
         member.flags = self._flags("existing", cluster, member.flags.certificates)
         if start:
+            await asyncio.sleep(after_s)
             await member.start()
             await self.ready()
         return member
+
+    async def promote_member(self, name: str) -> None:
+        """Make a learner a voter, once it has caught up."""
+        member = self.member(name)
+        await self._change("member/promote", ID=str(int(member.member_id, 16)))
+        member.learner = False
 
     async def remove_member(self, name: str) -> None:
         """Remove a member from the cluster, kill it and delete its data."""
@@ -276,7 +291,7 @@ class LabCluster:
                 return await self.call(f"cluster/{method}", **fields)
             except LabError as error:
                 late = asyncio.get_running_loop().time() > deadline
-                if late or "unhealthy cluster" not in str(error):
+                if late or not any(words in str(error) for words in NOT_YET):
                     raise
             await asyncio.sleep(0.25)
 

@@ -91,6 +91,7 @@ class LabSpec:
     temporary directory) and removes it afterwards unless `keep` is set. `metrics_listener` adds
     `--listen-metrics-urls` on port 2381. `certificate_days` is negative for expired certificates.
     `distance` is between this host and the members; the members and the load are near each other.
+    `timeouts_in_environment`: the command line does not show raft's timeouts, as under Kubespray.
     """
 
     members: int = 3
@@ -104,6 +105,7 @@ class LabSpec:
     extra_flags: tuple[str, ...] = ()
     heartbeat_ms: int = 100
     election_ms: int = 1_000
+    timeouts_in_environment: bool = False
     metrics_listener: bool = False
     keep: bool = False
     distance: Distance = Distance()
