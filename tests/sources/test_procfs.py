@@ -451,7 +451,18 @@ def test_member_of_another_machine_is_looked_for_but_seldom(files: Files, write:
 
 
 @pytest.mark.system
-def test_writers_are_named_only_while_the_disk_is_busy(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("disk_writes", "named"),
+    [
+        pytest.param(1e9, True, id="the disk writes as much"),
+        pytest.param(
+            1e3, False, id="bytes that the disk never saw, as those of a child that exits"
+        ),
+    ],
+)
+def test_writers_are_named_only_while_the_disk_is_busy(
+    tmp_path: Path, disk_writes: float, named: bool
+) -> None:
     files, writers = Files(), Writers()
     name = storage.disk_of(files, tmp_path.stat().st_dev)
     idle = machine.Disk(0.0, 0.0, 0.0, 0.0)
@@ -466,7 +477,7 @@ def test_writers_are_named_only_while_the_disk_is_busy(tmp_path: Path) -> None:
             still = tuple(writers.read(files, name, idle, frozenset(), 5.0))
             told: list[Observation] = []
             for i in range(2, 10):  # a round looks at some of many processes
-                busy = machine.Disk(1e9 * i, 1e3, 5.0, 5.0 * i)
+                busy = machine.Disk(disk_writes * i, 1e3, 5.0, 5.0 * i)
                 told += writers.read(files, name, busy, frozenset(), 5.0 * i)
                 time.sleep(0.2)
         finally:
@@ -475,7 +486,7 @@ def test_writers_are_named_only_while_the_disk_is_busy(tmp_path: Path) -> None:
     assert (quiet, still) == ((), ())
     if not name:  # a temporary directory in memory has no disk to share
         return
-    assert f"{neighbour.pid}" in {str(o.value).rpartition("/")[2] for o in told}
+    assert (f"{neighbour.pid}" in {str(o.value).rpartition("/")[2] for o in told}) is named
 
 
 # --- the source --------------------------------------------------------------------------------

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from etcdscope.detect.causality import LINKS, LOSS, SLOW_REQUESTS, WRITES, anywhere, touching
+from etcdscope.detect.causality import LOSS, SLOW_REQUESTS, WRITES, anywhere, touching
 from etcdscope.detect.detector import detector, present
 from etcdscope.detect.facts.cpu import starved
 from etcdscope.detect.facts.host import SPAN, disk_evidence, foreign_bytes, share
@@ -55,7 +55,7 @@ class Shared(Struct, frozen=True):
     closes_after=5.0,
     explains=(
         anywhere(*LOSS, *WRITES, *SLOW_REQUESTS, "storage-stalled-together", within=15),
-        touching(*LINKS, "backend-commit-slow", "wal-fsync-slow", within=15),
+        touching("backend-commit-slow", "wal-fsync-slow", within=15),
     ),
     kubernetes="writes are slow",
     impact="etcd's writes wait behind those of another process.",

@@ -20,6 +20,9 @@ APART = 0.5
 # Processes in one search, each read twice in 15 µs. The heaviest of the last search are added.
 BUDGET = 48
 TOP = 3
+# A process may fill the page cache so many times faster than the disk writes. More is the work of a
+# child: Linux adds all that it ever wrote to its parent when it exits.
+CACHED = 10.0
 # File descriptors that are checked for a writer's disk.
 _DESCRIPTORS = 64
 _MIN_RATE = 512.0  # bytes per second
@@ -52,8 +55,10 @@ class Writers:
         with self._lock:
             at, writers = self._found_at.get(name, (0.0, ()))
             if now - at > APART:
-                first, busy = name not in self._before, self._busy(name, disk, now)
-                writers = self._since_counted(files, name, now) if busy else ()
+                first, before = name not in self._before, self._before.get(name, (disk, now))[0]
+                busy = self._busy(name, disk, now)
+                most = CACHED * (disk.written - before.written)
+                writers = self._since_counted(files, name, now, most) if busy else ()
                 self._counted.pop(name, None)
                 if busy or first:  # `check` has few polls
                     self._count(files, name, members, now)
@@ -71,13 +76,16 @@ class Writers:
             or disk.written - before.written > BUSY_BYTES * seconds
         )
 
-    def _since_counted(self, files: Files, name: str, now: float) -> tuple[DiskWriter, ...]:
-        """Return who wrote most since the last poll, which counted some processes' bytes."""
+    def _since_counted(
+        self, files: Files, name: str, now: float, most: float
+    ) -> tuple[DiskWriter, ...]:
+        """Return who wrote most since the last poll, but not more than ``most`` bytes."""
         at, counted = self._counted.get(name, (now, {}))
         rates = [
             (rate, pid)
             for pid, before in counted.items()
-            if (rate := ((bytes_written(files, pid) or before) - before) / (now - at)) > _MIN_RATE
+            if (grown := (bytes_written(files, pid) or before) - before) <= most
+            and (rate := grown / (now - at)) > _MIN_RATE
         ]
         heaviest = sorted(rates, reverse=True)[: 2 * TOP]
         self._heavy = tuple(pid for _, pid in heaviest)
