@@ -5,8 +5,9 @@ from dataclasses import replace
 import pytest
 from tests.diagnose.detectors import CATALOG, CONTEXT, Following, T, detector, finding, lines
 
-from etcdscope.diagnose.incidents import FLAPS, Context, Tracking, follow
-from etcdscope.diagnose.recovery import RECOVERS_FOR, Sequel, returns, sequel
+from etcdscope.diagnose.flapping import FLAPS, is_again
+from etcdscope.diagnose.incidents import Context, Tracking, follow
+from etcdscope.diagnose.recovery import RECOVERS_FOR, Sequel, sequel
 from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.incident import Incident
 
@@ -172,7 +173,7 @@ def test_a_member_that_joins_a_shared_incident_late_is_reported_once(
 def test_a_trouble_returns_as_itself_or_on_any_disk(
     ended: tuple[str, Subject], new: Finding, expected: bool
 ) -> None:
-    assert returns(new, [ended]) is expected
+    assert is_again(new, incident(*ended)) is expected
 
 
 def test_storage_that_stalls_for_one_member_after_another_is_held_open() -> None:

@@ -13,6 +13,7 @@ from etcdscope.detect.causality import KUBERNETES
 from etcdscope.detect.detector import Detector
 from etcdscope.diagnose.blanks import for_commands, of_subject
 from etcdscope.diagnose.causes import SINGLE, rows
+from etcdscope.diagnose.flapping import FLAPS, calm_needed, is_again, recent, waiting
 from etcdscope.diagnose.ranking import ranked
 from etcdscope.diagnose.recovery import (
     NETWORK,
@@ -20,7 +21,6 @@ from etcdscope.diagnose.recovery import (
     may_be_a_repair,
     may_worsen,
     recovers,
-    returns,
     sequel,
 )
 from etcdscope.diagnose.tracks import (
@@ -41,9 +41,6 @@ from etcdscope.model.incident import Event, EventKind, Incident, Step
 
 # Returns a runbook with the commands that fit the way in which etcd runs.
 Fit = Callable[[tuple[Step, ...]], tuple[Step, ...]]
-# An incident that returns this soon is flapping, and closes only after as long without a finding. A
-# slow database disk opened ten incidents in 150 s without it.
-FLAPS = 20.0
 # The severity of an open incident falls after this long without findings as severe.
 CALMED = 30.0
 # A further member that has the same trouble after so many seconds is news to the receivers.
@@ -57,10 +54,19 @@ class OpenIncident:
     incident: Incident
     keys: frozenset[Key]
     hold_until: float = 0.0  # it stays open until then: it is flapping, or from the previous run
-    flaps: bool = False
+    calm: float = 0.0  # it comes and goes, and closes after so many seconds without findings
     graded: float = 0.0  # when a finding was last as severe as the incident
     restored: bool = False  # from the previous run, and not seen since
     recovers: str = ""  # what is not well yet, although the cause is over
+
+    @property
+    def cause(self) -> Key:
+        return self.incident.cause, self.incident.subject
+
+    @property
+    def dormant(self) -> bool:
+        """Return whether it only waits for its cause to return."""
+        return self.calm > FLAPS and self.recovers == waiting(self.incident, self.calm)
 
     @property
     def shown(self) -> Incident:
@@ -77,6 +83,7 @@ class Tracking:
     open: tuple[OpenIncident, ...] = ()
     ended: Mapping[Key, float] = field(default_factory=dict)  # when recent incidents closed
     at: float = float("-inf")  # when the detectors last ran
+    closed: tuple[Incident, ...] = ()  # those of the last minutes, oldest first
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +113,7 @@ def follow(
     tracks = tracked(
         tracking.tracks, findings, now, catalog, unobserved, context.interval, tracking.at
     )
-    causes = {(one.incident.cause, one.incident.subject) for one in tracking.open}
+    causes = {one.cause for one in tracking.open}
     groups = grouped(tracks, now, catalog, causes)
     ended = {key: at for key, at in tracking.ended.items() if now - at <= FLAPS}
     kept, events, taken = _matched(tracking.open, groups, tracks, now, catalog, context)
@@ -123,17 +130,18 @@ def follow(
         resumed = _resumed(kept, group, tracks, now, catalog, context)
         if resumed is None and (not group.is_found(now) or _was_told(group, ended, catalog)):
             continue  # it is left over from an incident that has closed
-        one, reported = resumed or _opened(group, ended, now, catalog, context)
+        one, reported = resumed or _opened(group, tracking.closed, now, catalog, context)
         kept = [*(other for other in kept if other.incident.id != one.incident.id), one]
         lasting.add(one.incident.id)
         begun.extend(reported)
     still_open, closed = _settled(kept, lasting, tracks, now, context)
-    ended |= {(one.incident.cause, one.incident.subject): now for one in closed}
+    ended |= {one.cause: now for one in closed}
     ended |= {
         key: now for one in closed for key in one.keys if catalog.get(key[0], NO_DETECTOR).momentary
     }
     events += [_closed(one, now, context, _ending(one, tracks, now)) for one in closed]
-    return Tracking(tracks, tuple(still_open), ended, now), events + begun
+    past = (*recent(tracking.closed, now), *(replace(o.incident, closed_at=now) for o in closed))
+    return Tracking(tracks, tuple(still_open), ended, now, past), events + begun
 
 
 def _was_told(group: Group, ended: Mapping[Key, float], catalog: Mapping[str, Detector]) -> bool:
@@ -158,6 +166,9 @@ def _settled(
         why = recovers(one.incident, context.recovering) if known else ""
         if one.incident.id in lasting:
             still_open.append(replace(one, recovers=one.recovers and (why or one.recovers)))
+        elif one.calm and now < one.hold_until and not why:
+            keys = frozenset({one.cause}) if one.calm > FLAPS else one.keys
+            still_open.append(replace(one, keys=keys, recovers=waiting(one.incident, one.calm)))
         elif why or now < one.hold_until:
             still_open.append(replace(one, recovers=why))
         else:
@@ -204,7 +215,11 @@ def _resumed(
     for one in before:
         if one.restored:
             continue  # its cause may be there still: it is not found again yet
-        own = (one.incident.cause, one.incident.subject)
+        if one.dormant:
+            if is_again(found, one.incident):
+                return _continued(one, group, now, catalog, context)
+            continue
+        own = one.cause
         planned = catalog.get(own[0], NO_DETECTOR).planned
         # A trouble that moved to another member leaves something to recover behind.
         left = (key for key in one.keys if key[0] == own[0] and key != own)
@@ -245,7 +260,7 @@ def _match(
     Of an incident from the previous run only the cause is known, not its other findings. One that
     is held open, or recovers, has none at present.
     """
-    cause = moved_to((one.incident.cause, one.incident.subject), tracks)
+    cause = moved_to(one.cause, tracks)
     keys = one.keys | {cause}
     last = tracks.get(cause) if now < one.hold_until or one.recovers else None
     best = [
@@ -268,12 +283,12 @@ def _severity(group: Group, catalog: Mapping[str, Detector]) -> Severity:
 
 def _opened(
     group: Group,
-    ended: Mapping[Key, float],
+    closed: Sequence[Incident],
     now: float,
     catalog: Mapping[str, Detector],
     context: Context,
 ) -> tuple[OpenIncident, list[Event]]:
-    """Return a new incident; ``ended``: when recent ones closed."""
+    """Return a new incident; ``closed``: recent ones."""
     root = group.root.finding
     ends = [context.names.get(end, end) for end in (root.subject.name, root.subject.to) if end]
     subject = "-".join(ends) or root.subject.kind
@@ -289,9 +304,8 @@ def _opened(
         opened_at=now,
     )
     incident = _described(incident, group, catalog, context)
-    flaps = returns(root, ended)
-    hold = now + FLAPS if flaps else 0.0
-    one = OpenIncident(incident, group.keys, hold, flaps, graded=now)
+    calm = calm_needed(root, closed, now)
+    one = OpenIncident(incident, group.keys, now + calm, calm, graded=now)
     return one, [_event(EventKind.OPENED, now, incident, context)]
 
 
@@ -332,9 +346,8 @@ def _continued(
     ours |= NETWORK if before.cause in NETWORK else set()
     was = {key for key in one.keys if key[0] in ours}
     keys = group.keys | {(before.cause, before.subject)} | was
-    hold = now + FLAPS if one.flaps else 0.0
     remains = group.remains(now)
-    return OpenIncident(incident, keys, hold, one.flaps, graded, recovers=remains), events
+    return OpenIncident(incident, keys, now + one.calm, one.calm, graded, recovers=remains), events
 
 
 def _described(

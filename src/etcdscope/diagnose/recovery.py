@@ -81,24 +81,21 @@ def sequel(
     kinds = SYMPTOMS | RECOVERY if recovering else SYMPTOMS
     # A note, such as that pre-vote is off, may stand for ever: it hides no other trouble.
     disturbs = incident.cause in DISTURBING and (planned or incident.severity > Severity.INFO)
-    follows = disturbs and _meet(found.subject, incident.subject)
+    follows = disturbs and overlap(found.subject, incident.subject)
     # The members of one partition come back one by one.
     network = {incident.cause, found.detector} <= NETWORK
     effect = found.key in keys and (network or found.aftermath or found.detector not in FAULTS)
     symptom = effect or (follows and found.detector in kinds)
     pages = incident.severity > Severity.INFO and found.subject != CLUSTER
     milder = planned or pages or found.severity <= incident.severity
-    if symptom and milder and over_for <= RECOVERS_FOR + 3 * interval and not again:
+    # A note must not hide a member that fails right after its restart.
+    lasts = RECONNECTING if planned and found.detector in FAULTS else RECOVERS_FOR
+    if symptom and milder and over_for <= lasts + 3 * interval and not again:
         return Sequel.SYMPTOM
     # A page is not sent as the change of a note about something else.
     goes_on = again or (incident.severity > Severity.INFO and (symptom or found.key in keys))
     changes = goes_on and over_for > SURE and not planned and found.severity > Severity.INFO
     return Sequel.CHANGE if changes else Sequel.NONE
-
-
-def returns(found: Finding, ended: Collection[tuple[str, Subject]]) -> bool:
-    """Return whether a finding is the trouble of an incident that has just closed."""
-    return found.key in ended or any({cause, found.detector} <= STORAGE for cause, _ in ended)
 
 
 def may_be_a_repair(incident: Incident, group: Group) -> bool:
@@ -123,6 +120,7 @@ def may_worsen(cause: Track, effect: Track, now: float) -> bool:
     return effect.finding.detector in LOSS and effect.last - effect.since >= RECONNECTING
 
 
-def _meet(one: Subject, other: Subject) -> bool:
+def overlap(one: Subject, other: Subject) -> bool:
+    """Return whether two subjects have a member in common."""
     ends = (other.name, other.to)
     return CLUSTER in (one, other) or any(one.touches(end) for end in ends if end)

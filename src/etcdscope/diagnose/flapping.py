@@ -1,0 +1,52 @@
+"""A trouble that comes and goes stays one incident, until it has stayed away for a while."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from etcdscope.diagnose.recovery import DISTURBING, NETWORK, STORAGE, SYMPTOMS, overlap
+from etcdscope.model.finding import Finding, Severity
+from etcdscope.model.formatting import elapsed
+from etcdscope.model.incident import Incident
+
+# An incident that returns this soon closes only after as long without a finding. A slow database
+# disk opened ten incidents in 150 s without it.
+FLAPS: Final = 20.0
+# A warning that comes a third time within so many seconds will come again: a cron job, a neighbour.
+RECURS: Final = 900.0
+TIMES: Final = 3
+LONGEST_CALM: Final = 600.0
+# A member that exits again and again is member-restarting.
+PASSING: Final = (DISTURBING | SYMPTOMS | {"member-unreachable"}) - {"member-down"}
+
+
+def recent(closed: Sequence[Incident], now: float) -> tuple[Incident, ...]:
+    """Return the closed incidents that still count."""
+    return tuple(one for one in closed if now - (one.closed_at or now) <= RECURS)
+
+
+def calm_needed(found: Finding, closed: Sequence[Incident], now: float) -> float:
+    """Return for how many seconds a new incident must be without findings, beyond its recovery.
+
+    ``closed``: recent incidents, oldest first.
+    """
+    before = [one for one in closed if is_again(found, one)]
+    warned = [one.opened_at for one in before if one.severity is Severity.WARNING]
+    passing = found.detector in PASSING and found.severity is Severity.WARNING
+    if passing and len(warned) >= TIMES - 1:
+        return min(max(now - warned[1 - TIMES], 2 * FLAPS), LONGEST_CALM)
+    return FLAPS if any(now - (one.closed_at or now) <= FLAPS for one in before) else 0.0
+
+
+def is_again(found: Finding, incident: Incident) -> bool:
+    """Return whether a finding is the trouble of that incident, perhaps in another shape."""
+    causes = {found.detector, incident.cause}
+    if causes <= NETWORK:
+        return overlap(found.subject, incident.subject)
+    return causes <= STORAGE or found.key == (incident.cause, incident.subject)
+
+
+def waiting(incident: Incident, calm: float) -> str:
+    """Return why an incident is open while its cause is away."""
+    ends = [incident.names.get(m, m) for m in (incident.subject.name, incident.subject.to) if m]
+    where = f" on {' and '.join(ends)}" if ends else ""
+    return f"{incident.cause}{where} comes and goes; this closes after {elapsed(calm)} without it"
