@@ -72,7 +72,7 @@ def killed(*, at: float, ended: bool = True, by: float = 1.0) -> Signals:
                      id="it was stopped in order"),
         pytest.param(killed(at=100) | {DISCONNECT: ago((10, 1.0))}, refused(10), False,
                      id="it came back, and was shut down gracefully later"),
-        pytest.param(killed(at=100) | {DISCONNECT: ago((130, 1.0))}, refused(100), True,
+        pytest.param(killed(at=100) | {DISCONNECT: ago((140, 1.0))}, refused(100), True,
                      id="a graceful shutdown long before the kill"),
     ],
 )  # fmt: skip

@@ -10,6 +10,7 @@ from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.logs import SERVER_STOPPING, LogEvent
 from etcdscope.model.signal import (
     DISCONNECT,
+    FLAGS,
     LEAD_TRANSFEREE,
     MEMBER_LIST,
     PLACE,
@@ -71,21 +72,25 @@ def test_log_shows_a_graceful_shutdown_that_was_seen_too_late(
 
 
 @pytest.mark.parametrize(
-    ("seconds", "peer", "stopped"),
+    ("seconds", "peer", "election", "stopped"),
     [
-        pytest.param(6, "refused", True, id="both ports are closed"),
-        pytest.param(6, "open", True, id="it still drains open watches"),
-        pytest.param(14, "open", False, id="only the client port stays closed: a firewall"),
+        pytest.param(6, "refused", "1000", True, id="both ports are closed"),
+        pytest.param(6, "open", "1000", True, id="it still drains open watches"),
+        pytest.param(14, "open", "1000", False, id="only the client port stays closed: a firewall"),
+        pytest.param(14, "open", "5000", True, id="a long election timeout drains for longer"),
+        pytest.param(14, "open", "", True, id="so may one that no flag shows"),
+        pytest.param(22, "open", "", False, id="but not for ever"),
     ],
 )
-def test_member_that_still_serves_its_peers_drains_for_ten_seconds_at_most(
-    seconds: float, peer: str, stopped: bool
+def test_member_that_still_serves_its_peers_drains_for_as_long_as_requests_may_take(
+    seconds: float, peer: str, election: str, stopped: bool
 ) -> None:
     ports = {
         port: ago(*((at, state) for at in (seconds - 0.1, 3, 0.4)))
         for port, state in (("client", "refused"), ("peer", peer))
     }
     told: Signals = {DISCONNECT: ago((seconds, 1.0)), PORT_STATE: ports}
+    told = {**told, FLAGS: ago((0.4, (("election-timeout", election),)))}
 
     seen = window({"m2": told}, away={"m2": refused(seconds)})
 
@@ -93,10 +98,10 @@ def test_member_that_still_serves_its_peers_drains_for_ten_seconds_at_most(
 
 
 def test_member_did_not_restart_when_a_firewall_lets_its_clients_in_again() -> None:
-    client = ago((15, "refused"), (4, "refused"), (3, "refused"), (0.4, "open"))
-    ports = {"client": client, "peer": ago(*((at, "open") for at in (15, 4, 3, 0.4)))}
+    client = ago((23, "refused"), (4, "refused"), (3, "refused"), (0.4, "open"))
+    ports = {"client": client, "peer": ago(*((at, "open") for at in (23, 4, 3, 0.4)))}
 
-    seen = window({"m2": {DISCONNECT: ago((16, 1.0)), PORT_STATE: ports}})
+    seen = window({"m2": {DISCONNECT: ago((24, 1.0)), PORT_STATE: ports}})
 
     assert shut_down_gracefully(seen, "m2") is None
 

@@ -25,6 +25,7 @@ from etcdscope.detect.facts.disk import (
     busy,
     comparable,
     eased,
+    just_joined,
     lately,
     newest,
 )
@@ -124,7 +125,7 @@ def wal_fsync_slow(window: Window, limits: Limits) -> Iterator[Finding]:
         severity = limits.graded(p90.value)
         if severity is None or not comparable(window, member):
             continue
-        if eased(window, member, WAL_FSYNC, limits["warning"]):
+        if eased(window, member, WAL_FSYNC, limits["warning"]) or just_joined(window, member):
             continue
         # A disk that was found slow is not fast again because its machine has become busy too.
         if not limits.eased and _lacks_cpu(window, member, p90.value):

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from etcdscope.detect.causality import ELECTIONS, EVER, LINKS, anywhere, same, touching
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts import logs
+from etcdscope.detect.facts.liveness import still_listed
 from etcdscope.detect.facts.starts import failed_starts
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity
 from etcdscope.model.incident import Step
@@ -170,6 +171,8 @@ def start_failed(window: Window, limits: Limits) -> Iterator[Finding]:
     for writer in logs.writers(window):
         if (event := logs.fatal(window, writer, START_FAILED, PANIC)) is None:
             continue
+        if _may_be_removed(window, writer, event.at):
+            continue
         ended = failed_starts(window, writer)
         once = "crashed" if event.kind == PANIC else "does not start"
         often = str(ended) if ended and ended.times > 1 else once
@@ -182,6 +185,17 @@ def start_failed(window: Window, limits: Limits) -> Iterator[Finding]:
             ruled_out=(RuledOut("wal-corrupt", "etcd's error is not about its files"),),
             confidence=0.95,
         )
+
+
+def _may_be_removed(window: Window, member: str, crashed: float) -> bool:
+    """Return whether it ran until just now, and the others have not listed it since.
+
+    A member that applies its own removal may crash at the next request.
+    """
+    ran = (window.answered(member) or 0.0) > crashed - logs.ENDS_WITHIN
+    if not ran or window.now - crashed > logs.ENDS_WITHIN or len(window.members) < 2:
+        return False
+    return not still_listed(window, member, crashed)
 
 
 def _damaged(window: Window, kind: str, file: str, other: str) -> Iterator[Finding]:

@@ -12,6 +12,7 @@ from etcdscope.detect.causality import (
     touching,
 )
 from etcdscope.detect.detector import detector
+from etcdscope.detect.facts.flags import longest_election_timeout
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import is_up
 from etcdscope.detect.facts.raft_loop import HANGS, Blocked, blocked
@@ -23,6 +24,7 @@ from etcdscope.model.window import Window
 # The others replace a silent leader within 1 to 2 s. One that still leads after this stops all
 # writes.
 ELECTS = 4.0
+_LEADS = "; it still leads, so every write waits"
 _NO_HEIR = "; it leads, and no other member takes over: check their disks too"
 
 
@@ -71,6 +73,7 @@ def disk_hung(window: Window, limits: Limits) -> Iterator[Finding]:
     for member, found in hung.items():
         seconds = window.now - found.since
         stuck = leader(window) == member and seconds > ELECTS
+        overdue = seconds > 2 * (longest_election_timeout(window, member) + 1.0)
         contradiction = (
             f"; it still calls itself leader, but raft follows {window.label(found.follows)}"
             if found.follows and found.led
@@ -80,7 +83,7 @@ def disk_hung(window: Window, limits: Limits) -> Iterator[Finding]:
             Subject.member(member),
             Severity.CRITICAL if stuck or len(working) < window.quorum else Severity.WARNING,
             f"Disk of {window.label(member)} hangs: nothing written for {seconds:.1f} s"
-            + (contradiction or (_NO_HEIR if stuck and working else "")),
+            + (contradiction or ((_NO_HEIR if overdue else _LEADS) if stuck and working else "")),
             tuple(_evidence(window, member, found, seconds, limits)),
             ruled_out=(
                 RuledOut("member-frozen", "/debug/vars still answers"),

@@ -215,7 +215,8 @@ def _slow(
     return Finding(
         subject,
         Severity.WARNING if known or _rose(window, member, rtt) else Severity.INFO,
-        f"{what} {rtt * 1000:.0f} ms, election timeout {limit * ROUND_TRIPS * 1000:.0f} ms",
+        f"{what} {rtt * 1000:.0f} ms, {'' if known else 'default '}election timeout"
+        f" {limit * ROUND_TRIPS * 1000:.0f} ms",
         (round_trip_evidence(window, member, rtt, limit), *lags),
         ruled_out=(
             RuledOut("wal-fsync-slow", "fsyncs and serializable reads are fast"),

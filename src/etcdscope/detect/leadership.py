@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from etcdscope.detect.causality import EVER, SLOW_REQUESTS, anywhere
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.leader import last_leader, leader_changes
-from etcdscope.detect.facts.shutdown import STOPS_WITHIN, shut_down_gracefully
+from etcdscope.detect.facts.shutdown import shut_down_gracefully, stops_within
 from etcdscope.detect.facts.voters import without_leader_for
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity
 from etcdscope.model.incident import Step
@@ -93,7 +93,7 @@ def planned(window: Window, at: float, old: str) -> bool:
     )
     # A leader that shuts down keeps leading until its open watches have ended.
     stopped = any(
-        p.value == 1 and -STOPS_WITHIN < p.at - at < 6.0
+        p.value == 1 and -stops_within(window, old) < p.at - at < 6.0
         for p in window.points(old, DISCONNECT, over=FLAP_SPAN)
     )
     return transferred or stopped

@@ -21,6 +21,7 @@ from etcdscope.detect.causality import (
 from etcdscope.detect.detector import detector, present
 from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.apiservers import on_node
+from etcdscope.detect.facts.flags import election_timeout
 from etcdscope.detect.facts.host import state_evidence
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import (
@@ -63,8 +64,8 @@ from etcdscope.model.window import Window
 NO_ANSWER = frozenset({Failure.REFUSED, Failure.TIMEOUT, Failure.UNREACHABLE, Failure.CLOSED})
 # raft.status and both ports are polled twice a second; member lists once a second on trouble.
 NEXT_POLL = 0.8
-# If a quorum of hosts is gone, the members that are left show it within this time: they time out,
-# and campaign in vain.
+# If a quorum of hosts is gone, the members that are left show it within so many election timeouts:
+# they time out, and campaign in vain.
 LEADERLESS = 3.0
 
 
@@ -210,7 +211,8 @@ def _host_gone(window: Window, member: str) -> Iterator[Finding]:
     peers = peer_reachability(window, member, failed_by(window, member))
     if peers.reached or not peers.lost or port_state(window, member, "peer") is PortState.OPEN:
         return
-    if _quorum_follows(window, silence(window, member), LEADERLESS):
+    leaderless = LEADERLESS * election_timeout(window, member)[0]
+    if _quorum_follows(window, silence(window, member), leaderless):
         return
     yield Finding(
         Subject.member(member),

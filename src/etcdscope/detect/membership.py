@@ -87,6 +87,7 @@ def _tolerates_one(window: Window) -> bool:
     "learner-stuck",
     closes_after=1.0,
     explains=(same("learners-at-maximum", before=EVER),),
+    explained_by=(same("disk-full", "disk-hung", "member-down", "member-frozen", "start-failed"),),
     kubernetes="no membership changes",
     impact="The new member does not count for the quorum, and no other learner can be added.",
     runbook=(

@@ -7,7 +7,7 @@ from etcdscope.detect.causality import LINKS, LOSS, SLOW_REQUESTS, anywhere, sam
 from etcdscope.detect.detector import detector, present
 from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.host import share
-from etcdscope.detect.facts.shutdown import STOPS_WITHIN, graceful_shutdowns
+from etcdscope.detect.facts.shutdown import graceful_shutdowns, stops_within
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import mib
 from etcdscope.model.incident import Step
@@ -107,7 +107,7 @@ def _exited(window: Window, member: str, begin: float, end: float) -> bool:
 
 def _crashed(window: Window, member: str, begin: float, end: float) -> bool:
     """Return whether the process ended in that time without a graceful shutdown."""
-    stops = graceful_shutdowns(window, member, window.now - begin + STOPS_WITHIN)
+    stops = graceful_shutdowns(window, member, window.now - begin + stops_within(window, member))
     own = window.increase(member, OOM_KILLS, CGROUP, over=window.now - begin)
     if not own and any(at <= end for at in stops):
         return False

@@ -4,10 +4,11 @@ from collections.abc import Iterator
 
 from etcdscope.detect.causality import KUBERNETES, LINKS, SLOW_REQUESTS, anywhere, same, touching
 from etcdscope.detect.detector import detector
+from etcdscope.detect.facts.liveness import PortState, port_state
 from etcdscope.detect.facts.member_lists import listed_for, removed
-from etcdscope.detect.facts.shutdown import STOPS_WITHIN, shut_down_gracefully
+from etcdscope.detect.facts.shutdown import shut_down_gracefully, stops_within
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity, Subject
-from etcdscope.model.signal import DISCONNECT, LEAD_TRANSFEREE, MEMBER_LIST
+from etcdscope.model.signal import DISCONNECT, LEAD_TRANSFEREE, LEADER, MEMBER_LIST
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
 
@@ -55,24 +56,29 @@ def member_stopped(window: Window, limits: Limits) -> Iterator[Finding]:
             continue
         stopped = window.now - gone
         # Its log names the signal, and it answers for a while; a connection ends at the last.
-        ends = STOPS_WITHIN if window.through_pod(member.id) else 0.5
-        back = (window.answered(member.id) or 0.0) > stopped + ends
-        if back and _back_for(window, member.id, stopped) > SETTLING:
+        takes = stops_within(window, member.id)
+        ended = stopped + (takes if window.through_pod(member.id) else 0.5)
+        refuses = port_state(window, member.id) is PortState.REFUSED
+        back = (window.answered(member.id) or 0.0) > ended and not refuses
+        if back and _back_for(window, member.id, stopped, ended) > SETTLING:
             continue
         ending = "and is back" if back else "probably for a restart"
         yield Finding(
             Subject.member(member.id),
             Severity.INFO,
             f"{member.label} is shutting down gracefully, probably for a restart"
-            if gone < STOPS_WITHIN and not back
+            if gone < takes and not back
             else f"{member.label} shut down gracefully {gone:.0f} s ago, {ending}",
             (window.evidence(member.id, DISCONNECT, 1.0, says="graceful shutdown"),),
             confidence=0.95,
         )
 
 
-def _back_for(window: Window, member: str, stopped: float) -> float:
-    """Return for how many seconds the member has answered again since its shutdown."""
+def _back_for(window: Window, member: str, stopped: float, ended: float) -> float:
+    """Return how many seconds ago the member first answered again after its shutdown."""
+    answers = window.points(member, LEADER, over=window.now - ended)
+    if answers and not window.through_pod(member):
+        return window.now - answers[0].at
     status = window.targets_of(member).get(SourceName.STATUS)
     back = status is not None and status.failure is None and status.since > stopped
     return window.now - status.since if status and back else 0.0

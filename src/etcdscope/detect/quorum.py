@@ -15,6 +15,7 @@ from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.apiservers import serving
 from etcdscope.detect.facts.flags import election_timeout
 from etcdscope.detect.facts.liveness import PortState, is_up, port_state, silence
+from etcdscope.detect.facts.member_lists import is_new
 from etcdscope.detect.facts.nodes import pods
 from etcdscope.detect.facts.voters import (
     GONE,
@@ -337,6 +338,7 @@ def voters_even(window: Window, limits: Limits) -> Iterator[Finding]:
     Signal:  voters in the member list; learners do not count.
     Source:  Cluster.MemberList.
     Means:   Four voters tolerate one failure, as three do, but need three to agree.
+    Not:     a cluster that grows from one voter to three: two are a note for ten minutes.
     Next:    Often somebody added a member before removing the old one, or the new member never
              started.
     """
@@ -344,9 +346,10 @@ def voters_even(window: Window, limits: Limits) -> Iterator[Finding]:
     if total < 2 or total % 2:
         return
     tolerated = tolerance(total)
+    grows = total == 2 and any(is_new(window, m.id) for m in window.voters)
     yield Finding(
         CLUSTER,
-        Severity.INFO if total > 2 else Severity.WARNING,
+        Severity.INFO if total > 2 or grows else Severity.WARNING,
         f"{total} voters tolerate {tolerated} failure{'s' if tolerated != 1 else ''}, as"
         f" {total - 1} would"
         if total > 2

@@ -8,9 +8,10 @@ from typing import Final
 
 KUBEADM: Final = "kubeadm"
 K3S: Final = "k3s"
+RKE2: Final = "rke2"
 OPENSHIFT: Final = "openshift"
 # Where a kubelet runs etcd from a manifest on the node.
-STATIC_PODS: Final = frozenset({KUBEADM, OPENSHIFT, "rke2"})
+STATIC_PODS: Final = frozenset({KUBEADM, OPENSHIFT, RKE2})
 BITNAMI: Final = "bitnami"
 DOCKER: Final = "docker"
 KOPS: Final = "kops"
@@ -18,7 +19,7 @@ KOPS: Final = "kops"
 _PATHS: Final[Mapping[str, str]] = {
     "/rancher/k3s/": K3S,
     "/bin/k3s": K3S,  # etcd runs inside this process, and has no command line of its own
-    "/rancher/rke2/": "rke2",
+    "/rancher/rke2/": RKE2,
     "/var/lib/k0s/": "k0s",
     "/system/secrets/etcd": "talos",
     "/etc/kubernetes/static-pod-": OPENSHIFT,
@@ -31,7 +32,7 @@ _PATHS: Final[Mapping[str, str]] = {
 # In a node's kubelet version, or in the name of its operating system.
 _NODES: Final[Mapping[str, str]] = {
     "+k3s": K3S,
-    "+rke2": "rke2",
+    "+rke2": RKE2,
     "Talos": "talos",
     "Red Hat Enterprise Linux CoreOS": OPENSHIFT,
 }

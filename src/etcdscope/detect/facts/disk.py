@@ -1,6 +1,7 @@
 """Whether a member's fsyncs are slow because of the disk, or because the machine is busy."""
 
 from etcdscope.detect.facts.cpu import LATE, from_memory
+from etcdscope.detect.facts.member_lists import is_new
 from etcdscope.model.signal import WAL_FSYNC, Signal
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Quantile, Window
@@ -17,6 +18,8 @@ STALLS_FOR = 2.5
 SAME_SCRAPE = 2.0
 # If more answers from memory than this are late, the machine is busy, not the disk.
 BUSY_SHARE = 0.4
+# Seconds from the first scrape of a new member.
+CATCHES_UP = 7.0
 
 
 def lately(window: Window, member: str, signal: Signal, q: float, limit: float) -> Quantile | None:
@@ -55,6 +58,12 @@ def comparable(window: Window, member: str) -> bool:
         and window.reachable(m.id)
         and not ((poll := window.targets_of(m.id).get(SourceName.METRICS)) and poll.failure)
     )
+
+
+def just_joined(window: Window, member: str) -> bool:
+    """Return whether it is new, so that its first fsyncs save the whole log in large batches."""
+    first = window.points(member, WAL_FSYNC)[0].at
+    return first > window.now - CATCHES_UP and is_new(window, member)
 
 
 def eased(window: Window, member: str, signal: Signal, limit: float, q: float = 0.9) -> bool:

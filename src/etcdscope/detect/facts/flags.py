@@ -1,12 +1,18 @@
 """Raft's settings on a member's command line."""
 
+from etcdscope.detect.facts.nodes import pods
+from etcdscope.detect.facts.place import place
+from etcdscope.model.kubernetes import ETCD
 from etcdscope.model.numbers import whole
+from etcdscope.model.place import K3S, KUBEADM, RKE2
 from etcdscope.model.signal import FLAGS
 from etcdscope.model.window import Window
 
 # etcd's tuning guide: the election timeout is at least ten round trips. Its default is 1 s.
 ROUND_TRIPS = 10.0
 ELECTION = 1.0
+# k3s and RKE2 set this in a file (pkg/etcd/etcd.go), Kubespray in the environment.
+LONGEST_ELECTION = 5.0
 
 
 def flags(window: Window, member: str) -> dict[str, str] | None:
@@ -19,7 +25,19 @@ def flags(window: Window, member: str) -> dict[str, str] | None:
 
 
 def election_timeout(window: Window, member: str) -> tuple[float, bool]:
-    """Return the member's election timeout in seconds, and whether its command line sets it."""
+    """Return the member's election timeout in seconds, and whether that is known.
+
+    It is if the command line or the distribution sets it; else it is etcd's default.
+    """
     given = (flags(window, member) or {}).get("election-timeout", "")
-    milliseconds = whole(given)
-    return (milliseconds / 1000, True) if milliseconds else (ELECTION, False)
+    if window.through_pod(member):
+        given = next((pod.flag("election-timeout") for pod in pods(window, ETCD)), "")
+    if milliseconds := whole(given):
+        return milliseconds / 1000, True
+    return (LONGEST_ELECTION, True) if place(window) in (K3S, RKE2) else (ELECTION, False)
+
+
+def longest_election_timeout(window: Window, member: str) -> float:
+    """Return the member's election timeout; if it is not known, the longest in common use."""
+    seconds, known = election_timeout(window, member)
+    return seconds if known or place(window) == KUBEADM else LONGEST_ELECTION

@@ -8,6 +8,8 @@ from etcdscope.model.window import Window
 
 # Member lists are read every 5 s: three in a row must agree.
 LISTS_HOLD = 11.0
+# Installers add control-plane nodes one after the other, each within minutes.
+NEW_FOR = 600.0
 
 
 def published(window: Window, *, over: float | None = None) -> Iterator[tuple[float, MemberList]]:
@@ -40,6 +42,12 @@ def listed_for(window: Window, member: str) -> float:
     times = (at for at, listed in lists if any(m.id == member for m in listed.members))
     first = min(times, default=window.now)
     return float("inf") if first - window.began < 1.0 else window.now - first
+
+
+def is_new(window: Window, member: str) -> bool:
+    """Return whether a member list of the last ten minutes did not have it yet."""
+    lists = (listed.members for _, listed in published(window, over=NEW_FOR))
+    return any(all(m.id != member for m in members) for members in lists)
 
 
 def steady_list(window: Window, member: str) -> frozenset[tuple[str, bool]] | None:

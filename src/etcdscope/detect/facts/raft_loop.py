@@ -10,16 +10,21 @@ from math import ceil
 from msgspec import Struct
 
 from etcdscope.detect.facts.cpu import starved
-from etcdscope.detect.facts.flags import election_timeout
+from etcdscope.detect.facts.flags import longest_election_timeout
 from etcdscope.detect.facts.liveness import is_up, own_stall
+from etcdscope.detect.facts.streams import NOBODY
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import (
+    ACTIVE_PEERS,
     LEADER,
+    PEER_RECEIVED_BYTES,
     PEER_SENT_BYTES,
     PROGRESS_MATCH,
     RAFT_APPLIED,
     RAFT_COMMIT,
     RAFT_LEAD,
+    RAFT_STATE,
+    RAFT_TERM,
     WAL_FSYNC,
 )
 from etcdscope.model.window import Sample, Window, once
@@ -27,8 +32,6 @@ from etcdscope.model.window import Sample, Window, once
 # With slow fsyncs of 1.2 s raft still moves every 1.2 s. If it stands still for longer, although
 # entries wait, the disk hangs.
 HANGS = 1.7
-# The election timeout of k3s and RKE2, the longest in common use. No flag shows it.
-LONGEST_ELECTION = 5.0
 # Two scrapes at the normal interval lie within this many seconds.
 SCRAPES = 11.0
 # rafthttp keeps both streams to a peer alive by itself. Raft's heartbeats are much more.
@@ -79,15 +82,21 @@ def _unsent(window: Window, member: str, applied: float, since: float) -> float:
     peers = [
         m.id
         for m in window.voters
-        if m.id != member
-        and is_up(window, m.id)
-        and window.held(m.id, RAFT_LEAD, member) > window.now - since
+        if m.id != member and is_up(window, m.id) and _waits_for(window, m.id, member, since)
     ]
     over = min(window.now - since, SCRAPES)
     silent = all(
         _only_keeps_alive(window.samples(member, PEER_SENT_BYTES, p, over=over)) for p in peers
     )
     return own[-1] - applied if silent and len(peers) + 1 >= window.quorum else 0.0
+
+
+def _waits_for(window: Window, peer: str, lead: str, since: float) -> bool:
+    """Return whether the peer has followed it since then, or has given up over a working link."""
+    if window.word(peer, RAFT_LEAD) == "":
+        alive = window.increase(peer, PEER_RECEIVED_BYTES, NOBODY, over=2 * KEEP_ALIVE_EVERY)
+        return bool(alive) and window.number(peer, ACTIVE_PEERS, lead) == 1
+    return window.held(peer, RAFT_LEAD, lead) > window.now - since
 
 
 def _only_keeps_alive(sent: Sequence[Sample]) -> bool:
@@ -114,13 +123,15 @@ def _other_leader(window: Window, member: str, since: float) -> str:
 
 
 def _never_times_out(window: Window, member: str) -> bool:
-    """Return whether it follows a member that stepped down more than two election timeouts ago."""
+    """Return whether, two election timeouts later, it follows an old leader or awaits votes."""
+    overdue = 2 * longest_election_timeout(window, member) + 1.0
+    if window.held(member, RAFT_STATE, "candidate") > overdue:
+        return len(set(window.values(member, RAFT_TERM, over=overdue))) == 1
     lead = window.word(member, RAFT_LEAD)
     if not lead or window.word(lead, RAFT_LEAD) != "":
         return False
-    election, known = election_timeout(window, member)
     both = min(window.held(lead, RAFT_LEAD, ""), window.held(member, RAFT_LEAD, lead))
-    return both > 2 * (election if known else LONGEST_ELECTION) + 1.0
+    return both > overdue
 
 
 def _fsyncs_stopped(window: Window, member: str, since: float) -> bool:

@@ -1,11 +1,13 @@
 """Graceful shutdowns and process restarts."""
 
 from etcdscope.detect.facts import logs
-from etcdscope.detect.facts.liveness import silence
+from etcdscope.detect.facts.flags import longest_election_timeout
+from etcdscope.detect.facts.liveness import SILENCE, PortState, port_state, silence
 from etcdscope.detect.facts.place import place
 from etcdscope.model.logs import SERVER_STARTING, SERVER_STOPPING
 from etcdscope.model.place import STATIC_PODS
 from etcdscope.model.signal import DISCONNECT, LIVENESS, PORT_STATE, PROCESS_START
+from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window, once
 
 # A package upgrade takes less, a reboot of the host takes longer.
@@ -13,11 +15,18 @@ EXPECTED_BACK = 60.0
 # Before a kubelet starts a changed static pod, it tries to delete the old mirror pod. If its API
 # server uses this very member, that times out: with kubeadm 1.34 etcd was away for 50 to 70 s.
 STATIC_POD_BACK = 120.0
-# After SIGTERM etcd refuses new clients at once, and waits up to 7 s for open watches and requests.
-# It stays in raft meanwhile. With 200 watches the process of 3.5.30 ended after 8.4 s.
-STOPS_WITHIN = 10.0
+# After SIGTERM etcd refuses new clients at once, and waits for open watches and requests: up to 5 s
+# and two election timeouts. It stays in raft meanwhile, and needs a second or two more to exit.
+DRAINS = 8.0
 # Clocks of two hosts may differ by this much.
 CLOCKS = 2.0
+# An answer that was on its way at the shutdown has arrived within this time.
+LAST_ANSWER = 1.0
+
+
+def stops_within(window: Window, member: str) -> float:
+    """Return how many seconds a graceful shutdown may take: 10 by default, 18 under k3s."""
+    return DRAINS + 2 * longest_election_timeout(window, member)
 
 
 @once
@@ -29,7 +38,7 @@ def shut_down_gracefully(window: Window, member: str, within: float = 0.0) -> fl
     left = _by_log if window.through_pod(member) else _by_connection
     if (at := left(window, member, within or STATIC_POD_BACK)) is None:
         return None
-    away = (window.answered(member) or 0.0) < at + STOPS_WITHIN
+    away = (window.answered(member) or 0.0) < at + stops_within(window, member)
     takes = STATIC_POD_BACK if away and place(window) in STATIC_PODS else EXPECTED_BACK
     return window.now - at if window.now - at <= (within or takes) else None
 
@@ -38,7 +47,20 @@ def _by_connection(window: Window, member: str, within: float) -> float | None:
     point = window.last(member, DISCONNECT, within=within)
     if point is None or _still_runs(window, member, point.at):
         return None
+    if _fell_silent_again(window, member, point.at):
+        return None
     return point.at if point.value == 1 or _signalled(window, member, point.at) else None
+
+
+def _fell_silent_again(window: Window, member: str, closed: float) -> bool:
+    """Return whether its next process has answered, and now hangs or has lost its host.
+
+    An exit shows on the connection by itself.
+    """
+    status = window.targets_of(member).get(SourceName.STATUS)
+    back = status is not None and (status.last_ok or 0.0) > closed + LAST_ANSWER
+    silent = silence(window, member) > SILENCE
+    return back and silent and port_state(window, member) is not PortState.REFUSED
 
 
 def _by_log(window: Window, member: str, within: float) -> float | None:
@@ -48,7 +70,7 @@ def _by_log(window: Window, member: str, within: float) -> float | None:
     if (answered := window.answered(member)) is None:
         started = logs.last(window, member, SERVER_STARTING)
         return None if started and started.at > told.at else told.at
-    failed_again = answered > told.at + STOPS_WITHIN and silence(window, member) > 0
+    failed_again = answered > told.at + stops_within(window, member) and silence(window, member) > 0
     return None if failed_again else told.at
 
 
@@ -58,12 +80,12 @@ def _signalled(window: Window, member: str, closed: float) -> bool:
     A busy or distant agent probes the peer port too late to see a graceful shutdown.
     """
     told = logs.events(window, member, SERVER_STOPPING)
-    return any(-CLOCKS < closed - event.at < STOPS_WITHIN for event in told)
+    return any(-CLOCKS < closed - event.at < stops_within(window, member) for event in told)
 
 
 def _still_runs(window: Window, member: str, closed: float) -> bool:
     """Return whether only its client port refuses or did, as behind a rejecting firewall."""
-    later = window.now - closed - STOPS_WITHIN
+    later = window.now - closed - stops_within(window, member)
     if later <= 0:
         return False
     peer = [p.value for p in window.points(member, PORT_STATE, "peer", over=later)]

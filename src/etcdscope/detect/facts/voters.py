@@ -129,7 +129,7 @@ def _as_follower(window: Window, member: str, lead: str) -> str:
     seen = window.word(member, RAFT_LEAD)
     if seen is not None and seen != lead and window.held(member, RAFT_LEAD, seen) > GONE:
         # Up, but cut off from its peers; or not polled since the election.
-        return "unsure" if not seen and _just_elected(window, lead, member) else "gone"
+        return "unsure" if _just_elected(window, lead, member) else "gone"
     if followers_without(window, member):
         return "gone"
     return "lagging" if _behind(window, lead, member) else "counting"
