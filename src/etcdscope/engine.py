@@ -15,13 +15,12 @@ from etcdscope.detect.polling import (
     without_own_delay,
 )
 from etcdscope.diagnose.step import State, step
-from etcdscope.model.cluster import Member
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation, KeepsConnections, LoopClock, Source
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import LOOP_LAG
 from etcdscope.model.source import FASTEST, SourceName
-from etcdscope.sources.discover import choose
+from etcdscope.sources.discover import choose_from
 
 log = logging.getLogger(__name__)
 
@@ -240,30 +239,10 @@ class Engine:
         return at not in self.state.window.targets and at[0] not in self._event_driven
 
     def _endpoints(self) -> Mapping[str, str]:
-        window = self.state.window
-        status = {e: target for (s, e), target in window.targets.items() if s is SourceName.STATUS}
-        answered = {e: t.member for e, t in status.items() if t.last_ok and t.member}
         now = self._clock.now()
-        # A URL that leads to the same member as another one is not polled again for a while.
-        duplicates = {
-            e: m
-            for e in self._given
-            if e not in status
-            and now - self._left.get(e, 0.0) < RECHECK_DUPLICATES
-            and (m := window.endpoints.get(e, "")) in answered.values()
-        }
-        failed = {e: t.failure for e, t in status.items() if t.failure is not None}
-        # After a restart the saved members count: the configured endpoint may be the one that is
-        # down.
-        members = window.members or tuple(
-            Member(m.id, m.name, m.peer_urls, m.client_urls) for m in window.persisted.members
-        )
-        choice = choose(self._given, members, duplicates | answered, failed)
-        self.notices = choice.notices + tuple(
-            f"{url} belongs to no known member: {status[url].detail}"
-            for url, member in choice.endpoints.items()
-            if not member and window.members and url in failed
-        )
+        dropped = [e for e in self._given if now - self._left.get(e, 0.0) < RECHECK_DUPLICATES]
+        choice = choose_from(self.state.window, self._given, dropped)
+        self.notices = choice.notices
         return choice.endpoints
 
     def _stop(self, at: At) -> asyncio.Task[None]:

@@ -10,6 +10,8 @@ from etcdscope.etcd.errors import SettingsError
 from etcdscope.model.addresses import host_of, is_loopback, is_unspecified
 from etcdscope.model.cluster import Member
 from etcdscope.model.reading import Failure
+from etcdscope.model.source import SourceName
+from etcdscope.model.window import Window
 
 
 class EndpointChoice(Struct, frozen=True):
@@ -27,6 +29,30 @@ def normalised(url: str) -> str:
         return parse_endpoint(f"{scheme.lower()}{mark}{rest.lower()}").url
     except SettingsError:
         return url.strip()
+
+
+def choose_from(window: Window, given: Sequence[str], dropped: Sequence[str]) -> EndpointChoice:
+    """Choose by the polls so far. ``dropped``: given URLs whose polls ended lately."""
+    status = {e: target for (s, e), target in window.targets.items() if s is SourceName.STATUS}
+    answered = {e: t.member for e, t in status.items() if t.last_ok and t.member}
+    failed = {e: t.failure for e, t in status.items() if t.failure is not None}
+    # A URL that leads to the same member as another one is not polled again for a while.
+    duplicates = {
+        e: m
+        for e in dropped
+        if e not in status and (m := window.endpoints.get(e, "")) in answered.values()
+    }
+    # After a restart the saved members count: the configured endpoint may be the one that is down.
+    members = window.members or tuple(
+        Member(m.id, m.name, m.peer_urls, m.client_urls) for m in window.persisted.members
+    )
+    choice = choose(given, members, duplicates | answered, failed)
+    unknown = (
+        f"{url} belongs to no known member: {status[url].detail}"
+        for url, member in choice.endpoints.items()
+        if not member and window.members and url in failed
+    )
+    return EndpointChoice(choice.endpoints, (*choice.notices, *unknown))
 
 
 def choose(
