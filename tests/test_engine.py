@@ -75,6 +75,7 @@ class Watch:
         given: Sequence[str] = (M1,),
         left: Callable[[str], Awaitable[None]] | None = None,
         shown: bool = True,
+        tick: float = TICK,
     ) -> None:
         self.clock = VirtualClock()
         self.evaluations: list[Evaluation] = []
@@ -83,7 +84,8 @@ class Watch:
         self.auxiliary: dict[str, Source] = {}
         self.engine = Engine(
             clock=self.clock,
-            state=State(DETECTORS),
+            state=State(DETECTORS) if tick == TICK else State(DETECTORS, idle_interval=0.0),
+            tick=tick,
             sources=sources,
             given=given,
             deliver=self.deliver,
@@ -540,6 +542,26 @@ def test_engine_is_complete_once_every_target_was_polled() -> None:
     _run(watching, (0.01, note), (0.4, note), (1.2, note))
 
     assert complete == [False, False, True]
+
+
+@pytest.mark.parametrize(
+    ("takes", "evaluations"),
+    [
+        pytest.param(0.1, 0, id="none until the last answer"),
+        pytest.param(0.4, 1, id="a slow source does not hold them up for long"),
+    ],
+)
+def test_check_does_not_evaluate_while_first_polls_are_running(
+    takes: float, evaluations: int
+) -> None:
+    status = Fake(gives=listed("a1"), takes=0.005)
+    watching = Watch(status, Fake(SourceName.METRICS, takes=takes), tick=0.01)
+    complete: list[bool] = []
+
+    _run(watching, (takes + 0.06, lambda: complete.append(watching.engine.complete)))
+
+    assert sum(0.02 < e.now - T0 < takes for e in watching.evaluations) == evaluations
+    assert complete == [True]
 
 
 def test_auxiliary_sources_are_polled_while_they_exist() -> None:

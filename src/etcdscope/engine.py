@@ -126,7 +126,8 @@ class Engine:
                     self._observe_ourselves()
                 now = self._clock.now()
                 news = self._unusual or self._fast.is_set or late > STALL
-                if self.state.rests(now) and not news and not self._shown():
+                rests = self.state.rests(now) and not news and not self._shown()
+                if rests or self._awaits_answers(now):
                     continue
                 self.judge(now)
                 if self.state.judged_at == now:  # else nothing has changed
@@ -147,6 +148,17 @@ class Engine:
         elif await self._news.wait(latest := earliest + rest):
             await self._never.wait(min(max(self._clock.now(), earliest) + NEWS_SPREADS, latest))
         self._news.clear()
+
+    def _awaits_answers(self, now: float) -> bool:
+        """Return whether `check` should leave the CPU to first polls that are still running.
+
+        It ticks fast to learn the members, and needs every answer for a verdict anyway.
+        """
+        window = self.state.window
+        if self._tick >= TICK or now - window.now >= TICK or self._fast.is_set:
+            return False
+        answered = {(reading.source, reading.endpoint) for reading in self._inbox}
+        return bool(window.members) and any(map(self._awaits_first, self._polls.keys() - answered))
 
     def _shed_load(self, late: float, seconds: float) -> None:
         """Poll less while etcdscope lacks CPU. ``late``: for how many of the last ``seconds``."""

@@ -38,6 +38,8 @@ MOST_DELAY = 10.0
 CHECK_TICK = 0.01
 # Beside a longer response time the delay by our own start does not matter.
 TIMED_AGAIN = 0.05
+# An evaluation that began within this time is not repeated for the verdict.
+RECENT = 0.05
 
 
 class Checked(Struct, frozen=True):
@@ -134,7 +136,8 @@ async def _run_until_sure(engine: Engine, clock: SystemClock, observe: float) ->
             await clock.sleep(CHECK_TICK / 2)
         if running.done():
             await running
-        engine.judge(clock.now())
+        if clock.now() - engine.state.window.now > RECENT:
+            engine.judge(clock.now())
     finally:
         running.cancel()
         await asyncio.gather(running, return_exceptions=True)
