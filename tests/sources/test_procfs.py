@@ -355,6 +355,25 @@ def test_process_is_found_by_its_listening_socket(
     )
 
 
+def test_sockets_of_other_namespaces_are_not_listed_for_a_loopback_address(tmp_path: Path) -> None:
+    read = []
+
+    class Watched(Files):
+        def read(self, path: str, what: str = "", *, most: int = 4096) -> bytes:
+            read.append(path.removeprefix(f"{tmp_path}/"))
+            return super().read(path, what, most=most)
+
+    for pid, namespace in {"self": 1, "10": 1, "20": 2}.items():
+        (tmp_path / pid / "ns").mkdir(parents=True)
+        (tmp_path / pid / "ns/net").symlink_to(f"net:[{namespace}]")
+        (tmp_path / pid / "comm").write_text("etcd\n")
+    local = LocalProcesses(lambda: Watched(str(tmp_path)))
+
+    assert here(2379, local) is None
+    assert here(22379, local) is None
+    assert sorted(read) == ["10/comm", "10/net/tcp", "10/net/tcp6", "20/comm"]
+
+
 def test_nobody_is_found_where_somebody_else_listens() -> None:
     with socket.create_server(("127.0.0.1", 0)) as mine:
         assert here(mine.getsockname()[1]) is None

@@ -10,7 +10,14 @@ from etcdscope.sources.procfs.command import command
 from etcdscope.sources.procfs.files import Files
 from etcdscope.sources.procfs.process import stat
 from etcdscope.sources.procfs.processes import Processes
-from etcdscope.sources.procfs.sockets import Address, Listeners, ListeningSocket, addresses, owns
+from etcdscope.sources.procfs.sockets import (
+    Address,
+    Listeners,
+    ListeningSocket,
+    addresses,
+    in_other_namespace,
+    owns,
+)
 from etcdscope.sources.procfs.storage import DataPlace, place
 
 # Most members run on other machines, so a search is rarely repeated.
@@ -98,6 +105,8 @@ class ProcessMatcher:
 
     def _listens(self, files: Files, pid: int, address: Address, port: int, now: float) -> bool:
         """Return whether this process answers at that address."""
+        if address.is_loopback and in_other_namespace(files, pid):
+            return False  # spares 15 ms in which the kernel lists that namespace's sockets
         for one in self._listeners.of(files, pid, now):
             if one.port == port and self._leads_to(files, pid, one, address, now):
                 own = owns(files, pid, one.inode)

@@ -1,6 +1,7 @@
 """Finds processes named like etcd, without reading all of /proc each time."""
 
 from etcdscope.sources.procfs.files import Files
+from etcdscope.sources.procfs.sockets import SHARED
 
 # etcd itself, and k3s, which contains it. Their listening sockets are checked in any case.
 _NAMES = ("etcd", "k3s")
@@ -17,9 +18,16 @@ class Processes:
     def __init__(self) -> None:
         self._seen: dict[int, float] = {}  # when each was first seen
         self._etcds: set[int] = set()
+        self._searched_at = float("-inf")
 
     def etcds(self, files: Files, now: float) -> tuple[int, ...]:
-        """Return the processes with etcd's or k3s's name."""
+        """Return the processes with etcd's or k3s's name; the members share one search."""
+        if now - self._searched_at > SHARED:
+            self._searched_at = now
+            self._search(files, now)
+        return tuple(sorted(self._etcds))
+
+    def _search(self, files: Files, now: float) -> None:
         there = files.pids()
         gone = self._seen.keys() - set(there)
         for pid in gone:
@@ -33,4 +41,3 @@ class Processes:
                 self._etcds.add(pid)
             else:
                 self._etcds.discard(pid)
-        return tuple(sorted(self._etcds))

@@ -36,7 +36,7 @@ class Listeners:
 
     def of(self, files: Files, pid: int | str, now: float) -> list[ListeningSocket]:
         """Return the listening sockets in the network namespace of a process."""
-        namespace = files.link(f"{files.proc}/{pid}/ns/net") or str(pid)
+        namespace = _namespace(files, pid) or str(pid)
         at, known = self._known.get(namespace, (float("-inf"), []))
         if now - at > SHARED:
             # The kernel lists listening sockets before the connections, which may be many.
@@ -45,6 +45,16 @@ class Listeners:
             self._known = {n: v for n, v in self._known.items() if now - v[0] <= SHARED}
             self._known[namespace] = (now, known)
         return known
+
+
+def in_other_namespace(files: Files, pid: int) -> bool:
+    """Return whether the process is known to have another network than etcdscope."""
+    theirs, ours = _namespace(files, pid), _namespace(files, "self")
+    return bool(theirs and ours) and theirs != ours
+
+
+def _namespace(files: Files, pid: int | str) -> str:
+    return files.link(f"{files.proc}/{pid}/ns/net")
 
 
 def parse_listeners(table: bytes) -> Iterator[ListeningSocket]:
