@@ -126,10 +126,10 @@ class Layout:
             if len(read) > MOST_WANTED:
                 raise TooLargeError(f"more than {MOST_WANTED} series that etcdscope reads")
             page.values[i] = value_of(line, len(sample.head), i)
-            for part, key, bound in sample.uses:
-                if part.signal.sparse and not page.values[i]:
+            for use in sample.uses:
+                if use.part.signal.sparse and not page.values[i]:
                     page.heads[i] = b""  # any other value is news
                 else:
-                    join(found, part, key, bound, i)
+                    join(found, use.part, use.key, use.bound, i)
         page.settle(found)
         return page

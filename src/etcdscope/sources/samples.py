@@ -1,7 +1,8 @@
 """Parses the lines of Prometheus' text format, the same series only once for all endpoints."""
 
 import re
-from typing import NamedTuple
+
+from msgspec import Struct
 
 from etcdscope.sources.series import Labels, Part, SeriesNames, key_of, selects
 
@@ -31,7 +32,7 @@ class TooLargeError(MalformedError):
     """The body has more series than anyone needs; the message says how many are allowed."""
 
 
-class Use(NamedTuple):
+class Use(Struct, frozen=True):
     """What a series adds to: a signal's observation with this key, of a histogram one bucket."""
 
     part: Part
@@ -39,7 +40,7 @@ class Use(NamedTuple):
     bound: float | None
 
 
-class SeriesLine(NamedTuple):
+class SeriesLine(Struct, frozen=True):
     """A line up to its value. ``head``: that text; ``member``: the id that it names."""
 
     head: bytes
