@@ -590,7 +590,7 @@ def test_a_reader_that_leaves_is_no_error() -> None:
         (
             ["check", "--endpoints", "127.0.0.1:1"],
             ["numpy", "apsw", "zstandard", "aiohttp", "cyclopts", "textual", "rich.console",
-             "etcdscope.sinks", "etcdscope.reference", "etcdscope_lab"],
+             "etcdscope.sinks", "etcdscope.reference", "etcdscope_lab", "email"],
         ),
     ],
 )  # fmt: skip

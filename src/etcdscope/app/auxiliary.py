@@ -8,13 +8,13 @@ from etcdscope.app.settings import Settings
 from etcdscope.etcd.clients import Clients
 from etcdscope.model.protocols import Clock, Source
 from etcdscope.model.window import Window
-from etcdscope.store.keyspace_counts import KeyspaceCounts
 
 if TYPE_CHECKING:
     from etcdscope.model.persisted import PersistedState
     from etcdscope.sources.logs.opened import Logs
     from etcdscope.sources.logs.stopped import MemberLog, StoppedLogs
     from etcdscope.sources.registry.source import RegistrySource
+    from etcdscope.store.keyspace_counts import KeyspaceCounts
 
 
 def backups_of(settings: Settings) -> Mapping[str, Source]:
@@ -48,7 +48,7 @@ def _identify(window: Callable[[], Window], named: str) -> str:
 
 
 async def count_keys(
-    clock: Clock, keyspaces: KeyspaceCounts, persisted: "PersistedState | None", clients: Clients
+    clock: Clock, keyspaces: "KeyspaceCounts", persisted: "PersistedState | None", clients: Clients
 ) -> "RegistrySource":
     """Return what counts the keys, with what it counted before."""
     from etcdscope.sources.registry.source import PAGE_TIMEOUT, RegistrySource

@@ -2,19 +2,12 @@
 
 import logging
 import traceback
-from dataclasses import dataclass
 from types import TracebackType
 from typing import Final
 
 # An error that was not seen for this time is logged in full again, seconds.
 FORGOTTEN: Final = 3_600.0
 MOST: Final = 1_000
-
-
-@dataclass(slots=True)
-class _Seen:
-    times: int
-    at: float
 
 
 class CountRepeated(logging.Filter):
@@ -26,19 +19,17 @@ class CountRepeated(logging.Filter):
 
     def __init__(self) -> None:
         super().__init__()
-        self._seen: dict[object, _Seen] = {}
+        self._seen: dict[object, tuple[int, float]] = {}  # how often, and when last
 
     def filter(self, record: logging.LogRecord) -> bool:
         if record.levelno < logging.WARNING:
             return True
         key = _key(record)
-        seen = self._seen.pop(key, None)
-        if seen is None or record.created - seen.at > FORGOTTEN:
-            seen = _Seen(0, record.created)
-        self._seen[key] = _Seen(seen.times + 1, record.created)
+        times, last = self._seen.pop(key, (0, record.created))
+        times = 1 if record.created - last > FORGOTTEN else times + 1
+        self._seen[key] = times, record.created
         if len(self._seen) > MOST:
             del self._seen[next(iter(self._seen))]
-        times = seen.times + 1
         if times > 1:
             first = record.getMessage().partition("\n")[0]
             record.msg, record.args = f"{first} ({times} times so far)", None
