@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec import structs
 from tests.diagnose.upgrade.facts import BACKUP, M1, READY, started
 from tests.surfaces import states
 
@@ -24,7 +25,7 @@ def test_the_backup_of_another_cluster_is_a_blocker(member: str, level: Level) -
 
 def test_a_packed_backup_still_counts(tmp_path: Path) -> None:
     (packed := tmp_path / "etcd.zip").write_bytes(b"PK" * 9000)
-    facts = replace(READY, backup=replace(BACKUP, path=str(packed)))
+    facts = replace(READY, backup=structs.replace(BACKUP, path=str(packed)))
 
     assert with_backup_read(facts) == facts
 

@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 import pytest
+from msgspec import structs
 from tests.detect.windows import NOW, Signals, ago, found, refused, window
 
 from etcdscope.detect.identity import (
@@ -116,7 +117,7 @@ def test_change_of_identity_is_info(change: IdentityChange, summary: str) -> Non
     (finding,) = identity_changed(remembering(change))
 
     assert (finding.summary, str(finding.severity)) == (summary, "info")
-    assert not identity_changed(remembering(replace(change, at=NOW - 61)))
+    assert not identity_changed(remembering(structs.replace(change, at=NOW - 61)))
 
 
 # --- who is who ----------------------------------------------------------------------------------

@@ -1,9 +1,7 @@
 """What fills the database, by its keys."""
 
-from dataclasses import replace
-
 import pytest
-from msgspec import structs
+from msgspec.structs import replace
 from tests.detect.windows import NOW, ago, window
 from tests.surfaces.registry.states import cell, key
 
@@ -34,7 +32,7 @@ INFO, WARNING = Severity.INFO, Severity.WARNING
 
 def keyspace(*cells: Cell, age: float = 0.0, **more: object) -> KeyspaceCount:
     found = KeyspaceCount(NOW - 60.0 - age, "m2", 1000, cells=(NAMESPACES, *cells), orphans=())
-    return replace(found, **more)  # type: ignore[arg-type]
+    return replace(found, **more)
 
 
 def counted(
@@ -172,7 +170,7 @@ def test_a_few_objects_matter_where_they_are_most_of_a_large_database(
 def test_twenty_that_are_most_of_a_large_database_are_reported() -> None:
     twenty = tuple(key(f"/registry/configmaps/a/{n}", 1_000_000) for n in range(20))
     heavy = cell("configmaps", "a", 120, 106 * MIB)
-    one = keyspace(heavy, largest=tuple(structs.replace(k, value_bytes=4 * MIB) for k in twenty))
+    one = keyspace(heavy, largest=tuple(replace(k, value_bytes=4 * MIB) for k in twenty))
     assert severities(objects_giant(counted(one))) == [WARNING]
     assert REQUEST_LIMIT < 4 * MIB
 

@@ -1,9 +1,9 @@
 """Reads that cost too much, by client and prefix; revisions that are compacted."""
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 from tests.detect.logs import heard, said
 from tests.detect.windows import ago, found, window
 

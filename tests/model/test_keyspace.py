@@ -1,9 +1,8 @@
 """Censuses: how they add up, what of them is kept, and what changed between two."""
 
-from dataclasses import replace
-
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec.structs import replace
 from tests.surfaces.registry.states import FILE, LATER, LIVE, cell
 
 from etcdscope.model.keyspace import (

@@ -7,8 +7,9 @@ What the sources give was recorded of Kubernetes 1.36 (``tests/recorded/kubernet
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
+from msgspec.structs import replace
 from tests.scenarios.cluster import MIB, Counted, SimCluster, SimMember
 from tests.scenarios.story import StoryError
 

@@ -1,8 +1,8 @@
 """What the words of a story do to the simulated Kubernetes."""
 
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 
+from msgspec.structs import replace
 from tests.scenarios.kubernetes import SimKubernetes, SimNode, SimServer
 from tests.scenarios.looking import T0
 from tests.scenarios.story import StoryError, StoryEvent, amount, value

@@ -1,8 +1,7 @@
 """Status, as observations."""
 
-from dataclasses import replace
-
 import pytest
+from msgspec.structs import replace
 from tests.sources.fakes import ENDPOINT, FakeClient, value, values
 
 from etcdscope.etcd.answers import Status

@@ -5,6 +5,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from msgspec import Struct
+
 from etcdscope.etcd.settings import Access
 from etcdscope.model.finding import Limits
 
@@ -33,8 +35,7 @@ class PrometheusSettings:
     direct: tuple["Settings", ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class Workers:
+class Workers(Struct, frozen=True):
     """How many processes share the clusters, and the command that starts one of them."""
 
     count: int

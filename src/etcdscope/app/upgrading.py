@@ -235,4 +235,4 @@ def with_backup_read(
     if not theirs or any(member.id in theirs for member in facts.verdict.members):
         return facts
     why = "is from another cluster: it has none of these members"
-    return replace(facts, backup=replace(facts.backup, whole=False, why=why))
+    return replace(facts, backup=structs.replace(facts.backup, whole=False, why=why))

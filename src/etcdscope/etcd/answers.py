@@ -5,7 +5,6 @@ member's version does not have the field: then it is None.
 """
 
 import re
-from dataclasses import dataclass
 
 from msgspec import Struct
 
@@ -24,8 +23,7 @@ class ResponseHeader(Struct, frozen=True):
     raft_term: int
 
 
-@dataclass(frozen=True, slots=True)
-class Status:
+class Status(Struct, frozen=True):
     """Maintenance.Status of one member.
 
     ``leader``: empty if the member knows none. ``raft_term``: of the last applied entry.

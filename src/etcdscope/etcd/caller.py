@@ -8,8 +8,9 @@ import re
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
-from dataclasses import replace
 from functools import cache
+
+from msgspec.structs import replace
 
 from etcdscope.etcd.answers import hex_id
 from etcdscope.etcd.channel import Channel

@@ -37,8 +37,7 @@ class Member:
         return self.name or self.id
 
 
-@dataclass(frozen=True, slots=True)
-class MemberList:
+class MemberList(Struct, frozen=True):
     """The member list that one member returned; ``linearizable`` if a quorum confirmed it."""
 
     members: tuple[Member, ...]

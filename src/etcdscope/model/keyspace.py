@@ -5,11 +5,11 @@ name, the size of a value that of its latest revision.
 """
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import reduce
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 # The window stores counts under this endpoint: they describe the cluster, not the polled member.
 REGISTRY_AT = "registry:"
@@ -19,8 +19,7 @@ OTHER = "(other)"  # the rest, beyond the maximum number of rows
 REQUEST_LIMIT = 1_572_864
 
 
-@dataclass(frozen=True, slots=True)
-class Cell:
+class Cell(Struct, frozen=True):
     """One resource in one namespace, or a sum of several cells.
 
     ``prefix`` and ``resource``: "/registry/pods", "pods". ``writes``: sum of the versions of its
@@ -113,8 +112,7 @@ class File(Struct, frozen=True, kw_only=True, omit_defaults=True):
     damaged: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class KeyspaceCount:
+class KeyspaceCount(Struct, frozen=True):
     """Keys and bytes of the whole key space.
 
     ``at``: unix seconds. ``of``: the endpoint or file. ``first_revision``: lower than ``revision``

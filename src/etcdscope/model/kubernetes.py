@@ -4,8 +4,6 @@ Sources condense it: control-plane nodes one by one, workers as counts and outli
 thousands of nodes become a few dozen values. Times are unix seconds.
 """
 
-from dataclasses import dataclass
-
 from msgspec import Struct
 
 ETCD, APISERVER = "etcd", "kube-apiserver"
@@ -85,8 +83,7 @@ class Ending(Struct, frozen=True):
     ended: float = 0.0
 
 
-@dataclass(frozen=True, slots=True)
-class LivenessProbe:
+class LivenessProbe(Struct, frozen=True):
     """A container's liveness probe; seconds."""
 
     path: str
@@ -163,8 +160,7 @@ class Health(Struct, frozen=True):
     checks: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class BackupSnapshot:
+class BackupSnapshot(Struct, frozen=True):
     """The newest backup file. ``whole``: whether its checksum is correct; else ``why`` not."""
 
     path: str

@@ -1,6 +1,5 @@
 """One event from a member's log, with the time at which the member wrote it."""
 
-from dataclasses import dataclass
 from typing import Final
 
 from msgspec import Struct
@@ -42,8 +41,7 @@ class TraceStep(Struct, frozen=True):
     says: str
 
 
-@dataclass(frozen=True, slots=True)
-class LogEvent:
+class LogEvent(Struct, frozen=True):
     """One log event, or ``count`` similar events merged into one.
 
     ``at``: time of the last event by the member's clock, unix seconds; ``since``: of the first.

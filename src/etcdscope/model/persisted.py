@@ -34,8 +34,7 @@ class KnownMember:
     certificates: tuple[tuple[str, Certificate], ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class IdentityChange:
+class IdentityChange(Struct, frozen=True):
     """An identity that changed, or a counter that went back.
 
     ``what``: cluster, member, certificate, version, revision or index. ``member``: hex id, empty

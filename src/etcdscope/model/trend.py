@@ -12,9 +12,11 @@ ten minutes, nobody can wait that long: steady growth over half a minute is enou
 
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
 from itertools import combinations, islice, pairwise
 from statistics import median
+
+from msgspec import Struct
+from msgspec.structs import replace
 
 Track = Sequence[tuple[float, float]]  # (unix seconds, bytes), oldest first
 
@@ -51,8 +53,7 @@ MIN_COMPACTIONS = 3.0
 MIN_GROWTH = 0.01
 
 
-@dataclass(frozen=True, slots=True)
-class QuotaForecast:
+class QuotaForecast(Struct, frozen=True):
     """When the quota will be full, in seconds from now. ``rate``: bytes per second."""
 
     soonest: float

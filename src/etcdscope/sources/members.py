@@ -3,8 +3,9 @@
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import replace
 from typing import Protocol
+
+from msgspec.structs import replace
 
 from etcdscope.etcd.answers import Membership, ResponseHeader
 from etcdscope.etcd.errors import EtcdError

@@ -4,6 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from msgspec import structs
 from tests.diagnose.upgrade.facts import (
     BACKUP,
     M1,
@@ -115,11 +116,11 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Level]]] = {
     ),
     "members were not compared": ({"hashed": frozenset({M1})}, {"data-compared": UNKNOWN}),
     "an old backup, told once": (
-        {"backup": replace(BACKUP, at=states.AT - 90_000.0), "incidents": (STALE,)},
+        {"backup": structs.replace(BACKUP, at=states.AT - 90_000.0), "incidents": (STALE,)},
         {"backup": CRITICAL},
     ),
     "a broken backup": (
-        {"backup": replace(BACKUP, whole=False, why="is cut off")}, {"backup": CRITICAL},
+        {"backup": structs.replace(BACKUP, whole=False, why="is cut off")}, {"backup": CRITICAL},
     ),
     "no backup is known": ({"backup": None}, {"backup": UNKNOWN}),
     "a CronJob saves etcd": ({"backup": None, "backup_jobs": ("etcd-backup",)}, {}),

@@ -1,6 +1,6 @@
 """Censuses to show."""
 
-from dataclasses import replace
+from msgspec.structs import replace
 
 from etcdscope.model.keyspace import NO_HELM, Cell, File, Helm, KeySize, KeyspaceCount, Orphan
 

@@ -1,9 +1,9 @@
 """What `etcdscope registry` prints."""
 
-from dataclasses import replace
 from datetime import UTC
 
 import pytest
+from msgspec.structs import replace
 from rich.cells import cell_len
 from tests.surfaces.conftest import Shows
 from tests.surfaces.registry.states import (
@@ -70,7 +70,7 @@ def test_omitted_rows_are_counted() -> None:
     ],
 )
 def test_headline_names_the_largest_resource(cells: tuple[object, ...], says: str) -> None:
-    assert headline(replace(EMPTY, cells=cells)) == says  # type: ignore[arg-type]
+    assert headline(replace(EMPTY, cells=cells)) == says
 
 
 @pytest.mark.parametrize(

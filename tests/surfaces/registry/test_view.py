@@ -1,11 +1,11 @@
 """What the API is given."""
 
 import json
-from dataclasses import replace
 
 import msgspec
 import pytest
 from jsonschema import Draft202012Validator
+from msgspec.structs import replace
 from tests.detect.windows import NOW, ago, window
 from tests.surfaces.registry.states import LIVE
 

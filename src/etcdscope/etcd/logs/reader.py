@@ -2,8 +2,10 @@
 
 import re
 from collections import Counter
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any, Final
+
+from msgspec.structs import replace
 
 from etcdscope.etcd.logs.forms import UnwrappedLine, unwrapped, with_year
 from etcdscope.etcd.logs.messages import kind_of, reason, recognise, refined

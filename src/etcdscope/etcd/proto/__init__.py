@@ -5,18 +5,17 @@ generated code must match the installed protobuf. `tools/compile_proto.py` creat
 """
 
 import functools
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeAlias
 
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
+from msgspec import Struct
 
 # Created at run time, so a type checker cannot know the class.
 Message: TypeAlias = Any
 
 
-@dataclass(frozen=True, slots=True)
-class Method:
+class Method(Struct, frozen=True):
     """One RPC. ``request`` and ``answer``: message classes."""
 
     service: str

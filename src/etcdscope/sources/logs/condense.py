@@ -1,8 +1,10 @@
 """Limits the events of a log that floods: after the first ones of a kind, events are merged."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final
+
+from msgspec.structs import replace
 
 from etcdscope.model.logs import UNKNOWN, LogEvent
 from etcdscope.reference import messages

@@ -6,9 +6,10 @@ import time
 import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import replace
 from pathlib import Path
 from typing import IO, cast
+
+from msgspec.structs import replace
 
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.etcd.logs.forms import with_year

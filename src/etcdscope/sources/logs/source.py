@@ -6,6 +6,8 @@ from dataclasses import replace
 from time import perf_counter
 from typing import Final
 
+from msgspec import structs
+
 from etcdscope.budget import CpuBudget
 from etcdscope.etcd.logs.reader import LineTally, Reader, of_member
 from etcdscope.model.logs import SERVER_STARTING, SKIPPED, LogEvent
@@ -117,7 +119,7 @@ class LogSource:
             if event.kind == SERVER_STARTING:
                 self._fatal = None
             if event.at >= now - LOG_EVENT.keep:
-                yield replace(event, at=now) if event.at > now else event
+                yield structs.replace(event, at=now) if event.at > now else event
             elif event.ends:
                 self._fatal = self._fatal or event
         at_end = not events or self._lines.at_end

@@ -1,9 +1,11 @@
 """Finds the process on this machine that listens at a member's address."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
 from ipaddress import IPv6Address
 from threading import Lock
+
+from msgspec import Struct, field
+from msgspec.structs import replace
 
 from etcdscope.sources.procfs.cgroup import groups
 from etcdscope.sources.procfs.command import command
@@ -26,8 +28,7 @@ AGAIN = 30.0
 REFRESH = 30.0
 
 
-@dataclass(frozen=True, slots=True)
-class ProcessMatch:
+class ProcessMatch(Struct, frozen=True):
     """A member's process on this machine. ``pid``: 0 after it has ended."""
 
     pid: int

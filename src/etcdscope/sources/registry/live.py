@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import Protocol
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.mvcc import RangePage, prefix_end
@@ -120,7 +120,7 @@ class Scan:
         for key_range in await self._survey():
             self._tally.counted(key_range.place._replace(namespace=""), key_range.keys)
         keyspace = self._counted_keyspace(complete=not self._stop())
-        return replace(keyspace, sized=False, kinds=(), orphans=None, leases_used=None)
+        return structs.replace(keyspace, sized=False, kinds=(), orphans=None, leases_used=None)
 
     async def keyspace(self) -> KeyspaceCount:
         """Return counts and sizes. Errors: EtcdError, if nothing could be read."""
@@ -136,7 +136,7 @@ class Scan:
         if self._stop():
             self._notes.append("The count was interrupted.")
         leases = await self._leases() if complete else None
-        return replace(self._counted_keyspace(complete=complete), leases=leases)
+        return structs.replace(self._counted_keyspace(complete=complete), leases=leases)
 
     def _counted_keyspace(self, *, complete: bool) -> KeyspaceCount:
         tally = self._tally
