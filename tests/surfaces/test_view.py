@@ -208,6 +208,18 @@ def test_promises() -> None:
     assert kept(WELL) == {"simple": "yes", "secure": "no", "fast": "unknown", "reliable": "yes"}
 
 
+def test_promises_name_members_in_order() -> None:
+    assert WELL.verdict
+    members = sorted(WELL.verdict.members, key=lambda member: member.name, reverse=True)
+    silent = tuple(replace(member, reachable=False) for member in members)
+    state = replace(WELL, verdict=replace(WELL.verdict, members=silent))
+
+    simple, secure, *_ = presenter(state).whole().promises
+
+    assert simple.say == "m1, m2 and m3 do not respond."
+    assert secure.say == "No TLS for clients of m1, m2 and m3."
+
+
 def test_lost_voter_breaks_the_promise_of_reliability() -> None:
     assert WELL.verdict
     less = replace(WELL, verdict=replace(WELL.verdict, margin=0))

@@ -30,7 +30,7 @@ def promises(state: State) -> tuple[PromiseObject, ...]:
 
 
 def _simple(window: Window, verdict: Verdict) -> PromiseObject:
-    silent = [m.name for m in verdict.members if not m.reachable]
+    silent = sorted(m.name for m in verdict.members if not m.reachable)
     if silent:
         verb = "does" if len(silent) == 1 else "do"
         return PromiseObject(id="simple", kept="no", say=f"{listed(silent)} {verb} not respond.")
@@ -53,7 +53,7 @@ def _secure(window: Window, verdict: Verdict, incidents: tuple[Incident, ...]) -
         say = "No TLS, but all members are on loopback addresses."
         return PromiseObject(id="secure", kept="unknown", say=say)
     if plain:
-        say = f"No TLS for clients of {listed(m.name for m in plain)}."
+        say = f"No TLS for clients of {listed(sorted(m.name for m in plain))}."
         return PromiseObject(id="secure", kept="no", say=say)
     ends = [end for member in verdict.members for end in certificate_ends(window, member.id)]
     if not ends:

@@ -8,7 +8,7 @@ const counts = (member) => member.reachable && !LOST.includes(member.state);
 
 export function marginText(margin) {
   if (!known(margin)) return "number of healthy voters unknown";
-  if (margin < 0) return `quorum lost: ${plural(-margin, "voter")} missing`;
+  if (margin < 0) return `${plural(-margin, "voter")} short of the quorum`;
   return margin ? `tolerates ${plural(margin, "more failure")}` : "tolerates no more failure";
 }
 
