@@ -6,7 +6,7 @@ recorded scrapes of 3.4.23 to 3.6.14.
 """
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from enum import StrEnum
 from functools import partial
 from operator import attrgetter
@@ -179,7 +179,7 @@ _metric = partial(declare, SourceName.METRICS)
 _metric_15m = partial(_metric, keep=LONGER)
 _counter, _counter_15m = partial(_metric, COUNTER), partial(_metric_15m, COUNTER)
 _number, _bytes = partial(_metric, NUMBER), partial(_metric, BYTES)
-_durations = partial(_metric, DURATIONS)
+_durations, _traffic = partial(_metric, DURATIONS), partial(_metric, BYTES_TOTAL)
 HAS_LEADER = _metric(FLAG, "has_leader", "etcd_server_has_leader")
 LEADER_CHANGES = _counter_15m("leader_changes", "etcd_server_leader_changes_seen_total")
 HEARTBEAT_SEND_FAILURES = _counter_15m(
@@ -200,11 +200,9 @@ ACTIVE_PEERS = _metric_15m(FLAG, "active_peers", "etcd_network_active_peers", by
 DISCONNECTED_PEERS = _counter_15m(
     "disconnected_peers", "etcd_network_disconnected_peers_total", by="Remote"
 )
-PEER_SENT_BYTES = _metric(
-    BYTES_TOTAL, "peer_sent_bytes", "etcd_network_peer_sent_bytes_total", by="To"
-)
-PEER_RECEIVED_BYTES = _metric(
-    BYTES_TOTAL, "peer_received_bytes", "etcd_network_peer_received_bytes_total", by="From"
+PEER_SENT_BYTES = _traffic("peer_sent_bytes", "etcd_network_peer_sent_bytes_total", by="To")
+PEER_RECEIVED_BYTES = _traffic(
+    "peer_received_bytes", "etcd_network_peer_received_bytes_total", by="From"
 )
 PEER_SENT_FAILURES = _counter_15m(
     "peer_sent_failures", "etcd_network_peer_sent_failures_total", by="To"
@@ -250,12 +248,10 @@ GRPC_STARTED = _counter(
 SNAPSHOT_MESSAGES = _counter(
     "snapshot_messages", "grpc_server_msg_sent_total", where=(("grpc_method", "Snapshot"),)
 )
-CLIENT_RECEIVED_BYTES = _metric(
-    BYTES_TOTAL, "client_received_bytes", "etcd_network_client_grpc_received_bytes_total"
+CLIENT_RECEIVED_BYTES = _traffic(
+    "client_received_bytes", "etcd_network_client_grpc_received_bytes_total"
 )
-CLIENT_SENT_BYTES = _metric(
-    BYTES_TOTAL, "client_sent_bytes", "etcd_network_client_grpc_sent_bytes_total"
-)
+CLIENT_SENT_BYTES = _traffic("client_sent_bytes", "etcd_network_client_grpc_sent_bytes_total")
 PUTS = _counter("puts", "etcd_mvcc_put_total", "etcd_debugging_mvcc_put_total")
 PUT_BYTES = _bytes("put_bytes", "etcd_debugging_mvcc_total_put_size_in_bytes")
 EVENTS_SENT = _counter("events_sent", "etcd_debugging_mvcc_events_total")
@@ -300,16 +296,9 @@ LONG: dict[Signal, Signal] = {}
 
 def _long(signal: Signal) -> Signal:
     """Declare a long series of a signal. The window fills it."""
-    TABLE[f"{signal.name}_long"] = LONG[signal] = long = replace(
-        signal,
-        name=f"{signal.name}_long",
-        metrics=(),
-        scraped=(),
-        keep=12 * 3600.0,
-        every=60.0,
-        first=None,
-    )
-    return long
+    name, values = f"{signal.name}_long", (signal.unit, signal.kind)
+    LONG[signal] = declare(signal.read_by, values, name, keep=12 * 3600.0, every=60.0)
+    return LONG[signal]
 
 
 DB_BYTES_LONG = _long(DB_BYTES)
