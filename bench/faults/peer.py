@@ -262,19 +262,6 @@ def _alertmanager(
 def _prometheus(
     lab: Scraped, programs: Programs, place: Path, tempo: Tempo, port: int, alertmanager_port: int
 ) -> tuple[str, ...]:
-    job: dict[str, Any] = {
-        "job_name": JOB,
-        "static_configs": [{"targets": [urlsplit(url).netloc for url in lab.endpoints]}],
-    }
-    if files := lab.certificates:
-        job |= {
-            "scheme": "https",
-            "tls_config": {
-                "ca_file": str(files.ca),
-                "cert_file": str(files.cert),
-                "key_file": str(files.key),
-            },
-        }
     config = place / "prometheus.yml"
     config.write_text(
         json.dumps(
@@ -290,7 +277,7 @@ def _prometheus(
                         {"static_configs": [{"targets": [f"127.0.0.1:{alertmanager_port}"]}]}
                     ]
                 },
-                "scrape_configs": [job],
+                "scrape_configs": [_job(lab)],
             }
         )
     )
@@ -301,6 +288,23 @@ def _prometheus(
         f"--web.listen-address=127.0.0.1:{port}",
         "--log.level=warn",
     )
+
+
+def _job(lab: Scraped) -> dict[str, Any]:
+    job: dict[str, Any] = {
+        "job_name": JOB,
+        "static_configs": [{"targets": [urlsplit(url).netloc for url in lab.endpoints]}],
+    }
+    if files := lab.certificates:
+        job |= {
+            "scheme": "https",
+            "tls_config": {
+                "ca_file": str(files.ca),
+                "cert_file": str(files.cert),
+                "key_file": str(files.key),
+            },
+        }
+    return job
 
 
 def _free_ports(count: int) -> list[int]:

@@ -4,7 +4,7 @@ import asyncio
 import os
 import re
 import shutil
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -134,21 +134,9 @@ async def restore(on: Injection) -> None:
     lab = on.lab
     file = lab.directory / "restored.db"
     leader = lab.member(await lab.leader())
-    series = ".".join(leader.version.split(".")[:2])
-    program = await asyncio.to_thread(programs.find, "etcdctl", series)
-    restorer = program  # since 3.6, only etcdutl restores
-    if programs.numbers(series) >= (3, 6):
-        restorer = await asyncio.to_thread(programs.find, "etcdutl", series)
-    await run(
-        (
-            *program.argv,
-            *_credentials(leader),
-            f"--endpoints={leader.client_url}",
-            "snapshot",
-            "save",
-            str(file),
-        )
-    )
+    etcdctl, restorer = await asyncio.to_thread(_snapshot_programs, leader.version)
+    at_leader = (*_credentials(leader), f"--endpoints={leader.client_url}")
+    await run((*etcdctl, *at_leader, "snapshot", "save", str(file)))
     for number in range(int(on.number("writes"))):
         await lab.call("kv/put", key=encoded(b"/lab/later"), value=encoded(str(number).encode()))
     load, lab.load = lab.load, None
@@ -158,15 +146,8 @@ async def restore(on: Injection) -> None:
     await asyncio.sleep(on.number("down_s"))
     for member in lab.members:
         await asyncio.to_thread(shutil.rmtree, member.data_dir)
-        await run(
-            (
-                *restorer.argv,
-                "snapshot",
-                "restore",
-                str(file),
-                *_as(lab.members, member, same_id=bool(on.options["same_id"])),
-            )
-        )
+        identity = _as(lab.members, member, same_id=bool(on.options["same_id"]))
+        await run((*restorer, "snapshot", "restore", str(file), *identity))
     file.unlink()
     await asyncio.gather(*(member.start() for member in lab.members))
     on.begins()
@@ -174,6 +155,13 @@ async def restore(on: Injection) -> None:
     ids = await queries.ids(lab.gateway, lab.members)
     for member in lab.members:
         member.member_id = ids[member.name]
+
+
+def _snapshot_programs(version: str) -> tuple[Sequence[str], Sequence[str]]:
+    """Return what saves and what restores a snapshot: since 3.6 only etcdutl restores."""
+    series = ".".join(version.split(".")[:2])
+    restorer = "etcdutl" if programs.numbers(series) >= (3, 6) else "etcdctl"
+    return programs.find("etcdctl", series).argv, programs.find(restorer, series).argv
 
 
 def _credentials(member: LabMember) -> Iterable[str]:

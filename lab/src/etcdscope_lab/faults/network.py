@@ -5,15 +5,13 @@ those that it sends, in INPUT those that it receives.
 """
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from typing import Final
 
 from etcdscope_lab.injection import Injection, fault
 from etcdscope_lab.member import LabMember
 from etcdscope_lab.network import CLIENT_PORT, METRICS_PORT, PEER_PORT, Rule
 from etcdscope_lab.spec import LabError
-
-RuleFor = Callable[[str], Rule]
 
 # Long enough for every stream to send a message and be reset.
 RESET_S: Final = 0.5
