@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from etcdscope.model.formatting import listed, size
-from etcdscope.paste import measures
+from etcdscope.paste import measures, settings
 from etcdscope.paste.evidence import PastedText
 
 Check = Callable[[PastedText], Mapping[str, str] | None]
@@ -170,6 +170,7 @@ def _name_of_another_endpoint(evidence: PastedText) -> Mapping[str, str] | None:
 
 
 CHECKS: Final[Mapping[str, Check]] = {
+    **settings.CHECKS,
     "address-taken": _address_taken,
     "disk-stalls": measures.disk_stalls,
     "failed-elections": _failed_elections,
