@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final, Literal, NamedTuple
 
-from etcdscope.etcd.logs.wrappings import BEFORE, CLIENT
+from etcdscope.etcd.logs.wrappings import BEFORE, CLIENT, parse
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
 from etcdscope.model.logs import ENDING
@@ -136,8 +136,10 @@ def _of_output(output: Printed, text: str, evidence: PastedText) -> Diagnosis:
 
 
 def _is_asked_about(trouble: Trouble) -> bool:
-    """Return whether it is a harmless message that a member repeats, not one of etcdctl."""
+    """Return whether it is a failed connection, or a harmless message that a member repeats."""
     entry = trouble.entry
+    if isinstance(entry, ErrorEntry) and entry.said_by == "the system":
+        return trouble.rank >= HARMLESS
     harmless = isinstance(entry, MessageEntry) and bool(entry.harmless)
     return harmless and len(trouble.lines) > 1 and trouble.lines[0].parsed.by != CLIENT
 
@@ -248,7 +250,7 @@ def _shown(lines: Iterable[SeenLine], evidence: PastedText) -> Iterator[ShownLin
     for line in lines:
         seen.setdefault(line.signature, line)
     for line in list(seen.values())[:_MOST_LINES]:
-        parsed = line.parsed
+        parsed = parse(line.raw)  # in its own words, not translated
         fields = {n: v for n, v in parsed.fields.items() if n != BEFORE}
         text = " ".join(parsed._replace(fields=fields).whole.split())
         stamp = parsed.stamp or parsed.short

@@ -12,6 +12,7 @@ from typing import Final
 
 from etcdscope.etcd.logs.wrappings import ParsedLine, parse
 from etcdscope.model.logs import ENDING
+from etcdscope.paste.dialects import translated
 
 # So many lines of one signature are kept, and so many signatures.
 _SAMPLES: Final = 4
@@ -211,7 +212,7 @@ class PastedText:
         self.counts[signature] = count + 1
         self._last[signature] = number, line[:_STAMPED]
         raw = line[:LONGEST].decode(errors="replace").rstrip("\r")
-        parsed = parse(raw)
+        parsed = parse(translated(raw))
         if (stops := bool(_STOPS.search(parsed.text))) or _STARTS.search(parsed.text):
             self._turns[signature.removesuffix(_STOPPING)] = self._stopping = stops
         if not _STACK.match(parsed.text):

@@ -39,6 +39,8 @@ _VAGUE: Final = ("context deadline exceeded", "request timed out")
 _FOR_VAGUE: Final = (0, 14, 100)  # what names neither cause nor action is only "no answer"
 _NAMES_NOTHING: Final = 2
 _MOST_PARTS: Final = 8
+# Any program may say "failed to open file"; so many words are etcd's.
+_OWN_WORDS: Final = 5
 _BETWEEN: Final = re.compile(r": |\n|\\n(?=[A-Z\d])")  # also an escaped line break
 _IN_QUOTES: Final = re.compile(r"[\"`]([^\"`]{12,})[\"`]")
 
@@ -57,6 +59,29 @@ class Recognised(NamedTuple):
 
 def recognised(line: ParsedLine) -> Recognised | None:
     """Return the entry that says most about a line."""
+    found = _by_its_form(line)
+    if line.level in SERIOUS and (found is None or only_fails(found)):
+        inner = _passed_on(line)
+        same = inner and found and any(found.name in one for one in messages()[inner.name].messages)
+        return found if same else inner or found
+    return found
+
+
+def _passed_on(line: ParsedLine) -> Recognised | None:
+    """Return a failure of etcd that a program reports amid its own words, in whatever form.
+
+    A node's journal has the errors of many programs, so the line must name etcd.
+    """
+    text = " ".join((line.text, *_carried(line)))
+    name = quoted(text, _OWN_WORDS) if "etcd" in text.lower() else UNKNOWN
+    entry = messages().get(name)
+    # A harmless quotation would hide what else the line reports.
+    if name in _CARRIERS or not (entry and entry.steps) or entry.harmless:
+        return None
+    return Recognised("messages", name, _rank(name, line.level))
+
+
+def _by_its_form(line: ParsedLine) -> Recognised | None:
     found = _of_etcd(line)
     if (cause := _of_others(line)) and is_reason(cause):
         return cause._replace(rank=max(cause.rank, _REASON, found.rank if found else 0))
@@ -174,6 +199,8 @@ def _within(text: str, level: str) -> Recognised | None:
         name, _ = recognise(part)
         if name == UNKNOWN and part.endswith("."):  # releases differ in it, and so do quotations
             name, _ = recognise(part[:-1])
+        if name == UNKNOWN and part.endswith(":"):  # its last value is empty
+            name, _ = recognise(f"{part} ")
         if name in (UNKNOWN, "stack") or not (level or " " in part):  # one word of a sentence
             continue
         found = Recognised("messages", name, _rank(name, level))

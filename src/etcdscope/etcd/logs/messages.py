@@ -101,10 +101,12 @@ class Matcher:
         clear = (one for one in found if _is_clear(max(one[0], key=len)))
         return tuple(sorted(clear, key=lambda one: -sum(map(len, one[0]))))
 
-    def quoted(self, text: str) -> str:
+    def quoted(self, text: str, words: int = 0) -> str:
         """Return the entry of the longest message that a text contains, in any letters."""
         low = text.lower()
-        return next((name for pieces, name in self._sentences if _holds(low, pieces)), logs.UNKNOWN)
+        held = (one for one in self._sentences if _holds(low, one[0]))
+        long = (name for pieces, name in held if len(" ".join(pieces).split()) >= words)
+        return next(long, logs.UNKNOWN)
 
     def _values(self, text: str, kind: str) -> dict[str, str]:
         """Return the values that a pattern of the same kind finds in the message."""
@@ -133,9 +135,9 @@ def recognise(text: str, line: Mapping[str, object] | None = None) -> tuple[str,
     return _matcher().find(text, line or {})
 
 
-def quoted(text: str) -> str:
-    """Return the entry of the message that a sentence quotes, or ``unknown``."""
-    return _matcher().quoted(text)
+def quoted(text: str, words: int = 0) -> str:
+    """Return the entry of a message of at least ``words`` that a text quotes, or ``unknown``."""
+    return _matcher().quoted(text, words)
 
 
 def is_foreign(part: str, text: str) -> bool:

@@ -1,0 +1,72 @@
+"""Translates how Windows, Node, Java and curl report a failed socket into the words of Go on Linux.
+
+All entries know a refused connection by Go's words, and many by the address that stands before.
+"""
+
+import re
+from typing import Final
+
+_ADDRESS: Final = r"(?P<host>[\w.\-]{1,253}+)"
+_DIALLED: Final = r"dial tcp \g<host>:\g<port>: "
+_REFUSED, _NO_ROUTE = "connect: connection refused", "connect: no route to host"
+_TIMED_OUT, _RESET = "i/o timeout", "connection reset by peer"
+_CURL: Final = rf"Failed (?:to )?connect to {_ADDRESS}(?: port |:)(?P<port>\d++)[^:;]{{0,20}}+[:;] "
+# A piece that the line must have, the pattern, and what Go says. Windows' are from winerror.h.
+_WORDINGS: Final = (
+    ("ECONNREFUSED", rf"connect ECONNREFUSED {_ADDRESS}:(?P<port>\d+)", _DIALLED + _REFUSED),
+    ("ECONNREFUSED ::1", r"connect ECONNREFUSED ::1:(\d+)", rf"dial tcp [::1]:\1: {_REFUSED}"),
+    ("EHOSTUNREACH", rf"connect EHOSTUNREACH {_ADDRESS}:(?P<port>\d+)", _DIALLED + _NO_ROUTE),
+    ("ETIMEDOUT", rf"connect ETIMEDOUT {_ADDRESS}:(?P<port>\d+)", _DIALLED + _TIMED_OUT),
+    ("ECONNRESET", r"\b(read|write) ECONNRESET", rf"\1: {_RESET}"),
+    (
+        "Connection refused: ",
+        rf"Connection refused: (?:no further information: )?[\w.\-]*+/{_ADDRESS}:(?P<port>\d+)",
+        _DIALLED + _REFUSED,
+    ),
+    ("connect to ", rf"{_CURL}Connection refused", _DIALLED + _REFUSED),
+    ("resolve host", rf"Could not resolve host: {_ADDRESS}", r"lookup \g<host>: no such host"),
+    (
+        "Name resolution",
+        rf"Name resolution failed for target (?:dns:/*+)?{_ADDRESS}(?::\d+)?",
+        r"lookup \g<host>: no such host",
+    ),
+    (
+        "actively refused",
+        (
+            r"(?:connectex: )?No connection could be made because the target machine actively"
+            r" refused it\.?"
+        ),
+        _REFUSED,
+    ),
+    (
+        "attempt failed",
+        (
+            r"(?:connectex: )?A connection attempt failed because the connected party did not properly"
+            r" respond[a-z ,]*+\.?"
+        ),
+        _TIMED_OUT,
+    ),
+    (
+        "forcibly closed",
+        r"An existing connection was forcibly closed by the remote host\.?",
+        _RESET,
+    ),
+    (
+        "Only one usage",
+        r"Only one usage of each socket address \([a-z /]++\) is normally permitted\.?",
+        "address already in use",
+    ),
+    (
+        "not valid in its",
+        r"The requested address is not valid in its context\.?",
+        "cannot assign requested address",
+    ),
+)
+
+
+def translated(line: str) -> str:
+    """Return the line as Go on Linux would have written it."""
+    for piece, pattern, words in _WORDINGS:
+        if piece in line:
+            line = re.sub(pattern, words, line)
+    return line
