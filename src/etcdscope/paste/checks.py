@@ -169,10 +169,18 @@ def _name_of_another_endpoint(evidence: PastedText) -> Mapping[str, str] | None:
     return None
 
 
+def _ends_at_trial_start(evidence: PastedText) -> Mapping[str, str] | None:
+    """Agree if the script of Bitnami's chart has printed nothing since it asked the others."""
+    script = (line for line in evidence.lines if "==> " in line.whole or line.parsed.level)
+    last = max(script, key=evidence.last, default=None)
+    return {} if last and "Cluster is healthy" in last.whole else None
+
+
 CHECKS: Final[Mapping[str, Check]] = {
     **settings.CHECKS,
     "address-taken": _address_taken,
     "disk-stalls": measures.disk_stalls,
+    "ends-at-trial-start": _ends_at_trial_start,
     "failed-elections": _failed_elections,
     "far-peer": measures.far_peer,
     "few-descriptors": measures.few_descriptors,
