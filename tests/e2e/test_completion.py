@@ -1,5 +1,6 @@
 """What a real bash completes, with the script that ``etcdscope completion`` prints."""
 
+import os
 import subprocess
 from pathlib import Path
 
@@ -47,6 +48,7 @@ def press_tab(script: Path, *words: str) -> set[str]:
         capture_output=True,
         text=True,
         check=True,
+        env=ENVIRONMENT | {"PATH": f"{Path(PROGRAM).parent}:{os.environ['PATH']}"},
     )
     assert done.stderr == ""
     return {*done.stdout.split()}
@@ -62,6 +64,8 @@ def press_tab(script: Path, *words: str) -> set[str]:
         pytest.param(["top", "--ascii", "--endp"], {"--endpoints"}, id="a flag behind a switch"),
         pytest.param(["lab", "up", "--netw"], {"--network"}, id="a flag of a command's command"),
         pytest.param(["check", "--color", ""], {"auto", "always", "never"}, id="a flag's choices"),
+        pytest.param(["explain", "etcdNoL"], {"etcdNoLeader"}, id="an alert to explain"),
+        pytest.param(["explain", "wal-dam"], {"wal-damaged"}, id="a situation to explain"),
         pytest.param(["completion", ""], {"bash", "zsh", "fish"}, id="an argument's choices"),
     ],
 )

@@ -12,12 +12,20 @@ from etcdscope.etcd.errors import SettingsError
 Shell = Literal["bash", "zsh", "fish"]
 
 
+def _names(_context: object) -> list[str]:
+    """Return what TAB offers. The shell asks each time, so no other start pays for it."""
+    from etcdscope.surfaces.explain.lookups import everything
+
+    return [name for name in everything() if " " not in name]
+
+
 def explain(
     *words: Annotated[
         str,
         Parameter(
             help="What you have in hand: a log line, an error, an alert, a metric, a cause, a"
-            " term; files; or - for standard input. Without any, all causes are listed."
+            " term; files; or - for standard input. Without any, all causes are listed.",
+            completer=_names,
         ),
     ],
     json: Annotated[bool, Parameter(help="Print JSON.", negative="")] = False,
