@@ -45,6 +45,16 @@ def test_a_log_of_another_program_is_never_called_healthy() -> None:
     assert found is None or found.name != "nothing-wrong"
 
 
+def test_the_failed_unit_of_another_program_is_not_taken_for_etcd() -> None:
+    text = (
+        "origin-master.service - Origin Master Service\n"
+        "   Active: activating (auto-restart) (Result: exit-code) since Sat 2018-08-04 04:42:43 GST"
+    )
+
+    assert answer(text).name == "not-about-etcd"
+    assert answer(text.replace("origin-master", "etcd")).name == "service-failed"
+
+
 def test_a_place_keeps_the_space_behind_a_program() -> None:
     pairs = [pair for place in places().values() for pair in place.commands.items()]
 
