@@ -41,8 +41,8 @@ _WORDINGS: Final = (
     (
         "attempt failed",
         (
-            r"(?:connectex: )?A connection attempt failed because the connected party did not properly"
-            r" respond[a-z ,]*+\.?"
+            r"(?:connectex: )?A connection attempt failed because the connected party did not"
+            r" properly respond[a-z ,]*+\.?"
         ),
         _TIMED_OUT,
     ),

@@ -6,7 +6,7 @@ settings. Values with variables or blanked hosts are common, so only what is wel
 
 import ipaddress
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
 from etcdscope.model.addresses import host_of, is_address, is_local, is_loopback, split_url
@@ -29,7 +29,7 @@ _NUMBERS: Final = re.compile(r"\d+(?:\.\d+){2,}")
 _PUBLISHED: Final = re.compile(r"(?:-p|--publish|^\s*+-)[ =]++[\"']?[\d.:]++(?<=:2379)")
 
 
-def _members(evidence: PastedText) -> list[Settings]:
+def _members(evidence: PastedText) -> Sequence[Settings]:
     """Return the settings of each member. A setting that comes again begins the next one."""
     found: list[dict[str, str]] = [{}]
     # What a running etcd logs of its settings has passed its own checks.

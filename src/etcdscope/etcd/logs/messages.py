@@ -104,7 +104,8 @@ class Matcher:
     def quoted(self, text: str, words: int = 0) -> str:
         """Return the entry of the longest message that a text contains, in any letters."""
         low = text.lower()
-        held = (one for one in self._sentences if _holds(low, one[0]))
+        begun = (one for one in self._sentences if one[0][0] in low)  # spares most calls
+        held = (one for one in begun if _holds(low, one[0]))
         long = (name for pieces, name in held if len(" ".join(pieces).split()) >= words)
         return next(long, logs.UNKNOWN)
 
