@@ -11,7 +11,7 @@ from etcdscope.model.incident import Incident
 # An incident that returns this soon closes only after as long without a finding. A slow database
 # disk opened ten incidents in 150 s without it.
 FLAPS: Final = 20.0
-# A warning that comes a third time within so many seconds will come again: a cron job, a neighbour.
+# The same warning three times in a row within so many seconds will come again, as a cron job does.
 RECURS: Final = 900.0
 TIMES: Final = 3
 LONGEST_CALM: Final = 600.0
@@ -29,12 +29,12 @@ def calm_needed(found: Finding, closed: Sequence[Incident], now: float) -> float
 
     ``closed``: recent incidents, oldest first.
     """
-    before = [one for one in closed if is_again(found, one)]
-    warned = [one.opened_at for one in before if one.severity is Severity.WARNING]
-    passing = found.detector in PASSING and found.severity is Severity.WARNING
-    if passing and len(warned) >= TIMES - 1:
-        return min(max(now - warned[1 - TIMES], 2 * FLAPS), LONGEST_CALM)
-    return FLAPS if any(now - (one.closed_at or now) <= FLAPS for one in before) else 0.0
+    pages = [one for one in closed if one.severity > Severity.INFO][1 - TIMES :]
+    same = [one for one in pages if one.severity is Severity.WARNING and is_again(found, one)]
+    if len(same) == TIMES - 1 and found.detector in PASSING and found.severity is Severity.WARNING:
+        return min(max(now - same[0].opened_at, 2 * FLAPS), LONGEST_CALM)
+    just = (one for one in closed if now - (one.closed_at or now) <= FLAPS)
+    return FLAPS if any(is_again(found, one) for one in just) else 0.0
 
 
 def is_again(found: Finding, incident: Incident) -> bool:

@@ -1,0 +1,55 @@
+"""A trouble that comes and goes stays one incident."""
+
+from dataclasses import replace
+
+import pytest
+from tests.diagnose.detectors import T
+
+from etcdscope.diagnose.flapping import FLAPS, LONGEST_CALM, calm_needed, recent, waiting
+from etcdscope.model.finding import Finding, Severity, Subject
+from etcdscope.model.incident import Incident
+
+M1, M2 = Subject.member("a1"), Subject.member("a2")
+WARNING, CRITICAL, INFO = Severity.WARNING, Severity.CRITICAL, Severity.INFO
+FROZEN = "member-frozen"
+
+
+def closed(
+    ago: float, cause: str = FROZEN, subject: Subject = M1, severity: Severity = WARNING
+) -> Incident:
+    """Return an incident that opened so many seconds ago, and lasted five."""
+    one = Incident("i", "c1", cause, subject, severity, "", 0.9, T - ago, T - ago)
+    return replace(one, closed_at=T - ago + 5, names={"a1": "m1"})
+
+
+@pytest.mark.parametrize(
+    ("cause", "before", "calm"),
+    [
+        pytest.param(FROZEN, [closed(60)], 0, id="a second time"),
+        pytest.param(FROZEN, [closed(15)], FLAPS, id="a second time, at once"),
+        pytest.param(FROZEN, [closed(120), closed(60)], 120, id="a third time: two periods"),
+        pytest.param(FROZEN, [closed(800), closed(400)], LONGEST_CALM, id="not for ever"),
+        pytest.param(FROZEN, [closed(2000), closed(1000)], 0, id="long ago"),
+        pytest.param(FROZEN, [closed(120, subject=M2), closed(60)], 0, id="another member"),
+        pytest.param(FROZEN, [closed(120), closed(90, "link-slow"), closed(60)], 0,
+                     id="another page in between"),
+        pytest.param(FROZEN, [closed(120), closed(90, "leader-changed", severity=INFO), closed(60)],
+                     120, id="a note in between"),
+        pytest.param(FROZEN, [closed(120, severity=CRITICAL), closed(60, severity=CRITICAL)], 0,
+                     id="what was critical pages each time"),
+        pytest.param("member-down", [closed(120, "member-down"), closed(60, "member-down")], 0,
+                     id="so does each exit"),
+    ],
+)  # fmt: skip
+def test_a_warning_that_keeps_coming_back_is_held_open(
+    cause: str, before: list[Incident], calm: float
+) -> None:
+    found = Finding(M1, WARNING, "", detector=cause)
+
+    assert calm_needed(found, recent(before, T), T) == calm
+
+
+def test_an_incident_that_is_held_open_says_why() -> None:
+    assert waiting(closed(60), 120) == (
+        "member-frozen on m1 comes and goes; this closes after 2 min without it"
+    )
