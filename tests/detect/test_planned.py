@@ -7,7 +7,7 @@ from tests.detect.windows import Seen, Signals, ago, found, look, refused, windo
 from etcdscope.detect.facts.shutdown import process_restarts, shut_down_gracefully
 from etcdscope.detect.planned import leader_transferred, member_stopped, membership_changing
 from etcdscope.model.cluster import Member, MemberList
-from etcdscope.model.logs import SERVER_STOPPING, LogEvent
+from etcdscope.model.logs import SERVER_STARTING, SERVER_STOPPING, LogEvent
 from etcdscope.model.signal import (
     DISCONNECT,
     FLAGS,
@@ -60,6 +60,11 @@ def test_a_static_pod_takes_longer(place: str, gone: float, back: bool, expected
     [
         pytest.param([said(6, SERVER_STOPPING, "info")], 5.0, id="its log names a signal"),
         pytest.param([said(50, SERVER_STOPPING, "info")], None, id="long before: it ran again"),
+        pytest.param(
+            [said(14, SERVER_STOPPING, "info"), said(9, SERVER_STARTING, "info")],
+            None,
+            id="that was the process before",
+        ),
         pytest.param([], None, id="its log names none"),
     ],
 )

@@ -6,6 +6,7 @@ from etcdscope.detect.causality import KUBERNETES, LINKS, SLOW_REQUESTS, anywher
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.liveness import PortState, port_state
 from etcdscope.detect.facts.member_lists import listed_for, removed
+from etcdscope.detect.facts.recovery import AWAY, was_silent
 from etcdscope.detect.facts.shutdown import shut_down_gracefully, stops_within
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity, Subject
 from etcdscope.model.signal import DISCONNECT, LEAD_TRANSFEREE, LEADER, MEMBER_LIST
@@ -60,7 +61,8 @@ def member_stopped(window: Window, limits: Limits) -> Iterator[Finding]:
         ended = stopped + (takes if window.through_pod(member.id) else 0.5)
         refuses = port_state(window, member.id) is PortState.REFUSED
         back = (window.answered(member.id) or 0.0) > ended and not refuses
-        if back and _back_for(window, member.id, stopped, ended) > SETTLING:
+        back_for = _back_for(window, member.id, stopped, ended) if back else 0.0
+        if back_for > SETTLING or was_silent(window, member.id, over=back_for - AWAY):
             continue
         ending = "and is back" if back else "probably for a restart"
         yield Finding(

@@ -17,7 +17,7 @@ LONGEST_ELECTION = 5.0
 
 def flags(window: Window, member: str) -> dict[str, str] | None:
     """Return raft's settings on the member's command line, None if not known."""
-    point = window.last(member, FLAGS)
+    point = window.last(member, FLAGS, within=FLAGS.keep)  # also of a member that is away
     if point is None or not isinstance(point.value, tuple):
         return None
     pairs = [pair for pair in point.value if isinstance(pair, tuple) and len(pair) == 2]

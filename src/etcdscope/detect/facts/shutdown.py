@@ -75,11 +75,13 @@ def _by_log(window: Window, member: str, within: float) -> float | None:
 
 
 def _signalled(window: Window, member: str, closed: float) -> bool:
-    """Return whether its log names a signal just before it closed the connection.
+    """Return whether its log names a signal just before this process closed the connection.
 
     A busy or distant agent probes the peer port too late to see a graceful shutdown.
     """
-    told = logs.events(window, member, SERVER_STOPPING)
+    starts = (e.at for e in logs.events(window, member, SERVER_STARTING) if e.at < closed - CLOCKS)
+    began = max(starts, default=0.0)
+    told = (e for e in logs.events(window, member, SERVER_STOPPING) if e.at > began)
     return any(-CLOCKS < closed - event.at < stops_within(window, member) for event in told)
 
 
