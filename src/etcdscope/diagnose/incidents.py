@@ -135,13 +135,14 @@ def follow(
         lasting.add(one.incident.id)
         begun.extend(reported)
     still_open, closed = _settled(kept, lasting, tracks, now, context)
-    ended |= {one.cause: now for one in closed}
-    ended |= {
-        key: now for one in closed for key in one.keys if catalog.get(key[0], NO_DETECTOR).momentary
-    }
+    ended |= {key: now for one in closed for key in _told(one, catalog)}
     events += [_closed(one, now, context, _ending(one, tracks, now)) for one in closed]
     past = (*recent(tracking.closed, now), *(replace(o.incident, closed_at=now) for o in closed))
     return Tracking(tracks, tuple(still_open), ended, now, past), events + begun
+
+
+def _told(one: OpenIncident, catalog: Mapping[str, Detector]) -> list[Key]:
+    return [one.cause, *(key for key in one.keys if catalog.get(key[0], NO_DETECTOR).momentary)]
 
 
 def _was_told(group: Group, ended: Mapping[Key, float], catalog: Mapping[str, Detector]) -> bool:

@@ -77,8 +77,7 @@ def sequel(
     # A leader that freezes again and again takes the lead with it: the next one freezes.
     again = found.detector == incident.cause and SURE < over_for <= RECOVERS_FOR
     # Over a bad link a member recovers all the time: what it missed comes in bursts.
-    recovering = over_for > 0 or incident.cause in NETWORK
-    kinds = SYMPTOMS | RECOVERY if recovering else SYMPTOMS
+    kinds = SYMPTOMS | RECOVERY if over_for > 0 or incident.cause in NETWORK else SYMPTOMS
     # A note, such as that pre-vote is off, may stand for ever: it hides no other trouble.
     disturbs = incident.cause in DISTURBING and (planned or incident.severity > Severity.INFO)
     follows = disturbs and overlap(found.subject, incident.subject)
