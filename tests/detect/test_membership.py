@@ -21,6 +21,7 @@ from etcdscope.model.signal import (
     CLUSTER_ID,
     COMMITTED_INDEX,
     MEMBER_LIST,
+    PEER_SENT_FAILURES,
     PROCESS_START,
     PROGRESS_MATCH,
     PROGRESS_STATE,
@@ -148,6 +149,28 @@ def test_learner_from_before_the_first_poll_gets_time_to_catch_up(
     seen = window({"m1": told}, members="m1 m4", learners="m4", began=began)
 
     assert found(learner_stuck, seen) == said
+
+
+@pytest.mark.parametrize(
+    ("began", "failed", "severity"),
+    [
+        pytest.param(2.0, 150, "info", id="it was added just before"),
+        pytest.param(2.0, 9000, "warning", id="the leader has tried for long"),
+        pytest.param(61.0, 0, "warning", id="etcdscope has seen it for long"),
+    ],
+)
+def test_failed_heartbeats_tell_the_age_of_a_learner_from_before_the_first_poll(
+    began: float, failed: int, severity: str
+) -> None:
+    held = MemberList((Member("m1", "m1"), Member("m4", "", is_learner=True)))
+    told = leader([0, 0]) | {
+        MEMBER_LIST: ago((began - 0.5, held), (1, held)),
+        PEER_SENT_FAILURES: {"m4": failed},
+    }
+
+    seen = window({"m1": told}, members="m1 m4", learners="m4", unstarted="m4", began=began)
+
+    assert found(learner_stuck, seen) == [("m4", severity)]
 
 
 def test_learner_is_not_stuck_without_progress_from_a_leader() -> None:

@@ -14,6 +14,7 @@ from etcdscope.model.incident import Step
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     MEMBER_LIST,
+    PEER_SENT_FAILURES,
     PROGRESS_MATCH,
     PROGRESS_STATE,
     RAFT_COMMIT,
@@ -25,6 +26,8 @@ COMES_WITHIN = 6.0
 # After `member add` somebody starts the member next: for this long it is info, unless the cluster
 # tolerates no failure.
 BEING_STARTED = 60.0
+# etcd's default of --heartbeat-interval, in seconds.
+HEARTBEAT = 0.1
 # etcd calls a learner ready at 90 % of the leader's match index (readyPercent in server.go).
 READY = 0.9
 PROMOTED_WITHIN = 300.0
@@ -145,7 +148,8 @@ def _stuck(window: Window, member: Member, lead: str, since: float) -> Finding |
         why, severity = "has caught up but was not promoted", Severity.WARNING
     elif not member.started:
         why = "was added but has not started yet"
-        severity = Severity.INFO if since < BEING_STARTED else Severity.WARNING
+        recent = min(since, _awaited_for(window, member)) < BEING_STARTED
+        severity = Severity.INFO if recent else Severity.WARNING
     elif not moving and match[-1].at - match[0].at > COMES_WITHIN - 1 and _ran(window, member):
         why, severity = f"is stuck at {share:.0%} of the leader's log", Severity.WARNING
     else:
@@ -157,6 +161,15 @@ def _stuck(window: Window, member: Member, lead: str, since: float) -> Finding |
         evidence,
         confidence=0.93,
     )
+
+
+def _awaited_for(window: Window, member: Member) -> float:
+    """Return for about how many seconds the leaders have tried to reach it, at the least.
+
+    They count each heartbeat that fails, also before etcdscope starts, as it does on a new node.
+    """
+    failed = sum(window.number(m.id, PEER_SENT_FAILURES, member.id) or 0.0 for m in window.members)
+    return max(window.now - window.began, failed * HEARTBEAT)
 
 
 def _ran(window: Window, member: Member) -> bool:
