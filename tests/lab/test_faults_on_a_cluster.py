@@ -520,7 +520,12 @@ async def test_uneven_leaves_one_member_with_a_large_file(lab: Lab) -> None:
 @on_the_shared_loop
 async def test_slow_snapshot_holds_a_read_transaction_open(lab: Lab) -> None:
     filled = await lab.fault("fill", bytes_per_s=10 * MIB)
-    await asyncio.sleep(1.2)
+
+    async def larger_than_socket_buffers() -> bool:
+        said = [await status(lab.gateway, member) for member in lab.members]
+        return all(one and int(one["dbSize"]) > 13 * MIB for one in said)
+
+    await eventually(larger_than_socket_buffers)
     fault = await lab.fault("slow-snapshot")
     (name,) = fault.members
 
