@@ -38,6 +38,12 @@ STANDS = raft([10, 11, *[12] * 6], [10, 11, 13, 15, 17, 19, 21, 23])
             [],
             id="a slow disk: it moves on, late",
         ),
+        pytest.param(
+            raft([11, *[12] * 8], [11, 12, 12, 12, 13, 15, 17, 19, 21]),
+            [("m2", "warning")],
+            id="it hung while nothing waited, then entries come",
+        ),
+        pytest.param(raft([12] * 10, [*[12] * 8, 13, 13]), [], id="idle, then one slow write"),
         pytest.param(raft([11, 12, 12, 12], [11, 14, 16, 18]), [], id="not for long enough"),
         pytest.param(
             raft([10, *[12] * 7], [10, *[12] * 7], leader=["m2"] * 8, lead=["m2"] * 4 + ["m1"] * 4),
@@ -102,10 +108,14 @@ def test_disk_is_not_blamed_while_etcdscope_itself_is_late() -> None:
     assert found(disk_hung, window(told)) == []
 
 
-def test_disk_is_not_blamed_while_the_process_lacks_cpu() -> None:
+@pytest.mark.parametrize(("polls", "said"), [(6, []), (20, [("m2", "warning")])])
+def test_lack_of_cpu_explains_only_a_short_standstill(
+    polls: int, said: list[tuple[str, str]]
+) -> None:
+    stands = raft([11, *[12] * polls], [11, *[13] * polls])
     starved: Signals = {STATUS_SECONDS: [0.4] * 8, RAFT_STATUS_SECONDS: [0.4] * 8}
     quick: Signals = {STATUS_SECONDS: [0.002] * 8, RAFT_STATUS_SECONDS: [0.002] * 8}
 
-    seen = window({"m1": MOVES | quick, "m2": STANDS | starved, "m3": MOVES | quick})
+    seen = window({"m1": MOVES | quick, "m2": stands | starved, "m3": MOVES | quick})
 
-    assert found(disk_hung, seen) == []
+    assert found(disk_hung, seen) == said

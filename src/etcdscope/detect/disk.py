@@ -16,7 +16,7 @@ from etcdscope.detect.causality import (
     touching,
 )
 from etcdscope.detect.detector import detector, present
-from etcdscope.detect.facts.cpu import from_memory, starved
+from etcdscope.detect.facts.cpu import from_memory, shows_lack, starved
 from etcdscope.detect.facts.disk import (
     ENOUGH,
     SLOW,
@@ -33,7 +33,16 @@ from etcdscope.detect.facts.host import disk_evidence, throttled
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import own_stall
 from etcdscope.detect.facts.raft_loop import HANGS, blocked
-from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
+from etcdscope.model.finding import (
+    CLUSTER,
+    Alternative,
+    Evidence,
+    Finding,
+    Limits,
+    RuledOut,
+    Severity,
+    Subject,
+)
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
 from etcdscope.model.reading import Histogram
@@ -45,6 +54,9 @@ from etcdscope.model.window import Quantile, Window
 TIMES_MEMORY = 8.0
 # A fast fsync: a quarter of the warning limit.
 FAST = 0.025
+# A busy machine excuses slow fsyncs for so many seconds. Then they are reported, unless the lack of
+# CPU is: whatever their cause, writes wait for them.
+EXCUSED = 10.0
 
 
 def _waits_for_cpu(window: Window, member: str, fsync: float) -> bool:
@@ -73,7 +85,11 @@ def _only_its_disk(window: Window, member: str) -> bool:
 
 def _lacks_cpu(window: Window, member: str, fsync: float) -> bool:
     waits = _waits_for_cpu(window, member, fsync) and not _only_its_disk(window, member)
-    return waits or starved(window, member)
+    return (waits and _excused(window, member)) or starved(window, member)
+
+
+def _excused(window: Window, member: str) -> bool:
+    return shows_lack(window, member) or window.now - _slow_since(window, member, SLOW) < EXCUSED
 
 
 @detector(
@@ -190,6 +206,7 @@ def _slow(
 TOGETHER = 10.0
 # If etcdscope stalls as well, the machine that it shares with them is busy.
 BUSY_STALL = 0.25
+_OR_CPU = Alternative("cpu-starved", 0.2, "requests that need no disk are slow as well")
 
 
 @detector(
@@ -219,7 +236,8 @@ def storage_stalled_together(window: Window, limits: Limits) -> Iterator[Finding
     """The WAL disks of a quorum are slow at the same time.
 
     Signal:  a median WAL fsync over the limit on at least a quorum, while these members answer
-             quickly from memory; or several disks hang, and no quorum is left.
+             quickly from memory, or for ten seconds if no lack of CPU shows; or several disks hang,
+             and no quorum is left.
     Source:  etcd_disk_wal_fsync_duration_seconds; latencies of Maintenance.Status and /debug/vars.
     Means:   The storage that they share stalls or is throttled.
     """
@@ -259,9 +277,10 @@ def _slow_together(window: Window, limits: Limits) -> Finding | None:
     }
     if len(voters) < 2 or len(slow) < max(window.quorum, 2):
         return None
-    if not _fast_though_busy(window) and (
+    unsure = not _fast_though_busy(window) and (
         own_stall(window) > BUSY_STALL or any(_waits_for_cpu(window, *one) for one in slow.items())
-    ):
+    )
+    if unsure and not limits.eased and any(_excused(window, m) for m in slow):
         return None
     begins = [_slow_since(window, m, limits["warning"]) for m in slow]
     together = max(begins) - min(begins) <= TOGETHER
@@ -274,11 +293,12 @@ def _slow_together(window: Window, limits: Limits) -> Finding | None:
         f"The disks of {names} stall{' together' if together else ''}: half of their fsyncs take"
         f" over {duration(min(slow.values()))}, so every write waits",
         _medians(window, slow, limits["warning"]),
-        ruled_out=(
-            RuledOut("cpu-starved", "requests that need no disk are fast on all of them"),
+        ruled_out=present(
+            None if unsure else RuledOut("cpu-starved", "requests that need no disk are fast"),
             RuledOut("wal-fsync-slow", f"{len(slow)} of {len(voters)} disks are slow, not one"),
         ),
-        confidence=0.9 if together else 0.75,
+        confidence=0.9 if together and not unsure else 0.75,
+        alternatives=(_OR_CPU,) if unsure else (),
         next_test="" if together else "iostat on each host: do they share a device or a datastore?",
     )
 

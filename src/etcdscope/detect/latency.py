@@ -5,7 +5,7 @@ from statistics import median
 
 from etcdscope.detect.causality import ELECTIONS, SLOW_REQUESTS, anywhere, touching
 from etcdscope.detect.detector import detector
-from etcdscope.detect.facts.cpu import answer_times, starved
+from etcdscope.detect.facts.cpu import starved
 from etcdscope.detect.facts.distance import latency
 from etcdscope.detect.facts.flags import ROUND_TRIPS, election_timeout
 from etcdscope.detect.facts.leader import leader
@@ -22,6 +22,7 @@ from etcdscope.detect.facts.round_trips import (
     BEFORE,
     SPAN,
     RoundTrips,
+    beyond_cpu,
     disk_and_cpu_fine,
     round_trip_evidence,
     round_trips,
@@ -37,7 +38,6 @@ from etcdscope.model.signal import (
     LINEARIZABLE_SECONDS,
     PEER_RTT,
     RAFT_LEAD,
-    SERIALIZABLE_SECONDS,
     WAL_FSYNC,
 )
 from etcdscope.model.window import Window
@@ -48,8 +48,6 @@ UNAPPLIED = 3.0
 UNEVEN = 2
 # A round trip may include this many fsyncs of the leader.
 DISK_TIMES = 3.0
-# On a host without idle CPU reads waited 130 ms while answers from memory took 50 to 100 ms.
-CPU_TIMES = 3.0
 
 
 def _disk_delay(window: Window, lead: str) -> float:
@@ -59,17 +57,6 @@ def _disk_delay(window: Window, lead: str) -> float:
     """
     fsync = window.quantile(lead, WAL_FSYNC, 0.9, over=8.0)
     return DISK_TIMES * fsync.value if fsync else 0.0
-
-
-def _cpu_delay(window: Window, *ends: str) -> float:
-    """Return how many seconds busy members add to a read, by requests that ask no peer."""
-    memory = sum(own.median for end in ends if (own := answer_times(window, end)))
-    local = sum(
-        median(reads) - latency(window, end).best
-        for end in ends
-        if (reads := window.numbers(end, SERIALIZABLE_SECONDS, over=SPAN))
-    )
-    return max(CPU_TIMES * memory, local)
 
 
 def _applies(window: Window, member: str) -> bool:
@@ -132,7 +119,8 @@ def link_slow(window: Window, limits: Limits) -> Iterator[Finding]:
         m.id: rtt
         for m in window.voters
         if (rtt := _slow_round_trip(window, lead, m.id, trips, limit)) is not None
-        and rtt > max(_disk_delay(window, lead), _cpu_delay(window, lead, m.id))
+        and rtt > _disk_delay(window, lead)
+        and beyond_cpu(window, rtt, limit, lead, m.id)
         and disk_and_cpu_fine(window, m.id, limit)
     }
     if limits.eased and trips is None:  # a late agent times too few reads; the log still lags
@@ -162,7 +150,7 @@ def _slow_leader(
     followers = [m.id for m in window.voters if window.word(m.id, RAFT_LEAD) == lead != m.id]
     if delays and len(late) <= len(delays) / 2:
         return  # the followers do not lag: the network is not slow
-    if all(trips.quorum < _cpu_delay(window, lead, m) for m in followers):
+    if not any(beyond_cpu(window, trips.quorum, limit, lead, m) for m in followers):
         return
     if not all(disk_and_cpu_fine(window, m, limit) for m in followers):
         return

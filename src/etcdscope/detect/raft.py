@@ -8,7 +8,7 @@ from etcdscope.detect.detector import detector, present
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.refusals import REFUSAL_GAP
 from etcdscope.detect.facts.replication import LEVELS, replication_lag
-from etcdscope.detect.facts.round_trips import read_waits
+from etcdscope.detect.facts.round_trips import beyond_cpu, read_waits
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import (
@@ -306,7 +306,8 @@ def _wait(window: Window, member: str, limit: float) -> float | None:
     if window.held(member, LINEARIZABLE_OK, 0.0) >= PILES_FOR - 0.5:
         return float("inf") if window.number(member, LINEARIZABLE_OK) == 0 else None
     wait = read_waits(window, member)
-    return wait if wait is not None and wait > limit else None
+    ends = {member, leader(window) or member}
+    return wait if wait is not None and beyond_cpu(window, wait, limit, *ends) else None
 
 
 # A new, restored or long-stopped member needs one snapshot, or two if the first was outdated on

@@ -100,7 +100,8 @@ def link_saturated(window: Window, limits: Limits) -> Iterator[Finding]:
             late := _late(window, lead, member, trips, limit, since, snapshot=snapshot)
         ):
             yield _full(window, lead, member, sent, before, late, snapshot=snapshot)
-        elif flat is not None and (late := _late(window, lead, member, trips, limit)):
+        # What a link cannot carry piles up in the log: slower reads alone are no sign of it.
+        elif flat is not None and (late := _late(window, lead, member, None, limit)):
             yield _thin(window, lead, member, flat, late)
 
 

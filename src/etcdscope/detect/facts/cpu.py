@@ -6,6 +6,7 @@ from msgspec import Struct
 
 from etcdscope.detect.facts.distance import latency
 from etcdscope.detect.facts.host import throttled
+from etcdscope.detect.facts.liveness import own_stall
 from etcdscope.model.signal import RAFT_STATUS_SECONDS, STATUS_SECONDS
 from etcdscope.model.window import Window, once
 
@@ -71,6 +72,14 @@ def overloaded(window: Window, member: str) -> bool:
     """Return whether most answers from memory are very late, however fast the others are."""
     own = answer_times(window, member)
     return own is not None and own.late >= LATE_SHARE and own.median > 2 * LATE
+
+
+def shows_lack(window: Window, member: str) -> bool:
+    """Return whether the member's lack of CPU can be told from that of etcdscope itself."""
+    own = answer_times(window, member)
+    on_time = own is not None and own_stall(window) <= own.median / 2
+    plain = starved(window, member) or is_throttled(window, member)
+    return plain or (on_time and overloaded(window, member))
 
 
 def is_throttled(window: Window, member: str) -> bool:

@@ -12,6 +12,7 @@ from msgspec import Struct
 from etcdscope.detect.facts.cpu import starved
 from etcdscope.detect.facts.flags import longest_election_timeout
 from etcdscope.detect.facts.liveness import is_up, own_stall
+from etcdscope.detect.facts.member_lists import removed
 from etcdscope.detect.facts.streams import NOBODY
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import (
@@ -32,6 +33,8 @@ from etcdscope.model.window import Sample, Window, once
 # With slow fsyncs of 1.2 s raft still moves every 1.2 s. If it stands still for longer, although
 # entries wait, the disk hangs.
 HANGS = 1.7
+# For so many seconds raft may also wait for CPU, or for the streams of a removed peer to close.
+EXCUSED = 8.0
 # Two scrapes at the normal interval lie within this many seconds.
 SCRAPES = 11.0
 # rafthttp keeps both streams to a peer alive by itself. Raft's heartbeats are much more.
@@ -56,22 +59,31 @@ def blocked(window: Window, member: str, least: float = HANGS) -> Blocked | None
         return None
     applied = points[-1].value
     moved = next((p.at for p in reversed(points) if p.value != applied), points[0].at)
-    same = [p.at for p in points if p.at > moved]
-    if len(same) < 3 or same[-1] - same[0] < least - 0.5:
+    same = [p for p in points if p.at > moved]
+    if not _lasts(window, same, least):
         return None
-    since = same[0]
-    if window.now - since < least + own_stall(window):
-        return None
-    commits = window.numbers(member, RAFT_COMMIT, over=window.now - since)
-    waiting = commits[-1] - applied if commits and min(commits) > applied else 0.0
+    since = same[0].at
+    # A disk may hang while nothing waits for it: then the time counts from the next entry.
+    ahead = [p for p in window.samples(member, RAFT_COMMIT) if p.at >= since and p.value > applied]
+    waiting = ahead[-1].value - applied if _lasts(window, ahead, least) else 0.0
     waiting = waiting or _unsent(window, member, applied, since)
     follows = _other_leader(window, member, since)
     if not (waiting or follows or _never_times_out(window, member)):
         return None
-    if not _fsyncs_stopped(window, member, since) or starved(window, member):
+    excused = window.now - since < EXCUSED and (
+        starved(window, member) or removed(window, over=2 * EXCUSED)
+    )
+    if excused or not _fsyncs_stopped(window, member, since):
         return None
     led = window.word(member, LEADER, within=60.0) == member
     return Blocked(since, applied, waiting, follows, led)
+
+
+def _lasts(window: Window, polls: Sequence[Sample], least: float) -> bool:
+    """Return whether three polls or more cover so many seconds, less etcdscope's own delay."""
+    if len(polls) < 3 or polls[-1].at - polls[0].at < least - 0.5:
+        return False
+    return window.now - polls[0].at >= least + own_stall(window)
 
 
 def _unsent(window: Window, member: str, applied: float, since: float) -> float:

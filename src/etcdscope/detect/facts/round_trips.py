@@ -11,7 +11,7 @@ from statistics import median
 
 from msgspec import Struct
 
-from etcdscope.detect.facts.cpu import starved
+from etcdscope.detect.facts.cpu import answer_times, starved
 from etcdscope.detect.facts.distance import latency
 from etcdscope.detect.facts.shutdown import shut_down_gracefully
 from etcdscope.model.finding import Evidence
@@ -25,6 +25,8 @@ SPAN = 5.5
 NEARER = 2.0
 # Older values are from before the present problem.
 BEFORE = 15.0
+# On a host without idle CPU reads waited 130 ms while answers from memory took 50 to 100 ms.
+CPU_TIMES = 3.0
 
 
 @once
@@ -74,6 +76,21 @@ def stands_out(trips: RoundTrips | None, member: str) -> bool:
     own = trips.followers.get(member) if trips else None
     others = [rtt for m, rtt in trips.followers.items() if m != member] if trips else []
     return own is not None and (not others or own > NEARER * min(others))
+
+
+def beyond_cpu(window: Window, seconds: float, limit: float, *ends: str) -> bool:
+    """Return whether reads wait longer than the limit for another reason than busy members.
+
+    Requests that ask no peer show how much these add at most; usually they add half of it.
+    """
+    memory = sum(own.median for end in ends if (own := answer_times(window, end)))
+    local = sum(
+        median(reads) - latency(window, end).best
+        for end in ends
+        if (reads := window.numbers(end, SERIALIZABLE_SECONDS, over=SPAN))
+    )
+    most = max(CPU_TIMES * memory, local)
+    return seconds > max(most, limit + most / 2)
 
 
 def round_trip_evidence(
