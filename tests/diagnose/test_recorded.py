@@ -25,6 +25,7 @@ PAGES = {
     "all-hosts-fall-silent": ["cluster-unreachable"],
     "all-members-crash-in-a-loop": ["quorum-lost", "member-restarting"],
     "backlog-after-a-restart": [],
+    "backlog-stops-raft-for-a-moment": ["quorum-lost"],
     "busy-members-look-distant": ["split-brain"],
     "busy-members-look-lossy": ["link-one-way"],
     "busy-members-read-slowly": [],

@@ -7,7 +7,8 @@ from tests.diagnose.detectors import CATALOG, CONTEXT, Following, T, detector, f
 
 from etcdscope.diagnose.flapping import FLAPS, is_again
 from etcdscope.diagnose.incidents import Context, Tracking, follow
-from etcdscope.diagnose.recovery import RECOVERS_FOR, Sequel, sequel
+from etcdscope.diagnose.recovery import RECOVERS_FOR, Sequel, as_worsened, last_seen, sequel
+from etcdscope.diagnose.tracks import Group, Track
 from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.incident import Incident
 
@@ -184,3 +185,31 @@ def test_storage_that_stalls_for_one_member_after_another_is_held_open() -> None
 
     assert following.see(seconds=FLAPS - 1) == []
     assert following.see(seconds=10) == ["closed wal-fsync-slow m2 warning"]
+
+
+def seen(one: Finding, last: float) -> Track:
+    return Track(one, T, T + last, holds=5.0)
+
+
+@pytest.mark.parametrize(
+    ("shape", "new", "last"),
+    [
+        pytest.param(TO_M3, "read-index-slow", 50, id="the same link in another shape"),
+        pytest.param(Subject.link("a2", "a4"), "read-index-slow", 10, id="another link"),
+        pytest.param(TO_M3, "link-one-way", 10, id="a shape that lasts renames the incident"),
+    ],
+)
+def test_symptoms_belong_to_a_bad_link_in_any_shape(shape: Subject, new: str, last: int) -> None:
+    lossy, cut = found("link-lossy", TO_M3), found("link-one-way", shape)
+    tracks = {lossy.key: seen(lossy, 10), cut.key: seen(cut, 50)}
+
+    assert last_seen(lossy.key, found(new, M3), tracks) == T + last
+
+
+@pytest.mark.parametrize(("last", "said"), [(10, "No leader. Before: cut off"), (20, "cut off")])
+def test_escalation_after_the_cause_says_what_is_wrong_now(last: int, said: str) -> None:
+    cause = seen(found("member-isolated", M3), last)
+    effect = seen(replace(found("leader-missing", CLUSTER, CRITICAL), summary="No leader"), 20)
+    group = Group(cause, {one.finding.key: one for one in (cause, effect)})
+
+    assert as_worsened(replace(CUT, severity=CRITICAL, summary="cut off"), group).summary == said

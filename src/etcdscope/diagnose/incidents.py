@@ -18,6 +18,8 @@ from etcdscope.diagnose.ranking import ranked
 from etcdscope.diagnose.recovery import (
     NETWORK,
     Sequel,
+    as_worsened,
+    last_seen,
     may_be_a_repair,
     may_worsen,
     recovers,
@@ -226,8 +228,7 @@ def _resumed(
         left = (key for key in one.keys if key[0] == own[0] and key != own)
         for cause in (own, *left):
             # Up to the new finding: of two that are both over, neither replaces the other.
-            last = tracks[cause].last if cause in tracks else float("-inf")
-            over_for = max(group.root.last - last, 0.0)
+            over_for = max(group.root.last - last_seen(cause, found, tracks), 0.0)
             then = replace(one.incident, subject=cause[1])
             what = sequel(
                 then, one.keys, found, over_for=over_for, planned=planned, interval=context.interval
@@ -340,7 +341,8 @@ def _continued(
     )
     incident = _described(incident, group, catalog, context)
     changed = not same or severity != before.severity
-    events = [_event(EventKind.CHANGED, now, incident, context)] if changed else []
+    told = as_worsened(incident, group) if severity > before.severity else incident
+    events = [_event(EventKind.CHANGED, now, told, context)] if changed else []
     graded = graded if severity == before.severity else now
     # A cause that comes and goes is younger than its symptoms.
     ours = {before.cause, *(() if planned else KUBERNETES)}

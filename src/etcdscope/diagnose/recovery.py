@@ -1,12 +1,13 @@
 """One trouble is one incident, from its first sign until everything works again."""
 
 from collections.abc import Collection, Mapping
+from dataclasses import replace
 from enum import Enum, auto
 from typing import Final
 
 from etcdscope.detect.causality import KUBERNETES, LINKS, LOSS, SLOW_REQUESTS, WRITES
 from etcdscope.diagnose.causes import FAULTS, SINGLE, TABLE
-from etcdscope.diagnose.tracks import Group, Track
+from etcdscope.diagnose.tracks import Group, Key, Track
 from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.incident import Incident
 
@@ -53,6 +54,14 @@ def recovers(incident: Incident, recovering: Mapping[str, str]) -> str:
         return ""
     whole = incident.subject == CLUSTER
     return next((why for m, why in recovering.items() if whole or incident.subject.touches(m)), "")
+
+
+def last_seen(cause: Key, found: Finding, tracks: Mapping[Key, Track]) -> float:
+    """Return when the cause was last seen. For a symptom, every shape of a bad link counts."""
+    keys = [cause]
+    if cause[0] in NETWORK and found.detector in SYMPTOMS - NETWORK:
+        keys += [key for key in tracks if key[0] in NETWORK and overlap(key[1], cause[1])]
+    return max((tracks[key].last for key in keys if key in tracks), default=float("-inf"))
 
 
 def sequel(
@@ -117,6 +126,15 @@ def may_worsen(cause: Track, effect: Track, now: float) -> bool:
     if cause.last == now and not cause.finding.aftermath:
         return True
     return effect.finding.detector in LOSS and effect.last - effect.since >= RECONNECTING
+
+
+def as_worsened(incident: Incident, group: Group) -> Incident:
+    """Return the incident with the sentence of the effect that made it worse after its cause."""
+    later = (t.finding for t in group.tracks.values() if t.last > group.root.last)
+    worse = next((one for one in later if one.severity >= incident.severity), None)
+    if worse is None:
+        return incident
+    return replace(incident, summary=f"{worse.summary}. Before: {incident.summary}")
 
 
 def overlap(one: Subject, other: Subject) -> bool:

@@ -13,6 +13,7 @@ from etcdscope.detect.facts.cpu import starved
 from etcdscope.detect.facts.flags import longest_election_timeout
 from etcdscope.detect.facts.liveness import is_up, own_stall
 from etcdscope.detect.facts.member_lists import removed
+from etcdscope.detect.facts.replication import LAGS, was_behind
 from etcdscope.detect.facts.streams import NOBODY
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import (
@@ -33,7 +34,7 @@ from etcdscope.model.window import Sample, Window, once
 # With slow fsyncs of 1.2 s raft still moves every 1.2 s. If it stands still for longer, although
 # entries wait, the disk hangs.
 HANGS = 1.7
-# For so many seconds raft may also wait for CPU, or for the streams of a removed peer to close.
+# For so many seconds raft may stand still for other reasons than a disk that hangs.
 EXCUSED = 8.0
 # Two scrapes at the normal interval lie within this many seconds.
 SCRAPES = 11.0
@@ -70,13 +71,18 @@ def blocked(window: Window, member: str, least: float = HANGS) -> Blocked | None
     follows = _other_leader(window, member, since)
     if not (waiting or follows or _never_times_out(window, member)):
         return None
-    excused = window.now - since < EXCUSED and (
-        starved(window, member) or removed(window, over=2 * EXCUSED)
-    )
-    if excused or not _fsyncs_stopped(window, member, since):
+    if _excused(window, member, since) or not _fsyncs_stopped(window, member, since):
         return None
     led = window.word(member, LEADER, within=60.0) == member
     return Blocked(since, applied, waiting, follows, led)
+
+
+def _excused(window: Window, member: str, since: float) -> bool:
+    """Return whether raft may wait for CPU, for a removed peer's streams, or to save a backlog."""
+    if window.now - since >= EXCUSED:
+        return False
+    backlog = was_behind(window, window.word(member, RAFT_LEAD) or member, member, since - LAGS)
+    return backlog or starved(window, member) or bool(removed(window, over=2 * EXCUSED))
 
 
 def _lasts(window: Window, polls: Sequence[Sample], least: float) -> bool:
