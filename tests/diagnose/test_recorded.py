@@ -39,6 +39,7 @@ PAGES = {
     "hung-requests-end-after-a-restart": [],
     "isolated-after-a-restart": ["member-isolated"],
     "late-agent-and-a-dead-member": ["member-down"],
+    "late-agent-and-a-shutdown": [],
     "late-agent-and-a-throttled-member": ["member-isolated", "cpu-starved"],
     "learner-joins-and-dies": ["member-down"],
     "learner-starts-late": [],

@@ -30,6 +30,7 @@ CUT, FROZEN, LOSSY = (
     incident("member-frozen", M1),
     incident("link-lossy", TO_M3),
 )
+LOST = incident("quorum-lost", CLUSTER, CRITICAL)
 NONE, SYMPTOM, CHANGE = Sequel.NONE, Sequel.SYMPTOM, Sequel.CHANGE
 
 
@@ -50,6 +51,8 @@ NONE, SYMPTOM, CHANGE = Sequel.NONE, Sequel.SYMPTOM, Sequel.CHANGE
         pytest.param(
             LOSSY, found("link-one-way", Subject.link("a2", "a3")), 0, SYMPTOM, id="a new leader"
         ),
+        pytest.param(LOST, found("member-down", M2), 7, SYMPTOM, id="voters return one by one"),
+        pytest.param(LOST, found("member-down", M2), 40, CHANGE, id="one does not return"),
         pytest.param(LOSSY, found("read-index-slow", M3), 0, SYMPTOM, id="reads wait"),
         pytest.param(LOSSY, found("cpu-starved", M3), 0, NONE, id="a second fault"),
         pytest.param(

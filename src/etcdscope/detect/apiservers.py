@@ -62,6 +62,8 @@ _CONTAINER = "$(crictl ps -aq --name kube-apiserver | head -1)"
     single=True,
     explains=(
         anywhere("node-leases-stale", within=60),
+        # The others get its clients, or wait for the same etcd.
+        anywhere("apiserver-etcd-slow", before=60, within=60),
         anywhere("node-not-ready", before=RESTARTS_WITHIN, within=60),
         inside("apiserver-writes-failing", "watch-cache-lagging", within=60),
     ),
@@ -154,6 +156,7 @@ def _pod_fails(window: Window, endpoint: str) -> bool:
     opens_after=TWO_SCRAPES,
     closes_after=35.0,
     single=True,
+    explains=(anywhere("node-leases-stale", within=60),),
     impact="Every request through this API server waits at least that long; at 10 s clients give"
     " up.",
     runbook=(

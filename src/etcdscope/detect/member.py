@@ -42,7 +42,7 @@ from etcdscope.detect.facts.liveness import (
 )
 from etcdscope.detect.facts.nodes import bindings
 from etcdscope.detect.facts.reachability import peer_evidence, peer_reachability
-from etcdscope.detect.facts.shutdown import shut_down_gracefully
+from etcdscope.detect.facts.shutdown import log_may_tell, shut_down_gracefully
 from etcdscope.detect.facts.voters import voters
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Subject
 from etcdscope.model.incident import Step
@@ -147,7 +147,7 @@ def _refused(window: Window, member: str) -> Iterator[Finding]:
     if peer is not PortState.REFUSED and len(refused) < 2:
         return  # a single failure: wait for the next poll
     since = refused_since(window, member) or window.answered(member) or window.began
-    if _peer_port_open(window, member, since):
+    if _peer_port_open(window, member, since) or log_may_tell(window, member, since):
         return
     if window.through_pod(member) and logs.last(window, member, SELF_REMOVED, within=15.0):
         return  # through pods its log is seconds ahead of the member lists

@@ -2,7 +2,7 @@
 
 from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.flags import longest_election_timeout
-from etcdscope.detect.facts.liveness import SILENCE, PortState, port_state, silence
+from etcdscope.detect.facts.liveness import SILENCE, PortState, own_stall, port_state, silence
 from etcdscope.detect.facts.place import place
 from etcdscope.model.logs import SERVER_STARTING, SERVER_STOPPING
 from etcdscope.model.place import STATIC_PODS
@@ -22,6 +22,9 @@ DRAINS = 8.0
 CLOCKS = 2.0
 # An answer that was on its way at the shutdown has arrived within this time.
 LAST_ANSWER = 1.0
+# An agent that is this late may find both ports closed after a graceful shutdown. It needs a few
+# such delays to read the log.
+TOO_LATE, STALLS = 0.2, 5
 
 
 def stops_within(window: Window, member: str) -> float:
@@ -83,6 +86,13 @@ def _signalled(window: Window, member: str, closed: float) -> bool:
     began = max(starts, default=0.0)
     told = (e for e in logs.events(window, member, SERVER_STOPPING) if e.at > began)
     return any(-CLOCKS < closed - event.at < stops_within(window, member) for event in told)
+
+
+def log_may_tell(window: Window, member: str, since: float) -> bool:
+    """Return whether etcdscope was too late to see how it left, and is about to read its log."""
+    stall, log = own_stall(window), window.targets_of(member).get(SourceName.LOGS)
+    unread = log is not None and log.failure is None and log.at < since
+    return unread and stall > TOO_LATE and window.now - since < STALLS * stall
 
 
 def _still_runs(window: Window, member: str, closed: float) -> bool:
