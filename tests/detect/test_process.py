@@ -58,6 +58,13 @@ def beside(m2: Signals, rest: float = 0.002, own: Signals | None = None) -> Wind
             beside(answers(0.4) | {CONNECT_SECONDS: [0.12] * 4}), True, id="the way there is long"
         ),
         pytest.param(
+            beside(
+                answers(0.6) | {CONNECT_SECONDS: [0.14] * 4, STATUS_SECONDS: [0.32, 0.14, 0.17]}
+            ),
+            False,
+            id="a long way has lost a packet",
+        ),
+        pytest.param(
             beside(answers(0.4) | {PORT_STATE: {"client": "refused"}}), False, id="it is gone"
         ),
         pytest.param(

@@ -18,6 +18,8 @@ LATE_SPAN = 5.0
 # With a slow disk half of the Status calls wait for the backend; /debug/vars never does.
 LATE_SHARE = 0.4
 TIMES_OTHERS = 3.0
+# From far away one late answer is a lost packet, and a second one the jitter of the way.
+NO_ACCIDENT = 3
 # If the kernel throttled most periods, half as many late answers suffice. Those of other
 # members do not matter.
 THROTTLED = 0.5
@@ -44,7 +46,9 @@ def answer_times(window: Window, member: str) -> AnswerTimes | None:
     late = sum(1 for t in times if t > LATE) / len(times)
     if way > LATE and status:
         # /debug/vars needs several packets, and for seconds after a lost one several round trips.
-        late = min(late, sum(1 for t in status if t > LATE) / len(status))
+        confirm = sum(1 for t in status if t > LATE)
+        sure = confirm >= NO_ACCIDENT or is_throttled(window, member)
+        late = min(late, confirm / len(status) if sure else 0.0)
     return AnswerTimes(median(times), late, sum(raftvars) / len(raftvars))
 
 
