@@ -73,6 +73,7 @@ PAGES = {
     "two-hosts-fall-silent": ["quorum-lost"],
     "two-thaw-behind-queued-clients": ["quorum-lost"],
     "unseen-member-wins-an-election": ["member-down", "member-unreachable"],
+    "writes-fail-after-heavy-loss": ["link-lossy"],
 }
 
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from etcdscope.detect.causality import SLOW_REQUESTS, WRITES, anywhere, same
 from etcdscope.detect.detector import detector, present
 from etcdscope.detect.facts.cpu import starved
-from etcdscope.detect.facts.disk import ENOUGH, SPAN, busy, eased, lately
+from etcdscope.detect.facts.disk import ENOUGH, SPAN, busy, eased, excused, lately
 from etcdscope.model.finding import Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
@@ -89,7 +89,8 @@ def backend_commit_slow(window: Window, limits: Limits) -> Iterator[Finding]:
         # A disk that has just become slow has more fast fsyncs behind it than slow ones.
         if not eased(window, member, WAL_FSYNC, commit.value / TIMES_WAL):
             continue
-        if not limits.eased and (starved(window, member) or busy(window, member)):
+        waits = busy(window, member) and excused(window, member, BACKEND_COMMIT, limits["warning"])
+        if not limits.eased and (waits or starved(window, member)):
             continue
         if eased(window, member, BACKEND_COMMIT, limits["warning"]):
             continue
@@ -130,9 +131,11 @@ def _slow(
             if phase
             else None,
         ),
-        ruled_out=(
+        ruled_out=present(
             RuledOut("wal-fsync-slow", f"its WAL fsyncs take {duration(wal.value)}"),
-            RuledOut("cpu-starved", "requests that need no disk are fast"),
+            None
+            if busy(window, member)
+            else RuledOut("cpu-starved", "requests that need no disk are fast"),
         ),
         confidence=0.9,
     )

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from itertools import pairwise
 from statistics import median
 
 from etcdscope.detect.causality import (
@@ -16,7 +15,7 @@ from etcdscope.detect.causality import (
     touching,
 )
 from etcdscope.detect.detector import detector, present
-from etcdscope.detect.facts.cpu import from_memory, shows_lack, starved
+from etcdscope.detect.facts.cpu import from_memory, starved
 from etcdscope.detect.facts.disk import (
     ENOUGH,
     SLOW,
@@ -25,9 +24,11 @@ from etcdscope.detect.facts.disk import (
     busy,
     comparable,
     eased,
+    excused,
     just_joined,
     lately,
     newest,
+    slow_since,
 )
 from etcdscope.detect.facts.host import disk_evidence, throttled
 from etcdscope.detect.facts.leader import leader
@@ -45,7 +46,6 @@ from etcdscope.model.finding import (
 )
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
-from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import HOST_VIEW, RAFT_APPLIED, WAL_FSYNC
 from etcdscope.model.window import Quantile, Window
 
@@ -54,9 +54,6 @@ from etcdscope.model.window import Quantile, Window
 TIMES_MEMORY = 8.0
 # A fast fsync: a quarter of the warning limit.
 FAST = 0.025
-# A busy machine excuses slow fsyncs for so many seconds. Then they are reported, unless the lack of
-# CPU is: whatever their cause, writes wait for them.
-EXCUSED = 10.0
 
 
 def _waits_for_cpu(window: Window, member: str, fsync: float) -> bool:
@@ -85,11 +82,7 @@ def _only_its_disk(window: Window, member: str) -> bool:
 
 def _lacks_cpu(window: Window, member: str, fsync: float) -> bool:
     waits = _waits_for_cpu(window, member, fsync) and not _only_its_disk(window, member)
-    return (waits and _excused(window, member)) or starved(window, member)
-
-
-def _excused(window: Window, member: str) -> bool:
-    return shows_lack(window, member) or window.now - _slow_since(window, member, SLOW) < EXCUSED
+    return (waits and excused(window, member, WAL_FSYNC, SLOW)) or starved(window, member)
 
 
 @detector(
@@ -191,7 +184,9 @@ def _slow(
             *disk_evidence(window, member),
         ),
         ruled_out=present(
-            RuledOut("cpu-starved", "requests that need no disk are fast"),
+            None
+            if busy(window, member)
+            else RuledOut("cpu-starved", "requests that need no disk are fast"),
             RuledOut("storage-stalled-together", "the other members' disks are fast")
             if others
             else None,
@@ -280,9 +275,9 @@ def _slow_together(window: Window, limits: Limits) -> Finding | None:
     unsure = not _fast_though_busy(window) and (
         own_stall(window) > BUSY_STALL or any(_waits_for_cpu(window, *one) for one in slow.items())
     )
-    if unsure and not limits.eased and any(_excused(window, m) for m in slow):
+    if unsure and not limits.eased and any(excused(window, m, WAL_FSYNC, SLOW) for m in slow):
         return None
-    begins = [_slow_since(window, m, limits["warning"]) for m in slow]
+    begins = [slow_since(window, m, WAL_FSYNC, limits["warning"]) for m in slow]
     together = max(begins) - min(begins) <= TOGETHER
     names = window.labels(slow)
     return Finding(
@@ -316,18 +311,3 @@ def _medians(window: Window, slow: Mapping[str, float], limit: float) -> tuple[E
         )
         for m, value in slow.items()
     )
-
-
-def _slow_since(window: Window, member: str, limit: float) -> float:
-    """Return since when the mean fsync between two scrapes has been near the limit."""
-    points = window.points(member, WAL_FSYNC)
-    since = window.now
-    for older, newer in reversed(list(pairwise(points))):
-        a, b = older.value, newer.value
-        if not isinstance(a, Histogram) or not isinstance(b, Histogram):
-            break
-        count = b.count - a.count
-        if count > 0 and (b.total - a.total) / count <= limit / 2:
-            break
-        since = older.at
-    return since

@@ -24,6 +24,7 @@ from etcdscope.diagnose.recovery import (
     may_worsen,
     recovers,
     sequel,
+    was_told,
 )
 from etcdscope.diagnose.tracks import (
     NO_DETECTOR,
@@ -130,7 +131,7 @@ def follow(
         ):
             continue  # if it lasts, it becomes the cause of that incident
         resumed = _resumed(kept, group, tracks, now, catalog, context)
-        if resumed is None and (not group.is_found(now) or _was_told(group, ended, catalog)):
+        if resumed is None and (not group.is_found(now) or was_told(group, ended, catalog)):
             continue  # it is left over from an incident that has closed
         one, reported = resumed or _opened(group, tracking.closed, now, catalog, context)
         kept = [*(other for other in kept if other.incident.id != one.incident.id), one]
@@ -145,14 +146,6 @@ def follow(
 
 def _told(one: OpenIncident, catalog: Mapping[str, Detector]) -> list[Key]:
     return [one.cause, *(key for key in one.keys if catalog.get(key[0], NO_DETECTOR).momentary)]
-
-
-def _was_told(group: Group, ended: Mapping[Key, float], catalog: Mapping[str, Detector]) -> bool:
-    """Return whether all that is left is a note of an event, which a closed incident has had."""
-    return not group.lasting(catalog) and all(
-        track.finding.severity is Severity.INFO and track.since < ended.get(key, track.since)
-        for key, track in group.tracks.items()
-    )
 
 
 def _settled(

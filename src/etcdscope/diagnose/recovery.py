@@ -6,6 +6,7 @@ from enum import Enum, auto
 from typing import Final
 
 from etcdscope.detect.causality import KUBERNETES, LINKS, LOSS, SLOW_REQUESTS, WRITES
+from etcdscope.detect.detector import Detector
 from etcdscope.diagnose.causes import FAULTS, SINGLE, TABLE
 from etcdscope.diagnose.tracks import Group, Key, Track
 from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
@@ -40,6 +41,8 @@ RECOVERS_FOR: Final = 30.0
 SURE: Final = 2.0
 # After a short cut, TCP's next retry comes within this time.
 RECONNECTING: Final = 5.0
+# A write that hangs is counted as failed 7 s later, and that shows for 3 s.
+TIMES_OUT: Final = 10.0
 
 
 class Sequel(Enum):
@@ -107,6 +110,18 @@ def sequel(
     goes_on = again or (incident.severity > Severity.INFO and (symptom or found.key in keys))
     changes = goes_on and over_for > SURE and not planned and found.severity > Severity.INFO
     return Sequel.CHANGE if changes else Sequel.NONE
+
+
+def was_told(group: Group, ended: Mapping[Key, float], catalog: Mapping[str, Detector]) -> bool:
+    """Return whether all that is left are events which a closed incident has had.
+
+    ``ended``: when its findings closed. Failures that go on for long afterwards are news.
+    """
+    return not group.lasting(catalog) and all(
+        track.since < ended.get(key, track.since)
+        and (track.finding.severity is Severity.INFO or track.last - ended[key] < TIMES_OUT)
+        for key, track in group.tracks.items()
+    )
 
 
 def may_be_a_repair(incident: Incident, group: Group) -> bool:

@@ -1,7 +1,10 @@
 """Whether a member's fsyncs are slow because of the disk, or because the machine is busy."""
 
-from etcdscope.detect.facts.cpu import LATE, from_memory
+from itertools import pairwise
+
+from etcdscope.detect.facts.cpu import LATE, from_memory, shows_lack
 from etcdscope.detect.facts.member_lists import is_new
+from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import WAL_FSYNC, Signal
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Quantile, Window
@@ -18,6 +21,9 @@ STALLS_FOR = 2.5
 SAME_SCRAPE = 2.0
 # If more answers from memory than this are late, the machine is busy, not the disk.
 BUSY_SHARE = 0.4
+# A busy machine excuses slow writes for so many seconds. Then they are reported, unless the lack of
+# CPU is: whatever their cause, clients wait for them.
+EXCUSED = 10.0
 # Seconds from the first scrape of a new member.
 CATCHES_UP = 7.0
 
@@ -84,3 +90,23 @@ def busy(window: Window, member: str) -> bool:
     """Return whether answers from memory are late as well, so that not only the disk is slow."""
     times = from_memory(window, member)
     return bool(times) and sum(1 for t in times if t > LATE) > BUSY_SHARE * len(times)
+
+
+def excused(window: Window, member: str, signal: Signal, limit: float) -> bool:
+    """Return whether a busy member's slow writes are still put down to its CPU."""
+    brief = window.now - slow_since(window, member, signal, limit) < EXCUSED
+    return brief or shows_lack(window, member)
+
+
+def slow_since(window: Window, member: str, signal: Signal, limit: float) -> float:
+    """Return since when the mean between two scrapes has been near the limit."""
+    since = window.now
+    for older, newer in reversed(list(pairwise(window.points(member, signal)))):
+        a, b = older.value, newer.value
+        if not isinstance(a, Histogram) or not isinstance(b, Histogram):
+            break
+        count = b.count - a.count
+        if count > 0 and (b.total - a.total) / count <= limit / 2:
+            break
+        since = older.at
+    return since
