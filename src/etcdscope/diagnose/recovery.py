@@ -22,7 +22,7 @@ NETWORK: Final = frozenset((*LINKS, "link-saturated", "link-slow", "member-isola
 STORAGE: Final = frozenset(("disk-hung", "storage-stalled-together", "wal-fsync-slow"))
 # What a member shows while it recovers: TCP retries, its log catches up, a long fsync returns.
 RECOVERY: Final = NETWORK | {"wal-fsync-slow"}
-# After a lost quorum the voters return one by one.
+# After a lost quorum the voters return one by one; through pods the last one only shows then.
 ABSENT: Final = frozenset(("member-down", "member-frozen"))
 # What clients do, they do to several members, and a partition cuts off several.
 SHARED: Final = frozenset(
@@ -92,7 +92,7 @@ def sequel(
     again = found.detector == incident.cause and SURE < over_for <= RECOVERS_FOR
     # Over a bad link a member recovers all the time: what it missed comes in bursts.
     kinds = SYMPTOMS | RECOVERY if over_for > 0 or incident.cause in NETWORK else SYMPTOMS
-    kinds |= ABSENT if incident.cause == "quorum-lost" else set()
+    kinds |= ABSENT if incident.cause == "quorum-lost" and found.key not in keys else set()
     # A note, such as that pre-vote is off, may stand for ever: it hides no other trouble.
     disturbs = incident.cause in DISTURBING and (planned or incident.severity > Severity.INFO)
     follows = disturbs and overlap(found.subject, incident.subject)

@@ -1,6 +1,7 @@
 """Whether a member's fsyncs are slow because of the disk, or because the machine is busy."""
 
 from itertools import pairwise
+from statistics import median
 
 from etcdscope.detect.facts.cpu import LATE, from_memory, shows_lack
 from etcdscope.detect.facts.member_lists import is_new
@@ -24,6 +25,8 @@ BUSY_SHARE = 0.4
 # A busy machine excuses slow writes for so many seconds. Then they are reported, unless the lack of
 # CPU is: whatever their cause, clients wait for them.
 EXCUSED = 10.0
+# Writes that take less than this many answers from memory are slow for the same reason.
+ALIKE = 2.0
 # Seconds from the first scrape of a new member.
 CATCHES_UP = 7.0
 
@@ -95,7 +98,9 @@ def busy(window: Window, member: str) -> bool:
 def excused(window: Window, member: str, signal: Signal, limit: float) -> bool:
     """Return whether a busy member's slow writes are still put down to its CPU."""
     brief = window.now - slow_since(window, member, signal, limit) < EXCUSED
-    return brief or shows_lack(window, member)
+    writes, answers = window.mean(member, signal, over=SPAN), from_memory(window, member)
+    alike = bool(writes and answers and writes.value < ALIKE * median(answers))
+    return brief or alike or shows_lack(window, member)
 
 
 def slow_since(window: Window, member: str, signal: Signal, limit: float) -> float:
