@@ -71,6 +71,7 @@ PAGES = {
     "two-elections-in-a-row": ["member-isolated"],
     "two-freeze-far-away": ["quorum-lost"],
     "two-hosts-fall-silent": ["quorum-lost"],
+    "two-start-a-moment-apart": ["quorum-lost"],
     "two-thaw-behind-queued-clients": ["quorum-lost"],
     "unseen-member-wins-an-election": ["member-down", "member-unreachable"],
     "writes-fail-after-heavy-loss": ["link-lossy"],

@@ -42,6 +42,7 @@ from etcdscope.detect.facts.liveness import (
 )
 from etcdscope.detect.facts.nodes import bindings
 from etcdscope.detect.facts.reachability import peer_evidence, peer_reachability
+from etcdscope.detect.facts.recovery import was_silent
 from etcdscope.detect.facts.shutdown import log_may_tell, shut_down_gracefully
 from etcdscope.detect.facts.voters import voters
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Subject
@@ -67,6 +68,8 @@ NEXT_POLL = 0.8
 # If a quorum of hosts is gone, the members that are left show it within so many election timeouts:
 # they time out, and campaign in vain.
 LEADERLESS = 3.0
+# Members that start together answer within so many seconds of each other.
+JUST_BACK = 2.0
 
 
 @detector(
@@ -133,12 +136,14 @@ def _starting(window: Window, member: str) -> Finding:
         confidence=0.9,
         next_test="If this lasts, check its log: it replays its WAL, or it finds no leader.",
         # etcd serves nobody before it knows a leader: the lost quorum is not over yet.
-        aftermath=_few_answer(window),
+        aftermath=_few_answer(window, since=JUST_BACK),
     )
 
 
-def _few_answer(window: Window) -> bool:
-    return sum(window.reachable(m.id) for m in window.voters) < window.quorum
+def _few_answer(window: Window, since: float = 0.0) -> bool:
+    """Return whether no quorum answers, or has answered for so many seconds."""
+    up = [m.id for m in window.voters if window.reachable(m.id)]
+    return sum(not was_silent(window, member, over=since) for member in up) < window.quorum
 
 
 def _refused(window: Window, member: str) -> Iterator[Finding]:
