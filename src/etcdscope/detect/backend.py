@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from etcdscope.detect.causality import SLOW_REQUESTS, WRITES, anywhere, same
 from etcdscope.detect.detector import detector, present
 from etcdscope.detect.facts.cpu import starved
-from etcdscope.detect.facts.disk import ENOUGH, SPAN, busy, eased, excused, lately
+from etcdscope.detect.facts.disk import ENOUGH, SPAN, busy, cpu_ruled_out, eased, excused, lately
 from etcdscope.model.finding import Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
@@ -133,9 +133,7 @@ def _slow(
         ),
         ruled_out=present(
             RuledOut("wal-fsync-slow", f"its WAL fsyncs take {duration(wal.value)}"),
-            None
-            if busy(window, member)
-            else RuledOut("cpu-starved", "requests that need no disk are fast"),
+            cpu_ruled_out(window, member),
         ),
         confidence=0.9,
     )

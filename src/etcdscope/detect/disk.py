@@ -23,6 +23,7 @@ from etcdscope.detect.facts.disk import (
     STALLS_FOR,
     busy,
     comparable,
+    cpu_ruled_out,
     eased,
     excused,
     just_joined,
@@ -184,9 +185,7 @@ def _slow(
             *disk_evidence(window, member),
         ),
         ruled_out=present(
-            None
-            if busy(window, member)
-            else RuledOut("cpu-starved", "requests that need no disk are fast"),
+            cpu_ruled_out(window, member),
             RuledOut("storage-stalled-together", "the other members' disks are fast")
             if others
             else None,

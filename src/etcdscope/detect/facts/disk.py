@@ -5,6 +5,7 @@ from statistics import median
 
 from etcdscope.detect.facts.cpu import LATE, from_memory, shows_lack
 from etcdscope.detect.facts.member_lists import is_new
+from etcdscope.model.finding import RuledOut
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import WAL_FSYNC, Signal
 from etcdscope.model.source import SourceName
@@ -93,6 +94,12 @@ def busy(window: Window, member: str) -> bool:
     """Return whether answers from memory are late as well, so that not only the disk is slow."""
     times = from_memory(window, member)
     return bool(times) and sum(1 for t in times if t > LATE) > BUSY_SHARE * len(times)
+
+
+def cpu_ruled_out(window: Window, member: str) -> RuledOut | None:
+    """Return why a lack of CPU does not explain slow writes; None if the member is busy."""
+    fast = RuledOut("cpu-starved", "requests that need no disk are fast")
+    return None if busy(window, member) else fast
 
 
 def excused(window: Window, member: str, signal: Signal, limit: float) -> bool:
