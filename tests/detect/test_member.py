@@ -19,6 +19,7 @@ from tests.detect.windows import Signals, ago, found, look, timing_out, window
 from etcdscope.detect.member import member_down, member_frozen
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import (
+    ASKED_EVERY,
     CONNECT_SECONDS,
     DISCONNECT,
     LOOP_LAG,
@@ -131,6 +132,20 @@ def test_member_whose_path_is_mended_is_frozen_only_if_a_later_poll_fails(
 
     seen = window({"m2": mended}, away={"m2": timing_out(20.0)}, targets=polls)
 
+    assert bool(found(member_frozen, seen)) == frozen
+
+
+@pytest.mark.parametrize(("kubelet_back", "frozen"), [(2.0, False), (9.0, True)])
+def test_member_of_a_node_that_returns_has_time_for_a_command_in_its_pod(
+    kubelet_back: float, frozen: bool
+) -> None:
+    probes = ago((131.0, "open"), (kubelet_back, "open"), (0.1, "open"))
+    # No command has ended since, and one that times out does not tell its schedule.
+    through_pod: Signals = {ASKED_EVERY: ago((130.0, 3.0)), PORT_STATE: {"client": probes}}
+
+    seen = window({"m2": through_pod}, away={"m2": timing_out(130.0)}, began=200.0)
+
+    assert seen.through_pod(seen.members[1].id)
     assert bool(found(member_frozen, seen)) == frozen
 
 

@@ -51,7 +51,6 @@ from etcdscope.model.logs import SELF_REMOVED
 from etcdscope.model.reading import Failure
 from etcdscope.model.repair import Rejoin
 from etcdscope.model.signal import (
-    ASKED_EVERY,
     MEMBER_LIST,
     OOM_KILLS,
     PORT_STATE,
@@ -59,7 +58,7 @@ from etcdscope.model.signal import (
     STATUS_SECONDS,
 )
 from etcdscope.model.source import FASTEST, SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.window import POD_FRESH, Window
 
 # Failures of the path or the process; a refused certificate or password is neither.
 NO_ANSWER = frozenset({Failure.REFUSED, Failure.TIMEOUT, Failure.UNREACHABLE, Failure.CLOSED})
@@ -339,7 +338,7 @@ def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
 
 def _only_its_pod_is_silent(window: Window, member: str) -> bool:
     """Return whether just an API server on the way may hang; the next command takes another."""
-    every = window.number(member, ASKED_EVERY)
+    every = window.asked_every(member)
     if not every or silence(window, member) > every + NEXT_POLL:
         return False
     return not peer_reachability(window, member, failed_by(window, member)).lost
@@ -366,12 +365,17 @@ def _timed_out(window: Window, member: str) -> bool:
 def _back(window: Window, member: str) -> bool:
     """Return whether the path to its port was cut, and no poll has failed since it is mended."""
     answered = window.answered(member) or window.began
+    polls = [t for source, t in window.targets_of(member).items() if source in FASTEST]
     probes = window.changes(member, PORT_STATE, "client", over=window.now - answered)
+    if window.through_pod(member):  # there a probe that fails leaves no state
+        failed = failed_by(window, member)
+        since = window.points(member, PORT_STATE, "client", over=window.now - failed)
+        cut_off = bool(since) and since[0].at > failed + POD_FRESH and answered > window.began
+        return cut_off and all(poll.at < since[0].at + POD_FRESH for poll in polls)
     for before, cut, mended in reversed([*zip((None, *probes), probes, probes[1:], strict=False)]):
         if before and before.value == PortState.OPEN.value and before.at > answered + SILENCE:
             continue  # it was frozen before, and one probe was lost on a long way
         if (cut.value, mended.value) == (PortState.SILENT.value, PortState.OPEN.value):
-            polls = (t for source, t in window.targets_of(member).items() if source in FASTEST)
             return all(poll.at < mended.at + SILENCE for poll in polls)
     return False
 

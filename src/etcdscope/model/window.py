@@ -177,7 +177,14 @@ class Window:
 
     def through_pod(self, member: str) -> bool:
         """Return whether the member is asked by commands in its pod: seldom, and without probes."""
-        return bool(self.number(member, ASKED_EVERY))
+        return bool(self.asked_every(member))
+
+    def asked_every(self, member: str) -> float:
+        """Return the seconds between two commands that ask the member in its pod; 0 if none does.
+
+        That does not expire, since polls that time out tell nothing of their schedule.
+        """
+        return max(_numbers(self.columns(member, ASKED_EVERY).values[-1:]), default=0.0)
 
     def _polled_within(self, member: str, within: float | None = None) -> float:
         """Return how long any value is fresh where polls are rare: from Prometheus, or a pod."""

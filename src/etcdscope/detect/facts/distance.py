@@ -13,7 +13,7 @@ from statistics import fmean, median
 
 from msgspec import Struct
 
-from etcdscope.model.signal import ASKED_EVERY, CONNECT_SECONDS
+from etcdscope.model.signal import CONNECT_SECONDS
 from etcdscope.model.window import Window, once
 
 # The last 20 s of probes. They stay known while the member is gone.
@@ -60,8 +60,8 @@ def travel_time(window: Window, member: str) -> float:
     Half a millisecond on loopback; 0.25 s over 60 ± 20 ms each way. Where the member is asked
     through its pod it is some seconds, since the next answer comes with the next command.
     """
-    if seldom := window.samples(member, ASKED_EVERY, over=ASKED_EVERY.keep):
-        return seldom[-1].value
+    if seldom := window.asked_every(member):
+        return seldom
     times = window.numbers(member, CONNECT_SECONDS, over=inf)[-PROBES:]
     if not times:
         return 0.0

@@ -175,7 +175,7 @@ class ThroughPods:
         return (
             Paced(StatusSource(clients), COMMAND),
             Paced(MembersSource(clients), MEMBERS),
-            PodPortsSource(self._client, self.pod),
+            Paced(PodPortsSource(self._client, self.pod), PORT),
             *((PodMetricsSource(http, self),) if plain else ()),
         )
 
