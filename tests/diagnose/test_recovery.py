@@ -6,8 +6,15 @@ import pytest
 from tests.diagnose.detectors import CATALOG, CONTEXT, Following, T, detector, finding, lines
 
 from etcdscope.diagnose.flapping import FLAPS, is_again
-from etcdscope.diagnose.incidents import Context, Tracking, follow
-from etcdscope.diagnose.recovery import RECOVERS_FOR, Sequel, as_worsened, last_seen, sequel
+from etcdscope.diagnose.incidents import Tracking, follow
+from etcdscope.diagnose.recovery import (
+    RECONNECTING,
+    RECOVERS_FOR,
+    Sequel,
+    as_worsened,
+    last_seen,
+    sequel,
+)
 from etcdscope.diagnose.tracks import Group, Track
 from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.incident import Incident
@@ -102,7 +109,7 @@ def test_planned_work_takes_up_its_recovery_only() -> None:
 def test_incident_is_recovering_until_its_member_is_well() -> None:
     following = Following()
     following.see(finding("member-down", "a2"), seconds=5)
-    late: Context = replace(CONTEXT, recovering={"a2": "m2 has no leader yet"})
+    late = replace(CONTEXT, recovering={"a2": "m2 has no leader yet"})
 
     for second in range(5, 20):
         following.tracking, events = follow(following.tracking, (), T + second, CATALOG, late)
@@ -232,3 +239,52 @@ def test_escalation_after_the_cause_says_what_is_wrong_now(last: int, said: str)
 def test_lack_of_cpu_that_returns_on_another_member_is_the_same_trouble() -> None:
     assert is_again(found("cpu-starved", M2), incident("cpu-starved", M1))
     assert not is_again(found("member-down", M2), incident("member-down", M1))
+
+
+def after_an_outage(cause: str = "quorum-lost") -> Following:
+    following = Following()
+    following.context = replace(CONTEXT, recovering={"a1": "m1 has no leader yet"})
+    following.see(finding(cause, severity=CRITICAL), seconds=10)
+    following.see(seconds=5)
+    following.context = CONTEXT
+    return following
+
+
+@pytest.mark.parametrize("rush", ["cpu-starved", "backend-commit-slow", "list-storm"])
+def test_the_rush_after_an_outage_pages_nobody(rush: str) -> None:
+    following = after_an_outage()
+
+    for member in ("a1", "a2", "a3"):
+        assert following.see(finding(rush, member), seconds=5) + following.see(seconds=10) == []
+        assert following.tracking.open[0].shown.summary == f"Recovering: {rush} is so"
+    assert following.see(seconds=FLAPS) == ["closed quorum-lost cluster critical"]
+
+
+def test_a_member_that_shows_only_when_the_apiservers_are_back_belongs_to_their_outage() -> None:
+    following = after_an_outage("apiserver-unready")
+    following.context = replace(CONTEXT, recovering={"a1": "m1 has no leader yet"})
+    following.see(seconds=40)
+    following.see(finding("member-down", "a2"), seconds=3)
+
+    assert [one.cause for one in following.incidents] == ["apiserver-unready"]
+
+
+def test_what_outlasts_the_rush_pages_itself() -> None:
+    following = after_an_outage()
+
+    assert following.see(finding("cpu-starved", "a2"), seconds=RECOVERS_FOR) == []
+    assert "opened cpu-starved m2 warning" in following.see(finding("cpu-starved", "a2"), seconds=1)
+
+
+def test_another_fault_after_an_outage_pages_at_once() -> None:
+    assert "opened disk-full m2 warning" in after_an_outage().see(finding("disk-full", "a2"))
+
+
+def test_an_outage_of_all_apiservers_is_not_hidden_by_a_warning_that_is_over() -> None:
+    following = Following()
+    following.see(finding("member-frozen", "a2"), seconds=2)
+    following.see(seconds=0.5)
+
+    told = following.see(finding("apiserver-unready", severity=CRITICAL), seconds=RECONNECTING + 1)
+
+    assert told == ["changed member-frozen m2 critical"]

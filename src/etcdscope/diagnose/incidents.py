@@ -4,21 +4,20 @@ Pure: the same tracks and findings always give the same incidents. An incident's
 finding that opened it; a better cause may be found later.
 """
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-
-from msgspec import structs
 
 from etcdscope.detect.causality import KUBERNETES
 from etcdscope.detect.detector import Detector
-from etcdscope.diagnose.blanks import for_commands, of_subject
 from etcdscope.diagnose.causes import SINGLE, rows
+from etcdscope.diagnose.description import Context, described
 from etcdscope.diagnose.flapping import FLAPS, calm_needed, is_again, is_news, recent, waiting
-from etcdscope.diagnose.ranking import ranked
 from etcdscope.diagnose.recovery import (
     NETWORK,
     Sequel,
     as_worsened,
+    end_of_outage,
+    is_rush,
     last_seen,
     may_be_a_repair,
     may_worsen,
@@ -38,12 +37,10 @@ from etcdscope.diagnose.tracks import (
     moved_to,
     tracked,
 )
-from etcdscope.model.finding import BlindSpot, Finding, Severity
+from etcdscope.model.finding import Finding, Severity
 from etcdscope.model.formatting import elapsed
-from etcdscope.model.incident import Event, EventKind, Incident, Step
+from etcdscope.model.incident import Event, EventKind, Incident
 
-# Returns a runbook with the commands that fit the way in which etcd runs.
-Fit = Callable[[tuple[Step, ...]], tuple[Step, ...]]
 # The severity of an open incident falls after this long without findings as severe.
 CALMED = 30.0
 # A further member that has the same trouble after so many seconds is news to the receivers.
@@ -62,6 +59,7 @@ class OpenIncident:
     restored: bool = False  # from the previous run, and not seen since
     recovers: str = ""  # what is not well yet, although the cause is over
     told: tuple[Key, ...] = ()  # the causes under which it was reported, the latest last
+    outage_ended: float = float("-inf")  # when requests worked again; infinite until they do
 
     @property
     def cause(self) -> Key:
@@ -88,21 +86,6 @@ class Tracking:
     ended: Mapping[Key, float] = field(default_factory=dict)  # when recent incidents closed
     at: float = float("-inf")  # when the detectors last ran
     closed: tuple[Incident, ...] = ()  # those of the last minutes, oldest first
-
-
-@dataclass(frozen=True, slots=True)
-class Context:
-    """What an incident's texts need: cluster, member names, and values for commands."""
-
-    cluster: str
-    names: Mapping[str, str]
-    blanks: Mapping[str, Mapping[str, str]]  # by hex member id; "" for the cluster
-    unseen: tuple[BlindSpot, ...] = ()
-    recovering: Mapping[str, str] = field(default_factory=dict)  # by member: what is not well yet
-    interval: float = 0.0  # seconds between two scrapes, where only Prometheus reads the members
-    # Returns a finding's impact on Kubernetes. It depends on the other fields only.
-    also: Callable[[Finding], str] = field(default=lambda _: "", compare=False)
-    fit: Fit = field(default=lambda steps: steps, compare=False)
 
 
 def follow(
@@ -158,7 +141,9 @@ def _settled(
 ) -> tuple[list[OpenIncident], list[OpenIncident]]:
     """Return the incidents that stay open, and the others. ``lasting``: ids with findings."""
     still_open, closed = [], []
-    for one in kept:
+    for before in kept:
+        own = (tracks[key] for key in before.keys if key in tracks)
+        one = replace(before, outage_ended=end_of_outage(before.outage_ended, own, now))
         known = any(key in tracks for key in one.keys)
         why = recovers(one.incident, context.recovering) if known else ""
         if one.incident.id in lasting:
@@ -167,7 +152,7 @@ def _settled(
             keys = frozenset({one.cause}) if one.calm > FLAPS else one.keys
             still_open.append(replace(one, keys=keys, recovers=waiting(one.incident, one.calm)))
         elif why or now < one.hold_until:
-            still_open.append(replace(one, recovers=why))
+            still_open.append(replace(one, recovers=why or one.recovers))
         else:
             closed.append(one)
     return still_open, closed
@@ -236,6 +221,9 @@ def _resumed(
                 return same, [_event(EventKind.CHANGED, now, one.incident, context)] if news else []
             if what is Sequel.CHANGE and cause == own:
                 return _continued(one, group, now, catalog, context)
+    for one in before:
+        if is_rush(group.root, now - one.outage_ended):
+            return replace(one, recovers=found.summary, hold_until=now + FLAPS), []
     return None
 
 
@@ -299,7 +287,7 @@ def _opened(
         since=min(t.since for t in (group.root, *group.lasting(catalog))),
         opened_at=now,
     )
-    incident = _described(incident, group, catalog, context)
+    incident = described(incident, group, catalog, context)
     calm = calm_needed(root, closed, now)
     one = OpenIncident(incident, group.keys, now + calm, calm, graded=now)
     return one, [_event(EventKind.OPENED, now, incident, context)]
@@ -333,7 +321,7 @@ def _continued(
         confidence=root.confidence,
         severity=severity,
     )
-    incident = _described(incident, group, catalog, context)
+    incident = described(incident, group, catalog, context)
     told = one.told or (one.cause,)
     events = []
     if is_news(group.root, told) or severity != before.severity:
@@ -343,7 +331,7 @@ def _continued(
     graded = graded if severity == before.severity else now
     keys = group.keys | _kept(one, planned=planned)
     same_one = OpenIncident(incident, keys, now + one.calm, one.calm, graded, told=told)
-    return replace(same_one, recovers=group.remains(now)), events
+    return replace(same_one, recovers=group.remains(now), outage_ended=one.outage_ended), events
 
 
 def _kept(one: OpenIncident, *, planned: bool) -> set[Key]:
@@ -353,36 +341,6 @@ def _kept(one: OpenIncident, *, planned: bool) -> set[Key]:
     return {one.cause, *(key for key in one.keys if key[0] in ours)}
 
 
-def _described(
-    incident: Incident, group: Group, catalog: Mapping[str, Detector], context: Context
-) -> Incident:
-    """Return the incident with evidence, effects, alternatives, impact and runbook."""
-    root, detector = group.root.finding, detector_of(group.root, catalog)
-    blanks = of_subject(root.subject, context.blanks)
-    others = [t.finding for t in group.tracks.values() if t.finding.key != root.key]
-    instead = ranked(root, others, context.unseen)
-    in_commands = for_commands(blanks)
-    test = instead.test and structs.replace(
-        instead.test, run=instead.test.run.format_map(in_commands)
-    )
-    return replace(
-        incident,
-        evidence=(*root.evidence, *instead.against),
-        effects=tuple(sorted({f.detector for f in others})),
-        ruled_out=root.ruled_out,
-        next_test=root.next_test or (str(test) if test else ""),
-        alternatives=instead.alternatives,
-        test=test,
-        impact=_impact(detector.impact, context.also(root)),
-        runbook=tuple(
-            Step(step.say.format_map(blanks), step.run.format_map(in_commands))
-            for step in context.fit(detector.runbook)
-        ),
-        # Members that were removed meanwhile keep their names.
-        names={**incident.names, **context.names},
-    )
-
-
 def _closed(one: OpenIncident, now: float, context: Context, note: str) -> Event:
     return _event(EventKind.CLOSED, now, replace(one.incident, closed_at=now, note=note), context)
 
@@ -390,10 +348,3 @@ def _closed(one: OpenIncident, now: float, context: Context, note: str) -> Event
 def _event(kind: EventKind, now: float, incident: Incident, context: Context) -> Event:
     names = {**context.names, **incident.names}
     return Event(kind, now, context.cluster, incident=incident, names=names)
-
-
-def _impact(general: str, measured: str) -> str:
-    """Join both; what a detector says of Kubernetes gives way to what is measured there."""
-    if measured.startswith("In Kubernetes:"):
-        general = general.partition(" In Kubernetes")[0]
-    return " ".join(filter(None, (general, measured)))

@@ -1,8 +1,9 @@
 """One trouble is one incident, from its first sign until everything works again."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from enum import Enum, auto
+from math import inf
 from typing import Final
 
 from etcdscope.detect.causality import KUBERNETES, LINKS, LOSS, SLOW_REQUESTS, WRITES
@@ -24,6 +25,9 @@ STORAGE: Final = frozenset(("disk-hung", "storage-stalled-together", "wal-fsync-
 RECOVERY: Final = NETWORK | {"wal-fsync-slow"}
 # After a lost quorum the voters return one by one; through pods the last one only shows then.
 ABSENT: Final = frozenset(("member-down", "member-frozen"))
+# After an outage nodes boot, and API servers start and list everything, all at once.
+RUSH: Final = ABSENT | SYMPTOMS | {"backend-commit-slow", "cpu-starved", "list-storm"}
+RUSHES_FOR: Final = 90.0
 # What clients do, they do to several members, and a partition cuts off several.
 SHARED: Final = frozenset(
     (
@@ -112,6 +116,27 @@ def sequel(
     return Sequel.CHANGE if changes else Sequel.NONE
 
 
+def end_of_outage(before: float, tracks: Iterable[Track], now: float) -> float:
+    """Return when requests worked again, infinity until they do; ``before``: as last returned.
+
+    ``tracks``: those of one incident. A relapse in the rush after an outage is no new one.
+    """
+    if not any(track.last == now and _is_outage(track.finding) for track in tracks):
+        return min(before, now)
+    return before if 0.0 <= now - before <= RUSHES_FOR else inf
+
+
+def _is_outage(found: Finding) -> bool:
+    stops = found.detector in ("quorum-lost", "apiserver-unready")
+    return stops and found.severity is Severity.CRITICAL
+
+
+def is_rush(track: Track, outage_over_for: float) -> bool:
+    """Return whether a finding belongs to the return of a cluster that served nobody."""
+    passing = track.finding.detector in RUSH and track.last - track.since <= RECOVERS_FOR
+    return passing and 0.0 <= outage_over_for <= RUSHES_FOR
+
+
 def was_told(group: Group, ended: Mapping[Key, float], catalog: Mapping[str, Detector]) -> bool:
     """Return whether all that is left are events which a closed incident has had.
 
@@ -139,11 +164,12 @@ def may_worsen(cause: Track, effect: Track, now: float) -> bool:
     """Return whether an effect may raise the severity of the open incident of its cause.
 
     Once the cause is over, counters of requests describe the past, and a member that returns may
-    force an election. Only what raft still shows after that is worse than before.
+    force an election. Only what raft or the API servers still show after that is worse than before.
     """
     if cause.last == now and not cause.finding.aftermath:
         return True
-    return effect.finding.detector in LOSS and effect.last - effect.since >= RECONNECTING
+    state = effect.finding.detector in LOSS or (effect.last == now and _is_outage(effect.finding))
+    return state and effect.last - effect.since >= RECONNECTING
 
 
 def as_worsened(incident: Incident, group: Group) -> Incident:

@@ -17,8 +17,9 @@ from etcdscope.detect.polling import (
 from etcdscope.detect.runner import judge
 from etcdscope.detect.scrape_catalog import from_scrapes
 from etcdscope.diagnose.blanks import blanks
+from etcdscope.diagnose.description import Context
 from etcdscope.diagnose.impact import in_kubernetes
-from etcdscope.diagnose.incidents import Context, OpenIncident, Tracking, follow
+from etcdscope.diagnose.incidents import OpenIncident, Tracking, follow
 from etcdscope.diagnose.persist import persist
 from etcdscope.diagnose.unobserved import awaiting_poll, unobserved
 from etcdscope.diagnose.verdict import cluster_id, just_silent, unpolled, verdict

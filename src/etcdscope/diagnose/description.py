@@ -1,0 +1,68 @@
+"""What an incident tells its reader: evidence, effects, alternatives, impact and runbook."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
+
+from msgspec import structs
+
+from etcdscope.detect.detector import Detector
+from etcdscope.diagnose.blanks import for_commands, of_subject
+from etcdscope.diagnose.ranking import ranked
+from etcdscope.diagnose.tracks import Group, detector_of
+from etcdscope.model.finding import BlindSpot, Finding
+from etcdscope.model.incident import Incident, Step
+
+# Returns a runbook with the commands that fit the way in which etcd runs.
+Fit = Callable[[tuple[Step, ...]], tuple[Step, ...]]
+
+
+@dataclass(frozen=True, slots=True)
+class Context:
+    """What an incident's texts need: cluster, member names, and values for commands."""
+
+    cluster: str
+    names: Mapping[str, str]
+    blanks: Mapping[str, Mapping[str, str]]  # by hex member id; "" for the cluster
+    unseen: tuple[BlindSpot, ...] = ()
+    recovering: Mapping[str, str] = field(default_factory=dict)  # by member: what is not well yet
+    interval: float = 0.0  # seconds between two scrapes, where only Prometheus reads the members
+    # Returns a finding's impact on Kubernetes. It depends on the other fields only.
+    also: Callable[[Finding], str] = field(default=lambda _: "", compare=False)
+    fit: Fit = field(default=lambda steps: steps, compare=False)
+
+
+def described(
+    incident: Incident, group: Group, catalog: Mapping[str, Detector], context: Context
+) -> Incident:
+    """Return the incident with evidence, effects, alternatives, impact and runbook."""
+    root, detector = group.root.finding, detector_of(group.root, catalog)
+    blanks = of_subject(root.subject, context.blanks)
+    others = [t.finding for t in group.tracks.values() if t.finding.key != root.key]
+    instead = ranked(root, others, context.unseen)
+    in_commands = for_commands(blanks)
+    test = instead.test and structs.replace(
+        instead.test, run=instead.test.run.format_map(in_commands)
+    )
+    return replace(
+        incident,
+        evidence=(*root.evidence, *instead.against),
+        effects=tuple(sorted({f.detector for f in others})),
+        ruled_out=root.ruled_out,
+        next_test=root.next_test or (str(test) if test else ""),
+        alternatives=instead.alternatives,
+        test=test,
+        impact=_impact(detector.impact, context.also(root)),
+        runbook=tuple(
+            Step(step.say.format_map(blanks), step.run.format_map(in_commands))
+            for step in context.fit(detector.runbook)
+        ),
+        # Members that were removed meanwhile keep their names.
+        names={**incident.names, **context.names},
+    )
+
+
+def _impact(general: str, measured: str) -> str:
+    """Join both; what a detector says of Kubernetes gives way to what is measured there."""
+    if measured.startswith("In Kubernetes:"):
+        general = general.partition(" In Kubernetes")[0]
+    return " ".join(filter(None, (general, measured)))
