@@ -44,11 +44,15 @@ check: $(VENV)/dev ## format, lint, types, import rules, unit tests; no network
 	$(BIN)/ruff check .
 	$(BIN)/lint-imports
 	$(BIN)/mypy & types=$$! # it has one thread, and the tests leave it some time
-	$(BIN)/python -m pytest -q -m "not system" $(LANES)
+	$(BIN)/python -m pytest -q -m "not system and not replay" $(LANES)
 	wait $$types
 
+.PHONY: replays
+replays: $(VENV)/dev ## all scenarios and recorded incidents; after a change in model, detect or diagnose
+	$(BIN)/python -m pytest -q -m "replay and not system" $(LANES)
+
 .PHONY: test
-test: check browser ## check, then the tests that run processes, break a real etcd or look at the page
+test: check replays browser ## check and replays, then the tests that run processes, break a real etcd or look at the page
 	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS)
 	$(BIN)/python -m pytest -q -m system $(SYSTEM_LANES) ||
 	  { [ $$? = 1 ] && $(BIN)/python -m pytest -q -m system --last-failed; }

@@ -13,6 +13,8 @@ from etcdscope.diagnose.step import State, step
 from etcdscope.model.finding import Severity
 from etcdscope.store.recording import open_recording
 
+pytestmark = pytest.mark.replay
+
 RECORDED = Path(__file__).parents[1] / "recorded" / "incidents"
 # For each incident that pages, its causes in turn.
 PAGES = {

@@ -25,6 +25,8 @@ from etcdscope.detect.raft import read_index_slow, snapshot_storm
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import EventKind
 
+pytestmark = pytest.mark.replay
+
 NAMES = {"a1": "m1", "a2": "m2", "a3": "m3", "a4": "m4"}
 
 

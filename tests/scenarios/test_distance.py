@@ -8,6 +8,8 @@ import pytest
 from tests.scenarios.replay import told
 from tests.scenarios.story import parse
 
+pytestmark = pytest.mark.replay
+
 # 60 ± 20 ms each way, as `etcdscope lab up --distance 60+20 --loss 1` has it.
 FAR = "  0s  all far=120ms varies=40ms loss=1%"
 FEW_ROUND_TRIPS = 1.0

@@ -13,6 +13,8 @@ from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity
 from etcdscope.model.incident import EventKind
 from etcdscope.model.window import Window
 
+pytestmark = pytest.mark.replay
+
 
 @pytest.mark.parametrize(
     ("cause", "well", "over", "under"),

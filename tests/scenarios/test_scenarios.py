@@ -6,6 +6,8 @@ import pytest
 from tests.scenarios.replay import told
 from tests.scenarios.story import RULE, read
 
+pytestmark = pytest.mark.replay
+
 STORIES = sorted(Path(__file__).parent.glob("*.txt"))
 
 

@@ -11,6 +11,8 @@ from tests.scenarios.story import read
 from etcdscope.model.incident import EventKind, Level
 from etcdscope.sources.prometheus.history import Span
 
+pytestmark = pytest.mark.replay
+
 
 @pytest.mark.parametrize("name", ["scraped-leader-killed", "scraped-rolling-restart"])
 def test_the_past_has_the_incidents_that_were_seen_live(name: str) -> None:
