@@ -73,6 +73,7 @@ PAGES = {
     "slow-disks-where-etcdscope-is-late": ["storage-stalled-together"],
     "slow-link-outlasts-our-reads": ["link-slow"],
     "started-with-another-token": ["cluster-id-mixed"],
+    "stranger-left-lines-in-a-peers-log": ["member-unreachable"],
     "thin-link-pauses-at-first": ["link-saturated"],
     "thin-link-slows-reads": ["link-saturated"],
     "two-elections-in-a-row": ["member-isolated"],

@@ -9,7 +9,7 @@ from etcdscope.detect.facts import logs
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import ago
 from etcdscope.model.incident import Step
-from etcdscope.model.logs import CLUSTER_ID_MISMATCH
+from etcdscope.model.logs import CLUSTER_ID_MISMATCH, SERVER_READY, SERVER_STARTING
 from etcdscope.model.persisted import IdentityChange
 from etcdscope.model.repair import Rejoin
 from etcdscope.model.signal import (
@@ -350,7 +350,7 @@ def _strangers(window: Window) -> Iterator[Finding]:
             return
     for writer in logs.writers(window):
         refused = logs.last(window, writer, CLUSTER_ID_MISMATCH, within=REFUSED_WITHIN)
-        if refused is None or window.reachable(writer):
+        if refused is None or window.reachable(writer) or _has_served(window, writer, refused.at):
             continue
         if window.points(writer, CLUSTER_ID) and writer not in window.endpoints.values():
             continue  # another member has its URL now
@@ -365,3 +365,10 @@ def _strangers(window: Window) -> Iterator[Finding]:
             (logs.witness(window, writer, refused),),
             confidence=0.95,
         )
+
+
+def _has_served(window: Window, writer: str, refused: float) -> bool:
+    """Return whether the process that logged a refusal has served clients: both sides log it."""
+    ready, started = (logs.last(window, writer, kind) for kind in (SERVER_READY, SERVER_STARTING))
+    served = max(window.answered(writer) or 0.0, ready.at if ready else 0.0)
+    return served > 0 and not (started and served < started.at < refused)
