@@ -296,9 +296,11 @@ def test_overdue_response_polls_all_others_at_once() -> None:
     assert ports.times() == [0.0, pytest.approx(20.5 + OVERDUE + APPLIED, abs=0.05)]
 
 
-@pytest.mark.parametrize("at", [20.2, 21.2, 22.2])
-def test_member_is_judged_as_soon_as_its_silence_counts(at: float) -> None:
-    status, raft = Fake(gives=listed("a1")), Fake(SourceName.RAFTVARS, gives=raft_status())
+@pytest.mark.parametrize("takes", [0.01, 0.07, 0.13, 0.19])
+@pytest.mark.parametrize("at", [20.2, 21.2])
+def test_member_is_judged_as_soon_as_its_silence_counts(at: float, takes: float) -> None:
+    status = Fake(gives=listed("a1"))
+    raft = Fake(SourceName.RAFTVARS, gives=raft_status(), takes=takes)
     watching = Watch(status, raft)
 
     def freeze() -> None:
@@ -307,7 +309,7 @@ def test_member_is_judged_as_soon_as_its_silence_counts(at: float) -> None:
     _run(watching, (at, freeze), (at + 3.0, None))
     silent = (watching.engine.state.window.answered("a1") or 0.0) + SILENCE
 
-    assert any(silent < e.now < silent + TICK for e in watching.evaluations)
+    assert any(silent < e.now < silent + 0.05 for e in watching.evaluations)
 
 
 # --- a calm cluster ------------------------------------------------------------------------------

@@ -24,7 +24,7 @@ from etcdscope.sources.discover import choose_from
 
 log = logging.getLogger(__name__)
 
-# The shortest time between two evaluations.
+# The shortest time between two evaluations, unless a silence begins to count.
 TICK = 0.25
 # Seconds without a response, beyond the target's usual time, after which all targets are polled.
 OVERDUE = 0.25
@@ -134,7 +134,7 @@ class Engine:
                     self._update_polls(group)
 
     async def _next_evaluation(self) -> None:
-        """Wait for news, a tick at least; without news detectors run seldom."""
+        """Wait for news, or for a silence to count; without either, detectors run seldom."""
         # `check` ticks faster for its first answers; later that would take the CPU from the polls.
         window = self.state.window
         earliest = self._clock.now() + max(self._tick, min((window.now - window.began) / 8, TICK))
@@ -142,7 +142,10 @@ class Engine:
         if self.state.fast_polling:  # or a late agent would see trouble, and so get later still
             rest *= (self._stretch - 1.0) / (LONGEST_STRETCH - 1.0)
         if self._fast.is_set:  # a silence brings no reading that would be news
-            rest = min(rest, falls_silent_at(window) + JUST_AFTER - earliest)
+            silent = max(falls_silent_at(window), self._clock.now()) + JUST_AFTER
+            if self._stretch == 1.0:  # a late agent would put that moment off again and again
+                earliest = min(earliest, silent)
+            rest = min(rest, silent - earliest)
         if rest <= 0.0:
             await self._clock.sleep(earliest - self._clock.now())
         elif await self._news.wait(latest := earliest + rest):
