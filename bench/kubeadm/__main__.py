@@ -2,6 +2,7 @@
 
     python -m bench.kubeadm                      # all rows: 45 minutes, as root
     python -m bench.kubeadm rolling-restart two-frozen
+    python -m bench.kubeadm --observers kubeconfig   # where three of them overload the machine
 
 Exits with 1 if planned work pages, or a fault does not page exactly once and by name.
 """
@@ -16,18 +17,18 @@ from pathlib import Path
 
 from bench.kubeadm.cluster import kubeadm_cluster
 from bench.kubeadm.rows import ROWS, Row
-from bench.kubeadm.trial import observers, trial
+from bench.kubeadm.trial import OBSERVERS, observers, trial
 from etcdscope_lab.spec import LabError
 
 
-async def measure(rows: Sequence[Row], folder: Path, out: Path) -> bool:
+async def measure(rows: Sequence[Row], names: Sequence[str], folder: Path, out: Path) -> bool:
     """Print a line of a table for each row; return whether all were right."""
     task = asyncio.current_task()
     assert task is not None
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
     print("setting up three nodes, which takes five minutes", file=sys.stderr)
     right = True
-    async with kubeadm_cluster(folder) as cluster, observers(cluster, out) as watching:
+    async with kubeadm_cluster(folder) as cluster, observers(cluster, names, out) as watching:
         print(f"| | {' | '.join(watching)} |\n|---|{'---|' * len(watching)}", flush=True)
         for row in rows:
             outcomes = (await trial(cluster, row, watching)).values()
@@ -43,6 +44,7 @@ def main() -> int:
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
     parser.add_argument("rows", nargs="*", help=f"of {', '.join(known)}")
     parser.add_argument("--out", type=Path, default="build/kubeadm", help="for the recordings")
+    parser.add_argument("--observers", nargs="+", choices=OBSERVERS, default=OBSERVERS)
     given = parser.parse_args()
     if unknown := set(given.rows) - set(known):
         parser.error(f"no such row: {', '.join(sorted(unknown))}")
@@ -51,11 +53,12 @@ def main() -> int:
     # In memory: three nodes on one disk would slow each other down.
     with tempfile.TemporaryDirectory(prefix="etcdscope-kubeadm-", dir="/dev/shm") as folder:
         try:
-            return 0 if asyncio.run(measure(rows, Path(folder), given.out.resolve())) else 1
+            right = asyncio.run(measure(rows, given.observers, Path(folder), given.out.resolve()))
         except LabError as error:
             parser.exit(2, f"{error}\n")
         except (KeyboardInterrupt, asyncio.CancelledError):
             return 130
+    return 0 if right else 1
 
 
 if __name__ == "__main__":

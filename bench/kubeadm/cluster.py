@@ -19,6 +19,9 @@ from etcdscope_lab.spec import Distance, LabError
 SERVERS: Final = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 NEEDED: Final = (*SERVERS, "kubeadm", "kubelet", "containerd", "ctr", "runc", "haproxy", "curl")
 BALANCER: Final = 10  # its place in the network
+# A kubelet gives its pods the weight of all its cores; here they would have that of one process.
+PODS_WEIGHT: Final = Path("/sys/fs/cgroup/cpu/k8s.io/cpu.shares")
+CORES: Final = 2  # the fewest that kubeadm accepts
 CONTAINERD: Final = f"""version = 2
 disabled_plugins = ["io.containerd.internal.v1.opt"]
 [plugins."io.containerd.grpc.v1.cri"]
@@ -162,6 +165,9 @@ async def kubeadm_cluster(folder: Path, etcd: str = "3.5") -> AsyncIterator[Clus
             await node.power_on()
             await node.shell(f"for i in {folder}/*.tar; do ctr -n k8s.io images import $i; done")
         await _init(nodes[0], *versions)
+        if PODS_WEIGHT.exists():
+            stack.callback(PODS_WEIGHT.write_text, PODS_WEIGHT.read_text())
+            PODS_WEIGHT.write_text(str(1024 * CORES * len(nodes)))
         await nodes[0].shell(f"cp -r /etc/kubernetes/{{admin.conf,pki}} {folder}")
         cluster = Cluster(nodes, folder)
         for node in nodes[1:]:

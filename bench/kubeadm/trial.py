@@ -1,4 +1,4 @@
-"""One row beside three running `etcdscope watch`, and what each of them paged."""
+"""One row beside some running `etcdscope watch`, and what each of them paged."""
 
 import asyncio
 import time
@@ -15,6 +15,7 @@ from bench.kubeadm.cluster import Cluster
 from bench.kubeadm.rows import Row
 from bench.watcher import watching
 
+OBSERVERS: Final = ("kubeconfig", "certificate", "node")
 WARM_UP_S: Final = 20
 # An API server counts a request that hung when it ends, up to a minute later.
 RECOVERY_S: Final = 75
@@ -45,7 +46,9 @@ class Outcome:
 
 
 @asynccontextmanager
-async def observers(cluster: Cluster, out: Path) -> AsyncIterator[Mapping[str, Etcdscope]]:
+async def observers(
+    cluster: Cluster, names: Sequence[str], out: Path
+) -> AsyncIterator[Mapping[str, Etcdscope]]:
     """Watch with a kubeconfig alone, with a certificate too, and without flags on the last node."""
     node = cluster.nodes[-1]
     kubeconfig = ("--kubeconfig", str(cluster.kubeconfig))
@@ -56,7 +59,8 @@ async def observers(cluster: Cluster, out: Path) -> AsyncIterator[Mapping[str, E
     }
     async with AsyncExitStack() as stack:
         running = {}
-        for name, (inside, flags) in ways.items():
+        for name in names:
+            inside, flags = ways[name]
             record = ("--record", str(out / f"{name}.rec"))
             watcher = await stack.enter_async_context(watching(*flags, *record, inside=inside))
             running[name] = Etcdscope(watcher)
