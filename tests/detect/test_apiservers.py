@@ -22,6 +22,7 @@ from etcdscope.model.signal_kubernetes import (
     KUBE_PODS,
     KUBERNETES,
 )
+from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
 
 READY, DOWN = Health(True), "down"
@@ -101,6 +102,17 @@ WELL = since(0, READY)
 )
 def test_api_servers_that_are_not_ready(seen: Window, finds: list[tuple[str, str]]) -> None:
     assert found(apiserver_unready, seen) == finds
+
+
+@pytest.mark.parametrize(("failure", "outage"), [(Failure.TIMEOUT, True), (Failure.CLOSED, False)])
+def test_one_timeout_of_the_other_leaves_no_api_server(failure: Failure, outage: bool) -> None:
+    seen = servers(a=since(2, BY_ETCD), b=DOWN)
+    key = SourceName.APISERVER, at("b")
+    once = replace(seen.targets[key], failure=failure, failures=1, since=NOW)
+
+    finds = found(apiserver_unready, replace(seen, targets={**seen.targets, key: once}))
+
+    assert finds == [("a", "critical")] * outage
 
 
 def test_api_servers_that_were_not_asked_yet_may_be_ready() -> None:

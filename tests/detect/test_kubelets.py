@@ -3,6 +3,7 @@
 from dataclasses import dataclass, replace
 
 import pytest
+from tests.detect.test_apiservers import at, writes
 from tests.detect.windows import NOW, ago, found, look, window
 
 from etcdscope.detect.kubelets import node_leases_stale, node_not_ready
@@ -77,6 +78,24 @@ ALL, ONE = [("cluster", "critical")], [("w1", "warning")]
 )
 def test_leases_that_stop(expected: Case, finds: list[tuple[str, str]]) -> None:
     assert found(node_leases_stale, expected.window()) == finds
+
+
+@pytest.mark.parametrize(
+    ("state", "said"),
+    [
+        (Health(True), "the kubelets stopped"),
+        (Health(False, ("etcd",)), "the control plane stalls"),
+        (None, "as far as etcdscope sees"),
+    ],
+)
+def test_writes_from_before_the_stall_blame_no_kubelet(state: Health | None, said: str) -> None:
+    before = writes(a=(0, 0, 0))
+    stall = Case(quiet=25, asked="no answer").window()
+    health = window({at("a"): {APISERVER_HEALTH: state}}).series if state else {}
+
+    (one,) = node_leases_stale(replace(before, series={**before.series, **stall.series, **health}))
+
+    assert said in one.summary
 
 
 def test_many_that_count_as_ready_are_named_up_to_ten() -> None:

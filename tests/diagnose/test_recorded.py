@@ -79,8 +79,10 @@ PAGES = {
     "two-elections-in-a-row": ["member-isolated"],
     "two-freeze-far-away": ["quorum-lost"],
     "two-hosts-fall-silent": ["quorum-lost"],
+    "two-nodes-take-all-apiservers-along": ["apiserver-unready"],
     "two-start-a-moment-apart": ["quorum-lost"],
     "two-thaw-behind-queued-clients": ["quorum-lost"],
+    "unready-node-loses-its-power": ["member-down"],
     "unseen-member-wins-an-election": ["member-down", "member-unreachable"],
     "writes-fail-after-heavy-loss": ["link-lossy"],
 }

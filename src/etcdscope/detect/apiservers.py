@@ -29,6 +29,7 @@ from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut
 from etcdscope.model.formatting import duration, listed
 from etcdscope.model.incident import Step
 from etcdscope.model.kubernetes import APISERVER, Health
+from etcdscope.model.reading import Failure
 from etcdscope.model.signal import BACKEND_COMMIT, LINEARIZABLE_SECONDS, WAL_FSYNC
 from etcdscope.model.signal_kubernetes import (
     APISERVER_DB_BYTES,
@@ -128,7 +129,8 @@ def _unready(window: Window, endpoint: str) -> tuple[float, str, bool] | None:
     fresh = window.last(endpoint, APISERVER_HEALTH)
     if target.failure and target.failure not in DENIED and (not fresh or fresh.at < target.at):
         why = str(target.detail or target.failure).rstrip(".")
-        return (target.since, f"does not answer: {why}", False) if target.failures > 1 else None
+        sure = target.failures > 1 or target.failure is Failure.TIMEOUT  # which takes many seconds
+        return (target.since, f"does not answer: {why}", False) if sure else None
     if state is None or state.ready:
         return None
     since, by_etcd = target.at, fails_etcd(state)

@@ -103,10 +103,11 @@ def _together(leases: Leases, quiet: float, watched: bool, asked: str | None, li
 def _all(window: Window, leases: Leases, quiet: float, asked: str | None, limit: float) -> Finding:
     read = "a lease that etcdscope read directly is as old" if asked == "same" else asked or ""
     stalls, ruled_out = _blamed(window)
+    unread = "" if asked in ("same", None) else ", as far as etcdscope sees: it cannot read them"
     return Finding(
         CLUSTER,
         Severity.CRITICAL,
-        f"None of {leases.total} node leases was renewed for {elapsed(quiet)}{stalls}"
+        f"None of {leases.total} node leases was renewed for {elapsed(quiet)}{stalls or unread}"
         if quiet > limit
         else f"{leases.expired} of {leases.total} node leases expired together{stalls}",
         (
@@ -121,7 +122,9 @@ def _all(window: Window, leases: Leases, quiet: float, asked: str | None, limit:
 def _blamed(window: Window) -> tuple[str, tuple[RuledOut, ...]]:
     """Return who stalls, and who does not, by the other writes through the API servers."""
     ends = apiservers(window)
-    shares = [found.share for e in ends if (found := failing_share(window, e))]
+    # The writes of one that is not ready any more were counted before the stall.
+    ready = [e for e in ends if (state := health(window, e)) and state.ready]
+    shares = [found.share for e in ready if (found := failing_share(window, e))]
     if shares and min(shares) < ACCEPTED:
         ruled_out = RuledOut("a stalled control plane", "the API servers accept other writes")
         return ": the kubelets stopped, or cannot reach the API servers", (ruled_out,)

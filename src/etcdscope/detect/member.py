@@ -48,7 +48,7 @@ from etcdscope.detect.facts.voters import voters
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.logs import SELF_REMOVED
-from etcdscope.model.reading import Failure
+from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.repair import Rejoin
 from etcdscope.model.signal import (
     MEMBER_LIST,
@@ -243,12 +243,15 @@ def _node_gone(window: Window, member: str) -> Iterator[Finding]:
     if not kubelet or kubelet.failure not in NO_ANSWER or (kubelet.last_ok or 0.0) > since:
         return
     peers = peer_reachability(window, member, since)
-    if peers.reached or not peers.lost or _apiserver_answers(window, member, since):
+    beside = _apiservers_beside(window, member)
+    # If its node runs, the kubelet only waits for an API server without etcd.
+    if peers.reached or not peers.lost or any((poll.last_ok or 0.0) > since for poll in beside):
         return
+    state = "down" if all(poll.failure for poll in beside) else "down or frozen"
     yield Finding(
         Subject.member(member),
         loss_severity(window),
-        f"{window.label(member)} is down: its peers lost it, and its kubelet does not answer",
+        f"{window.label(member)} is {state}: its peers lost it, and its kubelet does not answer",
         (
             window.evidence(member, PORT_STATE, "unknown", name="client_port", says=kubelet.detail),
             *peer_evidence(window, member, peers.lost, reached=False),
@@ -259,11 +262,10 @@ def _node_gone(window: Window, member: str) -> Iterator[Finding]:
     )
 
 
-def _apiserver_answers(window: Window, member: str, since: float) -> bool:
-    """Return whether its node runs: then its kubelet only waits for an API server without etcd."""
+def _apiservers_beside(window: Window, member: str) -> list[TargetHealth]:
+    """Return the polls of the API server on its node."""
     nodes = (one.node.name for one in bindings(window) if one.node and one.member.id == member)
-    polls = (poll for node in nodes if (poll := on_node(window, node)))
-    return any((poll.last_ok or 0.0) > since for poll in polls)
+    return [poll for node in nodes if (poll := on_node(window, node))]
 
 
 @detector(

@@ -120,7 +120,7 @@ def follow(
         one, reported = resumed or _opened(group, tracking.closed, now, catalog, context)
         kept = [*(other for other in kept if other.incident.id != one.incident.id), one]
         lasting.add(one.incident.id)
-        begun.extend(reported)
+        begun += [event for event in reported if event not in begun]
     still_open, closed = _settled(kept, lasting, tracks, now, context)
     ended |= {key: now for one in closed for key in _told(one, catalog)}
     events += [_closed(one, now, context, _ending(one, tracks, now)) for one in closed]
@@ -170,7 +170,8 @@ def _matched(
     kept: list[OpenIncident] = []
     events: list[Event] = []
     taken: dict[int, str] = {}
-    for one in before:
+    # Of two with the same cause the one that has paged goes on.
+    for one in sorted(before, key=lambda one: one.incident.severity is Severity.INFO):
         index = _match(one, groups, tracks, now)
         if index is None:
             kept.append(one)

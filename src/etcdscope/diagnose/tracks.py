@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from etcdscope.detect.detector import Detector
 from etcdscope.diagnose.causes import SINGLE, Explanation, meet, rows
-from etcdscope.model.finding import Finding, Subject
+from etcdscope.model.finding import Finding, Severity, Subject
 
 Key = tuple[str, Subject]
 # A finding that was last seen so long ago explains nothing any more.
@@ -27,7 +27,8 @@ class Track:
     ``holds``: it counts as present for this many seconds after it was last seen. ``observed``: when
     it was last found; ``last`` is later while its source is blind, 0 for never since the restart.
     ``interval``: seconds between two scrapes, where only Prometheus reads the members: cause and
-    effect may be seen two scrapes apart.
+    effect may be seen two scrapes apart. ``noted``: when it was last a mere note; what it has
+    become since may have a younger cause.
     """
 
     finding: Finding
@@ -36,6 +37,7 @@ class Track:
     holds: float
     observed: float = 0.0
     interval: float = 0.0
+    noted: float = 0.0
 
     def present(self, now: float) -> bool:
         return now - self.last <= self.holds
@@ -97,7 +99,8 @@ def tracked(
         # The evaluations of a late agent may be further apart than a finding holds.
         stood = finding.key in tracks and tracks[finding.key].last == previous
         since = before.since if before and (before.present(now) or stood) else now
-        new[finding.key] = Track(finding, since, now, holds, now, interval)
+        noted = now if finding.severity is Severity.INFO else before.noted if before else 0.0
+        new[finding.key] = Track(finding, since, now, holds, now, interval, noted)
     for finding in unobserved:
         old = tracks.get(finding.key)
         new[finding.key] = replace(new[finding.key], observed=old.observed if old else 0.0)
@@ -208,9 +211,10 @@ def explains(cause: Track, effect: Track, now: float) -> bool:
 
 def _applies(row: Explanation, cause: Track, effect: Track, now: float) -> bool:
     apart = 2 * cause.interval
+    worsened = effect.noted if effect.finding.severity > Severity.INFO else 0.0
     return (
         now - cause.last <= row.within + apart
-        and effect.since >= cause.since - row.before - apart
+        and max(effect.since, worsened) >= cause.since - row.before - apart
         and effect.last - effect.since <= row.lasting
         and (row.afterwards or effect.since <= cause.last + max(MOMENT, cause.holds))
         and meet(row.where, cause.finding, effect.finding)
