@@ -182,7 +182,8 @@ def _matched(
             same, changed = _continued(one, groups[index], now, catalog, context)
             kept.append(same)
             events.extend(changed)
-    return kept, events, taken
+    order = [one.incident.id for one in before]
+    return sorted(kept, key=lambda one: order.index(one.incident.id)), events, taken
 
 
 def _resumed(
@@ -214,18 +215,25 @@ def _resumed(
                 then, one.keys, found, over_for=over_for, planned=planned, interval=context.interval
             )
             if what is Sequel.SYMPTOM:
-                over = own not in tracks or not tracks[own].present(now)
-                keys = one.keys | {found.key} if found.detector == own[0] else one.keys
-                same = replace(one, keys=keys, recovers=found.summary if over else one.recovers)
-                spreads = found.detector in SINGLE and keys != one.keys
-                news = spreads and now - one.incident.opened_at > TOGETHER
-                return same, [_event(EventKind.CHANGED, now, one.incident, context)] if news else []
+                return _with_symptom(one, found, tracks, now, context)
             if what is Sequel.CHANGE and cause == own:
                 return _continued(one, group, now, catalog, context)
     for one in before:
-        if is_rush(group.root, now - one.outage_ended):
-            return replace(one, recovers=found.summary, hold_until=now + FLAPS), []
+        if is_rush(group.root, now - one.outage_ended) and found.severity <= one.incident.severity:
+            until = max(one.hold_until, now + FLAPS)
+            return replace(one, recovers=found.summary, hold_until=until), []
     return None
+
+
+def _with_symptom(
+    one: OpenIncident, found: Finding, tracks: Mapping[Key, Track], now: float, context: Context
+) -> tuple[OpenIncident, list[Event]]:
+    over = one.cause not in tracks or not tracks[one.cause].present(now)
+    keys = one.keys | {found.key} if found.detector == one.incident.cause else one.keys
+    same = replace(one, keys=keys, recovers=found.summary if over else one.recovers)
+    spreads = found.detector in SINGLE and keys != one.keys
+    news = spreads and now - one.incident.opened_at > TOGETHER
+    return same, [_event(EventKind.CHANGED, now, one.incident, context)] if news else []
 
 
 def _ending(one: OpenIncident, tracks: Mapping[Key, Track], now: float) -> str:

@@ -180,10 +180,7 @@ class Window:
         return bool(self.asked_every(member))
 
     def asked_every(self, member: str) -> float:
-        """Return the seconds between two commands that ask the member in its pod; 0 if none does.
-
-        That does not expire, since polls that time out tell nothing of their schedule.
-        """
+        """Return the seconds between two commands in its pod, however old; 0 if there are none."""
         return max(_numbers(self.columns(member, ASKED_EVERY).values[-1:]), default=0.0)
 
     def _polled_within(self, member: str, within: float | None = None) -> float:
