@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from etcdscope.model.formatting import listed, size
+from etcdscope.model.formatting import count, listed, size
 from etcdscope.paste import measures, settings
 from etcdscope.paste.evidence import PastedText
 
@@ -52,6 +52,8 @@ _ADDING: Final = re.compile(r"Adding member ([^\s=]++)=(\S++) to etcd cluster \[
 _DIALLED: Final = re.compile(r"failed to connect to \{(?:https://)?([\w.\-]++):\d")
 _VALID_FOR: Final = re.compile(r"certificate is valid for (.{1,1000}?), not ([\w.\-]++)")
 _RARE: Final = 600.0  # seconds from one slow read to the next, on average
+_AHEAD: Final = re.compile(r"Too large resource version: (\d{1,19}),\s+current: (\d{1,19})")
+_COMPACTS: Final = re.compile(r"compaction:<revision:\d+.{0,200}?is a future revision")
 
 
 def _k3s_or_rke2(evidence: PastedText) -> Mapping[str, str] | None:
@@ -120,6 +122,19 @@ def _votes_in_vain(evidence: PastedText) -> Mapping[str, str] | None:
     return {} if max(map(evidence.count, refused), default=0) >= _MANY else None
 
 
+def _far_ahead(evidence: PastedText) -> Mapping[str, str] | None:
+    """Agree if a client has seen over twice the present revision, which no lag explains."""
+    for wanted, current in _AHEAD.findall(evidence.head.decode(errors="replace")):
+        if int(wanted) > 2 * int(current):
+            return {"wanted": count(int(wanted)), "current": count(int(current))}
+    return None
+
+
+def _compactions_refused(evidence: PastedText) -> Mapping[str, str] | None:
+    """Agree if there were several: a single one may be a typing error."""
+    return {} if _times(_COMPACTS, evidence) >= _MANY else None
+
+
 def _several_endpoints(evidence: PastedText) -> Mapping[str, str] | None:
     """Agree if two or more endpoints could not be reached at all."""
     silent = {address for line in evidence.lines for address in _SILENT.findall(line.whole)}
@@ -179,9 +194,11 @@ def _ends_at_trial_start(evidence: PastedText) -> Mapping[str, str] | None:
 CHECKS: Final[Mapping[str, Check]] = {
     **settings.CHECKS,
     "address-taken": _address_taken,
+    "compactions-refused": _compactions_refused,
     "disk-stalls": measures.disk_stalls,
     "ends-at-trial-start": _ends_at_trial_start,
     "failed-elections": _failed_elections,
+    "far-ahead": _far_ahead,
     "far-peer": measures.far_peer,
     "few-descriptors": measures.few_descriptors,
     "fio-fast": measures.fio_fast,

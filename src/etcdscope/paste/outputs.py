@@ -18,6 +18,8 @@ Kind = Literal["status", "health", "hashkv", "members", "alarms", "revisions"]
 Row = Mapping[str, str]
 
 _HEX: Final = r"[0-9a-f]{5,16}"
+# People mask parts of an address before they paste it: 10.*.*.1, <host>.
+_ADDRESS: Final = r"[\w.:/\-\[\]*<>]+"
 _SIMPLE: Final[tuple[tuple[Kind, re.Pattern[str]], ...]] = (
     (
         "health",
@@ -50,14 +52,12 @@ _SIMPLE: Final[tuple[tuple[Kind, re.Pattern[str]], ...]] = (
     ("alarms", re.compile(r"^memberID:(?P<id>\d+) alarm:(?P<alarm>[A-Z]+)\s*$")),
     (
         "hashkv",
-        re.compile(
-            r"^(?P<endpoint>[\w.:/\-\[\]]+:\d+), (?P<hash>\d+)(?:, (?P<hash_revision>\d+))?$"
-        ),
+        re.compile(rf"^(?P<endpoint>{_ADDRESS}:\d+), (?P<hash>\d+)(?:, (?P<hash_revision>\d+))?$"),
     ),
 )
 # The columns of simple output: 3.4 and 3.5, then 3.6, which has six more.
 _STATUS: Final = re.compile(
-    rf"^(?P<endpoint>[\w.:/\-\[\]]+), (?P<id>{_HEX}), (?P<version>\d++\.\d++\.\d++[^,]*+), "
+    rf"^(?P<endpoint>{_ADDRESS}), (?P<id>{_HEX}), (?P<version>\d++\.\d++\.\d++[^,]*+), "
     r"(?P<rest>.*)$"
 )
 _RAFT: Final = (
