@@ -10,7 +10,7 @@ import pytest
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State, step
-from etcdscope.model.finding import Severity
+from etcdscope.model.finding import Evidence, Severity
 from etcdscope.store.recording import open_recording
 
 pytestmark = pytest.mark.replay
@@ -47,6 +47,7 @@ PAGES = {
     "learner-joins-and-dies": ["member-down"],
     "learner-starts-late": [],
     "lists-end-before-they-page": [],
+    "loss-forces-elections": ["link-lossy"],
     "loss-looks-one-way": ["link-lossy"],
     "loss-silences-replies": ["link-lossy"],
     "loss-towards-a-follower": ["link-lossy"],
@@ -88,6 +89,13 @@ PAGES = {
 }
 
 
+def _fits_its_unit(evidence: Evidence) -> bool:
+    """A value that is derived from a signal once kept its unit: "3.6 entries" for seconds."""
+    if isinstance(evidence.value, str) or evidence.unit not in ("entries", "unix s"):
+        return True
+    return evidence.value > 1e9 if evidence.unit == "unix s" else evidence.value % 1 == 0
+
+
 @pytest.mark.parametrize("name", PAGES)
 def test_one_trouble_pages_once_with_its_cause(name: str) -> None:
     state = State(DETECTORS)
@@ -97,6 +105,7 @@ def test_one_trouble_pages_once_with_its_cause(name: str) -> None:
         for event in events:
             if event.incident and event.incident.severity > Severity.INFO:
                 causes.setdefault(event.incident.id, []).append(event.incident.cause)
+                assert [e for e in event.incident.evidence if not _fits_its_unit(e)] == []
 
     assert state.window.members
     assert [" ".join(dict.fromkeys(one)) for one in causes.values()] == PAGES[name]

@@ -41,6 +41,7 @@ def test_sizes_are_decimal_as_those_of_etcdctl(octets: float, expected: str) -> 
         (0.412, "s", "412 ms"), (1.2e9, "B", "1.2 GB"), (0.61, "ratio", "61 %"), (2, "count", "2"),
         (88_120.0, "entries", "88 120 entries"), (0.25, "", "0.25"), ("refused", "", "refused"),
         ("", "", "none"), (1795330169.0, "unix s", "2026-11-22 06:49"), (0.001, "ratio", "< 1 %"),
+        (17_030.7, "entries", "17 031 entries"),
     ],
 )  # fmt: skip
 def test_a_value_is_printed_in_its_unit(value: float | str, unit: str, expected: str) -> None:

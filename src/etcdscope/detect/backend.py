@@ -18,6 +18,7 @@ from etcdscope.model.signal import (
     DEFRAG_INFLIGHT,
     WAL_FSYNC,
     Signal,
+    Unit,
 )
 from etcdscope.model.window import Quantile, Window
 
@@ -126,6 +127,7 @@ def _slow(
                 next(s for s, name, _ in _PHASES if name == phase),
                 round(share, 2),
                 name=f"commit_{phase}_share",
+                unit=Unit.RATIO,
                 says=f"of the commit time is {phase}",
             )
             if phase

@@ -42,6 +42,7 @@ from etcdscope.model.signal import (
     RAFT_COMMIT,
     RAFT_LEAD,
     WAL_FSYNC,
+    Unit,
 )
 from etcdscope.model.window import Window
 
@@ -244,7 +245,7 @@ def _received(window: Window, by: str, value: float | str, says: str) -> Evidenc
 def _unknown_to(window: Window, member: str, lead: str) -> Evidence:
     commit = window.number(member, RAFT_COMMIT) or 0.0
     ahead = commit - (window.number(lead, PROGRESS_MATCH, member) or 0.0)
-    says = f"entries that {window.label(member)} has and {window.label(lead)} does not know of"
+    says = f"which {window.label(member)} has and {window.label(lead)} does not know of"
     return window.evidence(member, RAFT_COMMIT, ahead, name="answers_lost", says=says)
 
 
@@ -384,6 +385,7 @@ def _between_followers(window: Window, near: str, far: str) -> Finding:
                 PEER_RECEIVED_BYTES,
                 round(peers_lost(window, member) or 0.0, 1),
                 name="peers_lost",
+                unit=Unit.COUNT,
                 says=f"peers whose stream heartbeats no longer reach {window.label(member)}",
             )
             for member in (near, far)

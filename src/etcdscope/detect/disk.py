@@ -30,6 +30,7 @@ from etcdscope.detect.facts.disk import (
     lately,
     newest,
     slow_since,
+    stalled,
 )
 from etcdscope.detect.facts.host import disk_evidence, throttled
 from etcdscope.detect.facts.leader import leader
@@ -47,7 +48,7 @@ from etcdscope.model.finding import (
 )
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
-from etcdscope.model.signal import HOST_VIEW, RAFT_APPLIED, WAL_FSYNC
+from etcdscope.model.signal import HOST_VIEW, RAFT_APPLIED, WAL_FSYNC, Unit
 from etcdscope.model.window import Quantile, Window
 
 # A CPU-throttled process waits once in an answer from memory, and several times in an fsync:
@@ -138,7 +139,9 @@ def wal_fsync_slow(window: Window, limits: Limits) -> Iterator[Finding]:
         if eased(window, member, WAL_FSYNC, limits["warning"]) or just_joined(window, member):
             continue
         # A disk that was found slow is not fast again because its machine has become busy too.
-        if not limits.eased and _lacks_cpu(window, member, p90.value):
+        if not limits.eased and (
+            _lacks_cpu(window, member, p90.value) or _too_few(window, member, p90)
+        ):
             continue
         # Many fast fsyncs from before hide a stall on one member for longer than on another.
         others = [
@@ -149,6 +152,13 @@ def wal_fsync_slow(window: Window, limits: Limits) -> Iterator[Finding]:
         if others and p90.value < limits["times_others"] * median(others):
             continue  # all are slow: a busy machine or shared storage, not this disk
         yield _slow(window, member, severity, p90, others, limits["warning"])
+
+
+def _too_few(window: Window, member: str, p90: Quantile) -> bool:
+    """Return whether one or two fsyncs make the p90, as when a follower saves a large batch."""
+    half = lately(window, member, WAL_FSYNC, 0.5, SLOW)
+    mostly_fast = half is not None and half.value < FAST
+    return p90.count < 10 * ENOUGH and mostly_fast and not stalled(window, member, SPAN)
 
 
 def _slow(
@@ -250,7 +260,9 @@ def _hang_together(window: Window) -> Finding | None:
         f"The disks of {window.labels(hung)} hang: nothing written for"
         f" {min(seconds.values()):.1f} s, so every write waits",
         tuple(
-            window.evidence(m, RAFT_APPLIED, stood, limit=HANGS, name="raft_stands_still")
+            window.evidence(
+                m, RAFT_APPLIED, stood, limit=HANGS, name="raft_stands_still", unit=Unit.SECONDS
+            )
             for m, stood in seconds.items()
         ),
         ruled_out=(RuledOut("member-frozen", "/debug/vars still answers on all of them"),),

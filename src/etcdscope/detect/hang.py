@@ -18,7 +18,7 @@ from etcdscope.detect.facts.liveness import is_up
 from etcdscope.detect.facts.raft_loop import HANGS, Blocked, blocked
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.signal import LEADER, RAFT_APPLIED, RAFT_COMMIT, WAL_FSYNC
+from etcdscope.model.signal import LEADER, RAFT_APPLIED, RAFT_COMMIT, WAL_FSYNC, Unit
 from etcdscope.model.window import Window
 
 # The others replace a silent leader within 1 to 2 s. One that still leads after this stops all
@@ -103,13 +103,11 @@ def _evidence(
         round(seconds, 1),
         limit=limits["warning"],
         name="raft_stands_still",
-        says=f"seconds at applied index {found.applied:.0f}",
+        unit=Unit.SECONDS,
+        says=f"at applied index {found.applied:.0f}",
     )
     if found.waiting:
-        says = "entries not yet written"
-        yield window.evidence(
-            member, RAFT_COMMIT, found.waiting, name="waiting_to_be_saved", says=says
-        )
+        yield window.evidence(member, RAFT_COMMIT, found.waiting, name="waiting_to_be_saved")
     if found.follows:
         yield window.evidence(
             member,
@@ -117,4 +115,6 @@ def _evidence(
             window.label(window.word(member, LEADER) or ""),
             says=f"leader in Status; raft follows {window.label(found.follows)}",
         )
-    yield window.evidence(member, WAL_FSYNC, 0.0, name="wal_fsyncs_since", says="completed fsyncs")
+    yield window.evidence(
+        member, WAL_FSYNC, 0.0, name="wal_fsyncs_since", unit=Unit.COUNT, says="none has ended"
+    )

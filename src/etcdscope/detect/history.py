@@ -18,6 +18,7 @@ from etcdscope.model.signal import (
     DB_IN_USE_BYTES,
     KEYS,
     Signal,
+    Unit,
 )
 from etcdscope.model.window import Window
 
@@ -129,6 +130,7 @@ def _stopped(
                 round(late),
                 limit=round(LATE_BY * interval),
                 name="seconds_since_compaction",
+                unit=Unit.SECONDS,
             ),
             window.evidence(
                 member, CURRENT_REVISION, kept, limit=TIMES_USUAL * usual, name="revisions_kept"

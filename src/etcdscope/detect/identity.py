@@ -19,6 +19,7 @@ from etcdscope.model.signal import (
     PROCESS_AT,
     PROCESS_START,
     REVISION,
+    Unit,
 )
 from etcdscope.model.window import Window
 
@@ -344,7 +345,7 @@ def _strangers(window: Window) -> Iterator[Finding]:
                 Subject.member(member.id),
                 Severity.WARNING,
                 f"{member.label} runs without the data of its cluster: its id is {other}",
-                (window.evidence(other, PROCESS_START, other, name="member_id"),),
+                (window.evidence(other, PROCESS_START, other, name="member_id", unit=Unit.NONE),),
                 confidence=0.95,
             )
             return

@@ -13,8 +13,9 @@ from etcdscope.detect.causality import LOSS, SLOW_REQUESTS, anywhere, touching
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.cpu import overloaded, starved
 from etcdscope.detect.facts.disk import stalled
-from etcdscope.detect.facts.leader import followed_for, leader
+from etcdscope.detect.facts.leader import followed_for, leader, leader_changes
 from etcdscope.detect.facts.links import (
+    BESIDE,
     FLAT_FOR,
     RETRANSMITS,
     RUNBOOK,
@@ -58,6 +59,7 @@ from etcdscope.model.signal import (
     TCP_RETRANSMITTED,
     TCP_SENT,
     WAL_FSYNC,
+    Unit,
 )
 from etcdscope.model.window import Window
 
@@ -107,13 +109,17 @@ def link_lossy(window: Window, limits: Limits) -> Iterator[Finding]:
              bursts, or lags again and again; or the follower loses its leader again and again. Its
              own disk and CPU are fine, and it answers etcdscope quickly. Or it lags or has no
              leader, and its host has retransmitted packets for half a minute. Or its reads wait,
-             and its host alone retransmits.
+             and its host alone retransmits. Or leaders come and go, while its host alone has
+             retransmitted for half a minute.
     Source:  progress at /debug/vars of the leader; WAL fsync of the follower; TCP retransmits on
              watched hosts.
     Means:   A bad cable or port, an overloaded switch, or a wrong MTU. etcd's log may blame "clock
              drift", which is wrong.
     Not:     a follower that catches up after a restart, whose lag shrinks.
     """
+    if unsettling := _forces_elections(window):
+        yield unsettling
+        return
     lead = leader(window)
     if not lead:
         return
@@ -141,6 +147,47 @@ def link_lossy(window: Window, limits: Limits) -> Iterator[Finding]:
             confidence=0.8,
             alternatives=_MAYBE_FULL,
         )
+
+
+def _forces_elections(window: Window) -> Finding | None:
+    """Return the member whose host loses packets while no leader lasts long enough to show lag.
+
+    Without pre-vote, the default of etcd 3.4, it deposes the leader whenever it misses heartbeats.
+    """
+    resending = [m.id for m in window.voters if _keeps_resending(window, m.id)]
+    if not resending or (changes := len(leader_changes(window, SPANS[-1]))) < 2:
+        return None
+    shares = {m.id: retransmit_share(window, (m.id,), SPANS[-1]) for m in window.voters}
+    member = max(resending, key=shares.__getitem__)
+    own = shares.pop(member)
+    if own < RETRANSMITS or own <= BESIDE * min(shares.values(), default=own):
+        return None
+    says = f"{own:.0%} TCP retransmits, and {changes} leader changes in {SPANS[-1]:.0f} s"
+    evidence = window.evidence(
+        member,
+        TCP_RETRANSMITTED,
+        round(own, 3),
+        limit=RETRANSMITS,
+        name="sent_again",
+        unit=Unit.RATIO,
+        says=says,
+    )
+    return Finding(
+        Subject.member(member),
+        Severity.WARNING,
+        f"Network of {window.label(member)} loses packets: {says}",
+        (evidence,),
+        ruled_out=(RuledOut("link-one-way", "over a cut link TCP soon retries less often"),),
+        confidence=0.8,
+        alternatives=_MAYBE_FULL,
+    )
+
+
+def _keeps_resending(window: Window, member: str) -> bool:
+    """Return whether its host has retransmitted all along: two short cuts leave a pause."""
+    enough = RESENDS_ON * (len(window.voters) - 1)
+    totals = (window.increase(member, TCP_RETRANSMITTED, over=over) or 0.0 for over in SPANS)
+    return all(b - a >= enough for a, b in pairwise(totals))
 
 
 def _lossy(window: Window, lead: str, member: str, limits: Limits) -> Evidence | None:
@@ -207,22 +254,18 @@ def _resends(window: Window, lead: str, member: str) -> Evidence | None:
         replication_lag(window, lead, member) and followed_for(window, member, lead, SPANS[2])
     ):
         return None
-    totals = [window.increase(member, TCP_RETRANSMITTED, over=over) or 0.0 for over in SPANS]
-    peers = len(window.voters) - 1
-    # All along: two short cuts, one after the other, leave a pause.
-    if min(b - a for a, b in pairwise(totals)) < RESENDS_ON * peers:
-        return None
-    again, sent = totals[1], window.increase(member, TCP_SENT, over=SPANS[1])
-    if not sent or again / sent < RETRANSMITS:
+    again = retransmit_share(window, (member,))
+    if again < RETRANSMITS or not _keeps_resending(window, member):
         return None
     return window.evidence(
         member,
         TCP_RETRANSMITTED,
-        round(again / sent, 3),
+        round(again, 3),
         limit=RETRANSMITS,
         name="sent_again",
+        unit=Unit.RATIO,
         says=f"{window.label(member)} {'has no leader' if leaderless else 'lags'}, with"
-        f" {again / sent:.0%} TCP retransmits",
+        f" {again:.0%} TCP retransmits",
     )
 
 
@@ -236,6 +279,7 @@ def _lags_in_bursts(window: Window, lead: str, member: str, lag: ReplicationLag)
         round(lag.seconds, 1),
         limit=LAGS,
         name="replication_delay",
+        unit=Unit.SECONDS,
         says=f"{window.label(member)} lags {lag.seconds:.1f} s and catches up in bursts",
     )
 
@@ -258,6 +302,7 @@ def _falls(window: Window, lead: str, member: str, limits: Limits) -> Evidence |
         float(falls),
         limit=enough,
         name="fell_behind",
+        unit=Unit.COUNT,
         says=f"{window.label(member)} fell behind {often} in {FALLS_OVER:.0f} s{resent}",
     )
 

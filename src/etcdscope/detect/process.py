@@ -47,6 +47,7 @@ from etcdscope.model.signal import (
     RAFT_STATUS_SECONDS,
     STATUS_SECONDS,
     WAL_FSYNC,
+    Unit,
 )
 from etcdscope.model.window import Window
 
@@ -207,7 +208,14 @@ def _late_answers(
         )
         if others is not None
         else None,
-        window.evidence(member, PROCESS_CPU, round(cpu, 3), name="cpu_cores", says="CPU cores used")
+        window.evidence(
+            member,
+            PROCESS_CPU,
+            round(cpu, 3),
+            name="cpu_cores",
+            unit=Unit.NONE,
+            says="in use",
+        )
         if cpu is not None
         else None,
         window.evidence(member, HEARTBEAT_SEND_FAILURES, beats, says="late heartbeats in 30 s")

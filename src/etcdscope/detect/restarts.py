@@ -19,7 +19,7 @@ from etcdscope.detect.facts.shutdown import disconnects, graceful_shutdowns, pro
 from etcdscope.detect.facts.starts import FailedStarts, failed_starts
 from etcdscope.model.finding import Alternative, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.signal import DATA_MISSING, PORT_STATE, PROCESS_START
+from etcdscope.model.signal import DATA_MISSING, PORT_STATE, PROCESS_START, Unit
 from etcdscope.model.window import Window
 
 # systemd restarts within seconds, Kubernetes backs off to minutes: restarts are counted in 30 s and
@@ -98,6 +98,7 @@ def member_restarting(window: Window, limits: Limits) -> Iterator[Finding]:
                     float(restarts),
                     limit=limits["warning"],
                     name="unannounced_restarts",
+                    unit=Unit.COUNT,
                 ),
             ),
             confidence=0.9,

@@ -70,7 +70,8 @@ def _together(
     for one in results:
         if isinstance(one, Finding) and one.subject.name in members and len(members) > 1:
             also = window.labels(members - {one.subject.name})
-            yield replace(one, summary=f"{one.summary} (also {also})")
+            named = one.summary.endswith(f" {also}")
+            yield one if named else replace(one, summary=f"{one.summary} (also {also})")
         else:
             yield one
 

@@ -141,7 +141,7 @@ def _also(window: Window, member: str, port: str, since: float, until: float) ->
         return "etcdscope" if port == "ours" else window.label(member)
 
     owners = {owner(m, p) for m, p, end in _ends(window) if since < end <= until}
-    others = sorted(owners - {owner(member, port)})
+    others = sorted(owners - {owner(member, port)}, key=lambda one: (one != "etcdscope", one))
     return f"; also renew those of {listed(others)}" if others else ""
 
 

@@ -28,6 +28,7 @@ from etcdscope.model.signal import (
     LINEARIZABLE_SECONDS,
     OPEN_READS,
     QUOTA_BYTES,
+    Unit,
 )
 from etcdscope.model.window import Window
 
@@ -88,7 +89,7 @@ def defrag_blocking(window: Window, limits: Limits) -> Iterator[Finding]:
                     round(hung, 1),
                     limit=limits["leader"],
                     name="reads_hang",
-                    says="seconds",
+                    unit=Unit.SECONDS,
                 )
                 if hung
                 else None,
@@ -149,6 +150,7 @@ def compaction_pauses(window: Window, limits: Limits) -> Iterator[Finding]:
                 round(seconds, 2),
                 limit=limits["seconds"],
                 name="compaction_seconds",
+                unit=Unit.SECONDS,
             ),
             window.evidence(
                 member, LINEARIZABLE_SECONDS, round(worst, 3), says="the slowest read meanwhile"
@@ -256,7 +258,8 @@ def read_transaction_long(window: Window, limits: Limits) -> Iterator[Finding]:
                     round(held, 0),
                     limit=limits["seconds"],
                     name="read_transaction_open",
-                    says="seconds with more than etcd's own one",
+                    unit=Unit.SECONDS,
+                    says="with more than etcd's own one",
                 ),
                 window.evidence(
                     member,

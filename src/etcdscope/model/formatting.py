@@ -75,9 +75,9 @@ def count(number: float) -> str:
     """Format a number with separated thousands."""
     if not isfinite(number):
         return "infinite"
-    if number != int(number):
+    if number != int(number) and abs(number) < 999.5:
         return f"{number:.3g}"
-    return f"{int(number):,}".replace(",", " ")
+    return f"{round(number):,}".replace(",", " ")
 
 
 def share(part: float, whole: float) -> str:

@@ -19,7 +19,7 @@ from etcdscope.model.formatting import listed
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.reading import Histogram, TargetHealth, Value, quantile
 from etcdscope.model.series import NO_POINTS, Columns, Point, Series
-from etcdscope.model.signal import ASKED_EVERY, LOOP_LAG, Signal
+from etcdscope.model.signal import ASKED_EVERY, LOOP_LAG, Signal, Unit
 from etcdscope.model.source import FASTEST, SourceName
 
 P = ParamSpec("P")
@@ -385,11 +385,12 @@ class Window:
         says: str = "",
         for_: bool = True,
         name: str = "",
+        unit: Unit | None = None,
     ) -> Evidence:
+        """Return a measurement. ``name``, ``unit``: of a value that is derived from the signal."""
         source = SourceName.METRICS.reads if self.interval else signal.source
-        return Evidence(
-            name or signal.name, value, signal.unit.value, limit, source, member, for_, says
-        )
+        unit = signal.unit if unit is None else unit
+        return Evidence(name or signal.name, value, unit.value, limit, source, member, for_, says)
 
 
 def _numbers(values: Sequence[Value]) -> tuple[float, ...]:

@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from etcdscope.detect.facts.round_trips import SPAN
 from etcdscope.model.finding import Evidence
-from etcdscope.model.signal import APPLIED_INDEX, COMMITTED_INDEX, PROGRESS_MATCH, RAFT_COMMIT
+from etcdscope.model.signal import APPLIED_INDEX, COMMITTED_INDEX, PROGRESS_MATCH, RAFT_COMMIT, Unit
 from etcdscope.model.window import Window, once
 
 # Over a lossy link a follower falls behind and catches up, again and again.
@@ -132,7 +132,13 @@ def lag_evidence(
 ) -> Evidence:
     name, says = "replication_delay", f"log of {window.label(member)} behind the leader's"
     return window.evidence(
-        lead, PROGRESS_MATCH, round(seconds, 3), limit=limit, name=name, says=says
+        lead,
+        PROGRESS_MATCH,
+        round(seconds, 3),
+        limit=limit,
+        name=name,
+        unit=Unit.SECONDS,
+        says=says,
     )
 
 

@@ -34,6 +34,7 @@ from etcdscope.model.signal import (
     HAS_LEADER,
     PROCESS_START,
     RAFT_LEAD,
+    Unit,
 )
 from etcdscope.model.window import Window
 
@@ -168,7 +169,11 @@ def restarting(window: Window, limits: Limits) -> Iterator[Finding]:
             Severity.CRITICAL if stops else Severity.WARNING,
             f"{one.label} restarts again and again: {times} new processes in 10 minutes"
             + (", and no quorum stays up" if stops else ""),
-            (window.evidence(one.id, PROCESS_START, float(times), name="restarts"),),
+            (
+                window.evidence(
+                    one.id, PROCESS_START, float(times), name="restarts", unit=Unit.COUNT
+                ),
+            ),
             confidence=0.85,
         )
 

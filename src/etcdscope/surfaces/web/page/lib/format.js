@@ -46,8 +46,8 @@ export function size(octets) {
 /** A number with separated thousands. */
 export function count(number) {
   if (!Number.isFinite(number)) return "infinite";
-  if (!Number.isInteger(number)) return String(Number(number.toPrecision(3)));
-  return String(number).replace(/\B(?=(\d{3})+$)/g, "\u202f");
+  if (!Number.isInteger(number) && Math.abs(number) < 999.5) return String(Number(number.toPrecision(3)));
+  return String(Math.round(number)).replace(/\B(?=(\d{3})+$)/g, "\u202f");
 }
 
 export function share(ratio) {
