@@ -17,7 +17,8 @@ PROGRAMS := etcd@3.4 etcd@3.5 etcd@3.5.1 etcdctl@3.4 etcdctl@3.5 prometheus@3.5 
 # Unit tests go to whichever lane is free. System tests mostly wait, so that three lanes share two
 # cores; a file, with its cluster, stays in one. What a busy machine spoils is tried again, and
 # the summary says so (R). A system test has its third try alone, on a new cluster.
-LANES := -n 2 --dist worksteal --reruns 1
+# --reruns waits 40 ms for a socket in every test, so unit tests have their second try afterwards.
+LANES := -n 2 --dist worksteal
 SYSTEM_LANES := -n 3 --dist loadfile --reruns 1
 # Arguments of `make bench-faults`; docs/benchmarks.md tells of them.
 BENCH ?=
@@ -44,7 +45,8 @@ check: $(VENV)/dev ## format, lint, types, import rules, unit tests; no network
 	$(BIN)/ruff check .
 	$(BIN)/lint-imports
 	$(BIN)/mypy & types=$$! # it has one thread, and the tests leave it some time
-	$(BIN)/python -m pytest -q -m "not system and not replay" $(LANES)
+	$(BIN)/python -m pytest -q -m "not system and not replay" $(LANES) ||
+	  { [ $$? = 1 ] && $(BIN)/python -m pytest -q -m "not system and not replay" --last-failed; }
 	wait $$types
 
 .PHONY: replays
