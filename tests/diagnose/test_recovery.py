@@ -141,6 +141,20 @@ def test_leader_that_freezes_again_and_again_is_one_incident() -> None:
     ]
 
 
+def test_trouble_that_went_round_stays_open_when_it_skips_a_turn() -> None:
+    following = Following()
+    frozen = {1: "a1", 11: "a2", 21: "a3", 40: "a1"}
+    told = []
+    for second in range(70):
+        seen = (finding("member-frozen", frozen[second]),) if second in frozen else ()
+        well = all(not 0 <= second - at < 11 for at in frozen)
+        context = replace(CONTEXT, recovering={} if well else dict.fromkeys(frozen.values(), "…"))
+        following.tracking, events = follow(following.tracking, seen, T + second, CATALOG, context)
+        told += [line.split()[0] for line in lines(events)]
+
+    assert told == ["opened", "changed", "changed", "closed"]
+
+
 def test_two_findings_that_are_over_do_not_take_turns_as_the_cause() -> None:
     catalog = {"link-slow": detector("link-slow", closes_after=10.0)}
     tracking, told = Tracking(), []

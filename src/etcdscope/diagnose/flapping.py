@@ -60,6 +60,11 @@ def is_news(cause: Track, told: Sequence[Key]) -> bool:
     return key != told[-1] and not (returns and cause.last - cause.since < STAYS)
 
 
+def goes_round(told: Sequence[Key]) -> bool:
+    """Return whether the latest cause has been on three members: it will come again."""
+    return sum(key[0] == told[-1][0] for key in told) >= TIMES and told[-1][0] in PASSING
+
+
 def waiting(incident: Incident, calm: float) -> str:
     """Return why an incident is open while its cause is away."""
     ends = [incident.names.get(m, m) for m in (incident.subject.name, incident.subject.to) if m]

@@ -11,7 +11,15 @@ from etcdscope.detect.causality import KUBERNETES
 from etcdscope.detect.detector import Detector
 from etcdscope.diagnose.causes import SINGLE, rows
 from etcdscope.diagnose.description import Context, described
-from etcdscope.diagnose.flapping import FLAPS, calm_needed, is_again, is_news, recent, waiting
+from etcdscope.diagnose.flapping import (
+    FLAPS,
+    calm_needed,
+    goes_round,
+    is_again,
+    is_news,
+    recent,
+    waiting,
+)
 from etcdscope.diagnose.recovery import (
     NETWORK,
     Sequel,
@@ -339,7 +347,8 @@ def _continued(
         events.append(_event(EventKind.CHANGED, now, said, context))
     graded = graded if severity == before.severity else now
     keys = group.keys | _kept(one, planned=planned)
-    same_one = OpenIncident(incident, keys, now + one.calm, one.calm, graded, told=told)
+    calm = one.calm or (FLAPS if goes_round(told) and not planned else 0.0)
+    same_one = OpenIncident(incident, keys, now + calm, calm, graded, told=told)
     return replace(same_one, recovers=group.remains(now), outage_ended=one.outage_ended), events
 
 

@@ -4,7 +4,7 @@ import pytest
 from tests.detect.windows import Signals, ago, window
 
 from etcdscope.detect.facts.recovery import CALM, recovering
-from etcdscope.model.signal import PROGRESS_MATCH, RAFT_LEAD, RAFT_STATE
+from etcdscope.model.signal import PROGRESS_MATCH, PROPOSALS_FAILED, RAFT_LEAD, RAFT_STATE
 
 AGES = [0.1 + 0.5 * i for i in range(60)][::-1]
 WELL: Signals = {RAFT_LEAD: ago(*((age, "m1") for age in AGES))}
@@ -22,6 +22,16 @@ def follows(*gone: float, lead: str = "m1") -> Signals:
         pytest.param(follows(), "", id="always there"),
         pytest.param(follows(CALM + 20, CALM + 3), "", id="back for long"),
         pytest.param(follows(8, 5), "m3 has been back for less than 10 s", id="just back"),
+        pytest.param(
+            {RAFT_LEAD: ago(*((a, "" if 5 < a < 8 else "m1") for a in AGES))},
+            "m3 has had a leader again for less than 10 s",
+            id="never away",
+        ),
+        pytest.param(
+            WELL | {PROPOSALS_FAILED: ago((2.5, 4), (1.5, 6), (0.5, 9))},
+            "writes through m3 have just failed",
+            id="caught up, but its writes time out",
+        ),
         pytest.param(follows(lead=""), "m3 has no leader yet", id="without leader"),
     ],
 )

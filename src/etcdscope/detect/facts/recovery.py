@@ -14,6 +14,8 @@ from etcdscope.model.window import SCRAPES_FRESH, Window, once
 CALM = 10.0
 # Members are polled every half second: after a longer pause they were away.
 AWAY = 1.5
+# Polls show writes that fail within this time.
+FAILING = 3.0
 # A member that was away for longer starts anew.
 REMEMBERED = 150.0
 
@@ -35,14 +37,13 @@ def _recovers(window: Window, lead: str, member: str) -> str:
     sent = window.points(lead, PROGRESS_STATE, member, over=CALM)
     if any(p.value == "snapshot" for p in sent) or replication_lag(window, lead, member):
         return f"{name} has not caught up with the leader yet"
-    # Scrapes do not show that TCP still retries towards the leader.
-    if window.interval and window.increase(member, PROPOSALS_FAILED, over=CALM):
-        return f"writes through {name} still fail"
-    if disconnects(window, member, over=CALM) or was_silent(
-        window, member, over=CALM, leaderless=True
-    ):
+    if disconnects(window, member, over=CALM) or was_silent(window, member, over=CALM):
         return f"{name} has been back for less than {CALM:.0f} s"
-    return ""
+    if was_silent(window, member, over=CALM, leaderless=True):
+        return f"{name} has had a leader again for less than {CALM:.0f} s"
+    # TCP may still retry towards the leader, which scrapes show by nothing else.
+    failed = window.increase(member, PROPOSALS_FAILED, over=CALM if window.interval else FAILING)
+    return f"writes through {name} have just failed" if failed else ""
 
 
 @once
