@@ -121,3 +121,16 @@ async def test_live_events_are_shown(pages: Pages) -> None:
         cluster.incidents = []
         agent.publish("incident", ended | {"seconds": 2.0}, "prod")
         await look.sees("over after 2.0 s")
+
+
+async def test_a_later_note_does_not_paint_over_a_warning(pages: Pages) -> None:
+    agent = FakeAgent(one())
+    cluster = agent.clusters["prod"]
+    warning = stories.slow_disk(cluster, time.time() - 60) | {"severity": "warning"}
+    note = stories.slow_disk(cluster, time.time() - 30) | {"severity": "info", "id": "note"}
+    cluster.incidents = [warning, note]
+    async with agent.open() as url, pages.at(url, "#/c/prod") as look:
+        signs = look.page.locator("[data-mark=incident]")
+        await look.page.locator("[data-mark=incident].sev-info").wait_for()
+
+        assert await signs.last.get_attribute("class") == "inc-sign sev-warning"

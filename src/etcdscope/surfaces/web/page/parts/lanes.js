@@ -1,6 +1,7 @@
 // The raft role of each member over time, with elections, incidents and planned work.
 import { html, memo, names, useLayoutEffect, useRef, useState } from "../lib/dom.js";
 import { clock, duration, short, unix, when } from "../lib/format.js";
+import { worstLast } from "../lib/layers.js";
 import { colour } from "../lib/marks.js";
 import { link } from "../lib/route.js";
 import { ticks } from "../lib/ticks.js";
@@ -41,7 +42,7 @@ export const Lanes = memo(({ cluster, members, data, from, to, at }) => {
           <rect class="absent" x="0" y="9" width=${width} height="4" />
           ${(byMember.get(member.id) ?? []).map((run) => html`<${Run} key=${run.begin} run=${run} x=${x} member=${member} />`)}
         </g>`)}
-        ${marks.map((mark) => html`<${Sign} key=${mark.id} mark=${mark} x=${x} to=${to} cluster=${cluster} width=${width} />`)}
+        ${worstLast(marks).map((mark) => html`<${Sign} key=${mark.id} mark=${mark} x=${x} to=${to} cluster=${cluster} width=${width} />`)}
         ${at && html`<path class="moment" d="M${x(at)} 0V${height - FOOT}" />`}
       </svg>`}
     </div>

@@ -2,6 +2,7 @@
 import { html, memo, names, useRef } from "../lib/dom.js";
 import { clock, unix, when } from "../lib/format.js";
 import { useKeys } from "../lib/keys.js";
+import { worstLast } from "../lib/layers.js";
 import { backToNow, lookAt, pan, setSpan, SPANS } from "../lib/span.js";
 import { now } from "../lib/clock.js";
 
@@ -30,7 +31,7 @@ export const Timebar = memo(({ from, to, at, live, name, marks }) => {
       <button type="button" class="icon" aria-label="Earlier" title="Earlier" onClick=${() => pan(shown, -0.5, now())}>◀</button>
       <span class="tnum edge">${when(from)}</span>
       <div class="track" ref=${track} onPointerDown=${(event) => drag(event, track.current, shown)}>
-        ${marks.map((mark) => html`<i key=${mark.id} class=${`at-${mark.kind} sev-${mark.severity}`} style=${{ left: percent(unix(mark.at), shown), width: width(mark, shown) }}></i>`)}
+        ${worstLast(marks).map((mark) => html`<i key=${mark.id} class=${`at-${mark.kind} sev-${mark.severity}`} style=${{ left: percent(unix(mark.at), shown), width: width(mark, shown) }}></i>`)}
         <div class=${names("thumb", !at && "is-now")} role="slider" tabindex="0" aria-label="Selected time" aria-valuemin=${Math.round(from)} aria-valuemax=${Math.round(to)}
           aria-valuenow=${Math.round(at ?? to)} aria-valuetext=${at ? when(at) : "now"} style=${{ left: `${share * 100}%` }} onKeyDown=${pressed}>
           <span class="tnum">${at ? clock(at) : "now"}</span>
