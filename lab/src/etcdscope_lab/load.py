@@ -20,7 +20,8 @@ from etcdscope_lab.spec import LoadSpec
 SECONDS_KEPT: Final = 3_600
 # A line has the latencies of one second.
 LINE_BYTES: Final = 4 * 1024 * 1024
-# What kube-apiserver stores and watches, as it names them in etcd.
+# What kube-apiserver stores and watches, as it names them in etcd. No custom resources: without
+# their definitions they would be orphans.
 KINDS: Final = (
     "apiextensions.k8s.io/customresourcedefinitions", "clusterrolebindings", "clusterroles",
     "configmaps", "controllerrevisions", "cronjobs", "csinodes", "daemonsets", "deployments",
@@ -28,8 +29,8 @@ KINDS: Final = (
     "namespaces", "networkpolicies", "persistentvolumeclaims", "persistentvolumes",
     "poddisruptionbudgets", "pods", "priorityclasses", "replicasets", "resourcequotas",
     "rolebindings", "roles", "secrets", "serviceaccounts", "services/endpoints", "services/specs",
-    "statefulsets", "storageclasses", "volumeattachments", "cert-manager.io/certificates",
-    "cilium.io/ciliumendpoints", "cilium.io/ciliumidentities", "monitoring.coreos.com/rules",
+    "statefulsets", "storageclasses", "volumeattachments", "csidrivers", "limitranges",
+    "podtemplates", "runtimeclasses",
 )  # fmt: skip
 RESOURCES: Final = tuple(f"/registry/{kind}/" for kind in KINDS)
 
