@@ -196,16 +196,17 @@ def _head(verb: str, path: str, headers: Mapping[str, str]) -> bytes:
 
 async def _unpacked(raw: RawAnswer, max_bytes: int) -> bytes:
     """Return the body. Errors: LongAnswerError; ``zlib.error`` if gzip data is damaged."""
-    body = raw.body
-    if body and raw.headers.get("content-encoding", "").lower() in GZIP:
-        body, reader = bytearray(), GzipReader()
-        for piece in reader.pieces(raw.body):
-            body += piece
-            if len(body) > max_bytes:
-                raise LongAnswerError
-            if len(body) > _UNPACKED_AT_ONCE:  # a few kB may unpack to many MB
-                await asyncio.sleep(0)
-        reader.end()
-    if len(body) > max_bytes:
-        raise LongAnswerError
-    return bytes(body)
+    if not raw.body or raw.headers.get("content-encoding", "").lower() not in GZIP:
+        if len(raw.body) > max_bytes:
+            raise LongAnswerError
+        return bytes(raw.body)
+    pieces, size, reader = [], 0, GzipReader()
+    for piece in reader.pieces(raw.body):
+        pieces.append(piece)
+        size += len(piece)
+        if size > max_bytes:
+            raise LongAnswerError
+        if size > _UNPACKED_AT_ONCE:  # a few kB may unpack to many MB
+            await asyncio.sleep(0)
+    reader.end()
+    return b"".join(pieces)
