@@ -10,7 +10,6 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +28,7 @@ from etcdscope.clock import SystemClock
 from etcdscope.etcd.errors import EtcdError, SettingsError
 from etcdscope.model.contract import schema
 from etcdscope.model.reading import Failure
+from etcdscope.model.records import replace
 from etcdscope.sinks.receivers.webhook import WebhookOptions
 from etcdscope.surfaces import upgrade
 from etcdscope_lab.spec import LabError

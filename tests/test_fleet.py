@@ -4,7 +4,7 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
@@ -26,6 +26,7 @@ from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.persisted import HighWaterMark, PersistedState
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure, Observation
+from etcdscope.model.records import replace
 from etcdscope.model.signal import CLUSTER_ID
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.outbox import Outbox

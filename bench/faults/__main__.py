@@ -25,7 +25,6 @@ import signal
 import sys
 import tempfile
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -42,6 +41,7 @@ from bench.faults.specs import SERIES, VARIANTS
 from bench.faults.table import FAULTS
 from bench.faults.trial import ALONE, WITH_PEER, Company
 from bench.faults.works import WORKS
+from etcdscope.model.records import replace
 from etcdscope_lab.programs import ProgramMissing
 from etcdscope_lab.spec import LabError
 

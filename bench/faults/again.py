@@ -1,7 +1,6 @@
 """Judges recorded trials with the present code: a change is tried on all faults in minutes."""
 
 import json
-from dataclasses import replace
 from pathlib import Path
 
 from bench.faults.facts import Trial
@@ -10,6 +9,7 @@ from bench.watcher import Line
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State, step
 from etcdscope.model.contract import line
+from etcdscope.model.records import replace
 from etcdscope.store.recording import open_recording
 
 

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from fnmatch import fnmatch
 from typing import Final
 
@@ -12,6 +12,7 @@ from bench.faults.table import FAULTS
 from bench.faults.trial import Company, Schedule, take_fault, take_soak, take_work
 from bench.faults.variation import Draw, draw
 from bench.faults.works import WORKS, Work
+from etcdscope.model.records import replace
 from etcdscope_lab.cluster import Lab
 
 HEALTHY: Final = "healthy"

@@ -1,8 +1,8 @@
 """The clusters that rows and works ask for, by name."""
 
-from dataclasses import replace
 from typing import Any, Final
 
+from etcdscope.model.records import replace
 from etcdscope_lab.spec import KIB, MIB, Distance, LabSpec, LoadSpec
 
 # Changing load, a fifth of it linearizable reads; with the watches and leases of API servers.

@@ -7,7 +7,7 @@ import sys
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
@@ -18,6 +18,7 @@ from bench.faults.rows import NEWEST, SPARE, TWO_FOLLOWERS, Harm, Row, Start
 from bench.faults.score import all_named
 from bench.faults.variation import Draw
 from bench.faults.works import Work, fill
+from etcdscope.model.records import replace
 from etcdscope_lab.children import leash, run
 from etcdscope_lab.cluster import Fault, Lab
 from etcdscope_lab.spec import LabError

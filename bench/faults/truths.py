@@ -1,9 +1,9 @@
 """What is right to report of each kind of harm, and what may follow from it."""
 
-from dataclasses import replace
 from typing import Final
 
 from bench.faults.rows import About, Truth
+from etcdscope.model.records import replace
 
 # --- what follows from what -------------------------------------------------------------------
 

@@ -3,7 +3,6 @@
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from dataclasses import replace
 from math import floor
 
 from etcdscope.clock import TimedEvent
@@ -18,6 +17,7 @@ from etcdscope.diagnose.step import State, step
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation, KeepsConnections, LoopClock, Source
 from etcdscope.model.reading import Failure, Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import LOOP_LAG
 from etcdscope.model.source import FASTEST, SourceName
 from etcdscope.sources.discover import choose_from

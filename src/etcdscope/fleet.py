@@ -4,7 +4,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, Protocol
 
 from etcdscope.diagnose.step import State
@@ -12,6 +12,7 @@ from etcdscope.engine import Deliver
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.protocols import Evaluation, LoopClock
 from etcdscope.model.reading import Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import PERSISTED
 from etcdscope.store.persisted import PersistedStates
 from etcdscope.surfaces.outlet import is_of_output

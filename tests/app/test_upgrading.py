@@ -1,11 +1,9 @@
 """An upgrade needs a backup of this very cluster, and commands that work where etcd runs."""
 
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
-from msgspec import structs
 from tests.diagnose.upgrade.facts import BACKUP, M1, READY, started
 from tests.surfaces import states
 
@@ -13,6 +11,7 @@ from etcdscope.app.upgrading import with_backup_read, with_deployment
 from etcdscope.diagnose.upgrade.judge import judge
 from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.incident import Level, Step
+from etcdscope.model.records import replace
 from etcdscope.model.upgrade import StartOptions, StoredMembers
 
 
@@ -25,7 +24,7 @@ def test_the_backup_of_another_cluster_is_a_blocker(member: str, level: Level) -
 
 def test_a_packed_backup_still_counts(tmp_path: Path) -> None:
     (packed := tmp_path / "etcd.zip").write_bytes(b"PK" * 9000)
-    facts = replace(READY, backup=structs.replace(BACKUP, path=str(packed)))
+    facts = replace(READY, backup=replace(BACKUP, path=str(packed)))
 
     assert with_backup_read(facts) == facts
 

@@ -1,10 +1,11 @@
 """Recorded trials are scored as the present code judges them."""
 
-from dataclasses import replace
 from pathlib import Path
 
 from bench.faults.again import judged_again
 from tests.bench.test_book import STOCK, TRIAL
+
+from etcdscope.model.records import replace
 
 RECORDED = Path(__file__).parents[1] / "recorded" / "incidents"
 

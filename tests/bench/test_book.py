@@ -1,12 +1,13 @@
 """A run that was interrupted keeps what it has, and its tables can be made again."""
 
-from dataclasses import replace
 from pathlib import Path
 
 from bench.faults.book import Book
 from bench.faults.facts import Cost, Notice, Seen, Sighting, Trial
 from bench.faults.report import fault_table, page, results
 from bench.faults.table import FAULTS
+
+from etcdscope.model.records import replace
 
 OURS = Seen(
     "0.1.0",

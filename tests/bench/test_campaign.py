@@ -1,7 +1,6 @@
 """One trial after another: what fails is written down, and what is left is said."""
 
 import time
-from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
@@ -12,6 +11,7 @@ from bench.faults.facts import Trial
 from bench.faults.plan import Job
 from tests.bench.test_book import TRIAL
 
+from etcdscope.model.records import replace
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.spec import LabError
 

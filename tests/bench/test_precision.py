@@ -1,6 +1,5 @@
 """Precision is judged row by row, against the same rows of the committed figures."""
 
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -10,6 +9,8 @@ from bench.faults.report import results
 from bench.faults.table import FAULTS
 from bench.faults.works import WORKS
 from tests.bench.test_book import OURS, TRIAL
+
+from etcdscope.model.records import replace
 
 
 def told(*more: Notice, kind: str = "fault", name: str = "leader-killed") -> Trial:

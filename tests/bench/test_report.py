@@ -1,13 +1,13 @@
 """Look-alikes are distinguished, or they are not."""
 
-from dataclasses import replace
-
 import pytest
 from bench.faults.facts import Notice, Trial
 from bench.faults.report import pairs, results
 from bench.faults.rows import Row
 from bench.faults.table import FAULTS
 from tests.bench.test_book import OURS, TRIAL
+
+from etcdscope.model.records import replace
 
 # Two of one group: the same facts are right for the first, and lack a page for the second.
 KILLED = replace(TRIAL, id="leader-killed")

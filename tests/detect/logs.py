@@ -1,11 +1,10 @@
 """Windows with what members' logs say."""
 
-from dataclasses import replace
-
 from tests.detect.windows import NOW, look
 
 from etcdscope.model.logs import LogEvent
 from etcdscope.model.reading import TargetHealth
+from etcdscope.model.records import replace
 from etcdscope.model.series import Columns, Point
 from etcdscope.model.signal import LOG_EVENT
 from etcdscope.model.window import Window

@@ -1,12 +1,12 @@
 """Addresses that members advertise: right, wrong for everybody, or out of our reach."""
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 import pytest
 from tests.detect.windows import Away, Signals, ago, found, look, refused, window
 
 from etcdscope.detect.advertised import advertised_url_unreachable, urls_to_probe
+from etcdscope.model.records import replace
 from etcdscope.model.signal import ADVERTISED_STATE, PORT_STATE
 from etcdscope.model.window import Window
 

@@ -1,7 +1,5 @@
 """API servers that are not ready, slow, failing or away: the rows that no recording has."""
 
-from dataclasses import replace
-
 import pytest
 from tests.detect.windows import NOW, Signals, ago, found, look, window
 
@@ -11,6 +9,7 @@ from etcdscope.detect.unseen import kubernetes_unseen
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.kubernetes import APISERVER, Health, Node, Nodes, StaticPod
 from etcdscope.model.reading import Failure, TargetHealth
+from etcdscope.model.records import replace
 from etcdscope.model.signal import REVISION
 from etcdscope.model.signal_kubernetes import (
     APISERVER_CACHE_REVISION,

@@ -1,7 +1,6 @@
 """Whether all members hold the same."""
 
 from collections.abc import Mapping
-from dataclasses import replace
 
 import pytest
 from tests.detect.windows import Ago, Signals, ago, found, look, window
@@ -11,6 +10,7 @@ from etcdscope.detect.facts.hashes import compared
 from etcdscope.model.cluster import Alarm, Hashed
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.reading import Failure
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     ALARMS,
     APPLIED_INDEX,

@@ -1,9 +1,6 @@
 """Whether the cluster, its members and its data are still those that they were."""
 
-from dataclasses import replace
-
 import pytest
-from msgspec import structs
 from tests.detect.windows import NOW, Signals, ago, found, refused, window
 
 from etcdscope.detect.identity import (
@@ -14,6 +11,7 @@ from etcdscope.detect.identity import (
     revision_rewound,
 )
 from etcdscope.model.persisted import IdentityChange, KnownMember, PersistedState
+from etcdscope.model.records import replace
 from etcdscope.model.signal import CLUSTER_ID, COMMITTED_INDEX, PROCESS_AT
 from etcdscope.model.window import Window
 
@@ -117,7 +115,7 @@ def test_change_of_identity_is_info(change: IdentityChange, summary: str) -> Non
     (finding,) = identity_changed(remembering(change))
 
     assert (finding.summary, str(finding.severity)) == (summary, "info")
-    assert not identity_changed(remembering(structs.replace(change, at=NOW - 61)))
+    assert not identity_changed(remembering(replace(change, at=NOW - 61)))
 
 
 # --- who is who ----------------------------------------------------------------------------------

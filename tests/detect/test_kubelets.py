@@ -1,6 +1,6 @@
 """Node leases: one that stops, all that stop, and what only looks like it."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 import pytest
 from tests.detect.test_apiservers import at, writes
@@ -9,6 +9,7 @@ from tests.detect.windows import NOW, ago, found, look, window
 from etcdscope.detect.kubelets import node_leases_stale, node_not_ready
 from etcdscope.model.kubernetes import Health, Leases, Node, NodeLease, Nodes
 from etcdscope.model.reading import Failure
+from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import (
     APISERVER_HEALTH,
     KUBE_ASKED,

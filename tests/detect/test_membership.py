@@ -1,7 +1,5 @@
 """Who was added and never came, who stays a learner, who belongs elsewhere."""
 
-from dataclasses import replace
-
 import pytest
 from tests.detect.windows import Ago, Seen, Signals, ago, found, refused, timing_out, window
 
@@ -15,6 +13,7 @@ from etcdscope.detect.membership import (
     reconfiguration_refused,
 )
 from etcdscope.model.cluster import Member, MemberList
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     APPLIED_INDEX,

@@ -1,7 +1,5 @@
 """What we cannot see, and whether we are fit to judge."""
 
-from dataclasses import replace
-
 import pytest
 from tests.detect.windows import Away, Signals, found, look, refused, window
 
@@ -19,6 +17,7 @@ from etcdscope.detect.monitor import (
 from etcdscope.detect.polling import triggers
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.reading import Failure
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     LINEARIZABLE_OK,
     LINEARIZABLE_SECONDS,

@@ -1,7 +1,6 @@
 """What fills the database, by its keys."""
 
 import pytest
-from msgspec.structs import replace
 from tests.detect.windows import NOW, ago, window
 from tests.surfaces.registry.states import cell, key
 
@@ -20,6 +19,7 @@ from etcdscope.model.keyspace import (
     Orphan,
 )
 from etcdscope.model.reading import Failure, TargetHealth
+from etcdscope.model.records import replace
 from etcdscope.model.signal import DB_BYTES, QUOTA_BYTES, REGISTRY
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
@@ -32,13 +32,13 @@ INFO, WARNING = Severity.INFO, Severity.WARNING
 
 def keyspace(*cells: Cell, age: float = 0.0, **more: object) -> KeyspaceCount:
     found = KeyspaceCount(NOW - 60.0 - age, "m2", 1000, cells=(NAMESPACES, *cells), orphans=())
-    return replace(found, **more)
+    return replace(found, **more)  # type: ignore[arg-type]
 
 
 def counted(
     *keyspaces: KeyspaceCount, quota: float = 2048 * MIB, size: float = 100 * MIB
 ) -> Window:
-    """Return a window in which these censuses were made; the newest a minute ago."""
+    """Return a window in which these counts were made; the newest a minute ago."""
     seen = {REGISTRY_AT: {REGISTRY: ago((60.0, CountHistory(keyspaces)))}}
     members = {m: {QUOTA_BYTES: quota, DB_BYTES: size} for m in ("m1", "m2", "m3")}
     return window({**seen, **members})
@@ -56,7 +56,7 @@ def events(keys: int, size: int, namespace: str = "ci") -> Cell:
 
 
 def hours(*numbers: int) -> list[KeyspaceCount]:
-    """Return censuses with so many events, an hour apart; events are a third of the bytes."""
+    """Return counts with so many events, an hour apart; events are a third of the bytes."""
     return [
         keyspace(PODS, events(n, 10 * MIB), age=(len(numbers) - i) * HOUR)
         for i, n in enumerate(numbers)

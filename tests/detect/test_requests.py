@@ -3,12 +3,12 @@
 from typing import Any
 
 import pytest
-from msgspec.structs import replace
 from tests.detect.logs import heard, said
 from tests.detect.windows import ago, found, window
 
 from etcdscope.detect.requests import range_expensive, watch_revision_compacted
 from etcdscope.model.logs import APPLY_SLOW, REQUEST_SLOW, TRACE, LogEvent, TraceStep
+from etcdscope.model.records import replace
 from etcdscope.model.signal import GRPC_HANDLED
 
 MB = 1e6

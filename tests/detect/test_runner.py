@@ -1,7 +1,6 @@
 """The runner: only who can be judged is judged, and a bug is reported as what it is."""
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 import pytest
 from tests.detect.windows import ago, window
@@ -10,6 +9,7 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector, detector
 from etcdscope.detect.runner import DETECTOR_FAILED, judge
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Limits, Severity, Subject
+from etcdscope.model.records import replace
 from etcdscope.model.signal import ACTIVE_PEERS, DB_BYTES
 from etcdscope.model.window import Window
 

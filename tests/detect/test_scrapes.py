@@ -1,6 +1,5 @@
 """Look-alikes in metrics alone. The bytes between two scrapes are those of etcd 3.5.30."""
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -11,6 +10,7 @@ from etcdscope.detect.runner import judge
 from etcdscope.detect.scrape_catalog import OF_ETCDSCOPE, beyond_scrapes, from_scrapes
 from etcdscope.model.incident import Judged
 from etcdscope.model.reading import Failure
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     COMMITTED_INDEX,
     DISCONNECTED_PEERS,

@@ -1,7 +1,5 @@
 """When certificates end, whether they fit, and what is open to everybody."""
 
-from dataclasses import replace
-
 import pytest
 from tests.detect.windows import NOW, Signals, ago, found, look, window
 
@@ -16,6 +14,7 @@ from etcdscope.detect.security import (
 )
 from etcdscope.model.cluster import Certificate, Member
 from etcdscope.model.reading import Failure, TargetHealth
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     AUTH_ON,

@@ -1,7 +1,5 @@
 """Whether the members run the same version, and what is known to be wrong with it."""
 
-from dataclasses import replace
-
 import pytest
 from tests.detect.windows import NOW, Signals, found, window
 
@@ -16,6 +14,7 @@ from etcdscope.detect.versions import (
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.persisted import KnownMember, PersistedState
 from etcdscope.model.reading import Observation, Reading, Value
+from etcdscope.model.records import replace
 from etcdscope.model.signal import AUTH_ON, MEMBER_LIST, PROGRESS_MATCH, RAFT_LEAD, VERSION, Signal
 from etcdscope.model.sliding import slide
 from etcdscope.model.source import SourceName

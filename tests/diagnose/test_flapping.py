@@ -1,13 +1,12 @@
 """A trouble that comes and goes stays one incident."""
 
-from dataclasses import replace
-
 import pytest
 from tests.diagnose.detectors import T
 
 from etcdscope.diagnose.flapping import FLAPS, LONGEST_CALM, calm_needed, recent, waiting
 from etcdscope.model.finding import Finding, Severity, Subject
 from etcdscope.model.incident import Incident
+from etcdscope.model.records import replace
 
 M1, M2 = Subject.member("a1"), Subject.member("a2")
 WARNING, CRITICAL, INFO = Severity.WARNING, Severity.CRITICAL, Severity.INFO

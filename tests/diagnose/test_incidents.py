@@ -1,7 +1,5 @@
 """Findings become incidents: one a cause, opened, changed and closed once."""
 
-from dataclasses import replace
-
 import pytest
 from tests.diagnose.detectors import CATALOG, Following, T, detector, finding
 
@@ -9,6 +7,7 @@ from etcdscope.diagnose.incidents import CALMED, OpenIncident, Tracking
 from etcdscope.diagnose.tracks import FORGOTTEN
 from etcdscope.model.finding import Evidence, Finding, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.records import replace
 
 DOWN = finding("member-down", "a2")
 MARGIN = finding("quorum-margin-zero")

@@ -1,7 +1,7 @@
 """What is remembered of a cluster, and what is seen to have changed since."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 import pytest
 
@@ -11,6 +11,7 @@ from etcdscope.diagnose.step import State, step
 from etcdscope.model.cluster import Certificate, Member, MemberList
 from etcdscope.model.persisted import IdentityChange, PersistedState
 from etcdscope.model.reading import Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     CERTIFICATE,
     CLUSTER_ID,

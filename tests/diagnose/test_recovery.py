@@ -1,7 +1,5 @@
 """One trouble is one incident: its symptoms, its recovery, and its other shapes."""
 
-from dataclasses import replace
-
 import pytest
 from tests.diagnose.detectors import CATALOG, CONTEXT, Following, T, detector, finding, lines
 
@@ -18,6 +16,7 @@ from etcdscope.diagnose.recovery import (
 from etcdscope.diagnose.tracks import Group, Track
 from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.incident import Incident
+from etcdscope.model.records import replace
 
 WARNING, CRITICAL, INFO = Severity.WARNING, Severity.CRITICAL, Severity.INFO
 

@@ -1,7 +1,5 @@
 """An incident is over when its source shows that, not when its source goes blind."""
 
-from dataclasses import replace
-
 import pytest
 from tests.detect.windows import NOW, look, refused, timing_out, window
 
@@ -11,6 +9,7 @@ from etcdscope.diagnose.unobserved import awaiting_poll, unobserved
 from etcdscope.model.finding import Evidence, Finding, Severity, Subject
 from etcdscope.model.incident import Incident
 from etcdscope.model.reading import Failure, TargetHealth
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     CLUSTER_ID,
     HOST_VIEW,

@@ -9,7 +9,6 @@ import signal
 import subprocess
 import sys
 from asyncio.subprocess import PIPE
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -28,6 +27,7 @@ from etcdscope.etcd.client import EtcdClient
 from etcdscope.model.finding import Limits
 from etcdscope.model.keyspace import REGISTRY_AT
 from etcdscope.model.persisted import PersistedState
+from etcdscope.model.records import replace
 from etcdscope.model.signal import RAFT_LEAD, RAFT_STATE, STATUS_SECONDS
 from etcdscope.model.sliding import slide
 from etcdscope.sources.registry import offline

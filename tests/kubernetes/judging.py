@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable, Iterable
 from contextlib import AsyncExitStack
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import lru_cache
 
 from tests.kubernetes import recorded
@@ -18,6 +18,7 @@ from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Judged
 from etcdscope.model.reading import Failure, Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     CLUSTER_ID,
     COMMITTED_INDEX,

@@ -1,12 +1,12 @@
 """The demo's tour: what it waits for, and the table at its end."""
 
-from dataclasses import replace
 from datetime import UTC
 
 from tests.surfaces import states
 
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import EventKind
+from etcdscope.model.records import replace
 from etcdscope.surfaces.explain import explain
 from etcdscope_lab.faults import FAULTS
 from etcdscope_lab.tour import STOPS, IncidentTracker, StopResult

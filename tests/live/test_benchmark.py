@@ -5,7 +5,6 @@ One fault at a time on three members is `test_faults.py`'s; no injection is made
 
 import asyncio
 from collections.abc import AsyncIterator
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -17,6 +16,7 @@ from bench.faults.specs import SPECS
 from bench.faults.table import FAULTS
 from bench.faults.trial import ALONE, Company, Stand, beside, take_before, take_fault, warm_up
 
+from etcdscope.model.records import replace
 from etcdscope_lab.cluster import Lab
 
 pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]

@@ -2,7 +2,6 @@
 
 import json
 from collections.abc import Iterator
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -36,6 +35,7 @@ from etcdscope.model.incident import (
     Verdict,
 )
 from etcdscope.model.printable import json_bytes
+from etcdscope.model.records import replace
 from etcdscope.model.reshaping import moment, unix
 from etcdscope.sinks.receivers import webhook
 from etcdscope.surfaces import upgrade

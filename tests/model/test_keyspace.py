@@ -2,7 +2,6 @@
 
 from hypothesis import given
 from hypothesis import strategies as st
-from msgspec.structs import replace
 from tests.surfaces.registry.states import FILE, LATER, LIVE, cell
 
 from etcdscope.model.keyspace import (
@@ -14,6 +13,7 @@ from etcdscope.model.keyspace import (
     KeyspaceCount,
 )
 from etcdscope.model.keyspace_change import difference
+from etcdscope.model.records import replace
 
 HOUR, DAY = 3600.0, 86400.0
 AT = 1_795_330_000.0

@@ -1,13 +1,12 @@
 """What is said in JSON comes back as it was."""
 
-from dataclasses import replace
-
 import pytest
 from tests.surfaces import states
 
 from etcdscope.model import contract, received
 from etcdscope.model.finding import SELF, BlindSpot, Subject
 from etcdscope.model.incident import Incident, Verdict
+from etcdscope.model.records import replace
 
 CASES: list[tuple[Verdict, tuple[Incident, ...], tuple[BlindSpot, ...]]] = [
     (states.healthy(), (), ()),

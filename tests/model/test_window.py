@@ -1,6 +1,5 @@
 """The window: what is kept, what belongs to whom, and the arithmetic over it."""
 
-from dataclasses import replace
 from itertools import accumulate
 
 import pytest
@@ -9,6 +8,7 @@ from hypothesis import strategies as st
 
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.reading import Failure, Histogram, Observation, Reading, Value, quantile
+from etcdscope.model.records import replace
 from etcdscope.model.series import Point
 from etcdscope.model.signal import (
     APPLIED_INDEX,

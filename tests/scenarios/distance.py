@@ -1,10 +1,11 @@
 """A long line between the monitor and a member: delays that vary, and packets that are lost."""
 
 import random
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final
 
 from etcdscope.model.reading import Failure, Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     CONNECT_SECONDS,
     LINEARIZABLE_SECONDS,

@@ -9,7 +9,6 @@ What the sources give was recorded of Kubernetes 1.36 (``tests/recorded/kubernet
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from msgspec.structs import replace
 from tests.scenarios.cluster import MIB, Counted, SimCluster, SimMember
 from tests.scenarios.story import StoryError
 
@@ -25,6 +24,7 @@ from etcdscope.model.kubernetes import (
     StaticPod,
 )
 from etcdscope.model.reading import Value
+from etcdscope.model.records import replace
 from etcdscope.model.signal import Signal
 
 WORKERS = 20

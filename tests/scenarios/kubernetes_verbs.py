@@ -2,12 +2,12 @@
 
 from collections.abc import Callable, Mapping
 
-from msgspec.structs import replace
 from tests.scenarios.kubernetes import SimKubernetes, SimNode, SimServer
 from tests.scenarios.looking import T0
 from tests.scenarios.story import StoryError, StoryEvent, amount, value
 
 from etcdscope.model.kubernetes import BackupJob, BackupSnapshot, Leaving
+from etcdscope.model.records import replace
 from etcdscope.model.signal import TABLE
 
 # What a story may turn on an API server; seconds, shares, revisions.

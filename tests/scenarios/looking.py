@@ -1,7 +1,7 @@
 """What the sources would bring of a simulated cluster, each at its own cadence."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from tests.scenarios.cluster import Counted, SimCluster, SimMember
 from tests.scenarios.kubernetes import SimKubernetes
@@ -12,6 +12,7 @@ from etcdscope.model.cluster import Alarm, Hashed, Role
 from etcdscope.model.keyspace import REGISTRY_AT
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.reading import Failure, Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     ALARMS,

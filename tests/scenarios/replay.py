@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cache
 
 from tests.scenarios.cluster import SimCluster
@@ -16,6 +16,7 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State, step
 from etcdscope.model.finding import Subject
 from etcdscope.model.incident import Event, EventKind
+from etcdscope.model.records import replace
 from etcdscope.model.signal import TABLE
 
 TICK = 5  # grains of the simulation that make one tick of the engine (250 ms)

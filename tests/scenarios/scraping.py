@@ -2,7 +2,6 @@
 
 from collections import defaultdict
 from collections.abc import Iterator
-from dataclasses import replace
 from itertools import permutations
 
 from tests.scenarios.cluster import SimCluster, SimMember
@@ -14,6 +13,7 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State
 from etcdscope.model.incident import Event
 from etcdscope.model.reading import Failure, Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     COMMITTED_INDEX,

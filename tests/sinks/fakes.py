@@ -5,7 +5,7 @@ import heapq
 import ssl
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from itertools import count
 from typing import Any
 
@@ -13,6 +13,7 @@ from aiohttp import web
 
 from etcdscope.model.finding import Evidence, Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident, Step
+from etcdscope.model.records import replace
 
 AT = 1_795_330_152.25
 M1 = "8e9e05c52164694d"

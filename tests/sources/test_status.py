@@ -1,7 +1,6 @@
 """Status, as observations."""
 
 import pytest
-from msgspec.structs import replace
 from tests.sources.fakes import ENDPOINT, FakeClient, value, values
 
 from etcdscope.etcd.answers import Status
@@ -9,6 +8,7 @@ from etcdscope.etcd.errors import EtcdError
 from etcdscope.model import signal as s
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.reading import Failure, TargetHealth
+from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
 from etcdscope.sources.status import StatusSource, alarms, parse, raft_status_works

@@ -3,7 +3,6 @@ import sqlite3
 import threading
 from collections.abc import Sequence
 from contextlib import closing, suppress
-from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
@@ -23,6 +22,7 @@ from etcdscope.model.incident import (
 )
 from etcdscope.model.persisted import HighWaterMark, IdentityChange, KnownMember, PersistedState
 from etcdscope.model.protocols import Evaluation, StoreError, StoreHealth
+from etcdscope.model.records import replace
 from etcdscope.model.signal import TABLE
 from etcdscope.store.archive import Archive
 from etcdscope.store.charts import Wanted

@@ -1,6 +1,5 @@
 """What was counted is found again, by the agent and beside it."""
 
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -10,8 +9,10 @@ from tests.surfaces.registry.states import LATER, LIVE
 from etcdscope.model.keyspace import REGISTRY_AT, CountHistory
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.protocols import StoreError
+from etcdscope.model.records import replace
 from etcdscope.model.signal import REGISTRY
 from etcdscope.model.window import Window
+from etcdscope.store.facts import made, plain
 from etcdscope.store.history import History
 from etcdscope.store.keyspace_counts import KeyspaceCounts, nearest
 
@@ -96,3 +97,8 @@ async def test_history_without_counts(tmp_path: Path) -> None:
         pass
     with pytest.raises(StoreError, match="contains no key-space count"):
         await nearest(tmp_path, LIVE.at)
+
+
+@pytest.mark.parametrize("name", ["censuses", "keyspaces"])
+def test_counts_are_read_under_each_name_that_a_version_gave_them(name: str) -> None:
+    assert made({"!": "census.Chronicle", name: [plain(LIVE)]}) == CountHistory((LIVE,))

@@ -1,9 +1,9 @@
 """Which memory is found again, and how often it is written."""
 
-from dataclasses import replace
 from pathlib import Path
 
 from etcdscope.model.persisted import HighWaterMark, IdentityChange, PersistedState
+from etcdscope.model.records import replace
 from etcdscope.model.window import Window
 from etcdscope.store.history import History
 from etcdscope.store.persisted import SAVE_EVERY, PersistedStates

@@ -1,7 +1,5 @@
 """Made-up clusters in made-up trouble, for every surface."""
 
-from dataclasses import replace
-
 from etcdscope.model.cluster import Role, quorum
 from etcdscope.model.finding import (
     CLUSTER,
@@ -23,6 +21,7 @@ from etcdscope.model.incident import (
     Step,
     Verdict,
 )
+from etcdscope.model.records import replace
 
 AT = 1795330169.25  # 2026-11-22T06:49:29Z
 IDS = (

@@ -4,13 +4,14 @@ import asyncio
 import json
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 import pytest
 from tests.surfaces.states import AT, LEADER_DOWN, event, healthy, leader_killed
 
 from etcdscope.diagnose.step import State
 from etcdscope.model.incident import Event, EventKind
+from etcdscope.model.records import replace
 from etcdscope.model.window import Window
 from etcdscope.surfaces.view.cluster import ClusterPresenter
 from etcdscope.surfaces.view.handle import ClusterHandle

@@ -2,7 +2,6 @@
 
 import io
 import logging
-from dataclasses import replace
 from datetime import UTC
 
 import pytest
@@ -14,6 +13,7 @@ from tests.surfaces.conftest import Shows
 from etcdscope.diagnose.incidents import OpenIncident, Tracking
 from etcdscope.diagnose.step import State
 from etcdscope.model.incident import EventKind, Incident, Verdict
+from etcdscope.model.records import replace
 from etcdscope.model.series import Columns, Point
 from etcdscope.model.signal import RAFT_STATE, STATUS_SECONDS
 from etcdscope.model.window import Window

@@ -1,6 +1,5 @@
 """What `check` and `watch` print."""
 
-from dataclasses import replace
 from datetime import UTC
 
 import pytest
@@ -11,6 +10,7 @@ from tests.surfaces.conftest import Shows
 
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.incident import Event, EventKind, Incident, Verdict
+from etcdscope.model.records import replace
 from etcdscope.surfaces.text import EventPrinter, check
 
 CASES: dict[str, tuple[Verdict, tuple[Incident, ...], tuple[BlindSpot, ...], tuple[str, ...]]] = {

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cache
 from math import isnan
 from pathlib import Path
@@ -17,6 +17,7 @@ from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.logs import LogEvent
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import LOG_EVENT
 from etcdscope.model.source import SourceName
 from etcdscope.store.archive import Archive

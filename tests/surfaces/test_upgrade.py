@@ -1,7 +1,5 @@
 """What `upgrade` prints, as text and as JSON."""
 
-from dataclasses import replace
-
 import msgspec
 import pytest
 from jsonschema import Draft202012Validator
@@ -12,6 +10,7 @@ from tests.surfaces.conftest import Shows
 
 from etcdscope.app.upgrading import with_deployment
 from etcdscope.diagnose.upgrade.judge import judge
+from etcdscope.model.records import replace
 from etcdscope.model.upgrade import UpgradeFacts, V2Data
 from etcdscope.surfaces.upgrade import objects, schema, text
 

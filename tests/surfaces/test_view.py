@@ -1,7 +1,6 @@
 """What is shown of a cluster: from a state that the real step made, as plain values."""
 
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import Any
 
 import msgspec
@@ -22,6 +21,7 @@ from etcdscope.diagnose.incidents import OpenIncident, Tracking
 from etcdscope.diagnose.step import State
 from etcdscope.model.finding import CLUSTER, Limits, Severity, Subject
 from etcdscope.model.incident import EventKind, Incident
+from etcdscope.model.records import replace
 from etcdscope.model.signal import TABLE
 from etcdscope.surfaces import table
 from etcdscope.surfaces.members import rows as check_rows

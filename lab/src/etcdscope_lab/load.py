@@ -6,12 +6,13 @@ import sys
 from asyncio.subprocess import Process
 from collections import deque
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final
 
+from etcdscope.model.records import replace
 from etcdscope_lab import load_process, watch_process
 from etcdscope_lab.certificates import Certificates
 from etcdscope_lab.children import end, spawn

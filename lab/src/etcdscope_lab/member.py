@@ -4,10 +4,11 @@ import os
 import signal
 from asyncio.subprocess import Process
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
+from etcdscope.model.records import replace
 from etcdscope_lab.certificates import Certificates
 from etcdscope_lab.children import end, spawn
 from etcdscope_lab.network import CLIENT_PORT, METRICS_PORT, PEER_PORT

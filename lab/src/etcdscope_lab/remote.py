@@ -14,12 +14,12 @@ import subprocess
 import sys
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
 import msgspec
 
+from etcdscope.model.records import replace
 from etcdscope_lab import cleanup
 from etcdscope_lab.spec import LabError, LabSpec, LoadSpec
 from etcdscope_lab.status import FaultStatus, LabStatus

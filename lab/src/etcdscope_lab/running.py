@@ -6,11 +6,11 @@ import shutil
 import tempfile
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self
 
+from etcdscope.model.records import replace
 from etcdscope_lab import cleanup, programs, queries
 from etcdscope_lab.children import finish
 from etcdscope_lab.gateway import GatewayClient, hexadecimal

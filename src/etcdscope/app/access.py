@@ -5,7 +5,6 @@ import logging
 import os
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import AsyncExitStack, suppress
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -22,6 +21,7 @@ from etcdscope.etcd.tls import client_context
 from etcdscope.model.kubernetes import ETCD, StaticPod
 from etcdscope.model.persisted import EtcdLocation
 from etcdscope.model.protocols import Clock
+from etcdscope.model.records import replace
 from etcdscope.sources.tcp_probe import probe_port
 from etcdscope.store.locations import EtcdLocations
 

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import replace
 
 from msgspec import Struct
 
@@ -25,6 +24,7 @@ from etcdscope.model.finding import BlindSpot, Severity
 from etcdscope.model.incident import Event, Incident, Level, MemberState, Verdict
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure
+from etcdscope.model.records import replace
 from etcdscope.model.source import FASTEST, SourceName
 from etcdscope.model.window import Window
 

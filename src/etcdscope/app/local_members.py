@@ -1,11 +1,11 @@
 """What `upgrade` learns of a member on this machine beyond its flags: its file, its container."""
 
 import re
-from dataclasses import replace
 from typing import Final
 
 from etcdscope.etcd.config_file import file_settings
 from etcdscope.kubernetes import objects
+from etcdscope.model.records import replace
 from etcdscope.model.upgrade import StartOptions
 from etcdscope.sources.procfs.files import PIECE, Files
 

@@ -2,7 +2,6 @@
 
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import replace
 from time import time
 from typing import TYPE_CHECKING
 
@@ -14,6 +13,7 @@ from etcdscope.etcd.errors import SettingsError
 from etcdscope.etcd.settings import Access
 from etcdscope.model.addresses import split_url
 from etcdscope.model.protocols import Clock
+from etcdscope.model.records import replace
 from etcdscope.model.signal import SERVER_ID
 from etcdscope.prometheus.client import PrometheusClient
 from etcdscope.scraped import ScrapedJudge

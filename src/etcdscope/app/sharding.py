@@ -2,11 +2,11 @@
 
 import re
 import socket
-from dataclasses import replace
 
 from etcdscope.app.settings import Settings
 from etcdscope.app.share import Share
 from etcdscope.etcd.errors import SettingsError
+from etcdscope.model.records import replace
 
 # The host name of a StatefulSet's pod ends with its ordinal.
 _ORDINAL = re.compile(r"-(\d+)(\.|$)")

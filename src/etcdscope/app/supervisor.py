@@ -12,7 +12,7 @@ from asyncio.subprocess import PIPE, Process
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from contextlib import AsyncExitStack, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Final
@@ -26,6 +26,7 @@ from etcdscope.clock import SystemClock
 from etcdscope.diagnose.step import State
 from etcdscope.fleet import Named, bugs_logged
 from etcdscope.model.incident import Event, Incident
+from etcdscope.model.records import replace
 from etcdscope.sinks.relay import framed, relayed
 from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
 from etcdscope.surfaces.federation.server import serving_agents

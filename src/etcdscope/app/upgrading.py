@@ -4,12 +4,9 @@ import re
 from asyncio import gather
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AsyncExitStack
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
-
-from msgspec import structs
 
 from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
 from etcdscope.app.checking import check
@@ -31,6 +28,7 @@ from etcdscope.etcd.stored_members import stored_members
 from etcdscope.model.incident import MemberState, Step
 from etcdscope.model.kubernetes import ETCD, BackupJob, BackupSnapshot
 from etcdscope.model.place import BITNAMI, DOCKER, KOPS, place_by_flags
+from etcdscope.model.records import replace
 from etcdscope.model.signal import HASHED, PROC_PID
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_BACKUP_JOBS
 from etcdscope.model.upgrade import (
@@ -93,7 +91,7 @@ async def upgrade(
 def with_deployment(facts: UpgradeFacts, name: str = "") -> UpgradeFacts:
     """Add how etcd runs: in the place of that name, else by its command line, else by systemd."""
     entry = places()[_place(facts, name)]
-    commands = structs.replace(entry, flags="")  # the checks say that in a step of their own
+    commands = replace(entry, flags="")  # the checks say that in a step of their own
 
     def fit(steps: tuple[Step, ...]) -> tuple[Step, ...]:
         done = fitted(steps, commands)
@@ -235,4 +233,4 @@ def with_backup_read(
     if not theirs or any(member.id in theirs for member in facts.verdict.members):
         return facts
     why = "is from another cluster: it has none of these members"
-    return replace(facts, backup=structs.replace(facts.backup, whole=False, why=why))
+    return replace(facts, backup=replace(facts.backup, whole=False, why=why))

@@ -1,12 +1,13 @@
 """The flags that several commands share."""
 
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from cyclopts import Group, Parameter
 
 from etcdscope.cli.output import Colour, open_log, write
+from etcdscope.model.records import replace
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

@@ -1,12 +1,13 @@
 """The flags of commands that may create a pod to ask etcd."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated
 
 from cyclopts import Parameter
 
 from etcdscope.cli.access import KUBERNETES
 from etcdscope.etcd.errors import SettingsError
+from etcdscope.model.records import replace
 
 if TYPE_CHECKING:
     from etcdscope.app.settings import Settings

@@ -3,7 +3,7 @@
 import sys
 import time
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -16,6 +16,7 @@ from etcdscope.cli.output import notice
 from etcdscope.cli.running import run
 from etcdscope.cli.settings import configured
 from etcdscope.etcd.errors import SettingsError
+from etcdscope.model.records import replace
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping

@@ -3,7 +3,7 @@
 import logging
 import os
 from collections.abc import Mapping
-from dataclasses import dataclass, field, fields, make_dataclass, replace
+from dataclasses import dataclass, field, fields, make_dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
@@ -18,6 +18,7 @@ from etcdscope.cli.running import run, use_all_descriptors
 from etcdscope.cli.settings import Notices, settings_of
 from etcdscope.cli.watching import Data, Record, Shard, printers, several
 from etcdscope.etcd.errors import SettingsError
+from etcdscope.model.records import replace
 from etcdscope.sinks.receivers import receivers
 
 if TYPE_CHECKING:

@@ -3,7 +3,6 @@
 import os
 import sys
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -11,6 +10,7 @@ from etcdscope.cli.access import Cluster
 from etcdscope.cli.configuration import Configuration, read
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.model.addresses import masked, split_url
+from etcdscope.model.records import replace
 
 if TYPE_CHECKING:
     from etcdscope.app.settings import Settings

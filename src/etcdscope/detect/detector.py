@@ -1,12 +1,14 @@
 """What a detector is: a pure function over a window, with what must be known about it beside it."""
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
 from typing import Literal, TypedDict, TypeVar, Unpack
+
+from msgspec import Struct, field
 
 from etcdscope.detect.causality import Relation
 from etcdscope.model.finding import BlindSpot, Finding, Limits
 from etcdscope.model.incident import Step
+from etcdscope.model.records import replace
 from etcdscope.model.signal import Signal
 from etcdscope.model.window import Window, once
 
@@ -30,8 +32,7 @@ KubernetesImpact = Literal[
 ]
 
 
-@dataclass(frozen=True, slots=True)
-class Detector:
+class Detector(Struct, frozen=True):
     """One way in which a cluster can be in trouble, and how to see it.
 
     ``needs``: signals without which a member cannot be judged. ``over``: seconds of history before

@@ -1,7 +1,6 @@
 """Slow WAL disks: of one member, or of a quorum at once."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
 from statistics import median
 
 from etcdscope.detect.causality import (
@@ -48,6 +47,7 @@ from etcdscope.model.finding import (
 )
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
+from etcdscope.model.records import replace
 from etcdscope.model.signal import HOST_VIEW, RAFT_APPLIED, WAL_FSYNC, Unit
 from etcdscope.model.window import Quantile, Window
 

@@ -1,7 +1,6 @@
 """etcdscope itself: its own problems, and what it cannot see."""
 
 from collections.abc import Iterator
-from dataclasses import replace
 from statistics import median
 
 from etcdscope.detect.detector import detector
@@ -14,6 +13,7 @@ from etcdscope.model.incident import Step
 from etcdscope.model.keyspace import REGISTRY_AT
 from etcdscope.model.rbac import missing_rule
 from etcdscope.model.reading import Failure, TargetHealth
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     HOST_UNREADABLE,
     HOST_VIEW,

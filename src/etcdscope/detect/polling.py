@@ -1,7 +1,6 @@
 """Triggers for adaptive polling: on trouble, metrics are read and detectors run more often."""
 
 from collections.abc import Hashable, Iterator, Mapping, Sequence
-from dataclasses import replace
 from math import inf
 from statistics import median
 from typing import cast
@@ -12,6 +11,7 @@ from etcdscope.detect.facts.liveness import FAILS_AFTER, SILENCE, silence
 from etcdscope.detect.facts.replication import replication_lag
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.model.reading import Failure, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     ADVERTISED_STATE,
     APPLIED_INDEX,

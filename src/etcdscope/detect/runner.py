@@ -2,11 +2,11 @@
 
 import traceback
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
 
 from etcdscope.detect.detector import Detector
 from etcdscope.model.finding import SELF, BlindSpot, Finding, Limits, Severity
 from etcdscope.model.incident import Judged
+from etcdscope.model.records import replace
 from etcdscope.model.window import Window
 
 DETECTOR_FAILED = "detector-failed"

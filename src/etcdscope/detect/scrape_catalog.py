@@ -5,7 +5,6 @@ probes or polls twice a second, a judge of ``scrapes/`` takes its place. Faults 
 cannot tell apart are not judged.
 """
 
-from dataclasses import replace
 from functools import cache, partial
 from math import ceil
 from typing import Final
@@ -40,6 +39,7 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector, Judge
 from etcdscope.detect.facts.scrapes import RESTARTS_WITHIN
 from etcdscope.detect.scrapes import cluster, members, storage
+from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
 
 _JUDGED_ANEW: Final[tuple[tuple[Detector, Judge], ...]] = (

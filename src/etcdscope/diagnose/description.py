@@ -1,9 +1,7 @@
 """What an incident tells its reader: evidence, effects, alternatives, impact and runbook."""
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, replace
-
-from msgspec import structs
+from dataclasses import dataclass, field
 
 from etcdscope.detect.detector import Detector
 from etcdscope.diagnose.blanks import for_commands, of_subject
@@ -11,6 +9,7 @@ from etcdscope.diagnose.ranking import ranked
 from etcdscope.diagnose.tracks import Group, detector_of
 from etcdscope.model.finding import BlindSpot, Finding
 from etcdscope.model.incident import Incident, Step
+from etcdscope.model.records import replace
 
 # Returns a runbook with the commands that fit the way in which etcd runs.
 Fit = Callable[[tuple[Step, ...]], tuple[Step, ...]]
@@ -40,9 +39,7 @@ def described(
     others = [t.finding for t in group.tracks.values() if t.finding.key != root.key]
     instead = ranked(root, others, context.unseen)
     in_commands = for_commands(blanks)
-    test = instead.test and structs.replace(
-        instead.test, run=instead.test.run.format_map(in_commands)
-    )
+    test = instead.test and replace(instead.test, run=instead.test.run.format_map(in_commands))
     return replace(
         incident,
         evidence=(*root.evidence, *instead.against),

@@ -5,7 +5,8 @@ finding that opened it; a better cause may be found later.
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+
+from msgspec import Struct, field
 
 from etcdscope.detect.causality import KUBERNETES
 from etcdscope.detect.detector import Detector
@@ -48,6 +49,7 @@ from etcdscope.diagnose.tracks import (
 from etcdscope.model.finding import Finding, Severity
 from etcdscope.model.formatting import elapsed
 from etcdscope.model.incident import Event, EventKind, Incident
+from etcdscope.model.records import replace
 
 # The severity of an open incident falls after this long without findings as severe.
 CALMED = 30.0
@@ -55,8 +57,7 @@ CALMED = 30.0
 TOGETHER = 20.0
 
 
-@dataclass(frozen=True, slots=True)
-class OpenIncident:
+class OpenIncident(Struct, frozen=True):
     """An open incident and the findings that belong to it."""
 
     incident: Incident
@@ -85,8 +86,7 @@ class OpenIncident:
         return replace(self.incident, summary=said, recovering=bool(self.recovers))
 
 
-@dataclass(frozen=True, slots=True)
-class Tracking:
+class Tracking(Struct, frozen=True):
     """What etcdscope remembers from one evaluation to the next."""
 
     tracks: Mapping[Key, Track] = field(default_factory=dict)

@@ -1,11 +1,11 @@
 """Updates the persisted state of a cluster from a window. Pure."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
 
 from etcdscope.model import signal as signals
 from etcdscope.model.cluster import Certificate, Member
 from etcdscope.model.persisted import HighWaterMark, IdentityChange, KnownMember, PersistedState
+from etcdscope.model.records import replace
 from etcdscope.model.signal import Signal
 from etcdscope.model.window import Window
 

@@ -6,7 +6,6 @@ blind spots. A cause that was ruled out is no alternative.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import replace
 
 from msgspec import Struct
 
@@ -14,6 +13,7 @@ from etcdscope.detect.causality import Where
 from etcdscope.diagnose.causes import FAULTS, TABLE, rows
 from etcdscope.diagnose.lookalikes import next_test
 from etcdscope.model.finding import Alternative, BlindSpot, Evidence, Finding, NextTest, Subject
+from etcdscope.model.records import replace
 
 # At most this many alternatives, each with at least this confidence.
 MOST = 3

@@ -1,7 +1,6 @@
 """One trouble is one incident, from its first sign until everything works again."""
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import replace
 from enum import Enum, auto
 from math import inf
 from typing import Final
@@ -12,6 +11,7 @@ from etcdscope.diagnose.causes import FAULTS, SINGLE, TABLE
 from etcdscope.diagnose.tracks import Group, Key, Track
 from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.incident import Incident
+from etcdscope.model.records import replace
 
 # Causes that take members from raft, or delay them.
 DISTURBING: Final = frozenset(row.cause for row in TABLE if row.effect in (*LOSS, "apply-lag"))

@@ -1,8 +1,9 @@
 """One evaluation: readings in, events out. Live watching, ``check`` and replays all use it."""
 
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
 from functools import partial
+
+from msgspec import Struct, field
 
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.facts.place import place
@@ -28,6 +29,7 @@ from etcdscope.model.finding import SELF, BlindSpot, Limits, Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident, Judged, Level, Step, Verdict
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.reading import Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import PERSISTED
 from etcdscope.model.sliding import slide
 from etcdscope.model.window import Window
@@ -57,8 +59,7 @@ FitTo = Callable[[str, tuple[Step, ...]], tuple[Step, ...]]
 KnownSpots = Mapping[tuple[str, Subject], tuple[BlindSpot, float, bool]]
 
 
-@dataclass(frozen=True, slots=True)
-class State:
+class State(Struct, frozen=True):
     """All that etcdscope remembers of one cluster between evaluations.
 
     ``name``: the cluster's name until its id is known. ``idle_interval``: seconds between two

@@ -1,13 +1,13 @@
 """Findings over time, grouped by their common cause."""
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
 
 from msgspec import Struct
 
 from etcdscope.detect.detector import Detector
 from etcdscope.diagnose.causes import SINGLE, Explanation, meet, rows
 from etcdscope.model.finding import Finding, Severity, Subject
+from etcdscope.model.records import replace
 
 Key = tuple[str, Subject]
 # A finding that was last seen so long ago explains nothing any more.
@@ -20,8 +20,7 @@ RESTED = 1.25
 NO_DETECTOR = Detector("", lambda _, __: iter(()), "")
 
 
-@dataclass(frozen=True, slots=True)
-class Track:
+class Track(Struct, frozen=True):
     """One finding over time: as last seen, since when, and when last; unix seconds.
 
     ``holds``: it counts as present for this many seconds after it was last seen. ``observed``: when

@@ -10,8 +10,6 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from functools import cache
 
-from msgspec.structs import replace
-
 from etcdscope.etcd.answers import hex_id
 from etcdscope.etcd.channel import Channel
 from etcdscope.etcd.endpoint import Endpoint
@@ -23,6 +21,7 @@ from etcdscope.etcd.proto import Message, Method, method
 from etcdscope.etcd.settings import Security
 from etcdscope.etcd.triage import second_opinion
 from etcdscope.model.reading import Failure
+from etcdscope.model.records import replace
 
 # How long the gateway is used before gRPC is tried again.
 GATEWAY_SECONDS = 300.0

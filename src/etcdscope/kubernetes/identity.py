@@ -8,7 +8,6 @@ import ssl
 import tempfile
 import time
 from collections.abc import Callable
-from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 from typing import NamedTuple
@@ -16,6 +15,7 @@ from typing import NamedTuple
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.kubernetes.kubeconfig import Credentials, Exec
 from etcdscope.model.reading import Failure
+from etcdscope.model.records import replace
 
 # A service account's token is replaced long before it expires; client-go reads it every minute too.
 TOKEN_SECONDS = 60.0

@@ -5,7 +5,7 @@ import binascii
 import json
 import os
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.model.addresses import host_port
+from etcdscope.model.records import replace
 
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 DEFAULT = "~/.kube/config"
@@ -199,7 +200,7 @@ def _located(plugin: Exec, home: Path) -> Exec:
     if os.sep not in plugin.command:
         return plugin
     # Absolute, since pathlib would make a bare name of ./login.
-    return msgspec.structs.replace(plugin, command=str(home.absolute().parent / plugin.command))
+    return replace(plugin, command=str(home.absolute().parent / plugin.command))
 
 
 def _load(path: Path) -> dict[str, Any]:

@@ -1,6 +1,5 @@
 """Members, roles and quorum arithmetic."""
 
-from dataclasses import dataclass
 from enum import StrEnum
 
 from msgspec import Struct
@@ -16,8 +15,7 @@ class Role(StrEnum):
     UNKNOWN = "unknown"
 
 
-@dataclass(frozen=True, slots=True)
-class Member:
+class Member(Struct, frozen=True):
     """One row of a member list. ``id``: hex without leading zeros. No name: never started."""
 
     id: str

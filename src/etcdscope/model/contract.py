@@ -26,6 +26,7 @@ from etcdscope.model.finding import (
 from etcdscope.model.incident import Event, EventKind, Incident, MemberState, Step, Verdict
 from etcdscope.model.json_schemas import schema_of
 from etcdscope.model.printable import json_bytes
+from etcdscope.model.records import replace
 from etcdscope.model.reshaping import Moment, moment, reshape
 
 SeverityWord = Literal["info", "warning", "critical"]
@@ -208,7 +209,7 @@ def line(event: Event, cluster_name: str = "") -> bytes:
     """Return the event as JSON without a newline. ``cluster_name``: only with several clusters."""
     encoded = line_of(event)
     if cluster_name:
-        encoded = msgspec.structs.replace(encoded, cluster_name=cluster_name)
+        encoded = replace(encoded, cluster_name=cluster_name)
     return json_bytes(_encoder.encode(encoded))
 
 

@@ -1,11 +1,10 @@
 """Findings of detectors, their evidence, and blind spots."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Annotated, Self
 
-from msgspec import Meta, Struct
+from msgspec import Meta, Struct, field
 
 Share = Annotated[float, Meta(ge=0, le=1)]
 
@@ -58,8 +57,7 @@ CLUSTER = Subject("cluster")
 SELF = Subject("self", "etcdscope")
 
 
-@dataclass(frozen=True, slots=True)
-class Evidence:
+class Evidence(Struct, frozen=True):
     """One measurement. ``for_``: supports the finding; False: contradicts it, or fits a look-alike.
 
     ``value``: a number in ``unit``, or a word. ``source``: the metric, RPC or probe.
@@ -82,8 +80,7 @@ class RuledOut(Struct, frozen=True):
     by: str
 
 
-@dataclass(frozen=True, slots=True)
-class Alternative:
+class Alternative(Struct, frozen=True):
     """What it may be instead, and how sure that would be."""
 
     cause: str
@@ -110,8 +107,7 @@ class NextTest(Struct, frozen=True, kw_only=True, omit_defaults=True):
         return f"{self.say}: {follows}." if follows else f"{self.say}."
 
 
-@dataclass(frozen=True, slots=True)
-class Finding:
+class Finding(Struct, frozen=True):
     """A problem that one detector found with one subject.
 
     ``confidence``: 0 to 1. ``next_test``: how to distinguish two causes that look alike.
@@ -138,8 +134,7 @@ class Finding:
         return self.detector, self.subject
 
 
-@dataclass(frozen=True, slots=True)
-class BlindSpot:
+class BlindSpot(Struct, frozen=True):
     """Data that is missing, why, and how to make it available.
 
     ``source``: the source that failed. ``hides``: ids of the detectors that need its data for
@@ -159,8 +154,7 @@ class BlindSpot:
         return self.source, self.subject
 
 
-@dataclass(frozen=True, slots=True)
-class Limits:
+class Limits(Struct, frozen=True):
     """Thresholds of a detector; users may override them by name.
 
     ``eased``: they are those at which an incident that is open ends.

@@ -1,10 +1,9 @@
 """Incidents, the verdict on a cluster, and the events that one evaluation emits."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
 from enum import StrEnum
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from etcdscope.model.cluster import Role
 from etcdscope.model.finding import (
@@ -26,8 +25,7 @@ class Step(Struct, frozen=True, omit_defaults=True):
     run: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class Incident:
+class Incident(Struct, frozen=True):
     """Findings with one cause, from the first symptom to the end.
 
     ``id`` never changes; ``cause`` may. ``since``: first symptom; ``opened_at``: when the incident
@@ -83,8 +81,7 @@ class Level(StrEnum):
         return {"ok": 0, "warning": 1, "critical": 2, "unknown": 3}[self.value]
 
 
-@dataclass(frozen=True, slots=True)
-class MemberState:
+class MemberState(Struct, frozen=True):
     """The current state of one member. None: no data."""
 
     id: str
@@ -108,8 +105,7 @@ class MemberState:
     why_not: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class Verdict:
+class Verdict(Struct, frozen=True):
     """The state of the whole cluster.
 
     ``margin``: how many more voters can fail: voters that are reachable and caught up, minus the
@@ -149,8 +145,7 @@ class EventKind(StrEnum):
     VERDICT = "verdict"
 
 
-@dataclass(frozen=True, slots=True)
-class Event:
+class Event(Struct, frozen=True):
     """Something that an evaluation reports. ``cluster_name``: as of an incident."""
 
     kind: EventKind

@@ -9,7 +9,8 @@ from datetime import UTC, datetime
 from functools import reduce
 
 from msgspec import Struct, field
-from msgspec.structs import replace
+
+from etcdscope.model.records import replace
 
 # The window stores counts under this endpoint: they describe the cluster, not the polled member.
 REGISTRY_AT = "registry:"

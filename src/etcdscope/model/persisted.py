@@ -1,8 +1,6 @@
 """State of a cluster that survives restarts of etcd and of etcdscope."""
 
-from dataclasses import dataclass, field
-
-from msgspec import Struct
+from msgspec import Struct, field
 
 from etcdscope.model.cluster import Certificate
 
@@ -14,8 +12,7 @@ class HighWaterMark(Struct, frozen=True):
     at: float = 0.0
 
 
-@dataclass(frozen=True, slots=True)
-class KnownMember:
+class KnownMember(Struct, frozen=True):
     """The last known state of one member.
 
     ``revision``, ``index``, ``term``: the highest values so far. ``version_at``: when it started to
@@ -49,8 +46,7 @@ class IdentityChange(Struct, frozen=True):
     key: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class PersistedState:
+class PersistedState(Struct, frozen=True):
     """The saved state of one cluster. ``home``: its id at first contact; ``cluster``: its id now.
 
     ``endpoints``: the polled URLs. ``term``: the highest of all members.

@@ -1,7 +1,6 @@
 """The result of one poll of one endpoint: observations, or the reason for the failure."""
 
 from collections.abc import Hashable
-from dataclasses import dataclass
 from enum import StrEnum
 from operator import ge, sub
 
@@ -84,8 +83,7 @@ class Observation(Struct, frozen=True):
         return abs(value) <= (LATEST if self.signal.unit is Unit.UNIX else LARGEST)
 
 
-@dataclass(frozen=True, slots=True)
-class Reading:
+class Reading(Struct, frozen=True):
     """The result of one poll of one endpoint.
 
     ``at``: start of the poll, unix seconds; ``took``: seconds. ``member``: the hex member id, if
@@ -134,8 +132,7 @@ def quantile(histogram: Histogram, q: float) -> float:
     return below_bound
 
 
-@dataclass(frozen=True, slots=True)
-class TargetHealth:
+class TargetHealth(Struct, frozen=True):
     """The health of one poll target: a source at an endpoint.
 
     ``since``: start of the current run of successes or failures. ``failures``: consecutive

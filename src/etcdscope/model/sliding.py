@@ -2,10 +2,10 @@
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
 
 from etcdscope.model.cluster import MemberList, quorum
 from etcdscope.model.reading import Failure, Reading, TargetHealth, Value
+from etcdscope.model.records import replace
 from etcdscope.model.series import NO_POINTS, Columns, Point, Shared
 from etcdscope.model.signal import (
     CLUSTER_ID,

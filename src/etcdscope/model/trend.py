@@ -16,7 +16,8 @@ from itertools import combinations, islice, pairwise
 from statistics import median
 
 from msgspec import Struct
-from msgspec.structs import replace
+
+from etcdscope.model.records import replace
 
 Track = Sequence[tuple[float, float]]  # (unix seconds, bytes), oldest first
 

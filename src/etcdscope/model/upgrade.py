@@ -1,9 +1,8 @@
 """An upgrade of etcd: what is known of the cluster beforehand, and what `upgrade` says of it."""
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.incident import Incident, Level, Step, Verdict
@@ -14,8 +13,7 @@ from etcdscope.model.place import K3S, place_by_flags
 _K3S_FILE = "/var/lib/rancher/k3s/server/db/etcd/config"
 
 
-@dataclass(frozen=True, slots=True)
-class StartOptions:
+class StartOptions(Struct, frozen=True):
     """What a member was started with. ``source``: where that was read.
 
     ``flags``: its command line without secrets. ``variables``: its ETCD_* by the flag's name; None
@@ -37,8 +35,7 @@ class StartOptions:
         return named or (_K3S_FILE if place_by_flags([self.program]) == K3S else "")
 
 
-@dataclass(frozen=True, slots=True)
-class StoredMembers:
+class StoredMembers(Struct, frozen=True):
     """The membership in a database file, which etcd 3.6 reads where 3.5 reads its v2 store.
 
     ``learners``: by hex member id, whether the file has the member as a learner. ``member``: whose
@@ -51,8 +48,7 @@ class StoredMembers:
     member: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class V2Data:
+class V2Data(Struct, frozen=True):
     """What a data directory holds of the v2 API.
 
     ``keys``: the topmost ones. ``requests``: v2 requests in the WAL behind the newest snapshot that
@@ -82,8 +78,7 @@ class Deployment(Struct, frozen=True):
     sets: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class UpgradeFacts:
+class UpgradeFacts(Struct, frozen=True):
     """What was observed before an upgrade to ``release``. Mappings are by hex member id.
 
     ``v2_keys``: keys at the root of the v2 API, where a member serves it. ``auth_on``: None where

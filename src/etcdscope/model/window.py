@@ -5,13 +5,12 @@ A window is immutable: ``slide`` (sliding.py) returns a new one. All times are u
 
 from array import array
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
 from functools import wraps
 from itertools import groupby, pairwise
 from operator import countOf
 from typing import Any, Concatenate, NamedTuple, ParamSpec, TypeVar, cast
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from etcdscope.model.cluster import Member, quorum
 from etcdscope.model.finding import Evidence
@@ -79,8 +78,7 @@ def once(
     return cached
 
 
-@dataclass(frozen=True, slots=True)
-class Window:
+class Window(Struct, frozen=True):
     """The data of one cluster at ``now``.
 
     ``series``: by (hex member id, signal), then by key. ``members``: the trusted member list.
@@ -99,7 +97,7 @@ class Window:
     returned: tuple[Member, ...] = ()
     endpoints: Mapping[str, str] = field(default_factory=dict)
     judgeable: tuple[str, ...] = ()
-    memo: dict[Hashable, Any] | None = field(default=None, compare=False, repr=False)
+    memo: dict[Hashable, Any] | None = None
     persisted: PersistedState = field(default_factory=PersistedState)
     interval: float = 0.0
 

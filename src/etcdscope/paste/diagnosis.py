@@ -2,13 +2,14 @@
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple
 
 from etcdscope.etcd.logs.wrappings import BEFORE, CLIENT, parse
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
 from etcdscope.model.logs import ENDING
+from etcdscope.model.records import replace
 from etcdscope.paste.evidence import HEAD, PastedText, SeenLine
 from etcdscope.paste.folds import readings
 from etcdscope.paste.marks import unmarked

@@ -5,7 +5,7 @@ import re
 import ssl
 from base64 import b64encode
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import UTC
 from email.utils import parsedate_to_datetime
 from pathlib import Path
@@ -16,6 +16,7 @@ from etcdscope.etcd.errors import SettingsError
 from etcdscope.model.addresses import split_url
 from etcdscope.model.numbers import whole
 from etcdscope.model.protocols import DeliveryError
+from etcdscope.model.records import replace
 
 if TYPE_CHECKING:
     import aiohttp

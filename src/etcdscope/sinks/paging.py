@@ -1,10 +1,10 @@
 """Incidents as people hear of them: for as long as they are at least a warning."""
 
 from collections.abc import Iterable
-from dataclasses import replace
 
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident, serious
+from etcdscope.model.records import replace
 
 
 class PagingFilter:

@@ -5,13 +5,12 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Protocol
 
-from msgspec.structs import replace
-
 from etcdscope.etcd.answers import Membership, ResponseHeader
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import MEMBER_LIST
 from etcdscope.model.source import SourceName
 from etcdscope.sources.poll import Poll

@@ -1,11 +1,11 @@
 """A poll in progress, which ends as a reading."""
 
 from collections.abc import Iterable
-from dataclasses import replace
 from time import perf_counter
 
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.reading import Failure, Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
 
 

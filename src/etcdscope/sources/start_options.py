@@ -5,7 +5,6 @@ be read on its own machine, through /proc.
 """
 
 from collections.abc import Sequence
-from dataclasses import replace
 from pathlib import Path
 from posixpath import basename
 
@@ -17,6 +16,7 @@ from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.stored_members import stored_members
 from etcdscope.etcd.v2data import v2_data
 from etcdscope.kubernetes import objects
+from etcdscope.model.records import replace
 from etcdscope.model.upgrade import StartOptions, StoredMembers, V2Data
 from etcdscope.sources.pages import Pages, page
 from etcdscope.sources.procfs.command import command

@@ -16,6 +16,7 @@ import zstandard
 
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure, Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import TABLE, Signal
 from etcdscope.model.source import SourceName
 from etcdscope.store.columns import CONST, LOST, PLAIN, Packed, joined, pack, size_of, unpack
@@ -236,7 +237,7 @@ def _merged_shape(
     for column in zip(*(part.columns for part in parts), strict=True):
         columns.append(joined([*zip(column, rows, strict=True)]))
         pause()
-    return msgspec.structs.replace(parts[0], slots=[*slots], rows=sum(rows), columns=columns)
+    return replace(parts[0], slots=[*slots], rows=sum(rows), columns=columns)
 
 
 def decode(data: bytes, tally: FrameTally) -> list[Evaluation]:

@@ -4,7 +4,6 @@ Objects become maps with their type: ``{"!": "cluster.Member", …fields}``. Onl
 ``etcdscope.model`` are allowed, so a malicious file cannot create others.
 """
 
-import dataclasses
 import importlib
 from collections.abc import Callable, Mapping
 from enum import Enum
@@ -83,12 +82,9 @@ def _plain_number_or_word(value: object) -> Plain:
 @cache
 def _fields(kind: type[Any]) -> Mapping[str, str]:
     """Return the field names of a class, and their names in the file."""
-    if dataclasses.is_dataclass(kind):
-        names = tuple(field.name for field in dataclasses.fields(kind) if field.init)
-        return {name: _FIELDS_STORED_AS.get(name, name) for name in names}
     for listed in ("__struct_fields__", "_fields"):  # of msgspec, of a named tuple
         if hasattr(kind, listed):
-            return {name: name for name in getattr(kind, listed)}
+            return {name: _FIELDS_STORED_AS.get(name, name) for name in getattr(kind, listed)}
     raise TypeError(f"{kind.__qualname__} is neither an enumeration nor a record")
 
 
@@ -117,8 +113,9 @@ def made(value: Plain) -> Made:
         kind: Any = _class(tag)
         if issubclass(kind, Enum):
             return kind(made(value["="]))
-        fields = _fields(kind).items()
-        return _checked(kind, {name: made(value[at]) for name, at in fields if at in value})
+        fields = _fields(kind).items()  # some versions stored a field under its present name
+        found = {name: at for name, stored in fields for at in (name, stored) if at in value}
+        return _checked(kind, {name: made(value[at]) for name, at in found.items()})
     except (TypeError, ValueError, KeyError, AttributeError, ImportError, NameError) as error:
         raise UnknownFact(f"{value.get(_TAG)}: {error}") from error
 

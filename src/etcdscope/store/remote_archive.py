@@ -4,7 +4,6 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from dataclasses import replace
 from math import ceil, floor
 from typing import Final, TypeVar
 
@@ -13,6 +12,7 @@ import numpy as np
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.protocols import Evaluation, StoreError
+from etcdscope.model.records import replace
 from etcdscope.model.signal import TABLE, Kind
 from etcdscope.prometheus.client import PrometheusClient, Series, quoted
 from etcdscope.prometheus.errors import PrometheusError

@@ -8,7 +8,6 @@ it would begin a new series.
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import replace
 from functools import cache, lru_cache
 from typing import Any, Final
 
@@ -16,6 +15,7 @@ from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
 from etcdscope.model.incident import Incident
 from etcdscope.model.protocols import Evaluation
+from etcdscope.model.records import replace
 from etcdscope.store.sampler import SLOT, Sampler, SampleStep, SeriesKey
 
 PREFIX: Final = "etcdscope_history_"

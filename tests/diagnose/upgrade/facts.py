@@ -1,7 +1,6 @@
 """A cluster of three that is ready for etcd 3.6, and others that differ from it."""
 
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import Any
 
 from tests.surfaces import states
@@ -9,6 +8,7 @@ from tests.surfaces import states
 from etcdscope.app.upgrading import with_deployment
 from etcdscope.model.incident import Verdict
 from etcdscope.model.kubernetes import BackupSnapshot
+from etcdscope.model.records import replace
 from etcdscope.model.upgrade import StartOptions, StoredMembers, UpgradeFacts, V2Data
 
 M1, M2, M3 = states.IDS[:3]

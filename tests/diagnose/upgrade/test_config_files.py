@@ -1,6 +1,5 @@
 """What a newer etcd makes of the settings in a configuration file."""
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -11,6 +10,7 @@ from tests.diagnose.upgrade.test_remedies import CORRUPT_CHECK, ON_34, advice
 from etcdscope.app.upgrading import with_deployment
 from etcdscope.diagnose.upgrade.judge import judge
 from etcdscope.model.incident import Level
+from etcdscope.model.records import replace
 
 FILE = {"config-file": "/etc/etcd.yaml"}
 SAMPLE = {"enable-v2": "false", "proxy": "off", "proxy-dial-timeout": "1000", "discovery": ""}

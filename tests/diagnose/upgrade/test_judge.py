@@ -1,10 +1,8 @@
 """Facts in, checks out: every trap of an upgrade, and what does not prevent one."""
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
-from msgspec import structs
 from tests.diagnose.upgrade.facts import (
     BACKUP,
     M1,
@@ -20,6 +18,7 @@ from tests.surfaces import states
 from etcdscope.diagnose.upgrade.judge import judge
 from etcdscope.model.finding import CLUSTER, Severity, Subject
 from etcdscope.model.incident import Level
+from etcdscope.model.records import replace
 from etcdscope.model.upgrade import UpgradeReport, V2Data
 
 OK, WARNING, CRITICAL, UNKNOWN = Level.OK, Level.WARNING, Level.CRITICAL, Level.UNKNOWN
@@ -116,11 +115,11 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Level]]] = {
     ),
     "members were not compared": ({"hashed": frozenset({M1})}, {"data-compared": UNKNOWN}),
     "an old backup, told once": (
-        {"backup": structs.replace(BACKUP, at=states.AT - 90_000.0), "incidents": (STALE,)},
+        {"backup": replace(BACKUP, at=states.AT - 90_000.0), "incidents": (STALE,)},
         {"backup": CRITICAL},
     ),
     "a broken backup": (
-        {"backup": structs.replace(BACKUP, whole=False, why="is cut off")}, {"backup": CRITICAL},
+        {"backup": replace(BACKUP, whole=False, why="is cut off")}, {"backup": CRITICAL},
     ),
     "no backup is known": ({"backup": None}, {"backup": UNKNOWN}),
     "a CronJob saves etcd": ({"backup": None, "backup_jobs": ("etcd-backup",)}, {}),

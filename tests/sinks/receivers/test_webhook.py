@@ -1,7 +1,6 @@
 import hashlib
 import hmac
 import json
-from dataclasses import replace
 from pathlib import Path
 
 import msgspec
@@ -13,6 +12,7 @@ from etcdscope.model.contract import IncidentLine, line
 from etcdscope.model.finding import CLUSTER, BlindSpot
 from etcdscope.model.incident import Event, EventKind, Level, Verdict
 from etcdscope.model.protocols import DeliveryError
+from etcdscope.model.records import replace
 from etcdscope.sinks.deliver import Delivery, encoded
 from etcdscope.sinks.http import Receiver, Secret
 from etcdscope.sinks.queue import Queue

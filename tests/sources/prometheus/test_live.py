@@ -2,13 +2,13 @@
 
 import asyncio
 from collections.abc import Sequence
-from dataclasses import replace
 from itertools import count, takewhile
 
 import pytest
 from tests.virtual_time import T0, VirtualClock, VirtualLoop
 
 from etcdscope.model.reading import Failure
+from etcdscope.model.records import replace
 from etcdscope.prometheus.client import Series
 from etcdscope.prometheus.errors import PrometheusError
 from etcdscope.sources.prometheus.clusters import ScrapedCluster, Target

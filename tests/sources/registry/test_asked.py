@@ -1,18 +1,16 @@
 """Which member is asked."""
 
-from dataclasses import replace
-
 import pytest
-from msgspec import structs
 
 from etcdscope.etcd.answers import Status
+from etcdscope.model.records import replace
 from etcdscope.sources.registry.least_busy import MemberLoad, chosen
 
 STATUS = Status("c", "a", 1, "3.5.30", 1, 1, "a", 1, 1, 1, False)
 LEADER = MemberLoad("http://a", STATUS, 0.0001)
-QUICK = MemberLoad("http://b", structs.replace(STATUS, member_id="b"), 0.001)
-SLOW = MemberLoad("http://c", structs.replace(STATUS, member_id="c"), 0.02)
-LEARNER = MemberLoad("http://d", structs.replace(STATUS, member_id="d", is_learner=True), 0.0001)
+QUICK = MemberLoad("http://b", replace(STATUS, member_id="b"), 0.001)
+SLOW = MemberLoad("http://c", replace(STATUS, member_id="c"), 0.02)
+LEARNER = MemberLoad("http://d", replace(STATUS, member_id="d", is_learner=True), 0.0001)
 
 
 @pytest.mark.parametrize(

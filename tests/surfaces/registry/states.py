@@ -1,8 +1,7 @@
 """Censuses to show."""
 
-from msgspec.structs import replace
-
 from etcdscope.model.keyspace import NO_HELM, Cell, File, Helm, KeySize, KeyspaceCount, Orphan
+from etcdscope.model.records import replace
 
 AT = 1795330152.25
 PODS = "/registry/pods"

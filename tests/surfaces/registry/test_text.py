@@ -3,7 +3,6 @@
 from datetime import UTC
 
 import pytest
-from msgspec.structs import replace
 from rich.cells import cell_len
 from tests.surfaces.conftest import Shows
 from tests.surfaces.registry.states import (
@@ -16,8 +15,9 @@ from tests.surfaces.registry.states import (
     cell,
 )
 
-from etcdscope.model.keyspace import KeyspaceCount
+from etcdscope.model.keyspace import Cell, KeyspaceCount
 from etcdscope.model.keyspace_change import difference
+from etcdscope.model.records import replace
 from etcdscope.surfaces.registry.sentences import growth, headline
 from etcdscope.surfaces.registry.text import diff, registry
 
@@ -69,7 +69,7 @@ def test_omitted_rows_are_counted() -> None:
         ),
     ],
 )
-def test_headline_names_the_largest_resource(cells: tuple[object, ...], says: str) -> None:
+def test_headline_names_the_largest_resource(cells: tuple[Cell, ...], says: str) -> None:
     assert headline(replace(EMPTY, cells=cells)) == says
 
 

@@ -5,12 +5,12 @@ import json
 import msgspec
 import pytest
 from jsonschema import Draft202012Validator
-from msgspec.structs import replace
 from tests.detect.windows import NOW, ago, window
 from tests.surfaces.registry.states import LIVE
 
 from etcdscope.model.keyspace import REGISTRY_AT, CountHistory
 from etcdscope.model.reading import Failure, TargetHealth
+from etcdscope.model.records import replace
 from etcdscope.model.signal import REGISTRY
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window

@@ -2,12 +2,10 @@
 
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import replace
 from datetime import UTC
 from typing import Any
 
 import pytest
-from msgspec import structs
 from rich.text import Text
 from tests.detect.windows import NOW, ago, window
 from tests.surfaces import states
@@ -19,6 +17,7 @@ from textual.strip import Strip
 
 from etcdscope.model.keyspace import REGISTRY_AT, CountHistory
 from etcdscope.model.keyspace_change import difference
+from etcdscope.model.records import replace
 from etcdscope.model.signal import REGISTRY
 from etcdscope.surfaces.registry.objects import diff_object, registry_object
 from etcdscope.surfaces.tui.app import Top, show
@@ -221,9 +220,7 @@ async def test_what_stays_as_it_is_is_not_painted_again() -> None:
 
 
 def counted(*, grown: bool = True) -> KeyspaceStatus:
-    newer = structs.replace(
-        LIVE, at=LIVE.at + 3600, cells=(*LIVE.cells, cell("leases", "", 50, 20_000))
-    )
+    newer = replace(LIVE, at=LIVE.at + 3600, cells=(*LIVE.cells, cell("leases", "", 50, 20_000)))
     return KeyspaceStatus(
         registry_object(newer), diff_object(difference(LIVE, newer)) if grown else None
     )
@@ -292,7 +289,7 @@ def answering(known: KeyspaceStatus) -> KeyspaceQuery:
 
 
 def test_an_own_watch_shows_the_count_that_its_window_holds() -> None:
-    count_history = CountHistory().extended(structs.replace(LIVE, at=NOW - 60))
+    count_history = CountHistory().extended(replace(LIVE, at=NOW - 60))
     seen = window({REGISTRY_AT: {REGISTRY: ago((60.0, count_history))}})
 
     known = latest_count(seen, "etcdscope registry")

@@ -1,13 +1,13 @@
 """Timelines of a cluster that is healthy at first and then in trouble."""
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 from tests.surfaces import states
 
 from etcdscope.model.cluster import Role
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.incident import EventKind, Incident, MemberState, Verdict
+from etcdscope.model.records import replace
 from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline
 
 AT = states.AT

@@ -5,10 +5,10 @@ import os
 import re
 import shutil
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+from etcdscope.model.records import replace
 from etcdscope_lab import programs, queries
 from etcdscope_lab.children import run
 from etcdscope_lab.gateway import encoded

@@ -2,10 +2,10 @@
 
 import asyncio
 import shutil
-from dataclasses import replace
 from datetime import timedelta
 from secrets import token_hex
 
+from etcdscope.model.records import replace
 from etcdscope_lab.certificates import Authority
 from etcdscope_lab.injection import Injection, fault
 from etcdscope_lab.member import LabMember, MemberFlags

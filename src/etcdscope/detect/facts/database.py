@@ -1,10 +1,10 @@
 """Findings about database files that several families share."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 
 from etcdscope.model.finding import CLUSTER, Finding
 from etcdscope.model.incident import Step
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     DB_BYTES,
     DB_BYTES_LONG,

@@ -1,12 +1,14 @@
 """The errors that etcd returns to clients and to etcdscope."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from etcdscope.detect.facts.counters import mean, steady, usual
 from etcdscope.model.finding import Evidence, Limits, Severity
 from etcdscope.model.grpc_codes import BY_METRIC_NAME, Code
 from etcdscope.model.reading import Failure
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     COMMITTED_INDEX,
@@ -99,8 +101,7 @@ MEANT_BY = {
 }
 
 
-@dataclass(frozen=True, slots=True)
-class FailingCalls:
+class FailingCalls(Struct, frozen=True):
     """Failing calls of one method through one member; ``rate``: per second."""
 
     member: str

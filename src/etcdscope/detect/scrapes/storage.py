@@ -1,7 +1,6 @@
 """Disks that hang or are slow, and a full quota."""
 
 from collections.abc import Iterator
-from dataclasses import replace
 from itertools import pairwise
 
 from etcdscope.detect.detector import Judge, present
@@ -22,6 +21,7 @@ from etcdscope.model.finding import (
 )
 from etcdscope.model.formatting import mib
 from etcdscope.model.reading import Histogram, quantile
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     DB_BYTES,
     GRPC_ERRORS,

@@ -2,8 +2,6 @@
 
 from collections.abc import Callable, Iterator, Sequence
 
-from msgspec.structs import replace
-
 from etcdscope.diagnose.upgrade import config_files, flags, health, stores, versions
 from etcdscope.diagnose.upgrade.releases import REQUIRED, dotted, path
 from etcdscope.diagnose.upgrade.seen import answering, newest, oldest
@@ -11,6 +9,7 @@ from etcdscope.diagnose.upgrade.seen import versions as versions_of
 from etcdscope.diagnose.upgrade.steps import install, save
 from etcdscope.model.formatting import listed
 from etcdscope.model.incident import Level
+from etcdscope.model.records import replace
 from etcdscope.model.upgrade import Check, UpgradeFacts, UpgradeReport
 
 CHECKS: tuple[Callable[[UpgradeFacts], Iterator[Check]], ...] = (

@@ -5,14 +5,13 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from msgspec.structs import replace
-
 from etcdscope.etcd.logs.forms import UnwrappedLine, unwrapped, with_year
 from etcdscope.etcd.logs.messages import kind_of, reason, recognise, refined
 from etcdscope.etcd.logs.quantities import TracedRequest, duration, moment, number, traced
 from etcdscope.etcd.logs.traces import steps
 from etcdscope.model import logs
 from etcdscope.model.logs import LogEvent
+from etcdscope.model.records import replace
 
 # Longer lines are cut. etcd's own are under 4 KiB; a transaction of many keys may be long.
 LONGEST: Final = 64 * 1024

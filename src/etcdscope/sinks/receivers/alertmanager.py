@@ -13,7 +13,7 @@ restarts; the next resend restores them.
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final
 
 import msgspec
@@ -24,6 +24,7 @@ from etcdscope.model.formatting import measured, numbered_steps, share
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.printable import one_line
 from etcdscope.model.protocols import Clock
+from etcdscope.model.records import replace
 from etcdscope.model.reshaping import moment
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import Post, Receiver, RefusedError, receivers_at

@@ -5,7 +5,7 @@ https://developers.google.com/workspace/chat/quickstart/webhooks
 
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final
 
 import msgspec
@@ -16,6 +16,7 @@ from etcdscope.model.formatting import numbered_steps
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.printable import one_line, shortened
 from etcdscope.model.protocols import Clock
+from etcdscope.model.records import replace
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import Post, Receiver, receivers_at
 from etcdscope.sinks.receivers import receiver

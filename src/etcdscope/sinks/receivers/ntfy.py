@@ -4,7 +4,7 @@ https://docs.ntfy.sh/publish/
 """
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
@@ -15,6 +15,7 @@ from etcdscope.model.formatting import numbered_steps
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.printable import one_line
 from etcdscope.model.protocols import Clock
+from etcdscope.model.records import replace
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import Post, Receiver, Secret, receivers_at
 from etcdscope.sinks.receivers import receiver

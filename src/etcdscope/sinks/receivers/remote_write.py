@@ -2,12 +2,13 @@
 
 import logging
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.model.protocols import Clock
+from etcdscope.model.records import replace
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import Post, Receiver, RefusedError, Secret, receivers_at
 from etcdscope.sinks.receivers import receiver

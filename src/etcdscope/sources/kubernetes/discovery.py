@@ -1,7 +1,7 @@
 """Finds etcd's endpoints and certificates by the command lines of static pods."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 
 from etcdscope.etcd.endpoint import is_endpoint
@@ -9,6 +9,7 @@ from etcdscope.etcd.settings import Security
 from etcdscope.model.addresses import host_of, host_port, is_loopback, is_unspecified, split_url
 from etcdscope.model.kubernetes import APISERVER, ETCD, Node, StaticPod
 from etcdscope.model.place import K3S
+from etcdscope.model.records import replace
 from etcdscope.sources.discover import normalised
 from etcdscope.sources.logs.stopped import MemberLog
 

@@ -2,7 +2,6 @@
 
 import os
 from collections.abc import Mapping
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -13,6 +12,7 @@ from etcdscope.kubernetes import objects
 from etcdscope.model.addresses import host_of, host_port, is_loopback, split_url
 from etcdscope.model.kubernetes import ETCD, StaticPod
 from etcdscope.model.place import KUBEADM, place_by_flags
+from etcdscope.model.records import replace
 from etcdscope.sources.kubernetes.discovery import KINE, Found, find
 from etcdscope.sources.logs.files import FileLines, newest
 from etcdscope.sources.logs.stopped import MemberLog

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import AsyncExitStack
-from dataclasses import replace
 from functools import partial
 from typing import Final, Self
 from urllib.parse import SplitResult, urlsplit
@@ -19,6 +18,7 @@ from etcdscope.model.addresses import split_url
 from etcdscope.model.kubernetes import ETCD, StaticPod
 from etcdscope.model.protocols import KeepsConnections, Schedule, Source
 from etcdscope.model.reading import Failure, Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import ASKED_EVERY, PORT_STATE
 from etcdscope.model.source import SourceName
 from etcdscope.sources.members import MembersSource

@@ -4,9 +4,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
-from msgspec.structs import replace
-
 from etcdscope.model.logs import UNKNOWN, LogEvent
+from etcdscope.model.records import replace
 from etcdscope.reference import messages
 
 # Events of a kind that pass at once, and as many each minute; fewer of kinds that nobody watches

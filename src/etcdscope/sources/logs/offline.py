@@ -9,12 +9,11 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import IO, cast
 
-from msgspec.structs import replace
-
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.etcd.logs.forms import with_year
 from etcdscope.etcd.logs.reader import Reader
 from etcdscope.model.logs import LogEvent
+from etcdscope.model.records import replace
 from etcdscope.sources.logs.lines import CHUNK, Splitter
 
 _EARLY = 100

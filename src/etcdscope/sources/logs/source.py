@@ -2,17 +2,15 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator
-from dataclasses import replace
 from time import perf_counter
 from typing import Final
-
-from msgspec import structs
 
 from etcdscope.budget import CpuBudget
 from etcdscope.etcd.logs.reader import LineTally, Reader, of_member
 from etcdscope.model.logs import SERVER_STARTING, SKIPPED, LogEvent
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import LOG_EVENT
 from etcdscope.model.source import SourceName
 from etcdscope.sources.logs.condense import Condenser
@@ -119,7 +117,7 @@ class LogSource:
             if event.kind == SERVER_STARTING:
                 self._fatal = None
             if event.at >= now - LOG_EVENT.keep:
-                yield structs.replace(event, at=now) if event.at > now else event
+                yield replace(event, at=now) if event.at > now else event
             elif event.ends:
                 self._fatal = self._fatal or event
         at_end = not events or self._lines.at_end

@@ -5,8 +5,8 @@ from ipaddress import IPv6Address
 from threading import Lock
 
 from msgspec import Struct, field
-from msgspec.structs import replace
 
+from etcdscope.model.records import replace
 from etcdscope.sources.procfs.cgroup import groups
 from etcdscope.sources.procfs.command import command
 from etcdscope.sources.procfs.files import Files

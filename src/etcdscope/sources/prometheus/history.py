@@ -3,7 +3,6 @@
 import re
 from collections import defaultdict
 from collections.abc import AsyncIterator, Iterable, Sequence
-from dataclasses import replace
 from math import inf
 from typing import Final
 
@@ -11,6 +10,7 @@ from msgspec import Struct
 
 from etcdscope.model.grpc_codes import BY_METRIC_NAME
 from etcdscope.model.reading import Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     BACKEND_COMMIT,

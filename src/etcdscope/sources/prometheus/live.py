@@ -3,12 +3,12 @@
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
-from dataclasses import replace
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from etcdscope.model.protocols import Clock
 from etcdscope.model.reading import Failure, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
 from etcdscope.prometheus.errors import PrometheusError
 from etcdscope.sources.prometheus.clusters import ScrapedCluster, Target, described

@@ -1,11 +1,11 @@
 """What only the scrapes of all members together show: who leads, and who is a member."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from typing import Final
 
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.reading import Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     COMMITTED_INDEX,
     HAS_LEADER,

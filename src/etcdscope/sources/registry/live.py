@@ -8,17 +8,18 @@ and the progress is known.
 import asyncio
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import pairwise
 from typing import Protocol
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.mvcc import RangePage, prefix_end
 from etcdscope.model.keyspace import OTHER, KeyspaceCount
 from etcdscope.model.protocols import Clock
 from etcdscope.model.reading import Failure
+from etcdscope.model.records import replace
 from etcdscope.sources.registry.places import ROOTS, KeyPlace, kubernetes, place
 from etcdscope.sources.registry.tally import KeyspaceTally
 
@@ -120,7 +121,7 @@ class Scan:
         for key_range in await self._survey():
             self._tally.counted(key_range.place._replace(namespace=""), key_range.keys)
         keyspace = self._counted_keyspace(complete=not self._stop())
-        return structs.replace(keyspace, sized=False, kinds=(), orphans=None, leases_used=None)
+        return replace(keyspace, sized=False, kinds=(), orphans=None, leases_used=None)
 
     async def keyspace(self) -> KeyspaceCount:
         """Return counts and sizes. Errors: EtcdError, if nothing could be read."""
@@ -136,7 +137,7 @@ class Scan:
         if self._stop():
             self._notes.append("The count was interrupted.")
         leases = await self._leases() if complete else None
-        return structs.replace(self._counted_keyspace(complete=complete), leases=leases)
+        return replace(self._counted_keyspace(complete=complete), leases=leases)
 
     def _counted_keyspace(self, *, complete: bool) -> KeyspaceCount:
         tally = self._tally

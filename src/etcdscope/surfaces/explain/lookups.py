@@ -3,10 +3,10 @@
 import difflib
 import re
 from collections.abc import Callable
-from dataclasses import replace
 from itertools import chain
 
 from etcdscope.model.grpc_codes import CODES
+from etcdscope.model.records import replace
 from etcdscope.model.signal import BY_METRIC, TABLE
 from etcdscope.reference import alerts, errors, metrics, situations, terms
 from etcdscope.surfaces.explain.alerts import alert_page

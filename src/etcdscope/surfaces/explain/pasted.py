@@ -1,7 +1,6 @@
 """The answer to a pasted text, as a page: what is wrong, why, what to do, how sure, what else."""
 
 import re
-from dataclasses import replace
 from typing import Final
 
 from etcdscope.etcd.logs.messages import recognise
@@ -9,6 +8,7 @@ from etcdscope.etcd.logs.wrappings import ParsedLine
 from etcdscope.model.formatting import count
 from etcdscope.model.incident import Step
 from etcdscope.model.logs import UNKNOWN
+from etcdscope.model.records import replace
 from etcdscope.paste.diagnosis import Diagnosis, ShownLine, described, diagnose
 from etcdscope.paste.evidence import PastedText
 from etcdscope.paste.place import place_of, with_placeholders

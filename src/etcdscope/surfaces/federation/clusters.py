@@ -7,6 +7,7 @@ from typing import Final
 import msgspec
 
 from etcdscope.diagnose.step import State
+from etcdscope.model.records import replace
 from etcdscope.model.reshaping import reshape
 from etcdscope.surfaces.federation.agent import CLUSTERS, LOST, RemoteAgent
 from etcdscope.surfaces.view.cluster import ClusterPresenter
@@ -38,7 +39,7 @@ class RemoteCluster:
         """Return the last summary; while the agent does not respond, with the reason."""
         if not (why := self.agent.trouble):
             return self._summary
-        return msgspec.structs.replace(self._summary, level="unknown", headline=why, margin=None)
+        return replace(self._summary, level="unknown", headline=why, margin=None)
 
     def live(self) -> LiveObject:
         return reshape(LiveObject, self.summary(), members=(), links=())
@@ -105,7 +106,7 @@ class Federation:
         key = self.key(agent, summary.key)
         if self._shows(agent, key) or self.clusters[key].agent.trouble:
             name = key if summary.key == ONLY else summary.name
-            shown = msgspec.structs.replace(summary, key=key, name=name)
+            shown = replace(summary, key=key, name=name)
             self.clusters[key] = RemoteCluster(agent, summary.key, shown)
 
     def _lose(self, agent: RemoteAgent) -> None:

@@ -1,13 +1,14 @@
 """Gathers what happened in a cluster, and compares the user's alerts with it."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import cache
 from typing import Final
 
 from etcdscope.model.alert import FiredAlert
 from etcdscope.model.finding import BlindSpot, Severity
 from etcdscope.model.incident import Event, EventKind, Incident, Verdict, serious
+from etcdscope.model.records import replace
 from etcdscope.reference import alerts as known_alerts
 from etcdscope.reference import rules
 from etcdscope.surfaces.rules.alerting import alert_name

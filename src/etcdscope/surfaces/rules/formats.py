@@ -2,9 +2,9 @@
 
 import json
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 from typing import Any, Final, Literal
 
+from etcdscope.model.records import replace
 from etcdscope.surfaces.documents import yaml_text
 from etcdscope.surfaces.rules.alerting import (
     AlertingRule,

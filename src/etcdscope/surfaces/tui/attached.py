@@ -4,7 +4,7 @@ import asyncio
 import json
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from http import HTTPStatus
 from typing import Final
@@ -17,6 +17,7 @@ from etcdscope.etcd.http import HttpAnswer, HttpClient
 from etcdscope.model import contract, received
 from etcdscope.model.formatting import elapsed
 from etcdscope.model.incident import Event, EventKind, Incident
+from etcdscope.model.records import replace
 from etcdscope.model.reshaping import unix
 from etcdscope.surfaces.registry.objects import DiffObject, RegistryObject
 from etcdscope.surfaces.tui.keyspace import KeyspaceStatus

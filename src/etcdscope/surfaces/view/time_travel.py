@@ -6,7 +6,6 @@ quantiles. Incidents are shown as they were reported at that time.
 """
 
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
 from math import isnan
 from typing import Final
 
@@ -19,6 +18,7 @@ from etcdscope.model.incident import Incident
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import TABLE, Kind, Signal
 from etcdscope.model.sliding import slide
 from etcdscope.model.source import SourceName

@@ -18,6 +18,7 @@ from etcdscope import __version__
 from etcdscope.model.contract import line
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.printable import json_bytes
+from etcdscope.model.records import replace
 from etcdscope.surfaces.view.shapes import HelloObject, LiveObject, ResetObject, SummaryObject
 
 RING: Final = 1_000
@@ -226,7 +227,7 @@ class Hub:
         """Return the summary; empty if only numbers changed in the last ``CALM_EVERY`` seconds."""
         summary = presenter.summary()
         calm = self._encoder.encode(
-            msgspec.structs.replace(summary, judged_at=None, latency=(), db_size=0, db_in_use=0)
+            replace(summary, judged_at=None, latency=(), db_size=0, db_in_use=0)
         )
         if calm == sent.calm and 0 <= sent.at - sent.summary_at < CALM_EVERY:
             return b""

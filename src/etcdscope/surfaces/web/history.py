@@ -13,6 +13,7 @@ from msgspec import Meta, Struct, field
 
 from etcdscope.model.contract import evidence_object, latest_line, subject_object
 from etcdscope.model.incident import Incident
+from etcdscope.model.records import replace
 from etcdscope.model.reshaping import reshape
 from etcdscope.model.source import SourceName
 from etcdscope.surfaces.view import chart_data, roles, story, time_travel
@@ -186,7 +187,7 @@ class Past:
         now = self.now()
         if query.from_ is None:
             begin = max((now if query.to is None else query.to) - 7 * DAY, 0.0)
-            query = msgspec.structs.replace(query, from_=begin)
+            query = replace(query, from_=begin)
         found = await self.histories[key].incidents(*query.span(now + 1.0, 2 * YEAR))
         chosen = [
             one
