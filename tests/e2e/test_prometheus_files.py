@@ -84,9 +84,8 @@ async def until_firing(url: str, alerts: set[str]) -> None:
             while found != alerts:
                 await asyncio.sleep(0.5)
                 firing = await query(url, 'ALERTS{alertstate="firing", severity!="info"}')
-                found = {one["metric"]["alertname"] for one in firing}
+                found = {one["metric"]["alertname"] for one in firing} - REPEATED
                 found -= {t for one in MUTED if one.source in found for t in one.targets}
-                found -= REPEATED
     except TimeoutError:
         raise AssertionError(f"{found} fire instead of {alerts}") from None
 
