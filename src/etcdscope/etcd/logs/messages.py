@@ -47,6 +47,9 @@ _FILES = frozenset({logs.WAL_CORRUPT, logs.BACKEND_CORRUPT})
 # Messages that only report an exit; their error has the reason.
 _ENDS = frozenset({logs.START_FAILED, "server-error", logs.PANIC, logs.UNKNOWN})
 _SAYS_MORE = _FILES | {logs.RAFT_STATE_LOST, logs.SELF_REMOVED, "inconsistent-start"}
+# At a start etcd exits with protobuf's errors only for the WAL: it skips a broken snapshot file.
+# etcd 3.4 prints nothing but the error.
+_NO_RECORD = "protobuf-unreadable"
 
 
 class Matcher:
@@ -153,7 +156,7 @@ def kind_of(name: str) -> str:
     return known.kind or name if known else name
 
 
-def refined(kind: str, text: str, error: str, operation: str) -> tuple[str, str]:
+def refined(kind: str, level: str, text: str, error: str, operation: str) -> tuple[str, str]:
     """Return the kind by a message's error, and the host name that does not resolve."""
     whole = f"{text} {error}" if error else text
     if _NO_SPACE in whole:
@@ -164,9 +167,10 @@ def refined(kind: str, text: str, error: str, operation: str) -> tuple[str, str]
         return logs.REVISION_COMPACTED, ""
     if kind in _FILES and _DENIED in whole:  # the file may be intact: etcd could not read it
         return logs.START_FAILED, ""
-    if kind in _ENDS and error and (inner := kind_of(recognise(error)[0])) in _SAYS_MORE:
-        return inner, ""
-    return kind, ""
+    inner = kind_of(recognise(error)[0]) if kind in _ENDS and error else ""
+    if (kind, inner) == (logs.START_FAILED, _NO_RECORD) or (kind, level) == (_NO_RECORD, "fatal"):
+        inner = logs.WAL_CORRUPT
+    return inner if inner in _SAYS_MORE else kind, ""
 
 
 def reason(text: str, error: str) -> str:

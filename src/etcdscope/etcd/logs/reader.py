@@ -216,7 +216,7 @@ def _utc(text: str, mark: str) -> float | None:
 
 
 def _event(at: float, kind: str, level: str, text: str, fields: dict[str, Any]) -> LogEvent:
-    kind, host = refined(kind, text, fields.get("error", ""), fields.get("operation", ""))
+    kind, host = refined(kind, level, text, fields.get("error", ""), fields.get("operation", ""))
     if host:
         fields["host"] = host[:_TEXT]
     if kind == "panic" and not fields.get("error"):
