@@ -46,6 +46,13 @@ BUSY = {
     "many keys, 3.5": '{"level":"info","ts":"2026-03-01T10:00:00.256Z","caller":"traceutil/'
     'trace.go:171","msg":"trace[1234] range","detail":"{range_begin:/registry/pods/NAME;'
     ' range_end:; response_count:1; response_revision:44; }","duration":"142.1ms"}\n',
+    "slow lists, 3.5": '{"level":"warn","ts":"2026-03-01T10:00:00.256Z","caller":"etcdserver/'
+    'util.go:170","msg":"apply request took too long","took":"142.1ms","expected-duration":"100ms"'
+    ',"prefix":"read-only range ","request":"key:\\"/registry/pods/NAME/\\" range_end:\\"/registry'
+    '/pods/NAME0\\" ","response":"range_response_count:1 size:441"}\n',
+    "slow lists, 3.4": "2026-03-01 10:00:00.123456 W | etcdserver: read-only range request"
+    ' "key:\\"/registry/pods/NAME/\\" range_end:\\"/registry/pods/NAME0\\" " with result'
+    ' "range_response_count:1 size:441" took too long (142.1ms) to execute\n',
     "many keys, 3.4": "2026-03-01 10:00:00.123456 W | etcdserver: read-only range request"
     ' "key:\\"/registry/pods/NAME\\" " with result "range_response_count:1 size:441"'
     " took too long (142.1ms) to execute\n",

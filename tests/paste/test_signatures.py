@@ -70,3 +70,13 @@ def test_the_wrapping_of_a_collector_makes_no_family() -> None:
     )
 
     assert answer(text).name == "database-file-damaged"
+
+
+@pytest.mark.parametrize("before", [10, 4_500])
+@pytest.mark.parametrize("form", ["slow lists, 3.4", "slow lists, 3.5"])
+def test_a_huge_list_counts_wherever_it_stands(form: str, before: int) -> None:
+    huge = BUSY[form].replace("NAME", "batch").replace(":1 size:441", ":9000 size:81234567")
+
+    found = answer(flood(BUSY[form], before) + huge + flood(BUSY[form], 10))
+
+    assert "9000 keys below /registry/pods/batch/" in found.says

@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
-from io import BytesIO
 from typing import Final
 
 from msgspec import Struct
@@ -19,7 +18,7 @@ from etcdscope.model.logs import ENDING
 from etcdscope.paste.chronology import STAMPED, form_of, time_of
 from etcdscope.paste.cuts import completed
 from etcdscope.paste.dialects import translated
-from etcdscope.paste.signatures import STOPPING, Families, signature_of
+from etcdscope.paste.signatures import STOPPING, Families, lines_of
 
 # So many lines of one signature are kept, and so many signatures.
 _SAMPLES: Final = 4
@@ -161,8 +160,9 @@ class PastedText:
 
     def _count(self, lines: Sequence[bytes]) -> None:
         counts, last, turns = self.counts, self._last, self._turns
-        for number, line in enumerate(lines, self.total + 1):
-            signature = signature_of(line)
+        numbers = range(self.total + 1, self.total + 1 + len(lines))
+        for number, line, own in zip(numbers, lines, self._families.signatures(lines), strict=True):
+            signature = own
             if signature in turns:
                 self._stopping = turns[signature]
             elif self._stopping:
@@ -315,8 +315,3 @@ class PastedText:
             self._turns[signature.removesuffix(STOPPING)] = self._stopping = stops
         if not _STACK.match(parsed.text):
             self.lines.append(SeenLine(number, raw, parsed, parsed.whole, signature))
-
-
-def lines_of(text: bytes) -> list[bytes]:
-    """Return the lines with their line breaks, four times as fast as ``split`` does."""
-    return BytesIO(text).readlines()

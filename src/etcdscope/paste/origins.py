@@ -10,7 +10,8 @@ from copy import deepcopy
 from typing import Final
 
 from etcdscope.paste.chronology import oldest_first
-from etcdscope.paste.evidence import LONGEST, PastedText, lines_of
+from etcdscope.paste.evidence import LONGEST, PastedText
+from etcdscope.paste.signatures import lines_of
 
 _PREFIX: Final = re.compile(
     rb"""

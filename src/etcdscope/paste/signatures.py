@@ -7,6 +7,8 @@ family, and must not crowd out the rare line that has the cause.
 
 import re
 from collections import Counter
+from collections.abc import Iterable, Sequence
+from io import BytesIO
 from typing import Final
 
 # Ends the signatures of lines that etcd writes while it shuts down.
@@ -21,7 +23,10 @@ _NAMES_BEGIN: Final = tuple(
     (mark.translate(None, _VALUES), further)
     for mark, further in ((b"key:", 0), (b"range_begin:", 0), (b".go:] ", 26), (b' msg="', 30))
 )
-_ERROR, _LISTS = (word.translate(None, _VALUES) for word in (b'"error', b"range_end:\\"))
+# In a crowded log keys go first, from many lines at once: that is far faster than their family.
+_QUOTED: Final = rb'\\++"[^"\n]*+'
+_KEYS: Final = {b"key:": _QUOTED, b'" range_end:': _QUOTED, b"range_begin:": rb"[^;\n]*+;[^;\n]*+"}
+_ERROR, _LISTS = (word.translate(None, _VALUES) for word in (b'"error', b'" range_end:'))
 _OF_AN_ERROR, _BEHIND_ETCD = 48, 24  # characters that tell families apart
 _PEER_ID: Final = rb".{0,160}?peer-id\W{1,5}(\w{8,16})"
 # These lines have a signature for each value: one peer may be back while another is still gone, and
@@ -35,17 +40,27 @@ _BY_VALUE: Final = {
     b"slow fdatasync": rb"\W{1,8}took\W{1,5}(\d{1,3})",
     b"sync duration of ": rb"(\d{1,3})",
 }
+# So has a slow request whose answer has 10 MB or more. The first of its kind need not have one.
+_MAY_LIST: Final = (b"apply request took too long", b'" range_end:\\')
+_HUGE: Final = rb" size:(\d)\d{7}"
 
 
-def signature_of(line: bytes) -> bytes:
+def lines_of(text: bytes) -> list[bytes]:
+    """Return the lines with their line breaks, four times as fast as ``split`` does."""
+    return BytesIO(text).readlines()
+
+
+def _signature_of(line: bytes) -> bytes:
     """Return the beginning of message and error, without values. A wrapping may be far longer."""
-    if (start := line.find(b'"msg')) < 0:
-        start = line.find(b'"MESSAGE"') + 1  # journald's
-        return line[start : start + 1024].translate(None, _VALUES)[: 2 * _SIGNIFICANT]
-    signature = line[start : start + 256].translate(None, _VALUES)[:_SIGNIFICANT]
-    if (error := line.find(b'"error', start)) < 0:
+    _, mark, message = line.partition(b'"msg')  # faster than find()
+    if not mark:
+        message = line.partition(b'"MESSAGE"')[2] or line  # journald's
+        return message[:1024].translate(None, _VALUES)[: 2 * _SIGNIFICANT]
+    signature = (mark + message[:252]).translate(None, _VALUES)[:_SIGNIFICANT]
+    _, mark, error = message.partition(b'"error')
+    if not mark:
         return signature
-    return signature + line[error : error + 512].translate(None, _VALUES)[: 2 * _SIGNIFICANT]
+    return signature + (mark + error[:506]).translate(None, _VALUES)[: 2 * _SIGNIFICANT]
 
 
 class Families:
@@ -55,22 +70,40 @@ class Families:
         self._seen = 0
         self._sizes = Counter[bytes]()
         self._by_value = dict[bytes, re.Pattern[bytes]]()
+        self._crowding, self._dropped = set[bytes](), list[bytes]()  # of _KEYS
+
+    def signatures(self, lines: Sequence[bytes]) -> Iterable[bytes]:
+        """Return the signature of each line. All but the last must end with their line break."""
+        if len(self._crowding) > len(self._dropped):
+            self._dropped = sorted(self._crowding)
+            self._sizes.clear()  # room for the signatures without keys
+        if not self._dropped:
+            return map(_signature_of, lines)
+        text = b"".join(lines)
+        for mark in self._dropped:
+            text = re.sub(mark + _KEYS[mark], mark, text)
+        return map(_signature_of, lines_of(text))
 
     def placed(self, signature: bytes, line: bytes) -> bytes:
         """Return the signature itself, that of its value, or that of its crowded family."""
         if signature not in self._by_value:
-            family = _family(signature, line)
+            family = _family(signature, line) + STOPPING * signature.endswith(STOPPING)
             if self._sizes[family] >= _VARIETY:
-                return family + STOPPING if signature.endswith(STOPPING) else family
-            if len(self._sizes) >= _MOST_FAMILIES:
+                signature = family
+            elif len(self._sizes) < _MOST_FAMILIES:
+                self._add(signature, family, line)
+            if signature not in self._by_value:
                 return signature
-            self._seen += 1
-            self._sizes[family] += self._seen > _ROOM
-            if not (pattern := _pattern_of_value(line)):
-                return signature
-            self._by_value[signature] = pattern
         found = self._by_value[signature].search(line)
         return (found[1] if found else b"?") + signature
+
+    def _add(self, signature: bytes, family: bytes, line: bytes) -> None:
+        self._seen += 1
+        self._sizes[family] += self._seen > _ROOM
+        if self._sizes[family] == _VARIETY:
+            self._crowding.update(mark for mark in _KEYS if mark in line)
+        if pattern := _pattern_of_value(line):
+            self._by_value[signature] = self._by_value[family] = pattern
 
 
 def _family(signature: bytes, line: bytes) -> bytes:
@@ -87,5 +120,7 @@ def _family(signature: bytes, line: bytes) -> bytes:
 
 
 def _pattern_of_value(line: bytes) -> re.Pattern[bytes] | None:
+    if any(words in line for words in _MAY_LIST):
+        return re.compile(_HUGE)
     patterns = (re.compile(words + rest) for words, rest in _BY_VALUE.items() if words in line)
     return next((one for one in patterns if one.search(line)), None)
