@@ -20,6 +20,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from tests.fuzz.repaired import database, recording
 from tests.sources.fakes import ENDPOINT, FakeClient, FakePages
 
+from etcdscope.app.saved_logs import add_file
 from etcdscope.cli import configuration
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.runner import DETECTOR_FAILED
@@ -35,7 +36,6 @@ from etcdscope.etcd.gateway import Gateway
 from etcdscope.etcd.http import HttpAnswer
 from etcdscope.etcd.http2 import Http2Connection
 from etcdscope.etcd.http_connection import FragmentedAnswerError, HttpConnection, LongAnswerError
-from etcdscope.etcd.logs.reader import Reader
 from etcdscope.etcd.mvcc import GarbledError
 from etcdscope.etcd.proto import message, method
 from etcdscope.etcd.settings import Security
@@ -53,7 +53,6 @@ from etcdscope.prometheus.errors import PrometheusError
 from etcdscope.scraped import ScrapedJudge
 from etcdscope.sources.kubernetes import apiserver
 from etcdscope.sources.logs.lines import Splitter
-from etcdscope.sources.logs.offline import events
 from etcdscope.sources.logs.source import LogSource
 from etcdscope.sources.metrics import MetricsSource
 from etcdscope.sources.node_exporter import Exporter
@@ -302,9 +301,9 @@ def log(data: bytes) -> None:
     """As the agent follows it, and as `logs` reads it from a file."""
     source = LogSource("m1", _Lines(data))
     taken(done(source.read(source.endpoint, NOW)))
-    digest, reader = LogDigest(), Reader()
+    digest = LogDigest()
     with file(data) as path, suppress(SettingsError):
-        digest.read("m1", events(str(path), reader), reader.tally)
+        add_file(digest, f"m1={path}")
         assert msgspec.json.encode(objects_of(digest))
         assert logs(digest)
 

@@ -79,24 +79,12 @@ async def _of_pods(cluster: Cluster, folder: Path) -> tuple[tuple[str, ...], str
 def _show(
     files: tuple[str, ...], *, json: bool, output: Output, explain: str = "", place: str = ""
 ) -> int:
-    from etcdscope.etcd.logs.reader import Reader
-    from etcdscope.paste.origins import OriginSorter
-    from etcdscope.sources.logs import offline
-    from etcdscope.surfaces.explain.pasted import pasted
+    from etcdscope.app.saved_logs import add_file
     from etcdscope.surfaces.logs.digest import LogDigest
 
     digest = LogDigest(explain) if explain else LogDigest()
     for file in files:
-        name, where = offline.named(file)
-        name = name.encode(errors="replace").decode()  # a file's name need not be UTF-8
-        reader, evidence = Reader(), OriginSorter()
-        log = digest.read(name, offline.events(where, reader, evidence.passing), reader.tally)
-        log.dated = bool(reader.dated)
-        if evidence.whole.of_several_members:
-            log.member, log.mixed = "", True
-        evidence.whole.runs_in, evidence.whole.of_etcd = place, True
-        if found := pasted(evidence.whole):
-            digest.troubles[log.name] = found
+        add_file(digest, file, place)
     if json:
         from etcdscope.surfaces.logs.objects import objects
 

@@ -5,7 +5,7 @@ A line's origin is its file, the title above it, the prefix before it, or the la
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from copy import deepcopy
 from typing import Final
 
@@ -35,15 +35,20 @@ _TITLE: Final = re.compile(
 )
 _START: Final = re.compile(rb'(?:an etcd server".{0,600}?"name":"|\| embed: name = )([\w.\-]+)')
 _MOST: Final = 9  # parts; further origins share one more
+_FURTHER: Final = "the other logs"
 # Longer logs of several members are only read apart, which halves the time.
 _LONG: Final = 20_000  # lines
 
 
 class OriginSorter:
-    """Reads texts into ``whole``. Once there is a second origin, each has its part there too."""
+    """Reads texts into ``whole``. Once there is a second origin, each has its part there too.
 
-    def __init__(self) -> None:
+    ``listener`` gets all lines, with the position of their part: 0 while there are no parts.
+    """
+
+    def __init__(self, listener: Callable[[int, bytes], None] | None = None) -> None:
         self.whole = PastedText()
+        self._listener = listener
         self._origin = self._started = ""
         self._rest = b""
         self._several = False  # whether etcd has started under different names
@@ -59,14 +64,8 @@ class OriginSorter:
 
     def read(self, chunks: Iterable[bytes]) -> None:
         """Read a whole file, in the order of its times."""
-        for _ in self.passing(chunks):
-            pass
-
-    def passing(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
-        """Do the same, and yield the pieces in that order."""
         for chunk in oldest_first(chunks):
             self.take(chunk)
-            yield chunk
         self.end()
 
     def take(self, chunk: bytes) -> None:
@@ -90,10 +89,13 @@ class OriginSorter:
 
     def _by_prefix(self, text: bytes, origin: str) -> None:
         by_name, whole = defaultdict[bytes, list[bytes]](list), self.whole
+        if not (self._origin or whole.parts):  # what came before is its heading
+            self._origin = origin
         self.begin(origin)
         every = lines_of(text)
         if not whole.parts and text.count(f" {origin} ".encode()) == len(every):  # one host
             whole.take_lines(every)
+            self._tell(origin, [text])
             return
         last = origin.encode()
         for line in every:
@@ -103,9 +105,10 @@ class OriginSorter:
         lines = {name.decode(errors="replace"): own for name, own in by_name.items()}
         for name in lines:
             self.begin(name)
-        if whole.parts or len(lines) > 1:
-            for name, own in lines.items():
+        for name, own in lines.items():
+            if whole.parts or len(lines) > 1:
                 self._part(name).take_lines(own)
+            self._tell(name, own)
         if whole.total > _LONG and len(lines) > 1:
             whole.skip(len(every))
         else:
@@ -133,11 +136,17 @@ class OriginSorter:
             self.whole.take(text)
         if text and self.whole.parts:
             self._part(self._origin).take(text)
+        self._tell(self._origin, [text])
+
+    def _tell(self, origin: str, lines: list[bytes]) -> None:
+        if self._listener and (text := b"".join(lines)):
+            parts = list(self.whole.parts) or [origin]
+            self._listener(parts.index(origin if origin in parts else _FURTHER), text)
 
     def _part(self, origin: str) -> PastedText:
         parts = self.whole.parts
         has_room = origin in parts or len(parts) < _MOST
-        return parts.setdefault(origin if has_room else "the other logs", PastedText())
+        return parts.setdefault(origin if has_room else _FURTHER, PastedText())
 
 
 def split(text: str) -> PastedText:

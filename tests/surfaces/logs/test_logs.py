@@ -3,6 +3,7 @@
 import gzip
 import json
 import os
+import sys
 from datetime import UTC
 from pathlib import Path
 
@@ -11,8 +12,9 @@ import pytest
 from tests.etcd.logs.recorded import FOLDER
 from tests.surfaces.conftest import Shows
 
+from etcdscope.app.saved_logs import add_file
 from etcdscope.cli import main
-from etcdscope.etcd.logs.reader import LineTally, Reader
+from etcdscope.etcd.logs.reader import LineTally
 from etcdscope.model.logs import WAL_CORRUPT, LogEvent
 from etcdscope.sources.logs import offline
 from etcdscope.surfaces.logs.digest import GAP, MOST_CLIENTS, MOST_EPISODES, LogDigest
@@ -26,7 +28,7 @@ def digest(*events: LogEvent, name: str = "m1") -> LogDigest:
     one, tally = LogDigest(), LineTally(lines=len(events))
     for event in events:
         tally.count(event)
-    one.read(name, iter(events), tally)
+    one.read(one.begin(name, tally), events)
     return one
 
 
@@ -35,8 +37,8 @@ def digest(*events: LogEvent, name: str = "m1") -> LogDigest:
     ["3.4.23-capnslog.leader-kill-restart", "3.5.30.very-slow-disk-leader", "3.6.14.membership"],
 )
 def test_a_recorded_log_for_people(name: str, shows: Shows) -> None:
-    one, reader = LogDigest(), Reader()
-    one.read("etcd", offline.events(str(FOLDER / f"{name}.log.gz"), reader), reader.tally)
+    one = LogDigest()
+    add_file(one, f"etcd={FOLDER / name}.log.gz")
 
     shows(f"logs-{name}", logs(one, zone=UTC, width=120))
 
@@ -47,12 +49,12 @@ def test_json_has_all_of_it(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["logs", "--json", f"m1={path}"]) == 0
     reported = json.loads(capsys.readouterr().out)
 
-    assert reported["logs"][0]["name"] == "m1"
+    assert [log["name"] for log in reported["logs"]] == ["etcd-1", "etcd-2"]
     assert reported["logs"][0]["unknown"] == 0
     assert sum(reported["logs"][0]["kinds"].values()) == reported["logs"][0]["lines"]
     slow = [e for e in reported["timeline"] if e["kind"] == "fsync-slow"]
     assert slow
-    assert all(e["seconds"] > 1 and e["log"] == "m1" for e in slow)
+    assert all(e["seconds"] > 1 and e["log"] == "etcd-1" for e in slow)
     assert {r["client"] for r in reported["requests"]} >= {"127.0.0.1"}
     assert "/load/" in {r["prefix"] for r in reported["requests"]}
 
@@ -66,7 +68,7 @@ def test_the_json_is_as_its_schema_says(name: str, capsys: pytest.CaptureFixture
     reported = json.loads(capsys.readouterr().out)
 
     jsonschema.validate(reported, schema())
-    assert "begin" not in reported["logs"][1]  # of an empty log there is none
+    assert "begin" not in reported["logs"][-1]  # of an empty log there is none
     for part in ("LogObject", "EpisodeObject", "RequestObject"):
         assert "additionalProperties" not in schema()["$defs"][part]  # more may come
     with pytest.raises(jsonschema.ValidationError):
@@ -81,7 +83,34 @@ def test_a_plain_file_and_standard_input(
     path.write_bytes(gzip.decompress(packed.read_bytes()))
 
     assert main(["logs", str(path)]) == 0
-    assert "m7  several members, 184 lines" in capsys.readouterr().out
+    assert "etcd-2  member d1c9de8d4be510da, 56 lines" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    "prefix", ["[pod/%s/etcd] ", "%s etcd ", "%s | ", "Mar  1 10:00:00 %s etcd[7]: "]
+)
+def test_each_pod_or_host_of_a_file_has_its_own_timeline(prefix: str, tmp_path: Path) -> None:
+    line = prefix + '{"level":"warn","ts":"2026-03-01T10:00:00Z","msg":"%s","took":"3s"}\n'
+    said = (("cp-1", "a1 became leader at term 7"), ("cp-2", "slow fdatasync"))
+    (path := tmp_path / "all.log").write_text("".join(line % one for one in said) * 2)
+
+    add_file(found := LogDigest(), str(path))
+
+    assert [(e.log, e.event.kind, e.count) for e in found.timeline] == [
+        ("cp-1", "raft-leader", 2),
+        ("cp-2", "fsync-slow", 2),
+    ]
+    assert found.troubles["cp-2"].name == "disk-slow"
+
+
+def test_a_closed_standard_input_is_an_empty_log(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr("sys.stdin", None)
+
+    assert main(["logs", "-"]) == 0
+    sys.stdin.close()
+    assert "The logs are empty." in capsys.readouterr().out
 
 
 def test_a_pipe_is_read_from_its_first_line() -> None:
@@ -89,9 +118,9 @@ def test_a_pipe_is_read_from_its_first_line() -> None:
     with os.fdopen(write, "wb") as pipe:
         pipe.write(b"one line\n")
     with os.fdopen(read, "rb"):
-        seen = [one.text for one in offline.events(f"/dev/fd/{read}", Reader())]
+        seen = list(offline.text_of(f"/dev/fd/{read}"))
 
-    assert seen == ["one line"]
+    assert seen == [b"one line\n"]
 
 
 @pytest.mark.parametrize(("command", "code"), [("logs", 64), ("explain", 1)])

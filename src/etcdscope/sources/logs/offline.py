@@ -1,7 +1,7 @@
 """Reads complete log files, from the first line to the last."""
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 from etcdscope.etcd.errors import SettingsError
@@ -24,42 +24,47 @@ def named(text: str) -> tuple[str, str]:
     return ("standard input" if text == "-" else stem or text), text
 
 
-def events(
-    where: str, reader: Reader, through: Callable[[Iterator[bytes]], Iterator[bytes]] = iter
-) -> Iterator[LogEvent]:
-    """Yield the events of a file, or of standard input. Its bytes pass ``through`` first.
-
-    Errors: SettingsError.
-    """
-    now, lines = time.time(), _lines(through(chunks(where)))
+def text_of(where: str) -> Iterator[bytes]:
+    """Yield the text of a file, or of standard input. Errors: SettingsError."""
     try:
-        yield from _timed((e for line in lines if (e := reader.read(line, now))), now, reader)
+        yield from chunks(where)
     except OSError as error:
         raise SettingsError(f"{where} cannot be read: {str(error.strerror).lower()}.") from None
 
 
-def _lines(text: Iterator[bytes]) -> Iterator[bytes]:
-    splitter = Splitter()
-    for chunk in text:
-        yield from splitter.split(chunk)
-    yield from splitter.end()
+class SavedLog:
+    """Turns the pieces of one member's log into events.
 
+    The first lines get what they lack of the next whole date; 0 if none has a time.
+    """
 
-def _timed(events: Iterator[LogEvent], now: float, reader: Reader) -> Iterator[LogEvent]:
-    """Give the first lines of a log what they lack of the next whole date; 0 if none has a time."""
-    early: list[LogEvent] = []
-    for event in events:
-        early.append(event)
-        if (reader.dated and event.at != now) or len(early) > _EARLY:
-            yield from _placed(early, now, reader) if early[1:] else early
-            early.clear()
-    yield from _placed(early, now, reader)
+    def __init__(self) -> None:
+        self.reader = Reader()
+        self._splitter = Splitter()
+        self._now = time.time()
+        self._early: list[LogEvent] = []
 
+    def events(self, text: bytes) -> Iterator[LogEvent]:
+        """Yield the events that have their time after this piece."""
+        for line in self._splitter.split(text):
+            if not (event := self.reader.read(line, self._now)):
+                continue
+            dated = self.reader.dated and event.at != self._now
+            if dated and not self._early:
+                yield event
+                continue
+            self._early.append(event)
+            if dated or len(self._early) > _EARLY:
+                yield from self._placed()
 
-def _placed(events: list[LogEvent], now: float, reader: Reader) -> list[LogEvent]:
-    placed, at = list[LogEvent](), 0.0
-    for event in reversed(events):
-        if event.at != now:
-            at = with_year(event.at, at) - reader.ahead if at and reader.dated else event.at
-        placed.append(replace(event, at=at))
-    return placed[::-1]
+    def end(self) -> list[LogEvent]:
+        """Return the remaining events."""
+        return [*self.events(b"\n"), *self._placed()]
+
+    def _placed(self) -> list[LogEvent]:
+        placed, at, reader = list[LogEvent](), 0.0, self.reader
+        while self._early:
+            if (event := self._early.pop()).at != self._now:
+                at = with_year(event.at, at) - reader.ahead if at and reader.dated else event.at
+            placed.append(replace(event, at=at))
+        return placed[::-1]

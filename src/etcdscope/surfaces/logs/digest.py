@@ -25,11 +25,15 @@ _REQUESTS: Final = frozenset({REQUEST_SLOW, APPLY_SLOW, TRACE})
 class Episode:
     """Events of one kind in one log without a long pause. ``event``: the worst of them."""
 
-    log: str
+    source: "Log"
     since: float
     until: float
     event: LogEvent
     count: int = 1
+
+    @property
+    def log(self) -> str:
+        return self.source.name
 
     def add(self, event: LogEvent) -> None:
         if event.text.startswith("panic: ") and not self.event.text.startswith("panic: "):
@@ -81,15 +85,14 @@ class Traced:
             self.seconds[step.stage] = self.seconds.get(step.stage, 0.0) + step.seconds
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class Log:
-    """One log. ``dated``: its times have a year. ``mixed``: several members wrote it."""
+    """One log. ``dated``: its times have a year."""
 
     name: str
     tally: LineTally
     member: str = ""
     dated: bool = True
-    mixed: bool = False
     begin: float = float("inf")
     end: float = float("-inf")
 
@@ -108,22 +111,21 @@ class LogDigest:
     dropped: int = 0
     requests: dict[tuple[str, str, str], RequestTotals] = field(default_factory=dict)
     traced: dict[str, Traced] = field(default_factory=dict)
-    kinds: dict[str, Counter[str]] = field(default_factory=dict)
     troubles: dict[str, ManualPage] = field(default_factory=dict)
-    _open: dict[tuple[str, str, str], Episode] = field(default_factory=dict)
+    _open: dict[tuple[Log, str, str], Episode] = field(default_factory=dict)
 
-    def read(self, name: str, events: Iterable[LogEvent], tally: LineTally) -> Log:
-        """Add a whole log. ``tally``: the counters that its reader updates."""
-        log = Log(name, tally)
-        self.logs.append(log)
+    def begin(self, name: str, tally: LineTally) -> Log:
+        """Add a log. ``tally``: the counters that its reader updates."""
+        self.logs.append(Log(name, tally))
+        return self.logs[-1]
+
+    def read(self, log: Log, events: Iterable[LogEvent]) -> None:
+        """Add the next events of a log."""
         for event in events:
             log.member = event.member or log.member
             if event.at:  # 0: no line near it has a time
                 log.begin, log.end = min(log.begin, event.at), max(log.end, event.at)
-            self._add(name, event)
-        self.kinds[name] = tally.kinds
-        self._open.clear()
-        return log
+            self._add(log, event)
 
     @property
     def timeline(self) -> list[Episode]:
@@ -138,7 +140,7 @@ class LogDigest:
         """Return the names of the logs by hex member id."""
         return {log.member: log.name for log in self.logs if log.member}
 
-    def _add(self, name: str, event: LogEvent) -> None:
+    def _add(self, log: Log, event: LogEvent) -> None:
         if event.kind in (REQUEST_SLOW, APPLY_SLOW):
             self._add_request(event)
         elif event.kind == TRACE:
@@ -146,7 +148,7 @@ class LogDigest:
         if event.kind in _REQUESTS or not _matters(event):
             return
         # Elections are separate per term, lost connections per peer.
-        about = (name, event.kind, f"{event.peer} {event.term} {event.host}")
+        about = (log, event.kind, f"{event.peer} {event.term} {event.host}")
         episode = self._open.get(about)
         if episode is not None and event.at - episode.until <= GAP:
             episode.add(event)
@@ -154,7 +156,7 @@ class LogDigest:
         if len(self.episodes) >= MOST_EPISODES:
             self.dropped += 1
             return
-        self._open[about] = Episode(name, event.began, event.at, event, event.count)
+        self._open[about] = Episode(log, event.began, event.at, event, event.count)
         self.episodes.append(self._open[about])
 
     def _add_request(self, event: LogEvent) -> None:

@@ -121,7 +121,6 @@ def _cut(error: str) -> str:
 
 def _log(log: Log) -> WrappedLine:
     member = f"member {log.member}" if log.member else "member unknown"
-    member = "several members" if log.mixed else member
     return line("  ", (f"{log.name}  ", "bold"), (f"{member}, {_lines(log.tally.lines)}", DIM))
 
 
@@ -134,7 +133,7 @@ def _summary(digest: LogDigest) -> Iterator[WrappedLine]:
         elections = "1 election" if len(won) == 1 else f"{count(len(won))} elections"
         yield line(next(heads), f"{elections}, won by {leaders}.")
     for log in digest.logs:
-        kinds = digest.kinds[log.name]
+        kinds = log.tally.kinds
         serious = {
             kind: brief(messages()[kind])
             for e in digest.episodes
@@ -239,7 +238,7 @@ def _caveats(digest: LogDigest) -> Iterator[WrappedLine]:
     """Yield log messages whose explanation is often wrong."""
     notes = []
     for log in digest.logs:
-        kinds = digest.kinds[log.name]
+        kinds = log.tally.kinds
         if kinds[HEARTBEAT_LATE] and not kinds[FSYNC_SLOW]:
             notes.append(
                 f"{log.name}: etcd blames a slow disk for late heartbeats, but no fsync took longer"
