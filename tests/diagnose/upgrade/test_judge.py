@@ -201,6 +201,10 @@ def test_a_stored_learner_is_neither_promoted_nor_removed() -> None:
     assert not any("member promote" in s.run or "member remove" in s.run for s in check.steps)
 
 
+def test_the_verdict_does_not_vouch_for_what_was_not_checked() -> None:
+    assert "only as far as it could be checked: 1 unknown" in judged(options={}).summary
+
+
 def test_nobody_answers() -> None:
     report = judged(verdict=states.unknown())
 

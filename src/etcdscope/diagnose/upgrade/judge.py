@@ -101,7 +101,10 @@ def _summary(name: str, checks: Sequence[Check], level: Level) -> str:
     if level is Level.OK:
         return f"Ready for etcd {name}."
     warnings = count(Level.WARNING, "warning", "warnings")
-    return f"Ready for etcd {name}, with {listed(filter(None, (warnings, unknown)))}."
+    if unknown:  # it may hide a blocker
+        rest = listed(filter(None, (unknown, warnings)))
+        return f"Ready for etcd {name} only as far as it could be checked: {rest}."
+    return f"Ready for etcd {name}, with {warnings}."
 
 
 def _notes(facts: UpgradeFacts) -> Iterator[str]:
