@@ -56,7 +56,7 @@ REJOINS = {
     "rke2": "systemctl start rke2-server",
     "k0s": "k0s etcd leave --peer-address 10.0.0.2",
     "talos": "talosctl -n cp-2 reset",
-    "openshift": """-p '{"spec":{"forceRedeploymentReason":"replace-member"}}\'""",
+    "openshift": """-p '{"spec":{"forceRedeploymentReason":"replace-member-""",
     "bitnami": "kubectl delete pvc data-m2 --wait=false && kubectl delete pod m2",
 }
 M2 = {
