@@ -25,7 +25,9 @@ def test_a_log_is_read_as_utf8(
 
 
 @pytest.mark.parametrize(
-    "content", [b"\x28\xb5\x2f\xfd", *(pack(b"a line")[:12] + b"broken" * 9 for pack in PACKERS)]
+    "content",
+    [b"\x28\xb5\x2f\xfd", *(pack(b"a line")[:12] + b"broken" * 9 for pack in PACKERS)],
+    ids=["zstd", "gzip", "xz", "bzip2"],  # gzip's bytes have the time
 )
 def test_what_cannot_be_unpacked_is_an_error_with_its_name(content: bytes, tmp_path: Path) -> None:
     (file := tmp_path / "packed").write_bytes(content)
