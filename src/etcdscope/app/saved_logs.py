@@ -1,7 +1,12 @@
 """`logs`: reads a saved log once, for both its timeline and its diagnosis."""
 
+from collections.abc import Collection
+from itertools import chain, count
+
+from etcdscope.paste.evidence import PastedText
 from etcdscope.paste.origins import OriginSorter
 from etcdscope.sources.logs.offline import SavedLog, named, text_of
+from etcdscope.surfaces.explain.page import ManualPage
 from etcdscope.surfaces.explain.pasted import pasted
 from etcdscope.surfaces.logs.digest import LogDigest
 
@@ -26,14 +31,29 @@ def add_file(digest: LogDigest, file: str, place: str = "") -> None:
 
     sorter = OriginSorter(read)
     sorter.read(text_of(where))
-    parts = sorter.whole.parts or {"": sorter.whole}
-    for log, own, (origin, evidence) in zip(logs, saved, parts.items(), strict=True):
+    for log, own, origin in zip(logs, saved, sorter.whole.parts or [""], strict=True):
         digest.read(log, own.end())
-        log.name = f"{origin} in {name}" if origin in taken else origin or name
         log.dated = bool(own.reader.dated)
-        evidence.runs_in, evidence.of_etcd = place, True
-        if found := pasted(evidence):
-            digest.troubles[log.name] = found
-    quiet = len(logs) > 1 and not any(log.name in digest.troubles for log in logs)
-    if quiet and (found := pasted(sorter.whole)):  # such as a cluster of one in each
-        digest.troubles[logs[0].name] = found
+        log.name = _free(f"{name}/{origin}" if origin and where != file else origin or name, taken)
+        taken.add(log.name)
+    digest.troubles |= _troubles(sorter.whole, [log.name for log in logs], place)
+
+
+def _free(name: str, taken: Collection[str]) -> str:
+    numbered = (f"{name} ({number})" for number in count(2))
+    return next(one for one in chain([name], numbered) if one not in taken)
+
+
+def _troubles(whole: PastedText, names: list[str], place: str) -> dict[str, ManualPage]:
+    """Return the trouble of each member by its log, the gravest first.
+
+    Parts of one member's log are judged together: the later one may show the repair.
+    """
+    for text in (whole, *whole.parts.values()):
+        text.runs_in, text.of_etcd = place, True
+    if not (main := pasted(whole)):
+        return {}
+    pages = zip(names, map(pasted, whole.parts.values()), strict=False)
+    own = {name: page for name, page in pages if page}
+    first = next((name for name, page in own.items() if page.name == main.name), names[0])
+    return {first: main} | (own if whole.of_several_members else {})

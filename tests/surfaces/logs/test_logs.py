@@ -38,7 +38,7 @@ def digest(*events: LogEvent, name: str = "m1") -> LogDigest:
 )
 def test_a_recorded_log_for_people(name: str, shows: Shows) -> None:
     one = LogDigest()
-    add_file(one, f"etcd={FOLDER / name}.log.gz")
+    add_file(one, f"{FOLDER / name}.log.gz")
 
     shows(f"logs-{name}", logs(one, zone=UTC, width=120))
 
@@ -49,12 +49,12 @@ def test_json_has_all_of_it(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["logs", "--json", f"m1={path}"]) == 0
     reported = json.loads(capsys.readouterr().out)
 
-    assert [log["name"] for log in reported["logs"]] == ["etcd-1", "etcd-2"]
+    assert [log["name"] for log in reported["logs"]] == ["m1/etcd-1", "m1/etcd-2"]
     assert reported["logs"][0]["unknown"] == 0
     assert sum(reported["logs"][0]["kinds"].values()) == reported["logs"][0]["lines"]
     slow = [e for e in reported["timeline"] if e["kind"] == "fsync-slow"]
     assert slow
-    assert all(e["seconds"] > 1 and e["log"] == "etcd-1" for e in slow)
+    assert all(e["seconds"] > 1 and e["log"] == "m1/etcd-1" for e in slow)
     assert {r["client"] for r in reported["requests"]} >= {"127.0.0.1"}
     assert "/load/" in {r["prefix"] for r in reported["requests"]}
 
@@ -101,6 +101,18 @@ def test_each_pod_or_host_of_a_file_has_its_own_timeline(prefix: str, tmp_path: 
         ("cp-2", "fsync-slow", 2),
     ]
     assert found.troubles["cp-2"].name == "disk-slow"
+
+
+def test_logs_of_the_same_name_keep_their_own_troubles(tmp_path: Path) -> None:
+    found = LogDigest()
+    for text in ("panic: removed all voters", "etcdserver: mvcc: database space exceeded"):
+        (path := tmp_path / "etcd.log").write_text(text)
+        add_file(found, str(path))
+
+    assert {name: page.name for name, page in found.troubles.items()} == {
+        "etcd": "raft-no-voter-left",
+        "etcd (2)": "quota-reached",
+    }
 
 
 def test_a_closed_standard_input_is_an_empty_log(
