@@ -40,6 +40,8 @@ def test_a_line_that_is_cut_off_does_not_swallow_the_next_one() -> None:
     "line",
     [
         "the member has been",
+        "Unable to connect to the server: x509",
+        "etcd.service: Main process exited, code=killed",
         "the member has been permanently removed from the cluster",
         "the member has been permanently removed by somebody",
         "--advertise-client-urls http://10.0.0.1:2379 \\",
@@ -78,3 +80,48 @@ def test_a_typing_error_is_corrected_and_the_answer_says_so() -> None:
     found = answer("etcdserver: mvcc: databse space exceded")
 
     assert found.facts["Read as"] == "etcdserver: mvcc: database space exceeded"
+
+
+@pytest.mark.parametrize(
+    ("line", "name"),
+    [
+        ("Drop collection failed: etcdserver: mvcc: datab", "quota-reached"),
+        ("2022-01-12 08:20:14.169194 W | wal: sync duration of 2.88067165s, e", "disk-slow"),
+        (
+            "etcd 06:17:55.32 ERROR ==> Headless service domain does not have an IP per initial m",
+            "replicas-without-address",
+        ),
+        (
+            '2022-01-12 08:20:14.169194 W | etcdserver: read-only range request "key:\\"/registr',
+            "apply request took too long",
+        ),
+        (
+            f'{FATAL}"rejected connection","error":"tls: first record does n>',
+            "plain-text-on-tls-port",
+        ),
+    ],
+)
+def test_the_words_of_any_program_are_known_without_their_end(line: str, name: str) -> None:
+    assert answer(line).name == name
+
+
+def test_an_answer_to_a_guessed_end_says_so() -> None:
+    whole = "Drop collection failed: etcdserver: mvcc: database space exceeded"
+
+    assert "Cut off" not in answer(whole).facts
+    assert "Cut off" in answer(whole[:-18]).facts
+    assert answer(whole[:-18]).facts["Sure"].startswith("Likely")
+
+
+@pytest.mark.parametrize("lost", range(1, 24))
+def test_half_an_index_is_no_lag(lost: int) -> None:
+    row = "10.0.0.%d:2379, 8e9e05c52164694%d, 3.5.30, 57 MB, %s, false, 12, 59480510, 59480510,"
+    rows = row % (1, 1, "true"), row % (2, 2, "false"), row % (3, 3, "false")
+
+    assert answer("\n".join(rows)[:-lost]).name == "status-healthy"
+
+
+def test_a_whole_index_counts_without_its_comma() -> None:
+    row = "10.0.0.1:2379, 8e9e05c521646941, 3.5.30, 57 MB, true, false, 12, 900000, 100000"
+
+    assert answer(row).name == "member-applies-late"

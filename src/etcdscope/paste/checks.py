@@ -52,6 +52,9 @@ _RESTARTS: Final = re.compile(r"^restarting (?:local member .*?local-member-id=|
 _ENDS: Final = re.compile(r"shutting down|^closing etcd server|^stopp(?:ing|ed) (?:remote )?peer")
 _INACTIVE: Final = re.compile(r"^peer (?:became inactive.*?peer-id=(\w+)|(\w+) became inactive)")
 _REMOVED: Final = re.compile(r"^removed (?:remote peer .*?peer-id=|peer )(\w+)")
+_SIGNALLED: Final = re.compile(r"^received .{0,20}signal")
+_GATEWAY_DIALS: Final = re.compile(r"grpc:(?: addrConn|$)")
+_HANGS: Final = 30.0  # seconds; a kubelet waits no longer
 _STILL: Final = 60.0  # seconds
 _PLANNED: Final = re.compile(r"^starting an etcd server|^etcd Version: |MsgTimeoutNow")
 _RANCHER: Final = re.compile(r"k3s|rke2")
@@ -166,6 +169,16 @@ def _silent_restarts(evidence: PastedText) -> Mapping[str, str] | None:
     embedded = _k3s_or_rke2(evidence) is not None  # they start etcd twice, and stop it silently
     killed = restarts > 1 and len(members) == 1 and not (ends or embedded)
     return {"times": count(restarts)} if killed else None
+
+
+def _still_stopping(evidence: PastedText) -> Mapping[str, str] | None:
+    """Agree if the log ends, long after the signal, with etcd's gateway still dialling etcd."""
+    signals, dials = evidence.newest(_SIGNALLED), evidence.newest(_GATEWAY_DIALS)
+    if not (signals and dials and dials[-1].while_stopping) or evidence.age(dials[-1]):
+        return None
+    own = dials[-1].parsed.by.startswith(signals[-1].parsed.by) and dials[-1].parsed.by != "klog"
+    later = evidence.age(signals[-1])
+    return {"later": f"{later:.0f} s"} if own and _HANGS < later < _RARE else None
 
 
 def _peers_flap(evidence: PastedText) -> Mapping[str, str] | None:
@@ -339,6 +352,7 @@ CHECKS: Final[Mapping[str, Check]] = {
     "silent-restarts": _silent_restarts,
     "slow-probes": _slow_probes,
     "slow-disk": measures.slow_disk,
+    "still-stopping": _still_stopping,
     "stranger": _stranger,
     "unreached": _unreached,
     "usual-histograms": measures.usual_histograms,

@@ -4,13 +4,15 @@ Also corrects one that somebody has typed from a screen, with a wrong letter or 
 """
 
 import re
+from collections.abc import Iterator
 from functools import cache
+from os.path import commonprefix
 from typing import Final
 
 from etcdscope.etcd.logs.messages import pieces_of, recognise
 from etcdscope.etcd.logs.wrappings import ParsedLine
 from etcdscope.model.logs import UNKNOWN
-from etcdscope.reference import errors, messages
+from etcdscope.reference import errors, messages, situations
 
 # Characters and words of a message, without its values. Fewer may begin any other text.
 _ENOUGH, _ENOUGH_WORDS = 30, 4
@@ -18,6 +20,13 @@ _VALUE: Final = "…"
 _MARKS: Final = ">…. "
 # Go writes "what failed: why: why that".
 _MOST_PARTS: Final = 4
+# Where a line ends within a word, fewer characters of a phrase tell it; errors with these prefixes
+# need only a few behind them.
+_WITHIN_WORD, _BEHIND_PREFIX = 16, 7
+_PREFIXES: Final = ("etcdserver: ", "x509: ", "tls: ")
+_PROBE: Final = 9  # last characters of a line, by which phrases are looked up
+_NO_WORDS: Final = re.compile(r"\\.|\[[^\]]{0,60}+\]|.?[?*]|[.^$+{}()|]")  # of a pattern
+_ENDING: Final = re.compile(r"(?:e?[sd]|ing)\b")  # without it, the word is whole too
 _ALIKE: Final = 0.95
 _OF_JSON: Final = re.compile(r'"(?:[^"\\\n]|\\.)*+"?|[\[\]{},]')
 
@@ -55,6 +64,15 @@ def closed_json(text: str) -> str:
     return text[:end] + "".join(reversed(lacking[: len(lacking) - begun]))
 
 
+def without_half_index(row: dict[str, str]) -> dict[str, str]:
+    """Return a row that may be cut off without the index within which it ends: that is no lag."""
+    index, applied = row.get("raft_index", ""), row.get("raft_applied_index", "")
+    if not applied:
+        return row | {"raft_index": ""}
+    is_half = len(applied) < len(index) and index.startswith(applied[:3])
+    return row | {"raft_applied_index": ""} if is_half else row
+
+
 def _whole(text: str) -> str:
     begun = text.rstrip(_MARKS)
     parts = begun.split(": ")
@@ -69,7 +87,44 @@ def _whole(text: str) -> str:
         }
         if len(ends) == 1:
             return begun + ends.popitem()[1]
-    return text
+    rest = _rest_of_phrase(begun, marked=text.endswith((">", "…", "...")))
+    return begun + rest if rest and not any(map(_is_whole, (text, parts[-1]))) else text
+
+
+def _is_whole(text: str) -> bool:
+    return text in errors() or (_is_known(text) and ": " not in text)
+
+
+def _rest_of_phrase(text: str, *, marked: bool) -> str:
+    """Return what all errors and phrases of situations add that the text ends within."""
+    probe, rests = text[-_PROBE:], dict[int, list[str]]()
+    for phrase in _phrases_with(probe) if len(probe) == _PROBE else ():
+        begun, _, rest = phrase.partition(probe)
+        if not text.endswith(begun := begun + probe):
+            continue
+        prefix = next((one for one in _PREFIXES if begun.startswith(one)), "")
+        within_word = begun[-1].isalpha() and rest[:1].isalpha() and not _ENDING.match(rest)
+        is_cut = marked or prefix or within_word
+        least = len(prefix) + _BEHIND_PREFIX if prefix else _WITHIN_WORD
+        if not rest or (is_cut and len(begun) >= least):
+            clause = rest.partition(": ")[0].partition(", ")[0]  # what follows may be any reason
+            rests.setdefault(len(begun), []).append(clause)
+    return commonprefix(rests[max(rests)]) if rests else ""  # noqa: RUF071  # these are no paths
+
+
+def _phrases_with(probe: str) -> Iterator[str]:
+    texts, patterns = _phrases()
+    yield from (one for one in texts if probe in one)
+    for pattern in (one for one in patterns if probe in one):
+        words = _NO_WORDS.split(pattern.replace("(?:", "("))
+        yield from (one.strip() for one in words if probe in one.strip())
+
+
+@cache
+def _phrases() -> tuple[list[str], list[str]]:
+    """Return the texts of all errors, and the patterns of all situations."""
+    texts = [text for name, one in errors().items() for text in (name, *one.also)]
+    return texts, [pattern for one in situations().values() for pattern in one.lines]
 
 
 def _is_known(text: str) -> bool:

@@ -65,7 +65,8 @@ class Diagnosis(Struct, frozen=True, kw_only=True):
 
     ``understood``: false if the most serious line is unknown. ``steps`` is empty for an entry that
     has none. ``others``: further troubles of the text, by name. ``unknown``: serious lines that
-    nothing explains. ``members``: of the cluster, 0 if the text does not show it.
+    nothing explains. ``members``: of the cluster, 0 if the text does not show it. ``cut``:
+    all lines that show it have lost their end.
     """
 
     name: str
@@ -84,6 +85,7 @@ class Diagnosis(Struct, frozen=True, kw_only=True):
     version: str = ""
     members: int = 0
     rank: int = 0
+    cut: bool = False
 
 
 def diagnose(evidence: PastedText) -> Diagnosis | None:
@@ -187,7 +189,7 @@ def _explained(
         isnt=entry.is_not,
         lines=tuple(_shown(main.lines, evidence)),
         steps=tuple(Step(filled(one.say, values), command(one.run, values)) for one in runbook),
-        sure=situation.sure if situation else "likely",
+        sure=_sure(main),
         instead=situation.instead if situation else {},
         others=dict(_others(main, found[1:])),
         unknown=unknown,
@@ -195,7 +197,14 @@ def _explained(
         version=evidence.version,
         members=members,
         rank=main.weight,
+        cut=bool(main.lines) and all(line.is_cut for line in main.lines),
     )
+
+
+def _sure(trouble: Trouble) -> Literal["certain", "likely", "possible"]:
+    sure = trouble.entry.sure if isinstance(trouble.entry, SituationEntry) else "likely"
+    guessed = trouble.lines and all(line.completed for line in trouble.lines)
+    return "likely" if guessed and sure == "certain" else sure
 
 
 def _in_time(trouble: Trouble, says: str) -> str:

@@ -81,6 +81,8 @@ _OF_ETCD: Final = re.compile(
     r"|transport: authentication handshake failed|, ServerName \"|retrying of unary invoker"
     r"|storage factory|configYAML|health check for peer|prober detected| \| membership: "
     r"|PEER ADDRS|committed proposal|KVCache\.run|watchprefix|member to existing cluster"
+    r"|(?:local-member|remote-peer|sent-request)-id|\"remote-addr\":\"[^\"]{0,60}+\",\"server-name"
+    r"|member ID arg|member in existing cluster"
     r"|createTransport failed to connect to \{https?://"  # other clients of gRPC name no scheme
     r"|\b(?:embed|snapshot|membership|v3rpc|v3_server|traceutil|osutil|backend)/\w+\.go:\d",
     re.IGNORECASE,
@@ -95,6 +97,14 @@ class SeenLine(Struct):
     parsed: ParsedLine
     whole: str
     signature: bytes
+    completed: bool = False
+
+    @property
+    def is_cut(self) -> bool:
+        """Return whether its end is lost, which may have had the reason."""
+        open_json = '{"level"' in self.raw and not self.raw.rstrip().endswith("}")
+        open_json &= '"stacktrace"' not in self.raw and len(self.raw) < STAMPED
+        return self.completed or (open_json and self.raw.count("{") > self.raw.count("}"))
 
     @property
     def is_prose(self) -> bool:
@@ -308,10 +318,10 @@ class PastedText:
         self.counts[signature] = count + 1
         self._last[signature] = number, line[:STAMPED]
         raw = without_passwords(line[:LONGEST].decode(errors="replace").rstrip("\r\n"))
-        parsed = parse(translated(_WORDS_IN_KEY.sub(r"\1", raw)))
-        if number <= _BY_HAND:
-            parsed = completed(parsed)
+        written = parse(translated(_WORDS_IN_KEY.sub(r"\1", raw)))
+        parsed = completed(written) if number <= _BY_HAND else written
+        guessed = parsed != written and not raw.rstrip().endswith((")", "}", '"', ":"))
         if (stops := bool(_STOPS.search(parsed.text))) or _STARTS.search(parsed.text):
             self._turns[signature.removesuffix(STOPPING)] = self._stopping = stops
         if not _STACK.match(parsed.text):
-            self.lines.append(SeenLine(number, raw, parsed, parsed.whole, signature))
+            self.lines.append(SeenLine(number, raw, parsed, parsed.whole, signature, guessed))

@@ -11,7 +11,7 @@ from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 
-from etcdscope.paste.cuts import closed_json
+from etcdscope.paste.cuts import closed_json, without_half_index
 from etcdscope.paste.margins import without_margin
 from etcdscope.reference.patterns import Patterns
 
@@ -223,6 +223,7 @@ def _talos(lines: list[str]) -> Printed | None:
         if any(line[start - 1 : start].strip() for start in starts[1:]):  # no longer in line
             cells = _GAP.split(line.strip())
         row = {_TALOS.get(n, n): c.strip() for n, c in zip(names, cells, strict=False)}
+        row = row if row.get("is_learner") else without_half_index(row)
         if re.fullmatch(_HEX, row.get("id", "")):
             row |= {"status": _started(row["name"])} if "name" in row else {}
             row |= {"is_leader": _word(row["leader"] == row["id"])} if "leader" in row else {}
@@ -249,12 +250,13 @@ def _columns(match: re.Match[str]) -> Row:
 def _status(match: re.Match[str]) -> Row:
     cells = match["rest"].split(", ")
     new = re.fullmatch(r"(?:\d+\.\d+\.\d+)?", cells[0].strip()) is not None
-    names = _NEW if new else _OLDEST if len(cells) == len(_OLDEST) else _OLD
+    oldest = len(cells) == len(_OLDEST) and cells[2].isdigit()
+    names = _NEW if new else _OLDEST if oldest else _OLD
     row = {name: match[name] for name in ("endpoint", "id", "version")}
     row |= {name: cell.strip(" ,") for name, cell in zip(names, cells, strict=False)}
     if names is _OLD:  # several errors have commas between them
         row["errors"] = ", ".join(cells[len(names) - 1 :]).strip(" ,")
-    return row
+    return row if oldest or match["rest"].endswith(",") else without_half_index(row)
 
 
 def _json(lines: list[str]) -> Printed | None:

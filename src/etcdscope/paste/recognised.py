@@ -24,7 +24,7 @@ _RPC: Final = re.compile(r"rpc error: code = \w+ desc = ")
 _V2_KEY: Final = re.compile(r" \(/\S*+\) \[\d+\]$")
 # How capnslog's messages carry it.
 _SAID: Final = re.compile(r"\b(?:err(?:or)? is|with error|because of) ")
-_REFUSED: Final = re.compile(r"^error verifying flags, (.*?)\.? See 'etcd --help'")
+_REFUSED: Final = re.compile(r"^error verifying flags, (.*?)(?:\.? See 'etcd|$)")
 # The system says this of a file, etcd of a key.
 _DENIED: Final = "permission denied"
 _DATA_DENIED: Final = re.compile(

@@ -105,6 +105,7 @@ def _leaderless(rows: Sequence[Row], *, led: bool, all_answer: bool) -> Iterator
 
 
 def _raft(rows: Iterable[Row]) -> Iterator[OutputFinding]:
+    rows = [row for row in rows if row.get("raft_index")]  # the last one may be cut off
     indexes = {row["endpoint"]: _number(row.get("raft_index")) for row in rows}
     newest = max(indexes.values(), default=0)
     if behind := [who for who, index in indexes.items() if newest - index > _LAG]:

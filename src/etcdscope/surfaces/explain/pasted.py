@@ -58,6 +58,10 @@ _BY_WORDS: Final = (
     "This answers your words, and is no diagnosis. For that, give etcd's log to"
     " `etcdscope explain`, or run `etcdscope check`."
 )
+_CUT: Final = (
+    "These lines have lost their end, which often has the reason. Pipe the log into"
+    " `etcdscope explain` instead of copying it from the screen."
+)
 _SURE = {
     "certain": "Certain: the text says so itself.",
     "likely": "Likely: other causes can look the same.",
@@ -168,6 +172,7 @@ def _page(found: Diagnosis) -> ManualPage:
         runbook = with_placeholders(_borrowed(found.name), places().get(found.place))
     facts = {
         "Sure": _SURE[found.sure] if found.understood else "",
+        "Cut off": _CUT * found.cut,
         "Also seen": "; ".join(found.others.values()),
         NOT_KNOWN: " ⏎ ".join(map(_counted, found.unknown)),
         RUNS_IN: places()[found.place].means if found.place else "",
