@@ -105,3 +105,12 @@ def test_a_situation_by_its_name_has_all_steps_and_claims_no_certainty() -> None
 
     assert "If this is the cluster's only member, do not remove it" in steps(found)
     assert list(found.facts) == ["Note", "Commands"]
+
+
+def test_a_refused_client_is_named_beside_a_graver_trouble() -> None:
+    text = (
+        "2017-11-30 14:01:23.177530 W | auth: invalid auth token: EZXKZQ.4612998\n"
+        "2017-11-30 14:01:23.378372 W | wal: sync duration of 7.4s, expected less than 1s"
+    )
+
+    assert "auth-token-unknown" in answer(text).facts["Also seen"]

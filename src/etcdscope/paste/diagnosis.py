@@ -247,7 +247,7 @@ def _others(main: Trouble, rest: list[Trouble]) -> Iterator[tuple[str, str]]:
     worth = (
         one
         for one in rest
-        if one.rank >= WORTH
+        if (one.rank >= WORTH or _is_warning(one))
         and not (one.lines and shown.issuperset(line.signature for line in one.lines))
     )
     for one, _ in zip(worth, range(_MOST_OTHERS), strict=False):
@@ -257,6 +257,14 @@ def _others(main: Trouble, rest: list[Trouble]) -> Iterator[tuple[str, str]]:
             name,
             filled(brief(entry), values) + f" (etcdscope explain {name})" * (" " not in name),
         )
+
+
+def _is_warning(trouble: Trouble) -> bool:
+    """Return whether it is light, but has a remedy and follows from no other trouble."""
+    entry = trouble.entry
+    if isinstance(entry, MessageEntry):
+        return entry.for_clients and bool(entry.steps) and not entry.harmless
+    return isinstance(entry, SituationEntry) and entry.risk and trouble.rank != PASSED
 
 
 def _not_understood(

@@ -19,10 +19,9 @@ from etcdscope.paste.troubles import (
 )
 from etcdscope.paste.verdicts import verdict
 from etcdscope.reference import situations
-from etcdscope.reference.entries import Entry, ErrorEntry
+from etcdscope.reference.entries import Entry, ErrorEntry, SituationEntry
 
 _OF_LEADERS: Final = ("member-cut-off", "member-without-leader")
-_OF_THE_PAST: Final = "term-high"  # nothing fails in such a status
 _ANSWER: Final = re.compile(r' is healthy: |[|│,] ++true\b|"raftTerm"')
 _COMPLAINT: Final = re.compile(
     r"^Error: |unary invoker|^Failed to get the|is unhealthy: |alarm:[A-Z]|[|│,] ++false\b"
@@ -49,18 +48,19 @@ def with_outputs(outputs: list[Printed], logged: list[Trouble], text: PastedText
     found = _by_now([worst, *further], still)
     if worst.rank >= HARMLESS > found[0].rank:
         return [*(one for one in logged if _outlasts_recovery(one, text)), *found]
-    if worst.rank >= HARMLESS and any(len(one.rows) > 1 for one in current):
+    if _fails(worst) and any(len(one.rows) > 1 for one in current):
         # Of several endpoints, how many fail says more than why one of them does.
         logged = [one for one in logged if one.what.name != "connection refused"]
     _, *logged = reason_first([worst, *logged])
     # "All is healthy, so what does this line mean?"
-    least = (
-        EVERYDAY
-        if worst.rank < HARMLESS or worst.what.name == _OF_THE_PAST
-        else max(worst.rank, WORTH)
-    )
+    least = max(worst.rank, WORTH) if _fails(worst) else EVERYDAY
     beside = sorted((one for one in logged if one.rank > least), key=lambda one: -one.rank)
     return [*beside, *found]
+
+
+def _fails(finding: Trouble) -> bool:
+    entry = finding.entry
+    return finding.rank >= HARMLESS and not (isinstance(entry, SituationEntry) and entry.risk)
 
 
 def _by_now(found: list[Trouble], still: Collection[str]) -> list[Trouble]:

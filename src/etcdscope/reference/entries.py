@@ -241,6 +241,9 @@ class SituationEntry(TroubleEntry, frozen=True):
         bool,
         Meta(description="It says what fails, not why: any reason in the text comes before it."),
     ] = False
+    risk: Annotated[
+        bool, Meta(description="Nothing fails in such an output: a line beside it comes first.")
+    ] = False
     of_one_peer: Annotated[
         bool, Meta(description="Its lines name a peer: it is over once that one is active again.")
     ] = False
