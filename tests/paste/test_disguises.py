@@ -15,7 +15,7 @@ from tests.paste.test_whole_logs import start_of
 
 from etcdscope.etcd.logs.wrappings import of_row
 from etcdscope.paste.marks import unmarked
-from etcdscope.paste.outputs import printed
+from etcdscope.paste.outputs.reader import printed
 from etcdscope.paste.runs import parted
 
 LOGS = ("01", "03", "06", "13", "16", "20", "24", "30", "32", "45")

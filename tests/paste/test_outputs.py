@@ -6,7 +6,7 @@ import pytest
 
 from etcdscope.paste.diagnosis import diagnose
 from etcdscope.paste.evidence import PastedText
-from etcdscope.paste.outputs import printed
+from etcdscope.paste.outputs.reader import printed
 
 FOLDER = Path(__file__).parents[1] / "recorded" / "etcdctl"
 

@@ -14,7 +14,7 @@ from etcdscope.model.records import replace
 from etcdscope.paste.evidence import HEAD, PastedText, SeenLine
 from etcdscope.paste.folds import readings
 from etcdscope.paste.marks import unmarked
-from etcdscope.paste.outputs import Printed
+from etcdscope.paste.outputs.rows import Printed
 from etcdscope.paste.place import fitted, place_of, with_placeholders, without_removal
 from etcdscope.paste.situations import Match, command, filled
 from etcdscope.paste.transcripts import outputs_in, with_cleared_alarms

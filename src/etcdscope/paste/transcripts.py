@@ -5,7 +5,8 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Final
 
-from etcdscope.paste.outputs import Printed, Row, printed, unreached_in
+from etcdscope.paste.outputs.reader import printed, unreached_in
+from etcdscope.paste.outputs.rows import Printed, Row
 from etcdscope.reference.patterns import Patterns
 
 # Each such line begins an output: the head of a table, of talosctl's columns, or JSON.

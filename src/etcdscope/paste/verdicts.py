@@ -13,7 +13,7 @@ from etcdscope.model.addresses import hosts, is_loopback
 from etcdscope.model.formatting import listed, share
 from etcdscope.model.numbers import whole
 from etcdscope.model.version import DEFAULT_QUOTA, LOSES_WRITES, version_of
-from etcdscope.paste.outputs import Kind, Printed, Row, WholeRow
+from etcdscope.paste.outputs.rows import Kind, Printed, Row, WholeRow
 from etcdscope.reference import situations
 
 # Members are asked one after another while entries arrive: less apart is normal.

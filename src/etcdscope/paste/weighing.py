@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterator
 from typing import Final
 
 from etcdscope.paste.evidence import PastedText
-from etcdscope.paste.outputs import Printed
+from etcdscope.paste.outputs.rows import Printed
 from etcdscope.paste.situations import Match
 from etcdscope.paste.transcripts import newest
 from etcdscope.paste.troubles import (

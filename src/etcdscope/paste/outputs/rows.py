@@ -1,0 +1,34 @@
+"""The rows of an output, whatever form it had. Columns are named as in etcdctl's tables."""
+
+from collections.abc import Mapping
+from typing import Final, Literal, NamedTuple
+
+Kind = Literal["status", "health", "hashkv", "members", "alarms", "revisions"]
+Row = Mapping[str, str]
+
+HEX: Final = r"[0-9a-f]{5,16}"
+
+
+class Printed(NamedTuple):
+    """Rows of one command. ``unreached``: endpoints that etcdctl could not ask, with the reason."""
+
+    kind: Kind
+    rows: tuple[Row, ...]
+    unreached: Mapping[str, str] = {}
+
+
+class WholeRow(dict[str, str]):
+    """A row of an output that may be cut: a column that is not there is empty."""
+
+    def __missing__(self, column: str) -> str:
+        return ""
+
+
+def started(name: str | None) -> str:
+    return "started" if name else "unstarted"
+
+
+def as_cell(value: object) -> str:
+    if isinstance(value, list):
+        return ", ".join(map(str, value))
+    return str(value).lower() if isinstance(value, bool) else str(value)

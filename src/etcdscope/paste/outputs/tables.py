@@ -1,0 +1,66 @@
+"""Reads `etcdctl -w table`, and the columns of talosctl."""
+
+import re
+from collections.abc import Mapping
+from typing import Final
+
+from etcdscope.paste.cuts import without_half_index
+from etcdscope.paste.outputs.rows import HEX, Kind, Printed, Row, as_cell, started
+
+_BY_COLUMN: Final[Mapping[str, Kind]] = {
+    "raft_term": "status", "health": "health", "hash": "hashkv", "peer_addrs": "members",
+}  # fmt: skip
+_FIRST_COLUMNS: Final = ("ENDPOINT", "ID")
+# talosctl's columns, named as etcdctl names them.
+_TALOS: Final[Mapping[str, str]] = {
+    "node": "endpoint", "member": "id", "hostname": "name", "learner": "is_learner",
+    "protocol": "version", "storage": "storage_version", "peer_urls": "peer_addrs",
+    "client_urls": "client_addrs",
+}  # fmt: skip
+_COLUMN: Final = re.compile(r"\S+(?: \S+)*")
+_GAP: Final = re.compile(r"\s{2,}")
+_TALOS_HEAD: Final = re.compile(r"NODE +(?:ID +HOSTNAME|MEMBER +(?:DB SIZE|ALARM)) ")
+
+
+def read_table(lines: list[str]) -> Printed | None:
+    rows, head, margin = list[Row](), list[str](), 0
+    for line in lines:
+        cells = [cell.strip() for cell in line.strip().replace("│", "|").split("|")[1:-1]]
+        if not head:  # a prefix may have bars too
+            margin = next((at for at, cell in enumerate(cells) if cell in _FIRST_COLUMNS), 0)
+        cells = cells[margin:]
+        if len(cells) < 2:
+            continue
+        if not head:
+            head = [cell.lower().replace(" ", "_") for cell in cells]
+        elif len(cells) == len(head) and not cells[0] and rows:  # 3.4 breaks long errors
+            more = {name: cell for name, cell in zip(head, cells, strict=True) if cell}
+            rows[-1] = {n: f"{v} {more[n]}" if n in more else v for n, v in rows[-1].items()}
+        elif len(cells) == len(head) and cells[0] not in _FIRST_COLUMNS:
+            rows.append(dict(zip(head, cells, strict=True)))
+    kind = next((kind for column, kind in _BY_COLUMN.items() if column in head), None)
+    of_a_file = "total_keys" in head  # ``snapshot status``
+    return Printed(kind, tuple(rows)) if kind and rows and not of_a_file else None
+
+
+def read_talos(lines: list[str]) -> Printed | None:
+    """Read columns that begin where their names begin, or are separated by two spaces."""
+    head = next((at for at, line in enumerate(lines) if _TALOS_HEAD.match(line)), None)
+    if head is None:
+        return None
+    columns = list(_COLUMN.finditer(lines[head]))
+    names = [one[0].lower().replace(" ", "_") for one in columns]
+    starts = [one.start() for one in columns]
+    rows = list[Row]()
+    for line in lines[head + 1 :]:
+        cells = [line[a:b] for a, b in zip(starts, [*starts[1:], None], strict=True)]
+        if any(line[start - 1 : start].strip() for start in starts[1:]):  # no longer in line
+            cells = _GAP.split(line.strip())
+        row = {_TALOS.get(n, n): c.strip() for n, c in zip(names, cells, strict=False)}
+        row = row if row.get("is_learner") else without_half_index(row)
+        if re.fullmatch(HEX, row.get("id", "")):
+            row |= {"status": started(row["name"])} if "name" in row else {}
+            row |= {"is_leader": as_cell(row["leader"] == row["id"])} if "leader" in row else {}
+            rows.append(row)
+    kind: Kind = "status" if "leader" in names else "alarms" if "alarm" in names else "members"
+    return Printed(kind, tuple(rows)) if rows else None
