@@ -177,3 +177,12 @@ def test_every_page_that_a_step_refers_to_exists() -> None:
 
     assert len(names) > 10
     assert [name for name in names if not answer_text(name)] == []
+
+
+def test_what_etcdctl_says_of_a_member_that_is_down_is_piped_too() -> None:
+    """It names that member only on standard error: the rest of its output looks healthy."""
+    piped = re.compile(r"etcdctl [^|;$]*\| etcdscope explain")
+    runs = [run for _, texts in lists() for text in texts for run in piped.findall(text)]
+
+    assert runs
+    assert [run for run in runs if "2>&1" not in run] == []

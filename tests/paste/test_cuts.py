@@ -118,7 +118,7 @@ def test_half_an_index_is_no_lag(lost: int) -> None:
     row = "10.0.0.%d:2379, 8e9e05c52164694%d, 3.5.30, 57 MB, %s, false, 12, 59480510, 59480510,"
     rows = row % (1, 1, "true"), row % (2, 2, "false"), row % (3, 3, "false")
 
-    assert answer("\n".join(rows)[:-lost]).name == "status-healthy"
+    assert answer("\n".join(rows)[:-lost]).name == "output-cut"
 
 
 def test_a_whole_index_counts_without_its_comma() -> None:

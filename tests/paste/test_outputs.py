@@ -1,5 +1,6 @@
 """What etcdctl 3.4 to 3.7 printed about a cluster of three: healthy, without space, one down."""
 
+from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
@@ -221,3 +222,40 @@ def commands_of(text: str) -> set[str]:
 )  # fmt: skip
 def test_a_command_names_what_the_text_names(text: str, command: str) -> None:
     assert command in commands_of(text)
+
+
+ALL_CLEARS = {name for (_, state), name in EXPECTED.items() if state == "ok"}
+
+
+def answers(texts: Iterable[str]) -> set[str]:
+    return {found.name for text in texts if (found := diagnose(PastedText.of(text)))}
+
+
+@pytest.mark.parametrize("key", sorted(OUTPUTS))
+def test_a_narrow_screen_gives_no_false_all_clear_and_no_false_alarm(key: str) -> None:
+    whole, lines = name_of(OUTPUTS[key]), OUTPUTS[key].splitlines()
+    widths = (80, 100, 120, 140, 160, 200, 240)
+
+    found = answers({"\n".join(line[:width] for line in lines) for width in widths})
+
+    if whole in ALL_CLEARS:
+        assert found <= {whole, "output-cut"}
+    else:
+        assert not found & {*ALL_CLEARS, "majority-down"}
+
+
+@pytest.mark.parametrize("key", sorted(one for one in OUTPUTS if "-ok." in one))
+def test_half_a_last_row_is_no_trouble(key: str) -> None:
+    text = OUTPUTS[key].strip()
+    of_fewer_rows = {"even-voters", "leader-not-asked"}  # nothing shows that a whole row is missing
+
+    found = answers(text[:-lost] for lost in range(1, 80, 3))
+
+    assert found <= {name_of(text), "output-cut", *of_fewer_rows}
+
+
+def test_an_unknown_error_in_a_status_is_shown() -> None:
+    row = "10.0.0.1:2379, 8e9e05c521646941, 3.5.30, 57 MB, true, false, 12, 900, 900, "
+
+    assert name_of(row) == "status-healthy"
+    assert name_of(row + "something new") == "member-reports-error"

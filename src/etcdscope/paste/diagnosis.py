@@ -167,7 +167,7 @@ def _weight(unknown: SeenLine) -> int:
 def _voters(output: Printed) -> int:
     """Return how many voters an output shows; 0 where only one member may have been asked."""
     voters = sum(row.get("is_learner") != "true" for row in output.rows)
-    return voters if output.kind == "members" or voters > 1 else 0
+    return voters if (output.kind == "members" or voters > 1) and not output.cut else 0
 
 
 def _explained(

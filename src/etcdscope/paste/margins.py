@@ -31,7 +31,8 @@ def without_margin(lines: list[str], is_output: Callable[[str], bool]) -> Iterat
 
 
 def _peeled(line: str) -> str:
-    if line.rstrip().endswith(("|", "│")):  # a table's first cell looks like a prefix
+    # A table's first cell looks like a prefix.
+    if line.rstrip().endswith(("|", "│")) or line.count("│") > 2:
         return line
     text = peeled(line).text
     return line if text == line.strip() else text  # indentation tells where JSON ends

@@ -55,7 +55,9 @@ def outputs_in(text: str) -> list[Printed]:
         else:
             joined.remove(before)
             unreached = {**before.unreached, **one.unreached}
-            joined.append(Printed(one.kind, before.rows + one.rows, unreached))
+            joined.append(
+                Printed(one.kind, before.rows + one.rows, unreached, before.cut or one.cut)
+            )
     return [run for one in joined for run in _runs(one)]
 
 
@@ -67,7 +69,7 @@ def newest(outputs: Sequence[Printed]) -> list[Printed]:
         old = [o for o in current if o.kind == one.kind and _endpoints(o) <= asked]
         if one.kind == "members":  # lists of two hosts may differ, and both count
             old = [other for other in old if _ids(other) <= _ids(one)]
-        if old and (len(asked) > 1 or one.kind == "members"):
+        if old and not one.is_partial and (len(asked) > 1 or one.kind == "members"):
             # A status shows alarms too.
             old += [o for o in current if (o.kind, one.kind) == ("alarms", "status")]
             current = [other for other in current if other not in old]
@@ -124,4 +126,5 @@ def _runs(output: Printed) -> Iterator[Printed]:
     for rows in runs:
         answered = {row["endpoint"] for row in rows}
         unreached = {one: why for one, why in output.unreached.items() if one not in answered}
-        yield Printed(output.kind, tuple(rows), unreached if runs[1:] else output.unreached)
+        unreached = unreached if runs[1:] else {**output.unreached}
+        yield Printed(output.kind, tuple(rows), unreached, output.cut and rows is runs[-1])

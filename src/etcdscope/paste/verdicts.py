@@ -30,6 +30,12 @@ _SLOW: Final = 1.0  # seconds for a connection and a read
 _LOGIN_REFUSED: Final = re.compile(
     r"etcdserver: (?:user name is empty|permission denied|authentication failed|invalid auth token)"
 )
+# Further rows may refute these, and change the share of endpoints that fail.
+_OF_ALL_ROWS: Final = (
+    "even-voters", "leader-not-asked", "only-member-cannot-grow", "quorum-unstarted",
+)  # fmt: skip
+_BY_SHARE: Final = ("minority-has-quorum", "majority-down", "no-endpoint-answers")
+_KNOWN_ERROR: Final = re.compile("no leader|alarm:(?:NOSPACE|CORRUPT)")
 _NO_HOST: Final = re.compile(r"://(?::\d+|\d+)(?:,|$)")
 _SIZE: Final = re.compile(r"^(\d+(?:\.\d+)?)\s*([kMGT]?)B?$")
 _UNITS: Final = {"": 1, "k": 1e3, "M": 1e6, "G": 1e9, "T": 1e12}
@@ -43,8 +49,17 @@ class OutputFinding(NamedTuple):
 
 
 def verdict(printed: Printed) -> OutputFinding:
-    """Return the worst finding."""
-    return max(_JUDGES[printed.kind](printed), key=lambda one: situations()[one.name].rank)
+    """Return the worst finding. A part of an output proves what it shows, not what it lacks."""
+    found = list(_JUDGES[printed.kind](printed))
+    if printed.cut:
+        found = [_without_total(one) for one in found if one.name not in _OF_ALL_ROWS]
+    if printed.is_partial:
+        found.append(OutputFinding("output-cut"))
+    return max(found, key=lambda one: situations()[one.name].rank)
+
+
+def _without_total(found: OutputFinding) -> OutputFinding:
+    return found._replace(name="endpoint-fails") if found.name in _BY_SHARE else found
 
 
 def _status(printed: Printed) -> Iterator[OutputFinding]:
@@ -61,7 +76,9 @@ def _status(printed: Printed) -> Iterator[OutputFinding]:
         yield OutputFinding("several-clusters", {"count": str(several)})
     if len(rows) < len(printed.rows):
         yield OutputFinding("endpoints-share-an-id")
-    yield from _leaderless(rows, led=bool(leaders) or followed, all_answer=not printed.unreached)
+    every = not (printed.unreached or printed.cut) and all("is_leader" in row for row in rows)
+    yield from _leaderless(rows, led=bool(leaders) or followed, all_answer=every)
+    yield from _errors(rows)
     yield from _raft(rows)
     yield from _apart(rows)
     yield from _sizes(rows)
@@ -102,6 +119,13 @@ def _leaderless(rows: Sequence[Row], *, led: bool, all_answer: bool) -> Iterator
         lost = without or any("leader" in row for row in rows)
         if lost or all_answer:
             yield OutputFinding("no-leader" if lost or len(rows) > 2 else "leader-not-asked")
+
+
+def _errors(rows: Sequence[Row]) -> Iterator[OutputFinding]:
+    """Report whatever else the column ERRORS has. A whole alarm is found by its line."""
+    for row in rows:
+        if (error := row["errors"].strip(" ,>")) and not _KNOWN_ERROR.search(error):
+            yield OutputFinding("member-reports-error", {"who": row["endpoint"], "why": error})
 
 
 def _raft(rows: Iterable[Row]) -> Iterator[OutputFinding]:

@@ -1,19 +1,19 @@
 """Finds an output in a text, and the endpoints that only etcdctl's complaints name."""
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
 from typing import Final
 
 from etcdscope.paste.margins import without_margin
 from etcdscope.paste.outputs.responses import read_fields, read_json
-from etcdscope.paste.outputs.rows import Printed, Row, WholeRow
+from etcdscope.paste.outputs.rows import Kind, Printed, Row, WholeRow
 from etcdscope.paste.outputs.simple import read_simple
 from etcdscope.paste.outputs.tables import read_table, read_talos
 from etcdscope.reference.patterns import Patterns
 
 _UNREACHED: Final = re.compile(
-    r"^Failed to get the (?:status|hash) of endpoint (?P<endpoint>\S+) \((?P<error>.*)\)"
+    r"^Failed to get the (?:status|hash) of endpoint (?P<endpoint>\S+) \((?P<error>.*(?=\))|[^>]*)"
 )
 # The client's warning, which comes first: a text that was cut may lack that endpoint's own line.
 _TIMED_OUT: Final = re.compile(
@@ -24,9 +24,15 @@ _TIMED_OUT: Final = re.compile(
 _SIGNS: Final = (
     r"(?m)RAFT TERM|HEALTH|\bHASH\b|PEER (?:ADDRS|URLS)|MEMBER +ALARM|is (?:un)?healthy: "
     r"|\bmember \w+ is (?:healthy|unhealthy|unreachable)|: (?:name=\S* )?peerURLs="
+    r"|ENDPOINT +[|│] +ID |\{\"Endpoint\":|\{\"header\":\{\"cluster_id"
     r"|raft_?[tT]erm|HashKV|\"(?:members|alarms|health)\"|memberID:\d+ alarm|, (?:un)?started, "
-    r"|\"(?:RaftTerm|Health)\" : |, \d+\.\d+\.\d+[^,\s]*, .*(?:true|false), |:\d+, \d+(?:, \d+)?$"
+    r"|\"(?:RaftTerm|Health)\" : |, \d+\.\d+\.\d+[^,\s]*, .*(?:true|false|B), |:\d+, \d+(?:, \d+)?$"
 )
+# Without this column a row says nothing.
+_TELLING: Final[Mapping[Kind, str]] = {
+    "status": "id", "health": "health", "hashkv": "hash", "members": "client_addrs",
+    "alarms": "alarm", "revisions": "revision",
+}  # fmt: skip
 _LEARNER: Final = "rpc not supported for learner"
 
 
@@ -51,8 +57,24 @@ def _of_lines(lines: list[str]) -> Printed | None:
     found = next(filter(None, (read(lines) for read in forms)), None)
     if found is None:
         return None
+    found = _without_half_row(found)
     rows = (*_with_learner(found.rows, lines), *_timed_out(found, lines))
     return found._replace(rows=tuple(map(WholeRow, rows)), unreached=unreached_in(lines))
+
+
+def _without_half_row(found: Printed) -> Printed:
+    """Leave out a last row that ends too early: half a hash is no other hash."""
+    if not found.rows:
+        return found
+    *others, last = found.rows
+    value = last.get(column := _TELLING[found.kind], "")
+    longer = {row.get(column, "") for row in others} - {value}
+    is_half = any(one.startswith(value) for one in longer) and column in ("hash", "health")
+    if found.kind == "members":
+        is_half = "is_learner" in found.rows[0] and "is_learner" not in last
+    if is_half or (found.cut and not value):
+        return found._replace(rows=tuple(others), cut=True)
+    return found
 
 
 def unreached_in(lines: Iterable[str]) -> dict[str, str]:

@@ -38,7 +38,7 @@ def read_json(lines: list[str]) -> Printed | None:
             except (ValueError, RecursionError):
                 continue
             if found and (found := found if found.rows else _of_headers(text, found.kind)):
-                return found
+                return found._replace(cut=not text.startswith(whole, start) and piece == whole)
     return None
 
 
@@ -82,6 +82,7 @@ def _flat(decoded: dict[str, Any], key: str) -> Row:
     header = _dict(inner.get("header"))
     flat = {_named(name): as_cell(value) for name, value in inner.items() if name != "header"}
     member = header.get("member_id")
+    flat.setdefault("errors", "")  # JSON leaves out what is empty
     return flat | {
         "endpoint": str(decoded.get("Endpoint", "")),
         "id": _id(member),
@@ -115,7 +116,7 @@ def read_fields(lines: list[str]) -> Printed | None:
                        ("members", "peer_addrs"), ("alarms", "alarm")):  # fmt: skip
         fitting = tuple(row for row in rows if sign in row)
         if fitting:
-            return Printed(kind, fitting)  # type: ignore[arg-type]  # the names above
+            return Printed(kind, fitting, cut=sign not in rows[-1])  # type: ignore[arg-type]  # the names above
     if rows and all(not row.keys() - _HEADER for row in rows):
         return Printed("alarms", ())  # only the header: there is none
     return None

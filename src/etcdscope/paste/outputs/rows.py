@@ -10,11 +10,20 @@ HEX: Final = r"[0-9a-f]{5,16}"
 
 
 class Printed(NamedTuple):
-    """Rows of one command. ``unreached``: endpoints that etcdctl could not ask, with the reason."""
+    """Rows of one command. ``unreached``: endpoints that etcdctl could not ask, with the reason.
+
+    ``cut``: the text ends within the output, so there may be further rows.
+    """
 
     kind: Kind
     rows: tuple[Row, ...]
     unreached: Mapping[str, str] = {}
+    cut: bool = False
+
+    @property
+    def is_partial(self) -> bool:
+        """Return whether it lacks rows, or the column in which members report their trouble."""
+        return self.cut or (self.kind == "status" and any("errors" not in one for one in self.rows))
 
 
 class WholeRow(dict[str, str]):

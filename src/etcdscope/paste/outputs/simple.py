@@ -13,7 +13,7 @@ _SIMPLE: Final[tuple[tuple[Kind, re.Pattern[str]], ...]] = (
         "health",
         re.compile(
             r"^(?P<endpoint>\S+) is (?P<health>healthy|unhealthy): [\w ]+: "
-            r"(?:took = (?P<took>\S+)|(?P<error>.*))"
+            r"(?:took = (?P<took>\S+s)?|(?P<error>.*))"
         ),
     ),
     (  # of the v2 API: `etcdctl cluster-health`
@@ -28,7 +28,7 @@ _SIMPLE: Final[tuple[tuple[Kind, re.Pattern[str]], ...]] = (
         re.compile(
             rf"^(?P<id>{HEX}), (?P<status>started|unstarted), (?P<name>[^,]*), "
             r"(?P<peer_addrs>[^ ]*?)(?:,(?: |$)(?P<client_addrs>[^ ]*))?"
-            r"(?:, (?P<is_learner>true|false))?$"
+            r"(?:, (?:(?P<is_learner>true|false)|[a-z>]*+))?$"
         ),
     ),
     (  # of the v2 API
@@ -88,6 +88,10 @@ def _status(match: re.Match[str]) -> Row:
     names = _NEW if new else _OLDEST if oldest else _OLD
     row = {name: match[name] for name in ("endpoint", "id", "version")}
     row |= {name: cell.strip(" ,") for name, cell in zip(names, cells, strict=False)}
-    if names is _OLD:  # several errors have commas between them
+    if names is _OLD and match["rest"].count(",") >= len(names) - 1:  # errors have commas too
         row["errors"] = ", ".join(cells[len(names) - 1 :]).strip(" ,")
-    return row if oldest or match["rest"].endswith(",") else without_half_index(row)
+    if oldest:
+        return row | {"errors": ""}
+    if "errors" in row or match["rest"].endswith(","):
+        return row
+    return without_half_index(row) if "raft_index" in row else dict([*row.items()][:-1])

@@ -7,9 +7,14 @@ from typing import Final
 from etcdscope.paste.cuts import without_half_index
 from etcdscope.paste.outputs.rows import HEX, Kind, Printed, Row, as_cell, started
 
-_BY_COLUMN: Final[Mapping[str, Kind]] = {
-    "raft_term": "status", "health": "health", "hash": "hashkv", "peer_addrs": "members",
-}  # fmt: skip
+_BY_COLUMNS: Final[tuple[tuple[set[str], Kind], ...]] = (
+    ({"raft_term"}, "status"),
+    ({"endpoint", "id", "version"}, "status"),
+    ({"health"}, "health"),
+    ({"hash"}, "hashkv"),
+    ({"peer_addrs"}, "members"),
+)
+_BEFORE_3_4: Final = ["is_leader", "raft_term", "raft_index"]  # no column ERRORS follows
 _FIRST_COLUMNS: Final = ("ENDPOINT", "ID")
 # talosctl's columns, named as etcdctl names them.
 _TALOS: Final[Mapping[str, str]] = {
@@ -23,24 +28,27 @@ _TALOS_HEAD: Final = re.compile(r"NODE +(?:ID +HOSTNAME|MEMBER +(?:DB SIZE|ALARM
 
 
 def read_table(lines: list[str]) -> Printed | None:
-    rows, head, margin = list[Row](), list[str](), 0
+    """Read the cells that have both of their bars."""
+    rows, head, margin, cut = list[Row](), list[str](), 0, False
     for line in lines:
         cells = [cell.strip() for cell in line.strip().replace("│", "|").split("|")[1:-1]]
         if not head:  # a prefix may have bars too
             margin = next((at for at, cell in enumerate(cells) if cell in _FIRST_COLUMNS), 0)
         cells = cells[margin:]
-        if len(cells) < 2:
-            continue
         if not head:
-            head = [cell.lower().replace(" ", "_") for cell in cells]
-        elif len(cells) == len(head) and not cells[0] and rows:  # 3.4 breaks long errors
+            head = [cell.lower().replace(" ", "_") for cell in cells] if cells[1:] else []
+        elif len(cells) != len(head):
+            cut |= line.lstrip().startswith(("|", "│")) and len(cells) < len(head)
+        elif not cells[0] and rows:  # 3.4 breaks long errors
             more = {name: cell for name, cell in zip(head, cells, strict=True) if cell}
             rows[-1] = {n: f"{v} {more[n]}" if n in more else v for n, v in rows[-1].items()}
-        elif len(cells) == len(head) and cells[0] not in _FIRST_COLUMNS:
+        elif cells[0] not in _FIRST_COLUMNS:
             rows.append(dict(zip(head, cells, strict=True)))
-    kind = next((kind for column, kind in _BY_COLUMN.items() if column in head), None)
+    kind = next((kind for columns, kind in _BY_COLUMNS if columns <= set(head)), None)
+    if head[-3:] == _BEFORE_3_4:
+        rows = [{**row, "errors": ""} for row in rows]
     of_a_file = "total_keys" in head  # ``snapshot status``
-    return Printed(kind, tuple(rows)) if kind and rows and not of_a_file else None
+    return Printed(kind, tuple(rows), cut=cut) if kind and (rows or cut) and not of_a_file else None
 
 
 def read_talos(lines: list[str]) -> Printed | None:
@@ -61,6 +69,6 @@ def read_talos(lines: list[str]) -> Printed | None:
         if re.fullmatch(HEX, row.get("id", "")):
             row |= {"status": started(row["name"])} if "name" in row else {}
             row |= {"is_leader": as_cell(row["leader"] == row["id"])} if "leader" in row else {}
-            rows.append(row)
+            rows.append({"errors": "", **row} if "errors" in names else row)
     kind: Kind = "status" if "leader" in names else "alarms" if "alarm" in names else "members"
     return Printed(kind, tuple(rows)) if rows else None

@@ -21,7 +21,7 @@ _ELSEWHERE = (
     Step("Read the log of the program that wrote it."),
     Step(
         "If that program uses etcd, ask whether etcd is well.",
-        "etcdctl endpoint status --cluster -w table | etcdscope explain",
+        "etcdctl endpoint status --cluster -w table 2>&1 | etcdscope explain",
     ),
 )
 _A_SENTENCE: Final = 5  # words
@@ -29,7 +29,7 @@ _WELL: Final = ("all-healthy", "status-healthy", "metrics-well", "components-hea
 _ASK_ETCD: Final = (
     Step(
         "See whether etcd itself is well.",
-        "etcdctl endpoint status --cluster -w table | etcdscope explain",
+        "etcdctl endpoint status --cluster -w table 2>&1 | etcdscope explain",
     ),
     Step("Read what etcd itself wrote.", "journalctl -u etcd -n 200 | etcdscope explain"),
     Step("If it is well, ask it from where that program runs.", "curl -v ENDPOINT/version"),
