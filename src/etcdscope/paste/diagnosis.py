@@ -12,6 +12,7 @@ from etcdscope.model.incident import Step
 from etcdscope.model.logs import ENDING
 from etcdscope.model.records import replace
 from etcdscope.paste.evidence import HEAD, PastedText, SeenLine
+from etcdscope.paste.excerpts import excerpt
 from etcdscope.paste.folds import readings
 from etcdscope.paste.marks import unmarked
 from etcdscope.paste.outputs.rows import Printed
@@ -40,7 +41,6 @@ _UNKNOWN_END: Final = 75
 _UNKNOWN: Final = HARMLESS
 _GAVE_UP: Final = re.compile(r"timed out waiting|context (?:deadline exceeded|canceled)")
 _MOST_LINES, _MOST_OTHERS = 4, 4
-_LONGEST: Final = 260  # characters of a line that is shown
 _MOST_PRINTED: Final = 400  # lines that etcdctl prints
 _OVER: Final = "It is over: later lines show that. Earlier: "
 # A log cannot prove a cluster of one: the first member of a grown cluster lists only itself.
@@ -187,7 +187,7 @@ def _explained(
         harmless=main.rank < HARMLESS,
         because=entry.because,
         isnt=entry.is_not,
-        lines=tuple(_shown(main.lines, evidence)),
+        lines=tuple(_shown(main.lines, evidence, main)),
         steps=tuple(Step(filled(one.say, values), command(one.run, values)) for one in runbook),
         sure=_sure(main),
         instead=situation.instead if situation else {},
@@ -284,7 +284,9 @@ def _not_understood(
     )
 
 
-def _shown(lines: Iterable[SeenLine], evidence: PastedText) -> Iterator[ShownLine]:
+def _shown(
+    lines: Iterable[SeenLine], evidence: PastedText, trouble: Trouble | None = None
+) -> Iterator[ShownLine]:
     """Yield one line of each signature, the first few."""
     seen = dict[bytes, SeenLine]()
     for line in lines:
@@ -295,5 +297,5 @@ def _shown(lines: Iterable[SeenLine], evidence: PastedText) -> Iterator[ShownLin
         text = " ".join(parsed._replace(fields=fields).whole.split())
         stamp = parsed.stamp or parsed.short
         whole = " ".join(filter(None, (stamp, parsed.level, text)))
-        cut = whole if len(whole) <= _LONGEST else f"{whole[:_LONGEST].rstrip()}…"
+        cut = excerpt(whole, trouble.what.name, trouble.entry) if trouble else excerpt(whole)
         yield ShownLine(cut, evidence.count(line))

@@ -47,6 +47,11 @@ class Patterns:
         found = re2.search(self._patterns[position], _plain(text))
         return {k: v for k, v in found.groupdict().items() if v is not None} if found else {}
 
+    def end(self, position: int, text: str) -> int:
+        """Return where a pattern's first match ends, in characters; 0 without one."""
+        found = re2.search(self._patterns[position], _plain(text))
+        return int(found.end()) if found else 0
+
     @cached_property
     def _all(self) -> re2.Set:
         return _compiled(self._patterns)
