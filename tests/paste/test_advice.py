@@ -186,3 +186,13 @@ def test_what_etcdctl_says_of_a_member_that_is_down_is_piped_too() -> None:
 
     assert runs
     assert [run for run in runs if "2>&1" not in run] == []
+
+
+@pytest.mark.parametrize("place", ["k3s", "rke2", "k0s", "talos"])
+def test_nobody_is_told_to_pass_flags_that_the_distribution_computes(place: str) -> None:
+    page = answer_text("member-unstarted", place)
+
+    assert page
+    (said,) = (one.say for one in page.runbook if "--initial-cluster" in one.say)
+    assert "set none" in said
+    assert not re.search("etcd-arg|extraArgs", said)

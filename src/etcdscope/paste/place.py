@@ -34,6 +34,7 @@ _FLAG: Final = re.compile(  # of the server, not of its tools
     r"|etcd-|cluster-init|event-ttl|recover-from|ignore-preflight|keepalive-time|ca-file|leader-elect"
     r"|system-labels|certificate-key|control-plane|peer-address|apiserver-)[a-z0-9]+(?:-[a-z0-9]+)+"
 )
+_BOOTSTRAP: Final = re.compile(r"--initial-(?:cluster|advertise)")
 _REMOVES: Final = re.compile(
     r"\bmember remove\b|remove-member|etcd leave|kubectl delete node", re.IGNORECASE
 )
@@ -74,13 +75,15 @@ def fitted(steps: Iterable[Step], place: PlaceEntry | None) -> tuple[Step, ...]:
     """Return steps with the commands of a place; how etcdctl works and where flags are, once."""
     if place is None:
         return tuple(steps)
-    done, flags, etcdctl = list[Step](), place.flags, place.etcdctl
+    done, flags, joins, etcdctl = list[Step](), place.flags, place.joins, place.etcdctl
     for step in steps:
         say, run = step.say, _command(step.run, place)
         if etcdctl and _ETCDCTL.search(run):
             done.append(as_step(etcdctl))
             etcdctl = ""
-        if flags and _FLAG.search(say):
+        if place.joins and _BOOTSTRAP.search(say):
+            say, joins = f"{say} {joins}".rstrip(), ""
+        elif flags and _FLAG.search(say):
             say, flags = f"{say} {flags}", ""
         done.append(Step(" ".join((say, *_notes(step.run, run, place))), run))
     return tuple(done)

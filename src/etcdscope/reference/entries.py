@@ -357,6 +357,9 @@ class PlaceEntry(Entry, frozen=True):
         Meta(description="Shared steps by name, as they are done here: in one step or several."),
     ] = {}
     flags: Annotated[str, Meta(description="Where etcd's flags are set.")] = ""
+    joins: Annotated[
+        str, Meta(description="What to do instead, if it computes the flags --initial-… itself.")
+    ] = ""
     sets: Annotated[
         tuple[str, ...],
         Meta(description="Settings that it writes itself: `upgrade` leaves them to it."),
