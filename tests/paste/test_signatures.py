@@ -80,3 +80,21 @@ def test_a_huge_list_counts_wherever_it_stands(form: str, before: int) -> None:
     found = answer(flood(BUSY[form], before) + huge + flood(BUSY[form], 10))
 
     assert "9000 keys below /registry/pods/batch/" in found.says
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        "W0301 10:00:00.000000 1 logging.go:55] %s",
+        '{"level":"warn","msg":"%s"}',
+        '{"level":"warn","msg":"request failed","error":"%s"}',
+        '{"ts":1772359200.1,"msg":"request failed","err":"%s"}',
+        '{"MESSAGE":"%s","_CMDLINE":"' + "kube-apiserver --option " * 9 + '"}',
+    ],
+)
+def test_lines_that_differ_only_in_their_last_words_are_all_read(form: str) -> None:
+    line = form % ("while this went wrong: " * 15 + "%s") + "\n"
+
+    found = PastedText.of(line % "operation was canceled" * 50 + line % "no route to host")
+
+    assert "no route to host" in found.lines[-1].raw

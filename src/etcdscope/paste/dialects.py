@@ -81,6 +81,12 @@ _WORDINGS: Final = (
         rf"no alternative certificate subject name matches target [\w ]++'{_ADDRESS}'",
         _OTHER_NAME,
     ),
+    ("target host name", rf"does not match target host name '{_ADDRESS}'", _OTHER_NAME),
+    (
+        "certificate purpose",
+        "un(?:suitable|supported) certificate purpose",
+        "x509: certificate specifies an incompatible key usage",
+    ),
     ("in the cert's", rf"(?:Host|IP): {_ADDRESS} is not in the cert's", _OTHER_NAME),
     ("not in peer cert", rf"Peer name {_ADDRESS} is not in peer certificate", _OTHER_NAME),
     ("not valid for name", rf"certificate not valid for name \\?\"{_ADDRESS}", _OTHER_NAME),
@@ -89,6 +95,12 @@ _WORDINGS: Final = (
     ("fatal alert", "Received fatal alert: (bad|unknown)_(certificate|ca)\\b", r"alert \1 \2"),
     ("fatal alert", "Received fatal alert: certificate_required", "alert certificate required"),
     ("SSL/TLS record", "not an SSL/TLS record", "first record does not look like a TLS handshake"),
+    # gRPC has closed the connection itself, whatever it was just doing with it.
+    (
+        "createTransport",
+        r"\bErr: .{0,300}?use of closed network connection",
+        "Err: operation was canceled",
+    ),
     # The v2 etcdctl tries the port of etcd 0.4 as well, where nothing ever listens.
     (":4001: ", r"error #1: dial tcp 127\.0\.0\.1:4001: \w++: connection refused", ""),
     # OpenShift's operators quote the old status before the new one.

@@ -14,7 +14,7 @@ from typing import Final
 # Ends the signatures of lines that etcd writes while it shuts down.
 STOPPING: Final = b"\0"
 _VALUES: Final = b"0123456789abcdef"
-_SIGNIFICANT: Final = 80  # characters of a message; twice as many of an error or a plain line
+_SIGNIFICANT, _PLAIN = 80, 160  # characters of a message; of an error or a plain line
 # Once a log has so many signatures, each family gets only a few more. Its further lines share one.
 _ROOM, _VARIETY = 500, 32
 _MOST_FAMILIES: Final = 20_000
@@ -26,7 +26,7 @@ _NAMES_BEGIN: Final = tuple(
 # In a crowded log keys go first, from many lines at once: that is far faster than their family.
 _QUOTED: Final = rb'\\++"[^"\n]*+'
 _KEYS: Final = {b"key:": _QUOTED, b'" range_end:': _QUOTED, b"range_begin:": rb"[^;\n]*+;[^;\n]*+"}
-_ERROR, _LISTS = (word.translate(None, _VALUES) for word in (b'"error', b'" range_end:'))
+_ERROR, _LISTS = (word.translate(None, _VALUES) for word in (b'"err', b'" range_end:'))
 _OF_AN_ERROR, _BEHIND_ETCD = 48, 24  # characters that tell families apart
 _PEER_ID: Final = rb".{0,160}?peer-id\W{1,5}(\w{8,16})"
 # These lines have a signature for each value: one peer may be back while another is still gone, and
@@ -51,16 +51,23 @@ def lines_of(text: bytes) -> list[bytes]:
 
 
 def _signature_of(line: bytes) -> bytes:
-    """Return the beginning of message and error, without values. A wrapping may be far longer."""
-    _, mark, message = line.partition(b'"msg')  # faster than find()
-    if not mark:
-        message = line.partition(b'"MESSAGE"')[2] or line  # journald's
-        return message[:1024].translate(None, _VALUES)[: 2 * _SIGNIFICANT]
-    signature = (mark + message[:252]).translate(None, _VALUES)[:_SIGNIFICANT]
-    _, mark, error = message.partition(b'"error')
-    if not mark:
-        return signature
-    return signature + (mark + error[:506]).translate(None, _VALUES)[: 2 * _SIGNIFICANT]
+    """Return message and error without values: of long ones, the beginning and the end.
+
+    Go's errors differ only at their end, in the reason. A wrapping may be far longer than both.
+    """
+    signature = b""
+    _, mark, text = line.partition(b'"msg')  # faster than find()
+    if mark:
+        signature = (mark + text[:252]).translate(None, _VALUES)[:_SIGNIFICANT]
+        _, mark, error = text.partition(b'"err')
+        if not mark and signature.partition(b'","')[1]:  # it has the whole message
+            return signature
+        text = (mark + error or text).partition(b'","')[0]
+    else:
+        _, mark, text = line.partition(b'"MESSAGE"')  # journald's
+        text = text.partition(b'","')[0] if mark else line
+    text = text[:1024].translate(None, _VALUES)
+    return signature + (text if len(text) <= _PLAIN else text[:_PLAIN] + text[-_SIGNIFICANT:])
 
 
 class Families:
@@ -116,7 +123,7 @@ def _family(signature: bytes, line: bytes) -> bytes:
             _, of_etcd, words = line.rpartition(b"etcd")  # its error, or its pod
             apart = of_etcd and words[:_BEHIND_ETCD].translate(None, _VALUES)
             return signature[: at + further] + apart + b"+" * (_LISTS in signature)
-    return signature
+    return signature[:_PLAIN]
 
 
 def _pattern_of_value(line: bytes) -> re.Pattern[bytes] | None:

@@ -35,8 +35,8 @@ EVERYDAY: Final = 8
 _SHORT: Final = 12
 # Who pastes so few words asks about them, whoever wrote them.
 _FEW_WORDS: Final = 12
-# The same for an error of TLS that stands alone: nothing says who had it.
-_ERROR_ALONE: Final = re.compile(rb"(?:tls|x509|remote error): [^\n]*")
+# The same for an error of TLS or curl that stands alone: nothing says who had it.
+_ERROR_ALONE: Final = re.compile(rb"(?:tls|x509|remote error): [^\n]*|curl: \(\d+\) (?s:.*)")
 # Fewer lines are a choice of the one who pastes them, perhaps from several hosts and days.
 _WHOLE_LOG: Final = 100
 _LONG_AGO: Final = 900.0  # seconds
@@ -48,6 +48,7 @@ _PROBER_SILENT: Final = 15.0  # seconds
 _REFUSAL: Final = re.compile(r"rejecting member (?:add|remove|promote)")
 _CONSEQUENCE: Final = 30
 _ENDED: Final = "start-ended"  # "failed to start etcd", which systemd writes too
+_ANY_TIMEOUT: Final = "context deadline exceeded"  # of equal troubles it says the least
 _API: Final = re.compile(r":(?:644[34]|9345)\b")  # the API server, and the supervisor of RKE2
 # The journal of k3s, or of a whole node, also has the failed connections of everything else.
 _OTHER_PORT: Final = re.compile(r":(?:644[34]|7445|9345|1025\d|50000)\b|containerd\.sock")
@@ -115,7 +116,7 @@ def troubles(evidence: PastedText) -> tuple[list[Trouble], list[SeenLine]]:
         found = [_aged(_by_peer(one, evidence), evidence) for one in found]
     found = [_in_its_time(one, found, evidence) for one in found]
     found = reason_first(_etcd_first(found))
-    found.sort(key=lambda one: (-one.weight, -_was(one), one.lines[0].number))
+    found.sort(key=lambda t: (-t.weight, -_was(t), t.what.name == _ANY_TIMEOUT, t.lines[0].number))
     return found, unexplained
 
 
@@ -196,6 +197,8 @@ def _says_why(trouble: Trouble) -> bool:
         return False
     if isinstance(what := trouble.what, Match) or what.table == "messages":
         return trouble.rank > _CONSEQUENCE
+    if trouble.entry.course == "passes" and not is_reason(what):
+        return False
     if by_system(what):  # whoever waits for the API server is refused as well
         return trouble.rank > HARMLESS and not all(_API.search(one.whole) for one in trouble.lines)
     return trouble.rank > HARMLESS
@@ -246,6 +249,8 @@ def _in_its_time(trouble: Trouble, found: list[Trouble], evidence: PastedText) -
     course = trouble.entry.course
     if course in ("waits", "lasts") and at_last_handover(trouble.lines, evidence):
         return trouble._replace(rank=min(trouble.rank, PASSED))
+    if course == "passes" and any(_drowns(one, trouble, evidence) for one in found):
+        return trouble._replace(rank=min(trouble.rank, HARMLESS))
     if course not in ("waits", "stalls"):
         return trouble
     if course == "waits" and while_leaderless(trouble.lines, evidence):
@@ -260,6 +265,17 @@ def _in_its_time(trouble: Trouble, found: list[Trouble], evidence: PastedText) -
         and outlasted(trouble.lines, one.lines, evidence)
     )
     return trouble._replace(rank=min(trouble.rank, max(later, default=trouble.rank + 1) - 1))
+
+
+def _drowns(one: Trouble, other: Trouble, evidence: PastedText) -> bool:
+    """Return whether a trouble has far more lines than another, and goes on well after it."""
+    after = max(map(evidence.last, one.lines)) - max(map(evidence.last, other.lines))
+    more = _times(one, evidence) >= 2 * _times(other, evidence)
+    return one.rank > HARMLESS and more and after >= _OFTEN
+
+
+def _times(trouble: Trouble, evidence: PastedText) -> int:
+    return sum(evidence.counts[one] for one in _signatures([trouble]))
 
 
 def _situations(evidence: PastedText) -> tuple[list[Trouble], list[Trouble]]:
@@ -302,7 +318,7 @@ def _entries(evidence: PastedText, exact: list[Trouble]) -> tuple[list[Trouble],
 
 def _stands_out(trouble: Trouble, evidence: PastedText) -> bool:
     """Return whether it is worth an answer: a light one if it repeats, or is most of the text."""
-    times = sum(evidence.counts[one] for one in _signatures([trouble]))
+    times = _times(trouble, evidence)
     entry = trouble.entry
     warns = (
         isinstance(entry, MessageEntry) and not entry.harmless and (entry.task or times >= _OFTEN)

@@ -79,12 +79,13 @@ class TroubleEntry(Entry, frozen=True):
         bool, Meta(description="Its advice is for a client: a `task` that fails with it says more.")
     ] = False
     course: Annotated[
-        Literal["", "waits", "stalls", "lasts", "at-start", "repeats"],
+        Literal["", "waits", "stalls", "lasts", "at-start", "repeats", "passes"],
         Meta(
             description="waits: elections and busy moments cause it. stalls: busy moments cause it,"
             " and it causes elections. lasts: it comes before those two if it goes on after them."
             " at-start: it is over once the member serves. repeats: etcd writes it all the time"
-            " while it lasts."
+            " while it lasts. passes: every start or end of a connection may cause it, so what goes"
+            " on after it comes first."
         ),
     ] = ""
 

@@ -36,6 +36,7 @@ _ASK_ETCD: Final = (
 )
 _SERVES: Final = re.compile("^ready to serve client requests")
 _ALERT: Final = re.compile(r"\b(?:[Ee]tcd|Kube)[A-Z]")
+_OF_METRICS: Final = re.compile(r"^(?:# HELP |\w++\{).*", re.MULTILINE)  # no word there reports
 _CHOSEN: Final = 12  # so few lines somebody has picked for what they say
 _END: Final = 20  # lines
 _READ_FURTHER_BACK: Final = Step(
@@ -152,7 +153,7 @@ def not_about_etcd(evidence: PastedText) -> ManualPage | None:
 def no_reason(evidence: PastedText) -> ManualPage | None:
     """Return how to go on from a text in which nothing is known; None for a few words."""
     text = evidence.head.decode(errors="replace")
-    fails = len(text.split()) >= _A_SENTENCE and _fails(text)
+    fails = len(text.split()) >= _A_SENTENCE and _fails(_OF_METRICS.sub("", text))
     if fails and not evidence.concerns_etcd:
         return not_about_etcd(evidence)
     if fails:
