@@ -268,11 +268,11 @@ def _name_of_another_endpoint(evidence: PastedText) -> Mapping[str, str] | None:
     return None
 
 
-def _ends_at_trial_start(evidence: PastedText) -> Mapping[str, str] | None:
-    """Agree if the script of Bitnami's chart has printed nothing since it asked the others."""
-    script = (line for line in evidence.lines if "==> " in line.whole or line.parsed.level)
-    last = max(script, key=evidence.last, default=None)
-    return {} if last and "Cluster is healthy" in last.whole else None
+def _own_removal(evidence: PastedText) -> Mapping[str, str] | None:
+    """Agree if the member that was removed is the one that writes the log."""
+    logged = (one.parsed.fields for one in evidence.lines if one.parsed.text == "removed member")
+    own = any(one.get("local-member-id", "") == one.get("removed-remote-peer-id") for one in logged)
+    return {} if own else None
 
 
 def _slow_probes(evidence: PastedText) -> Mapping[str, str] | None:
@@ -328,7 +328,6 @@ CHECKS: Final[Mapping[str, Check]] = {
     "cut-before-message": _cut_before_message,
     "dials-itself": _dials_itself,
     "disk-stalls": measures.disk_stalls,
-    "ends-at-trial-start": _ends_at_trial_start,
     "failed-elections": _failed_elections,
     "far-ahead": _far_ahead,
     "far-peer": measures.far_peer,
@@ -348,6 +347,7 @@ CHECKS: Final[Mapping[str, Check]] = {
     "peers-flap": _peers_flap,
     "rarely-slow": lambda evidence: {} if _rarely_slow(evidence) else None,
     "returned-members": _returned_members,
+    "own-removal": _own_removal,
     "several-endpoints": _several_endpoints,
     "silent-restarts": _silent_restarts,
     "slow-probes": _slow_probes,

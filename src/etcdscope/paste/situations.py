@@ -54,6 +54,8 @@ def matches(evidence: PastedText) -> Iterable[Match]:
             continue
         if not anywhere >= _positions(entry.also):
             continue
+        if entry.last and not _ends_log(found[-1][0], evidence):
+            continue
         added = _checked(entry.check, evidence) if entry.check else {}
         if added is None:
             continue
@@ -72,6 +74,12 @@ def match_in(name: str, lines: Sequence[SeenLine]) -> Match:
     patterns = Patterns(situations()[name].lines)
     found = (patterns.groups(at, one.whole) for one in lines for at in patterns.found_in(one.whole))
     return Match(name, tuple(lines), {k: v for values in found for k, v in values.items()})
+
+
+def _ends_log(line: SeenLine, evidence: PastedText) -> bool:
+    """Return whether only a person's words follow it. Start scripts write "==>"."""
+    logged = (one for one in evidence.lines if one.parsed.level or "==> " in one.whole)
+    return all(evidence.last(one) <= evidence.last(line) for one in logged)
 
 
 def _checked(check: str, evidence: PastedText) -> Mapping[str, str] | None:

@@ -1,6 +1,7 @@
 """Finds all outputs of etcdctl in what a terminal shows: several commands, or one several times."""
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Final
@@ -116,7 +117,7 @@ def _cuts(lines: Sequence[str]) -> Iterator[int]:
 def _runs(output: Printed) -> Iterator[Printed]:
     """Split where a member comes again. Equal endpoints alone may be 127.0.0.1 of several."""
     runs, seen = [list[Row]()], set[tuple[str, str]]()
-    for row in output.rows:
+    for row in _without_service(output.rows):
         who = row["endpoint"], row["id"]
         if who in seen and (row["id"] or len(seen) > 1):
             runs.append([])
@@ -128,3 +129,13 @@ def _runs(output: Printed) -> Iterator[Printed]:
         unreached = {one: why for one, why in output.unreached.items() if one not in answered}
         unreached = unreached if runs[1:] else {**output.unreached}
         yield Printed(output.kind, tuple(rows), unreached, output.cut and rows is runs[-1])
+
+
+def _without_service(rows: Sequence[Row]) -> Sequence[Row]:
+    """Leave out an address that every member advertises beside its own, as in a chart."""
+    for shared, times in Counter(row["endpoint"] for row in rows).most_common(1):
+        own = [row for row in rows if row["endpoint"] != shared]
+        ids = {row["id"] for row in own}
+        if len(ids) == len(own) == times > 1 and ids == {row["id"] for row in rows}:
+            return own
+    return rows

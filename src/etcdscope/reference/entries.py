@@ -235,6 +235,9 @@ class SituationEntry(TroubleEntry, frozen=True):
     check: Annotated[
         str, Meta(description="A function of paste/checks.py that must agree; it may add values.")
     ] = ""
+    last: Annotated[bool, Meta(description="It counts only if the text ends with its line.")] = (
+        False
+    )
     general: Annotated[
         bool, Meta(description="An entry of messages/ that knows the same line says more.")
     ] = False
