@@ -259,3 +259,14 @@ def test_an_unknown_error_in_a_status_is_shown() -> None:
 
     assert name_of(row) == "status-healthy"
     assert name_of(row + "something new") == "member-reports-error"
+
+
+def test_a_cut_list_still_shows_its_unstarted_member() -> None:
+    text = (
+        "| ID | STATUS | NAME | PEER ADDRS | CLIENT ADDRS | IS LEARNER |\n"
+        "| aa11bb22 | started | a | http://10.0.0.1:2380 | http://10.0.0.1:2379 | false |\n"
+        "| ba11bb22 | unstarted | | http://10.0.0.2:2380 | | false |\n"
+        "| ca11bb22 | started | c | http://10.0"
+    )
+
+    assert name_of(text) == "member-unstarted"

@@ -31,10 +31,13 @@ _LOGIN_REFUSED: Final = re.compile(
     r"etcdserver: (?:user name is empty|permission denied|authentication failed|invalid auth token)"
 )
 # Further rows may refute these, and change the share of endpoints that fail.
-_OF_ALL_ROWS: Final = (
-    "even-voters", "leader-not-asked", "only-member-cannot-grow", "quorum-unstarted",
-)  # fmt: skip
-_BY_SHARE: Final = ("minority-has-quorum", "majority-down", "no-endpoint-answers")
+_OF_ALL_ROWS: Final = ("even-voters", "leader-not-asked", "only-member-cannot-grow")
+_WITHOUT_SHARE: Final = {
+    "minority-has-quorum": "endpoint-fails",
+    "majority-down": "endpoint-fails",
+    "no-endpoint-answers": "endpoint-fails",
+    "quorum-unstarted": "member-unstarted",
+}
 _KNOWN_ERROR: Final = re.compile("no leader|alarm:(?:NOSPACE|CORRUPT)")
 _NO_HOST: Final = re.compile(r"://(?::\d+|\d+)(?:,|$)")
 _SIZE: Final = re.compile(r"^(\d+(?:\.\d+)?)\s*([kMGT]?)B?$")
@@ -59,7 +62,7 @@ def verdict(printed: Printed) -> OutputFinding:
 
 
 def _without_total(found: OutputFinding) -> OutputFinding:
-    return found._replace(name="endpoint-fails") if found.name in _BY_SHARE else found
+    return found._replace(name=_WITHOUT_SHARE.get(found.name, found.name))
 
 
 def _status(printed: Printed) -> Iterator[OutputFinding]:

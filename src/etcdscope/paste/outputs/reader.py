@@ -72,6 +72,8 @@ def _without_half_row(found: Printed) -> Printed:
     is_half = any(one.startswith(value) for one in longer) and column in ("hash", "health")
     if found.kind == "members":
         is_half = "is_learner" in found.rows[0] and "is_learner" not in last
+        if last.get("status") == "unstarted":  # it has no client URL yet
+            value = last.get("peer_addrs", "")
     if is_half or (found.cut and not value):
         return found._replace(rows=tuple(others), cut=True)
     return found
