@@ -50,3 +50,17 @@ def test_a_first_installation_is_no_loss() -> None:
 
 def test_the_service_is_no_member_while_a_pod_is_down() -> None:
     assert answer(recorded("status-with-service")).says.startswith("1 of 3 endpoints")
+
+
+def test_a_remark_on_variables_is_not_the_answer_to_a_whole_log() -> None:
+    log = recorded("installed")
+
+    assert "lines show no failure" in answer(log).says
+    assert answer(log[: log.rindex("\n", 0, log.index("newRaft"))]).name == "start-unfinished"
+
+
+def test_a_rolling_restart_is_no_peer_that_keeps_failing() -> None:
+    log = recorded("peers-restarted")
+
+    assert answer(log).name != "peer-comes-and-goes"
+    assert answer(log.replace("failed to find local node", "EOF")).name == "peer-comes-and-goes"

@@ -156,7 +156,7 @@ def test_the_certificate_of_a_registry_is_not_etcds() -> None:
         ' service failed" err="x509: certificate has expired or is not yet valid"'
     )
 
-    assert answer(line).name == "other-service-fails"
+    assert answer(line).name == "other-program-fails"
 
 
 def test_the_start_of_another_pod_mends_nothing() -> None:

@@ -33,6 +33,7 @@ PRESENT = {
     "3.5.leader-cloned.status": "member-runs-twice",
     "3.5.learner-updated": "voter-without-vote",
     "3.5.listens-on-loopback": "member-listens-on-itself",
+    "3.5.majority-set-back": "majority-set-back",
     "3.5.new-address": "member-has-moved",
     "3.5.no-room-for-next-wal": "volume-full",
     "3.5.none-answers.status": "no-endpoint-answers",
@@ -126,3 +127,11 @@ def test_a_clients_error_above_a_healthy_start_is_not_over(error: str) -> None:
     found = answer(f"{error}\n{last_run(recorded('3.5.name-corrected'))}")
 
     assert found.says == answer(error).says
+
+
+def test_entries_that_a_deposed_leader_drops_were_never_committed() -> None:
+    dropped = line(
+        "found conflict at index 91 [existing term: 3, conflicting term: 4]", level="info"
+    )
+
+    assert answer(recorded("3.5.majority-set-back") + dropped).name != "majority-set-back"

@@ -42,7 +42,7 @@ def test_a_start_hides_no_cause(version: str, text: str, name: str, words: str) 
 def test_words_of_a_log_are_nobodys_question() -> None:
     flags = line("starting an etcd server", level="info", flags="max-cpu-set: 2, all peers")
 
-    assert answer(start_of("3.5.30") + flags).name == "nothing-wrong"
+    assert answer(flags + start_of("3.5.30")).name == "nothing-wrong"
 
 
 @pytest.mark.parametrize("wrapping", WRAPPINGS)
@@ -233,3 +233,29 @@ def test_an_older_line_ends_nothing_wherever_it_stands(at: str, over: bool) -> N
     text = line("alarm raised", alarm="NOSPACE") + line("alarm disarmed", at, alarm="NOSPACE")
 
     assert ("It is over" in answer(text).says) == over
+
+
+def test_the_return_of_one_peer_leaves_another_lost() -> None:
+    one, other = ({"peer-id": peer} for peer in ("7a2941ce0b6778fb", "72ce3f9fe45aa2a0"))
+    lost = "peer became inactive (message send to peer failed)"
+    log = (
+        line(lost, **one) + line(lost, **other) + line("peer became active", level="info", **other)
+    )
+
+    assert answer(log).says.startswith("This member cannot reach a peer")
+    assert answer(log + line("peer became active", level="info", **one)).says.startswith(
+        "It is over"
+    )
+
+
+def test_a_handover_is_no_outage() -> None:
+    said = (
+        "1308b892 [term 2] received MsgTimeoutNow from 14a73f6b and starts an election",
+        "1308b892 [logterm: 2, index: 26] sent MsgVote request to 14a73f6b at term 3",
+        "raft.node: 1308b892 lost leader 14a73f6b at term 3",
+        "raft.node: 1308b892 elected leader 1308b892 at term 3",
+    )
+    lines = [line(one, level="info") for one in said]
+
+    assert "--force-new-cluster" not in str(answer("".join(lines)))
+    assert answer("".join(lines[:-1])).name == "election-without-end"

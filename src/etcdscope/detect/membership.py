@@ -46,7 +46,14 @@ CUT_FOR = 30.0
     impact="It counts for the quorum but cannot vote: the cluster tolerates fewer failures.",
     runbook=(
         Step("Start it with the peer URL of `member add` and --initial-cluster-state=existing."),
-        Step("Or remove it.", "etcdctl --endpoints {endpoints} member remove {member_id}"),
+        Step(
+            "Or remove it. That needs a quorum: without one, start it first.",
+            "etcdctl --endpoints {endpoints} member remove {member_id}",
+        ),
+        Step(
+            "If there is no quorum and it can never start, recover from the member that runs.",
+            "etcdscope explain election-without-end",
+        ),
         Step(
             "Next time, add it as a learner first.",
             "etcdctl member add NAME --learner --peer-urls=…",

@@ -217,7 +217,7 @@ FREED_LATELY = 600.0
     explains=(same("quota-near", before=EVER),),
     kubernetes="quota fills up",
     impact="None now. Free pages count towards the quota, and etcd does not return them by itself.",
-    runbook=DEFRAGMENT[1:],
+    runbook=DEFRAGMENT[-1:],
 )
 def db_fragmented(window: Window, limits: Limits) -> Iterator[Finding]:
     """Most of a member's database file is free pages.

@@ -25,8 +25,12 @@ _ELECTED: Final = regex(r"elected leader \w+ at term|changed leader from")
 _LOST: Final = regex(r"lost leader \w+ at term|changed leader from")
 _HANDOVER_OR_STOP: Final = regex(r"received (?:MsgTimeoutNow|(?:\w++ )?signal)")
 _ONE_ELECTION: Final = 30  # lines
-_LINK: Final = regex(r"^peer (?:\w+ )?became (?:in)?active|^removed (?:remote )?peer")
-_PEER: Final = regex(r"peer(?:-id=| )([0-9a-f]{8,16})\b")
+_LINK: Final = regex(
+    r"^peer (?:\w+ )?became (?:in)?active|^removed (?:remote )?peer| elected leader "
+)
+_PEER: Final = regex(r"(?:peer-id=|peer |elected leader )([0-9a-f]{8,16})\b")
+_NEWS: Final = regex(rf"{_LINK.pattern}|^established (?:a )?TCP")
+_LETS_GO: Final = regex(r"^stopped (?:remote )?peer")
 _ID: Final = regex(r"\b[0-9a-f]{8,16}\b")
 # While a peer is unwell the prober says so every 5 s (rafthttp/probing_status.go).
 PROBER: Final = regex(r"prober detected unhealthy status|health check for peer")
@@ -37,15 +41,16 @@ _REFUSED: Final = regex(r"^rejected connection(?! on client)|ID mismatch|TCP str
 _OF_A_PEER: Final = regex(r" on peer endpoint|ID mismatch")
 _CONNECTS: Final = regex(r"^peer (?:\w+ )?became active|^updated? member ")
 _REDIAL: Final = 0.1  # seconds
-_LAUNCHED: Final = regex(
+_OF_A_SERVER: Final = regex(
     r"Running: |etcd Version: |Starting (?:k3s|rke2) v|.{0,40}Starting etcd setup"
+    r"|.{0,120}? local-member-id="
 )
 _PROVEN: Final = 600.0  # seconds without a crash
 _FLOOD: Final = 200  # lines
 
 
 def of_peers_still_lost(lines: Sequence[SeenLine], text: PastedText) -> list[SeenLine]:
-    """Return the lines without those about a peer that has become active or was removed since."""
+    """Return the lines without those about a peer that is active again, leads or was removed."""
     newest = {one: line for line in text.newest(_LINK) for one in _PEER.findall(line.whole)[:1]}
     back = {one: line for one, line in newest.items() if "became inactive" not in line.whole}
 
@@ -56,6 +61,15 @@ def of_peers_still_lost(lines: Sequence[SeenLine], text: PastedText) -> list[See
         return any(line.number < active.number for active in since)
 
     return [line for line in lines if not is_past(line)]
+
+
+def never_back(lines: Sequence[SeenLine], text: PastedText) -> list[SeenLine]:
+    """Return the lines about peers of which the last news in this run is that they are gone."""
+    news = {one: line for line in text.newest(_NEWS) for one in _PEER.findall(line.whole)[:1]}
+    lost = {one: line for one, line in news.items() if "became inactive" in line.whole}
+    since = max([text.started_at, *(line.number for line in text.newest(_LETS_GO))])
+    gone = {one for one, line in lost.items() if line.number > since and not line.while_stopping}
+    return [line for line in lines if gone.intersection(_ID.findall(line.whole))]
 
 
 def _ended(line: SeenLine, active: SeenLine, text: PastedText) -> bool:
@@ -122,9 +136,9 @@ def before_restart(lines: Sequence[SeenLine], text: PastedText) -> bool:
 
 
 def within_log(lines: Sequence[SeenLine], text: PastedText) -> bool:
-    """Return whether a start precedes them: people paste a client's error above etcd's log."""
+    """Return whether the log began before them: people paste a client's error above it."""
     last = max(map(text.last, lines))
-    return any(one.number < last for one in text.lines if _LAUNCHED.match(one.whole))
+    return any(one.number < last for one in text.lines if _OF_A_SERVER.match(one.whole))
 
 
 def came_back(lines: Sequence[SeenLine], text: PastedText) -> bool:

@@ -11,6 +11,7 @@ from etcdscope.model.incident import Step
 from etcdscope.model.logs import ENDING
 from etcdscope.model.records import replace
 from etcdscope.model.regex import regex
+from etcdscope.paste.bystanders import bystanders
 from etcdscope.paste.evidence import HEAD, PastedText, SeenLine
 from etcdscope.paste.excerpts import excerpt
 from etcdscope.paste.folds import readings
@@ -68,7 +69,7 @@ class Diagnosis(Struct, frozen=True, kw_only=True):
     ``understood``: false if the most serious line is unknown. ``steps`` is empty for an entry that
     has none. ``others``: further troubles of the text, by name. ``unknown``: serious lines that
     nothing explains. ``members``: of the cluster, 0 if the text does not show it. ``cut``:
-    all lines that show it have lost their end.
+    all lines that show it have lost their end. ``aside``: harmless, and from before the last start.
     """
 
     name: str
@@ -88,6 +89,7 @@ class Diagnosis(Struct, frozen=True, kw_only=True):
     members: int = 0
     rank: int = 0
     cut: bool = False
+    aside: bool = False
 
 
 def diagnose(evidence: PastedText) -> Diagnosis | None:
@@ -113,7 +115,8 @@ def diagnose(evidence: PastedText) -> Diagnosis | None:
 
         found = with_outputs(outputs, found, evidence)
     shown = tuple(_shown(unknown, evidence))
-    weight = max(map(_weight, unknown), default=0)
+    apart = bystanders(evidence) if unknown else {}
+    weight = max((_weight(one) for one in unknown if one.number not in apart), default=0)
     if unknown and (not found or found[0].rank < max(weight, EVERYDAY + 1)):
         return replace(_not_understood(evidence, shown, found), rank=weight)
     if outputs:
@@ -137,7 +140,7 @@ def _of_members(logs: Mapping[str, PastedText]) -> Diagnosis | None:
         if not one.harmless
     }
     says = f"In {origin or 'the input'}: {main.says}"
-    return replace(main, says=says, others={**main.others, **others})
+    return replace(main, says=says, others={**main.others, **others}, aside=False)
 
 
 def _each_alone(evidence: PastedText) -> Diagnosis | None:
@@ -200,7 +203,14 @@ def _explained(
         members=members,
         rank=main.weight,
         cut=bool(main.lines) and all(line.is_cut for line in main.lines),
+        aside=_is_aside(main, evidence),
     )
+
+
+def _is_aside(trouble: Trouble, evidence: PastedText) -> bool:
+    never_mattered = trouble.rank < HARMLESS and trouble.rank != PASSED
+    of_a_start = all(line.number < evidence.started_at for line in trouble.lines)
+    return never_mattered and bool(trouble.lines and evidence.started_at) and of_a_start
 
 
 def _sure(trouble: Trouble) -> Literal["certain", "likely", "possible"]:

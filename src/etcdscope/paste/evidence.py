@@ -94,7 +94,8 @@ _OF_ETCD: Final = regex(
     r"|(?:local-member|remote-peer|sent-request)-id|\"remote-addr\":\"[^\"]{0,60}+\",\"server-name"
     r"|member ID arg|member in existing cluster|encryption provider config"
     r"|createTransport failed to connect to \{https?://"  # other clients of gRPC name no scheme
-    r"|\b(?:embed|snapshot|membership|v3rpc|v3_server|traceutil|osutil|backend)/\w+\.go:\d",
+    r"|\b(?:embed|snapshot|membership|v3rpc|v3_server|traceutil|osutil|backend)/\w+\.go:\d"
+    r"|\bapi/capability\.go",
     re.IGNORECASE,
 )
 

@@ -17,6 +17,9 @@ _PEER: Final = regex(r"remote-peer-id=(\w+)")
 _UNREACHED: Final = ("no route to host", "i/o timeout")
 _WON: Final = regex(r"(?:became leader|elected leader \w+|leader from \w+ to \w+) at term (\d+)")
 _ELECTS: Final = regex(r"is starting a new election|sent Msg(?:Pre)?Vote request")
+_STANDS: Final = regex(r"is starting a new election")
+_STEPS_DOWN: Final = regex(r"since quorum is not active")
+_ASKED: Final = regex(r"received MsgTimeoutNow")
 _FOLLOWS: Final = regex(r"elected leader|changed leader from")
 _SUCCESSION: Final = regex(
     r"lost leader (?P<lost>\w+)|elected leader (?P<won>\w+)"
@@ -41,7 +44,18 @@ _FOREIGN: Final = (
     regex(r"remote-peer-server-name=(\w++) .{0,200}?remote-peer-cluster-id=(\w+)"),
 )
 _UPDATED: Final = regex(r"^updated member (?:.{0,160}?peer-id=)?([0-9a-f]{8,16})\b")
+_REFUSES: Final = regex(
+    r"^(?P<who>\w++) \[logterm: \d++, index: (?P<high>\d{1,19}), vote: 0\] rejected MsgVote from"
+    r" (?P<winner>\w++) \[logterm: \d++, index: (?P<low>\d{1,19})\] at term (?P<term>\d++)"
+)
+_DROPS_ENTRIES: Final = regex(r"found conflict at index|unstable entries|restored snapshot")
+_IN_FLIGHT: Final = 20  # entries
+_CHOSEN: Final = 40  # of fewer lines, somebody may have left those out
 _LATELY: Final = 600.0  # seconds
+# A member that stops in order forgets its peers before it closes its port (rafthttp/transport.go).
+_SHUTS_DOWN: Final = regex(r"peer (\w+) failed to find local node")
+_ONE_RESTART: Final = 10.0  # seconds: Bitnami's script starts etcd three times
+_AT_ONCE: Final = 10  # lines
 _MANY, _ALL_THE_TIME = 3, 50
 
 
@@ -74,7 +88,17 @@ def _failed_elections(evidence: PastedText) -> Mapping[str, str] | None:
         for sign in (_ELECTS, _WON)
     )
     lost = any("lost leader" in line.whole for line in running)
-    return _unreached(evidence) if lost or began > won else None
+    failed = began > won or (lost and not _only_handovers(evidence))
+    return _unreached(evidence) if failed else None
+
+
+def _only_handovers(evidence: PastedText) -> bool:
+    """Return whether, since its first leader, the member stood only when a leader asked it to."""
+    first = next((line.number for line in evidence.lines if _WON.search(line.whole)), 0)
+    founding = sum(line.number < first for line in evidence.lines if _STANDS.search(line.whole))
+    asked = evidence.times(_ASKED)
+    rounds = evidence.times(_STANDS) - min(founding, 1)
+    return asked > 0 and rounds <= asked and not evidence.times(_STEPS_DOWN)
 
 
 def _unreached(evidence: PastedText) -> Mapping[str, str]:
@@ -110,25 +134,46 @@ def _never_met(evidence: PastedText) -> Mapping[str, str] | None:
 
 def _new_leader(evidence: PastedText) -> Mapping[str, str] | None:
     """Agree if the last leader that was lost has a successor, and no handover explains that."""
-    old = new = ""
+    old, new, elected = "", "", 0
     for line in evidence.newest(_SUCCESSION):
         if found := _SUCCESSION.search(line.whole):
             old, new = found["lost"] or found["old"] or old, found["won"] or found["new"] or ""
+            elected = line.number
     handed_over = any("MsgTimeoutNow" in line.whole for line in evidence.lines)
-    return {"old": old, "new": new} if old and new not in ("", old) and not handed_over else None
+    if not old or new in ("", old) or handed_over:
+        return None
+    after = (one for one in evidence.lines if 0 < one.number - elected < _AT_ONCE)
+    stopped = any(old in _SHUTS_DOWN.findall(one.whole) for one in after)
+    return {"old": old, "new": new} | ({"stopped": old} if stopped else {})
 
 
-def _not_only_old_requests(evidence: PastedText) -> Mapping[str, str] | None:
-    """Disagree if a leader was elected last: requests to the old one still fail after that."""
+def _leaderless(evidence: PastedText) -> Mapping[str, str] | None:
+    """Disagree if a leader was elected last, on request or while old requests still fail."""
     elected = any(_WON.search(line.whole) for line in evidence.newest(_LEADERSHIP)[-1:])
-    return None if elected and evidence.times(_OLD_REQUEST) else {}
+    return None if elected and (evidence.times(_OLD_REQUEST) or _only_handovers(evidence)) else {}
+
+
+def _leader_has_less(evidence: PastedText) -> Mapping[str, str] | None:
+    """Agree if it follows one whom it refused for a far shorter log, and has dropped no entry."""
+    refusal = "".join(one.whole for one in evidence.newest(_REFUSES)[-1:])
+    if not (found := _REFUSES.search(refusal)) or evidence.times(_DROPS_ENTRIES):
+        return None
+    elected = f"elected leader {found['winner']} at term {found['term']}"
+    follows = any(one.whole.endswith(elected) for one in evidence.newest(_FOLLOWS))
+    far = int(found["high"]) - int(found["low"]) > _IN_FLIGHT
+    return found.groupdict() if follows and far and evidence.total > _CHOSEN else None
 
 
 def _peers_flap(evidence: PastedText) -> Mapping[str, str] | None:
     """Agree if the same peer was lost several times of late; a rolling restart loses each once."""
     lost = (line for line in evidence.lines if _INACTIVE.search(line.whole))
     recent = (line for line in lost if not line.while_stopping and evidence.age(line) < _LATELY)
-    times = Counter("".join(_INACTIVE.findall(line.whole)[0]) for line in recent)
+    times, stopped = Counter[str](), dict[str, float]()
+    for line in recent:
+        peer, age = "".join(_INACTIVE.findall(line.whole)[0]), evidence.age(line)
+        if not 0 < stopped.get(peer, 0) - age < _ONE_RESTART:
+            times[peer] += 1
+            stopped[peer] = age if _SHUTS_DOWN.search(line.whole) else 0
     removed = {one for line in evidence.lines for one in _REMOVED.findall(line.whole)}
     often = max((times[peer] for peer in times.keys() - removed), default=0)
     return {"times": f"at least {often}"} if often >= _MANY else None
@@ -213,10 +258,11 @@ def _dials_itself(evidence: PastedText) -> Mapping[str, str] | None:
 CHECKS: Final[Mapping[str, Callable[[PastedText], Mapping[str, str] | None]]] = {
     "dials-itself": _dials_itself,
     "failed-elections": _failed_elections,
+    "leader-has-less": _leader_has_less,
+    "leaderless": _leaderless,
     "many-leaders": _many_leaders,
     "never-met": _never_met,
     "new-leader": _new_leader,
-    "not-only-old-requests": _not_only_old_requests,
     "own-removal": _own_removal,
     "peers-flap": _peers_flap,
     "returned-members": _returned_members,

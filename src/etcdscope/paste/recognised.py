@@ -178,6 +178,12 @@ def by_system(found: Recognised) -> bool:
     return found.table == "errors" and errors()[found.name].said_by == "the system"
 
 
+def of_any_connection(found: Recognised) -> bool:
+    """Return whether the system, TLS or gRPC says it, to whichever program."""
+    entry = found.entry
+    return by_system(found) or (isinstance(entry, ErrorEntry) and entry.said_by in _TRANSPORTS)
+
+
 def _quoted(text: str, level: str) -> Recognised | None:
     """Return what a person, or a client of etcd, quotes in a sentence of its own."""
     for quote in map("".join, _IN_QUOTES.findall(text)):

@@ -15,13 +15,22 @@ from etcdscope.paste.aftermath import (
     before_restart,
     came_back,
     ended_by_reconnecting,
+    never_back,
     of_peers_still_lost,
     outlasted,
     while_leaderless,
     within_log,
 )
+from etcdscope.paste.bystanders import Bystander, bystanders
 from etcdscope.paste.evidence import PastedText, SeenLine
-from etcdscope.paste.recognised import Recognised, by_system, is_reason, only_fails, recognised
+from etcdscope.paste.recognised import (
+    Recognised,
+    by_system,
+    is_reason,
+    of_any_connection,
+    only_fails,
+    recognised,
+)
 from etcdscope.paste.situations import Match, match_in, matches
 from etcdscope.paste.variants import narrowed, variant_in
 from etcdscope.reference import situations
@@ -63,10 +72,6 @@ _ANY_TIMEOUT: Final = "context deadline exceeded"  # of equal troubles it says t
 _API: Final = regex(r":(?:644[34]|9345)\b")  # the API server, and the supervisor of RKE2
 # The journal of k3s, or of a whole node, also has the failed connections of everything else.
 _OTHER_PORT: Final = regex(r":(?:644[34]|7445|9345|1025\d|50000)\b|containerd\.sock")
-_OTHER_SERVICE: Final = regex(
-    r"[Ff]ailed calling webhook|conversion webhook"
-    r"|PullImage|failed to pull and unpack image|metrics\.k8s\.io"
-)
 _ETCD: Final = regex(r"/etcd\b|:23(?:79|80)\b")  # its image, its ports
 # From this rank on a trouble may last without another line, as an alarm does.
 _LASTING: Final = 80
@@ -98,6 +103,10 @@ class Trouble(NamedTuple):
         """Return its rank. An outage that is over still comes before all that is harmless."""
         return HARMLESS - 1 if _was(self) >= _LASTING else self.rank
 
+    def times(self, evidence: PastedText) -> int:
+        """Return how many lines of the whole text show it."""
+        return sum(evidence.counts.get(one, 1) for one in _signatures([self]))
+
     def worded(self) -> tuple[Entry, Mapping[str, str]]:
         """Return the entry as its newest lines narrow it down, and the values for its sentences."""
         values = self.what.values if isinstance(self.what, Match) else {}
@@ -125,8 +134,11 @@ def troubles(evidence: PastedText) -> tuple[list[Trouble], list[SeenLine]]:
     few = len(evidence.head.split()) <= _FEW_WORDS or _ERROR_ALONE.fullmatch(evidence.head.strip())
     if not (evidence.concerns_etcd or few):
         found = [one for one in found if not one.entry.common]
+    if apart := bystanders(evidence):
+        found = [_unless_of_bystander(one, apart) for one in found]
     found = [_unless_out_of_reach(one, evidence) for one in found]
     found = [one._replace(rank=PASSED) if _mended(one, evidence) else one for one in found]
+    found = [_unless_one_is_missing(one, evidence) for one in found]
     if evidence.total > _WHOLE_LOG:
         found = [_aged(_by_peer(one, evidence), evidence) for one in found]
     found = [_in_its_time(one, found, evidence) for one in found]
@@ -154,6 +166,24 @@ def _as_situation(name: str, trouble: Trouble, **values: str) -> Trouble:
     return Trouble(min(trouble.rank, situations()[name].rank), match, trouble.lines)
 
 
+def _unless_of_bystander(trouble: Trouble, apart: Mapping[int, Bystander]) -> Trouble:
+    """Blame etcd for no error that another program has met."""
+    entry, what = trouble.entry, trouble.what
+    if isinstance(entry, SituationEntry) and entry.of_bystander:
+        return trouble
+    anyones = entry.common or isinstance(entry, MessageEntry)
+    anyones |= isinstance(what, Recognised) and of_any_connection(what)
+    own = [
+        line
+        for line in trouble.lines
+        if line.number not in apart or not (anyones or apart[line.number].unrelated)
+    ]
+    if own or trouble.rank < HARMLESS:
+        return trouble._replace(lines=own or trouble.lines)
+    program = apart[trouble.lines[0].number].program
+    return _as_situation("other-program-fails", trouble, program=program)
+
+
 def _unless_out_of_reach(trouble: Trouble, evidence: PastedText) -> Trouble:
     """Replace no member, and restore nothing, for files that the system only withholds."""
     entry, last = trouble.worded()[0], max(trouble.lines, key=attrgetter("number"))
@@ -175,15 +205,9 @@ def _is_vague(trouble: Trouble) -> bool:
 
 
 def _etcd_first(found: list[Trouble]) -> list[Trouble]:
-    """Let no failed connection to a webhook, a registry or a kubelet hide what etcd suffers."""
+    """Let no failed connection to the API server or a kubelet hide what etcd suffers."""
     foreign = list(filter(_is_of_another_service, found))
     own = [one for one in found if one not in foreign]
-    foreign = [
-        _as_situation("other-service-fails", one)
-        if all(_OTHER_SERVICE.search(line.whole) for line in one.lines)
-        else one
-        for one in foreign
-    ]
     if any(one.rank > HARMLESS and not _is_vague(one) for one in own):
         foreign = [one._replace(rank=min(one.rank, HARMLESS)) for one in foreign]
     # A situation says more about its own lines than "connection refused" does.
@@ -198,9 +222,7 @@ def _is_of_another_service(trouble: Trouble) -> bool:
     """
     system = isinstance(what := trouble.what, Recognised) and by_system(what)
     texts = [line.whole for line in trouble.lines]
-    if not (system or trouble.entry.common) or any(map(_ETCD.search, texts)):
-        return False
-    return all(_OTHER_SERVICE.search(one) or (system and _OTHER_PORT.search(one)) for one in texts)
+    return system and all(_OTHER_PORT.search(one) and not _ETCD.search(one) for one in texts)
 
 
 def reason_first(found: list[Trouble]) -> list[Trouble]:
@@ -231,18 +253,39 @@ def _mended(trouble: Trouble, evidence: PastedText) -> bool:
     refuses = (entry.course == "repeats" or entry.common) and trouble.rank >= HARMLESS
     if refuses and ended_by_reconnecting(trouble.lines, evidence):
         return True
-    level = max(trouble.lines, key=evidence.last).parsed.level
-    crashed = level in ("", *ENDING)
-    ends = trouble.rank >= _CANNOT_RUN or (crashed and trouble.rank >= _CRASH)
-    own = within_log(trouble.lines, evidence)
-    ends |= own and level in ENDING
-    last = max(map(evidence.last, trouble.lines))
-    ends &= not 0 < evidence.started_at <= last  # else it runs on with that trouble
-    ends &= not (level in ENDING and came_back(trouble.lines, evidence))
-    ends |= entry.course == "at-start" or all(_AT_START.search(one.whole) for one in trouble.lines)
-    ends |= own and _is_vague(trouble)
-    ends |= own and entry.common and trouble.rank < WORTH and last < evidence.started_at
-    return ends and last < evidence.serves_since
+    if max(map(evidence.last, trouble.lines)) >= evidence.serves_since:
+        return False
+    return _ended_a_run(trouble, evidence) or _delayed_a_start(trouble, evidence)
+
+
+def _ended_a_run(trouble: Trouble, evidence: PastedText) -> bool:
+    """Return whether an earlier run ended with it, and it is no crash that keeps coming back."""
+    last = max(trouble.lines, key=evidence.last)
+    if 0 < evidence.started_at <= evidence.last(last):  # etcd runs on with it
+        return False
+    if last.parsed.level in ENDING:
+        own = trouble.rank >= _CRASH or within_log(trouble.lines, evidence)
+        return own and not came_back(trouble.lines, evidence)
+    return trouble.rank >= (_CANNOT_RUN if last.parsed.level else _CRASH)
+
+
+def _delayed_a_start(trouble: Trouble, evidence: PastedText) -> bool:
+    """Return whether it only says that the member did not serve yet."""
+    entry, lines = trouble.entry, trouble.lines
+    if entry.course == "at-start" or all(_AT_START.search(one.whole) for one in lines):
+        return True
+    between_runs = max(map(evidence.last, lines)) < evidence.started_at
+    light = entry.common and trouble.rank < WORTH and between_runs
+    return (light or _is_vague(trouble)) and within_log(lines, evidence)
+
+
+def _unless_one_is_missing(trouble: Trouble, evidence: PastedText) -> Trouble:
+    """Let one peer's return not end the loss of another."""
+    entry = trouble.entry
+    if not (isinstance(entry, SituationEntry) and entry.of_one_peer and trouble.rank == PASSED):
+        return trouble
+    lines = never_back(trouble.lines, evidence)
+    return Trouble(entry.rank, match_in(trouble.what.name, lines), lines) if lines else trouble
 
 
 def _by_peer(trouble: Trouble, evidence: PastedText) -> Trouble:
@@ -304,12 +347,8 @@ def _in_its_time(trouble: Trouble, found: list[Trouble], evidence: PastedText) -
 def _drowns(one: Trouble, other: Trouble, evidence: PastedText) -> bool:
     """Return whether a trouble has far more lines than another, and goes on well after it."""
     after = max(map(evidence.last, one.lines)) - max(map(evidence.last, other.lines))
-    more = _times(one, evidence) >= 2 * _times(other, evidence)
+    more = one.times(evidence) >= 2 * other.times(evidence)
     return one.rank > HARMLESS and more and after >= _OFTEN
-
-
-def _times(trouble: Trouble, evidence: PastedText) -> int:
-    return sum(evidence.counts[one] for one in _signatures([trouble]))
 
 
 def _situations(evidence: PastedText) -> tuple[list[Trouble], list[Trouble]]:
@@ -352,7 +391,7 @@ def _entries(evidence: PastedText, exact: list[Trouble]) -> tuple[list[Trouble],
 
 def _stands_out(trouble: Trouble, evidence: PastedText) -> bool:
     """Return whether it is worth an answer: a light one if it repeats, or is most of the text."""
-    times = _times(trouble, evidence)
+    times = trouble.times(evidence)
     entry = trouble.entry
     warns = (
         isinstance(entry, MessageEntry) and not entry.harmless and (entry.task or times >= _OFTEN)

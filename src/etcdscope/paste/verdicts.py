@@ -84,6 +84,7 @@ def _status(printed: Printed) -> Iterator[OutputFinding]:
     yield from _errors(rows)
     yield from _raft(rows)
     yield from _apart(rows)
+    yield from _set_back(rows)
     yield from _sizes(rows)
     leader = {"leader": leaders[0]} if leaders else {}
     versions = {row["version"] for row in rows if row.get("version")}
@@ -185,6 +186,17 @@ def _apart(rows: Iterable[Row]) -> Iterator[OutputFinding]:
             yield OutputFinding("revisions-differ", values)
 
 
+def _set_back(rows: Sequence[Row]) -> Iterator[OutputFinding]:
+    """Find a leader that lacks what a member applied in an earlier term: Raft rules that out."""
+    leaders = [row for row in rows if row.get("is_leader") == "true" and row["raft_applied_index"]]
+    for row in rows if len(leaders) == 1 else ():
+        high, low = row["raft_applied_index"], leaders[0]["raft_index"]
+        earlier = _number(row["raft_term"]) < _number(leaders[0]["raft_term"])
+        if earlier and _number(high) - _number(low) > _MOMENT:
+            values = {"who": row["endpoint"], "high": high, "low": low}
+            yield OutputFinding("majority-set-back", values)
+
+
 def _sizes(rows: Sequence[Row]) -> Iterator[OutputFinding]:
     # OpenShift's omc prints two sizes in one column.
     sizes = {r["endpoint"]: _size(r["db_size"] or r["db_size/in_use"].split("/")[0]) for r in rows}
@@ -240,15 +252,16 @@ def _unwell(sick: Mapping[str, str], well: int, *, quorum: bool = False) -> Iter
 
 def _hashes(printed: Printed) -> Iterator[OutputFinding]:
     rows = printed.rows
-    yield from _unwell(printed.unreached, len(rows))
     revisions = {row.get("hash_revision") or row.get("revision") or "" for row in rows}
     if len(times := Counter(row["hash"] for row in rows)) > 1:
         hashes = {(row["compact_revision"], row["hash"]) for row in rows}  # a hash begins there
         same = len(revisions) == 1 and "" not in revisions and len(hashes) > len(dict(hashes))
         odd = [row["endpoint"] for row in rows if times[row["hash"]] == 1]
         who = {"who": odd[0]} if len(odd) == 1 and len(times) == 2 else {}
+        who |= {"silent": listed(sorted(printed.unreached))} if printed.unreached else {}
         yield OutputFinding("data-differs" if same else "hashes-not-comparable", who)
     else:
+        yield from _unwell(printed.unreached, len(rows))
         yield OutputFinding("hashes-equal", {"count": str(len(rows))})
 
 

@@ -251,6 +251,9 @@ class SituationEntry(TroubleEntry, frozen=True):
     risk: Annotated[
         bool, Meta(description="Nothing fails in such an output: a line beside it comes first.")
     ] = False
+    of_bystander: Annotated[
+        bool, Meta(description="It explains the lines of another program on etcd's host.")
+    ] = False
     of_one_peer: Annotated[
         bool, Meta(description="Its lines name a peer: it is over once that one is active again.")
     ] = False

@@ -22,6 +22,10 @@ FINE_EVERY = 3.0
 BURST = 60.0
 DEFRAGMENT = (
     Step(
+        "Save a snapshot: compacting discards the history.",
+        "etcdctl --endpoints {leader_url} snapshot save backup.db",
+    ),
+    Step(
         "Compact up to the revision of ten minutes ago: watches and lists still need later ones. If"
         " you do not know it, note the present revision and wait ten minutes.",
         "etcdctl --endpoints {leader_url} compact {old_revision}",

@@ -79,13 +79,15 @@ def _with_commands(page: ManualPage, known: str, otherwise: str) -> ManualPage:
 def _chosen(evidence: "PastedText") -> ManualPage | None:
     from etcdscope.surfaces.explain.pasted import (
         false_alarm,
-        no_reason,
-        not_about_etcd,
-        nothing_wrong,
         pasted,
         question_page,
         with_alert,
         with_question,
+    )
+    from etcdscope.surfaces.explain.uneventful import (
+        no_reason,
+        not_about_etcd,
+        nothing_wrong,
     )
 
     found = pasted(evidence)

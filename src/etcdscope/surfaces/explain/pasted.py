@@ -1,13 +1,9 @@
 """The answer to a pasted text, as a page: what is wrong, why, what to do, how sure, what else."""
 
-import re
 from typing import Final
 
-from etcdscope.etcd.logs.messages import recognise
-from etcdscope.etcd.logs.wrappings import ParsedLine
 from etcdscope.model.formatting import count
 from etcdscope.model.incident import Step
-from etcdscope.model.logs import UNKNOWN
 from etcdscope.model.records import replace
 from etcdscope.model.regex import regex
 from etcdscope.paste.diagnosis import Diagnosis, ShownLine, described, diagnose
@@ -16,41 +12,11 @@ from etcdscope.paste.place import with_placeholders
 from etcdscope.paste.questions import asked, question, question_beside
 from etcdscope.paste.situations import filled
 from etcdscope.reference import brief, messages, places, situations
-from etcdscope.surfaces.explain.page import NOT_KNOWN, NOT_UNDERSTOOD, RUNS_IN, TROUBLE, ManualPage
+from etcdscope.surfaces.explain.page import NOT_KNOWN, RUNS_IN, TROUBLE, ManualPage
+from etcdscope.surfaces.explain.uneventful import as_remark, is_headless_stack
 
-_ELSEWHERE = (
-    Step("Read the log of the program that wrote it."),
-    Step(
-        "If that program uses etcd, ask whether etcd is well.",
-        "etcdctl endpoint status --cluster -w table 2>&1 | etcdscope explain",
-    ),
-)
-_A_SENTENCE: Final = 5  # words
 _WELL: Final = ("all-healthy", "status-healthy", "metrics-well", "components-healthy")
-_ASK_ETCD: Final = (
-    Step(
-        "See whether etcd itself is well.",
-        "etcdctl endpoint status --cluster -w table 2>&1 | etcdscope explain",
-    ),
-    Step("Read what etcd itself wrote.", "journalctl -u etcd -n 200 | etcdscope explain"),
-    Step("If it is well, ask it from where that program runs.", "curl -v ENDPOINT/version"),
-)
-_SERVES: Final = regex("^ready to serve client requests")
 _ALERT: Final = regex(r"\b(?:[Ee]tcd|Kube)[A-Z]")
-_OF_METRICS: Final = regex(r"^(?:# HELP |\w++\{).*", re.MULTILINE)  # no word there reports
-_CHOSEN: Final = 12  # so few lines somebody has picked for what they say
-_END: Final = 20  # lines
-_READ_FURTHER_BACK: Final = Step(
-    "If nobody restarted it, read how the run before ended.",
-    "journalctl -u etcd -n 1000 | etcdscope explain",
-)
-_FAILS: Final = regex(
-    r"(?<!\bno )\b(?:fail\w*|errors?|cannot|can't|unable|unhealthy|\w*exception|lost"
-    r"|refused|time[d-]? ?out|not|invalid|missing|mismatch|different|killed|denied)\b",
-    re.IGNORECASE,
-)
-# What a start script, a command or a person writes between etcd's lines.
-_ERROR: Final = regex(r"\b(?:ERROR|FATAL)\b|^\w+: (?:error|cannot) |\b(?:gone|lost)\b.*\?$")
 _WITHOUT_TEXT: Final = (
     "This is the general description, not a diagnosis. Give the log itself to `etcdscope explain`:"
     " it checks that this is your trouble, fills in the values, and fits the commands to how your"
@@ -74,6 +40,10 @@ _SURE = {
 def pasted(evidence: PastedText) -> ManualPage | None:
     """Return the answer to a text; None if nothing in it is wrong or known."""
     found = diagnose(evidence)
+    if not found and is_headless_stack(evidence):
+        found = described("goroutine-dump-without-its-message", evidence)
+    if found and found.aside:
+        return as_remark(_page(found), evidence)
     return _page(found) if found else None
 
 
@@ -123,51 +93,6 @@ def with_alert(found: ManualPage, evidence: PastedText) -> ManualPage:
     return replace(found, facts={**found.facts, **fact})
 
 
-def nothing_wrong(evidence: PastedText) -> ManualPage | None:
-    """Return that a log of etcd has no trouble; None if etcd did not write it."""
-    lines = [line.parsed for line in evidence.lines]
-    shouts = any(_ERROR.search(line.raw) for line in evidence.lines if not line.parsed.level)
-    if shouts or not any(map(_is_of_etcd, lines)) or any(map(_fails_unknown, lines)):
-        return None
-    # Errors that any program may have were left out, as nothing says that they are etcd's.
-    if not evidence.concerns_etcd and any(_fails(line.text) for line in lines):
-        return None
-    if evidence.total <= _CHOSEN and any(_fails(one.text) for one in lines if not _is_of_etcd(one)):
-        return None
-    these = f"these {count(evidence.total)} lines" if evidence.total > 1 else "this line"
-    says = f"Nothing in {these} needs attention."
-    runbook: tuple[Step, ...] = ()
-    if any(evidence.total - line.number < _END for line in evidence.newest(_SERVES)):
-        says += " They end with a start of etcd, and do not show why it started."
-        runbook = (_READ_FURTHER_BACK,)
-    return ManualPage("nothing-wrong", TROUBLE, "harmless", says, runbook=runbook)
-
-
-def not_about_etcd(evidence: PastedText) -> ManualPage | None:
-    """Return that a text never speaks of etcd; None if it does."""
-    if evidence.concerns_etcd:
-        return None
-    says = "Nothing in this text is about etcd."
-    return ManualPage("not-about-etcd", TROUBLE, "unknown", says, runbook=_ELSEWHERE)
-
-
-def no_reason(evidence: PastedText) -> ManualPage | None:
-    """Return how to go on from a text in which nothing is known; None for a few words."""
-    text = evidence.head.decode(errors="replace")
-    fails = len(text.split()) >= _A_SENTENCE and _fails(_OF_METRICS.sub("", text))
-    if fails and not evidence.concerns_etcd:
-        return not_about_etcd(evidence)
-    if fails:
-        name = NOT_UNDERSTOOD
-        says = "This text reports trouble with etcd, and no reason that etcdscope knows."
-    elif evidence.total > 1:
-        name = "no-known-trouble"
-        says = f"These {count(evidence.total)} lines report no trouble that etcdscope knows."
-    else:
-        return None
-    return ManualPage(name, TROUBLE, "unknown", says, runbook=_ASK_ETCD)
-
-
 def _page(found: Diagnosis) -> ManualPage:
     runbook = found.steps
     if not runbook and found.name in messages():
@@ -197,19 +122,6 @@ def _page(found: Diagnosis) -> ManualPage:
 def _sure(found: Diagnosis) -> str:
     is_open = found.sure == "certain" and len(found.because) > 1 and not found.harmless
     return _SURE[found.sure] + " The reasons above are only the usual ones." * is_open
-
-
-def _fails(text: str) -> bool:
-    return bool(_FAILS.search(text))
-
-
-def _is_of_etcd(line: ParsedLine) -> bool:
-    return bool(line.level) and recognise(line.text, line.fields)[0] != UNKNOWN
-
-
-def _fails_unknown(line: ParsedLine) -> bool:
-    """Return whether another program reports a failure that no entry explains."""
-    return line.level == "warn" and bool(line.by) and not _is_of_etcd(line) and _fails(line.text)
 
 
 def _borrowed(name: str) -> tuple[Step, ...]:
