@@ -1,5 +1,6 @@
 """Prometheus' text: by an oracle, on recordings, and where it is broken."""
 
+import re
 from collections.abc import Mapping
 from functools import lru_cache
 
@@ -40,8 +41,8 @@ def read(body: str, signals: Mapping[str, Signal] = SIGNALS) -> tuple[Observatio
 
 
 def plain(seen: tuple[Observation, ...]) -> dict[tuple[str, str], str]:
-    """Make observations comparable, NaN included."""
-    return {(o.signal.name, o.key): repr(o.value) for o in seen}
+    """Make observations comparable, NaN included; -0.0 equals 0.0."""
+    return {(o.signal.name, o.key): re.sub(r"-(?=0\.0\b)", "", repr(o.value)) for o in seen}
 
 
 # --- the oracle ------------------------------------------------------------------------------
