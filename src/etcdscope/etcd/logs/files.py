@@ -2,11 +2,13 @@
 
 import codecs
 import errno
+import fcntl
 import importlib
 import os
 import sys
 import zlib
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import partial
 from io import BufferedReader
 from itertools import chain
@@ -30,9 +32,17 @@ def chunks(where: str) -> Iterator[bytes]:
     try:
         # Only once: of a pipe, as in <(kubectl logs …), what was read would be lost.
         with open(os.dup(sys.stdin.fileno()) if where == "-" else where, "rb") as file:  # noqa: PTH123
+            _widen_pipe(file)
             yield from _as_utf8(_unpacked(file))
     except OSError as error:
         raise OSError(error.errno, error.strerror or str(error), where) from None
+
+
+def _widen_pipe(file: BufferedReader) -> None:
+    """Let the writer run ahead. With Linux's 64 KiB, each chunk waits three times for it."""
+    if sys.platform == "linux":
+        with suppress(OSError):  # it is no pipe
+            fcntl.fcntl(file, fcntl.F_SETPIPE_SZ, 4 * CHUNK)
 
 
 def _unpacked(file: BufferedReader) -> Iterator[bytes]:
