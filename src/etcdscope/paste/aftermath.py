@@ -45,6 +45,10 @@ _OF_A_SERVER: Final = regex(
     r"Running: |etcd Version: |Starting (?:k3s|rke2) v|.{0,40}Starting etcd setup"
     r"|.{0,120}? local-member-id="
 )
+_RUNS: Final = regex(
+    r"^(?:ready to serve|published |finished scheduled compaction|slow fdatasync|sync duration"
+    r"|alarm |lost (?:the )?TCP)|took too long| is healthy: |[|│] ++true ++[|│]"
+)
 _PROVEN: Final = 600.0  # seconds without a crash
 _FLOOD: Final = 200  # lines
 
@@ -146,6 +150,11 @@ def came_back(lines: Sequence[SeenLine], text: PastedText) -> bool:
     first, last = min(line.number for line in lines), max(lines, key=text.last)
     between = any(first < one.number < text.last(last) for one in text.served)
     return between and text.silent_for(last) < _PROVEN
+
+
+def runs_after(lines: Sequence[SeenLine], text: PastedText) -> bool:
+    """Return whether some member works after them. A filtered log does not show which one."""
+    return any(text.follows(one, lines) for one in text.lines if _RUNS.search(one.whole))
 
 
 def at_last_handover(lines: Sequence[SeenLine], text: PastedText) -> bool:

@@ -11,11 +11,13 @@ from etcdscope.model.incident import Step
 from etcdscope.model.logs import ENDING
 from etcdscope.model.records import replace
 from etcdscope.model.regex import regex
+from etcdscope.paste.aftermath import runs_after
 from etcdscope.paste.bystanders import bystanders
 from etcdscope.paste.evidence import HEAD, PastedText, SeenLine
 from etcdscope.paste.excerpts import excerpt
 from etcdscope.paste.folds import readings
 from etcdscope.paste.marks import unmarked
+from etcdscope.paste.narration import cluster_size, says_most_fail, without_mentions
 from etcdscope.paste.outputs.rows import Printed
 from etcdscope.paste.place import fitted, place_of, relocated, with_placeholders, without_removal
 from etcdscope.paste.situations import Match, command, filled
@@ -51,6 +53,17 @@ _ONLY_MEMBER: Final = (
     "This text shows a cluster of one, and the next steps are for that. But a first member may"
     " list only itself: if there are others, stop here, and follow the steps for several."
     " $ etcdscope explain {entry}"
+)
+_RUNS_AFTER: Final = (
+    " Later lines show an etcd that runs: if that is this member, the trouble is over.",
+    "If the member that crashed runs again and is healthy, change nothing, and stop here.",
+)
+_MOST_FAIL: Final = (
+    " Several members fail: if they are half or more, the quorum is lost.",
+    (
+        "If half or more of the members fail, remove none, and keep the data of each. Follow the steps"
+        " for a cluster without a healthy majority."
+    ),
 )
 _LAST_RESORT: Final = ("Only if it does not start any more:", "@data-keep-copy", "@restore")
 _SEVERAL, _ALONE, _REJOINED = "@with-majority", "@without-majority", "@rejoin-add"
@@ -98,7 +111,8 @@ def diagnose(evidence: PastedText) -> Diagnosis | None:
         return _of_members(evidence.parts) or _each_alone(evidence)
     texts, outputs, of_etcd = [evidence], [], evidence.of_etcd
     if evidence.total <= _MOST_PRINTED:
-        text = with_cleared_alarms(unmarked(whole := evidence.head.decode(errors="replace")))
+        whole = evidence.head.decode(errors="replace")
+        text = with_cleared_alarms(without_mentions(unmarked(whole)))
         outputs = outputs_in(text)
         if len(evidence.head) < HEAD:
             texts = [
@@ -178,17 +192,17 @@ def _voters(output: Printed) -> int:
 def _explained(
     found: list[Trouble], unknown: tuple[ShownLine, ...], evidence: PastedText, members: int = 0
 ) -> Diagnosis:
-    main, members = found[0], members or evidence.members
+    main, members = found[0], members or cluster_size(evidence)
     name, place = place_of(evidence)
     entry, values = main.worded()
     values = {**values, "entry": main.what.name}
     situation = entry if isinstance(entry, SituationEntry) else None
     runbook = relocated(_runbook(entry, place, members), evidence)
-    if runbook and main.rank == PASSED:
-        runbook = (Step("Only if it comes back:"), *runbook)
+    caveat, first = _caveat(main, evidence)
+    runbook = (Step(first), *runbook) if first and runbook else runbook
     return Diagnosis(
         name=main.what.name,
-        says=_in_time(main, filled(entry.means, values)) + _why_harmless(main),
+        says=_in_time(main, filled(entry.means, values)) + _why_harmless(main) + caveat,
         harmless=main.rank < HARMLESS,
         because=entry.because,
         isnt=entry.is_not,
@@ -205,6 +219,18 @@ def _explained(
         cut=bool(main.lines) and all(line.is_cut for line in main.lines),
         aside=_is_aside(main, evidence),
     )
+
+
+def _caveat(trouble: Trouble, evidence: PastedText) -> tuple[str, str]:
+    """Return what the rest of the text adds to the answer, and a step before all others."""
+    if trouble.rank == PASSED:
+        return "", "Only if it comes back:"
+    if not (trouble.discards and any(line.parsed.level in ENDING for line in trouble.lines)):
+        return "", ""
+    crashed = (one for one in evidence.parts.values() if one.lines)
+    if sum(one.lines[-1].parsed.level in ENDING for one in crashed) > 1 or says_most_fail(evidence):
+        return _MOST_FAIL
+    return _RUNS_AFTER if runs_after(trouble.lines, evidence) else ("", "")
 
 
 def _is_aside(trouble: Trouble, evidence: PastedText) -> bool:

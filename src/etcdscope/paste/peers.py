@@ -51,6 +51,7 @@ _REFUSES: Final = regex(
 _DROPS_ENTRIES: Final = regex(r"found conflict at index|unstable entries|restored snapshot")
 _IN_FLIGHT: Final = 20  # entries
 _CHOSEN: Final = 40  # of fewer lines, somebody may have left those out
+_CATCHES_UP: Final = 1.0  # seconds
 _LATELY: Final = 600.0  # seconds
 # A member that stops in order forgets its peers before it closes its port (rafthttp/transport.go).
 _SHUTS_DOWN: Final = regex(r"peer (\w+) failed to find local node")
@@ -250,7 +251,13 @@ def _slow_probes(evidence: PastedText) -> Mapping[str, str] | None:
 def _dials_itself(evidence: PastedText) -> Mapping[str, str] | None:
     """Agree if a connection came from the member that received it, and not only as it joined."""
     since = evidence.serves_since
-    lines = (line.parsed.fields for line in evidence.lines if evidence.last(line) > since)
+    serving = min(map(evidence.silent_for, evidence.served), default=0)  # seconds
+    later = (line for line in evidence.lines if evidence.last(line) > since)
+    lines = (
+        one.parsed.fields
+        for one in later
+        if not serving or evidence.silent_for(one) < serving - _CATCHES_UP
+    )
     own = any(one.get("remote-peer-id-from", "") == one.get("local-member-id") for one in lines)
     return {} if own else None
 

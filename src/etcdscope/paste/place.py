@@ -16,6 +16,11 @@ from etcdscope.reference.patterns import Patterns
 
 _ENOUGH: Final = 500  # lines that decide it
 _BELOW_PODS: Final = ("docker", "systemd")  # the node of any pod may show them
+_PODS, _CHART = ("statefulset", False), ("bitnami", False)  # the chart makes a StatefulSet
+_NOT_THERE: Final = regex(
+    r"(?:[Nn]ot(?: using| on)?|(?:migrat|mov|switch)ed from) (?i:k[03]s|rke2?|talos|kubeadm)\b"
+)
+_HOSTNAME: Final = regex(r":\d\d [\w.\-]++ (?=\S{1,40}\[\d)|@[\w.\-]++(?=[: ][~/])")
 # Where a command of the user's own shell begins: not behind `kubectl exec` or `sudo`.
 _BEGINS: Final = r"(?:^|(?<=; )|(?<=&& )|(?<=\$\()|(?<=; do )|(?<=time ))"
 # One that names its certificates needs no set-up: etcdctl exits if a flag repeats a variable.
@@ -58,15 +63,21 @@ def shown_place(evidence: PastedText) -> tuple[str, bool]:
     )
     if (name := "".join(_ASKED.findall(text)[-1:])) in places():
         return name, False
-    found = _patterns().found_in(text)
-    return _signs()[found[0]][1:] if found else ("", False)
+    text = _NOT_THERE.sub("", text)
+    nameless = _HOSTNAME.sub(" ", text)  # a host may be called anything
+    found = _patterns().found_in(nameless) or (nameless != text and _patterns().found_in(text))
+    shown = [_signs()[at][1:] for at in found or ()]
+    if shown[:1] == [_PODS] and _CHART in shown:
+        return _CHART
+    return shown[0] if shown else ("", False)
 
 
 @cache
 def _signs() -> list[tuple[str, str, bool]]:
     """Return each pattern, its place, and whether it is a hint; the most telling first."""
     signs = [(p, n, p in one.hints) for n, one in places().items() for p in one.seen + one.hints]
-    return sorted(signs, key=lambda sign: (sign[1] in _BELOW_PODS, sign[2]))
+    hosted = [(p, name, False) for name, one in places().items() for p in one.hosted]
+    return hosted + sorted(signs, key=lambda sign: (sign[1] in _BELOW_PODS, sign[2]))
 
 
 @cache

@@ -8,6 +8,7 @@ from typing import Final
 
 from etcdscope.model.regex import regex
 from etcdscope.paste.evidence import PastedText
+from etcdscope.paste.narration import affirmed
 from etcdscope.reference import situations
 
 # Words that mean the same, by the name that ``asks`` has for them.
@@ -55,7 +56,8 @@ def question_beside(evidence: PastedText) -> str:
 
 def asked(text: str) -> list[str]:
     """Return the situations that a question is about, the most specific first."""
-    words = re.findall(r"[a-z]+\d\w*|[a-z]+|\d+(?:\.\d+)*", re.sub("['\u2019]", "", text.lower()))
+    said = affirmed(text).lower()
+    words = re.findall(r"[a-z]+\d\w*|[a-z]+|\d+(?:\.\d+)*", re.sub("['\u2019]", "", said))
     sentence = f" {' '.join(words)} "
     fitting = sorted(
         (-len(terms), -entry.rank, name)

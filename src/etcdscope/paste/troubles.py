@@ -18,6 +18,7 @@ from etcdscope.paste.aftermath import (
     never_back,
     of_peers_still_lost,
     outlasted,
+    runs_after,
     while_leaderless,
     within_log,
 )
@@ -59,6 +60,7 @@ _ERROR_ALONE: Final = regex(rb"(?:tls|x509|remote error): [^\n]*|curl: \(\d+\) (
 # Fewer lines are a choice of the one who pastes them, perhaps from several hosts and days.
 _WHOLE_LOG: Final = 100
 _LONG_AGO: Final = 900.0  # seconds
+_OUTLIVED: Final = 3 * 86_400.0  # seconds; a member that still crashes logs that every few minutes
 _FADES: Final = 30
 # A peer that is refused tries again ten times a second (rafthttp/stream.go).
 _OFTEN, _FELL_SILENT = 20, 20.0  # lines, seconds
@@ -103,6 +105,13 @@ class Trouble(NamedTuple):
         """Return its rank. An outage that is over still comes before all that is harmless."""
         return HARMLESS - 1 if _was(self) >= _LASTING else self.rank
 
+    @property
+    def discards(self) -> bool:
+        """Return whether its steps replace a member or restore."""
+        entry = self.worded()[0]
+        further = entry.several + entry.alone if isinstance(entry, SituationEntry) else ()
+        return not _DISCARDS.isdisjoint(entry.steps + further)
+
     def times(self, evidence: PastedText) -> int:
         """Return how many lines of the whole text show it."""
         return sum(evidence.counts.get(one, 1) for one in _signatures([self]))
@@ -141,6 +150,7 @@ def troubles(evidence: PastedText) -> tuple[list[Trouble], list[SeenLine]]:
     found = [_unless_one_is_missing(one, evidence) for one in found]
     if evidence.total > _WHOLE_LOG:
         found = [_aged(_by_peer(one, evidence), evidence) for one in found]
+    found = [_unless_outlived(one, evidence) for one in found]
     found = [_in_its_time(one, found, evidence) for one in found]
     found = reason_first(_etcd_first(found))
     found.sort(key=lambda t: (-t.weight, -_was(t), t.what.name == _ANY_TIMEOUT, t.lines[0].number))
@@ -186,10 +196,9 @@ def _unless_of_bystander(trouble: Trouble, apart: Mapping[int, Bystander]) -> Tr
 
 def _unless_out_of_reach(trouble: Trouble, evidence: PastedText) -> Trouble:
     """Replace no member, and restore nothing, for files that the system only withholds."""
-    entry, last = trouble.worded()[0], max(trouble.lines, key=attrgetter("number"))
-    further = entry.several + entry.alone if isinstance(entry, SituationEntry) else ()
-    if entry.common or _DISCARDS.isdisjoint(entry.steps + further):
+    if trouble.entry.common or not trouble.discards:
         return trouble
+    last = max(trouble.lines, key=attrgetter("number"))
     # Go repeats the message of a panic without its error.
     before = (one for one in evidence.lines if one.number == last.number - 1)
     logged = next((one for one in before if one.parsed.text == last.parsed.text), last)
@@ -318,6 +327,15 @@ def _aged(trouble: Trouble, evidence: PastedText) -> Trouble:
     if ago < _LONG_AGO:
         return trouble
     return trouble._replace(rank=max(trouble.rank - _FADES, HARMLESS), ago=ago)
+
+
+def _unless_outlived(trouble: Trouble, evidence: PastedText) -> Trouble:
+    """Let a crash of last month weigh less than what a running etcd has logged since."""
+    crashes = [line for line in trouble.lines if line.parsed.level in ENDING]
+    if trouble.rank < _CRASH or not (crashes and runs_after(trouble.lines, evidence)):
+        return trouble
+    ago = min(filter(None, map(evidence.silent_for, trouble.lines)), default=0)
+    return trouble._replace(rank=WORTH, ago=ago) if ago > _OUTLIVED else trouble
 
 
 def _in_its_time(trouble: Trouble, found: list[Trouble], evidence: PastedText) -> Trouble:

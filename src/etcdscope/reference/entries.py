@@ -344,6 +344,10 @@ class PlaceEntry(Entry, frozen=True):
     """A way to run etcd, and the commands and files that it has for what steps ask for."""
 
     seen: Annotated[_Patterns, Meta(description="Regular expressions for whole raw lines.")]
+    hosted: Annotated[
+        tuple[_Text, ...],
+        Meta(description="Signs of an application's etcd. They outweigh those of its Kubernetes."),
+    ] = ()
     hints: Annotated[
         _Patterns, Meta(description="The same for what any pod shows: the answer says it guesses.")
     ] = ()

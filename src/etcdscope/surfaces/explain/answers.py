@@ -88,23 +88,20 @@ def _chosen(evidence: "PastedText") -> ManualPage | None:
         no_reason,
         not_about_etcd,
         nothing_wrong,
+        with_outage,
     )
 
     found = pasted(evidence)
     text = evidence.head[:2000].decode(errors="replace")
     if found and found.name != NOT_UNDERSTOOD:
         if found.name not in _UNREMARKABLE:
-            return false_alarm(found, text) or with_alert(found, evidence)
+            return false_alarm(found, text) or with_alert(with_outage(found, evidence), evidence)
         return false_alarm(found, text) or mentioned(text) or with_question(found, evidence)
     is_log = any(line.parsed.level for line in evidence.lines)
+    if is_log and not found and (well := nothing_wrong(evidence)):
+        return with_alert(with_outage(well, evidence), evidence)
     if is_log:
-        return (
-            found
-            or nothing_wrong(evidence)
-            or mentioned(text)
-            or not_about_etcd(evidence)
-            or no_reason(evidence)
-        )
+        return found or mentioned(text) or not_about_etcd(evidence) or no_reason(evidence)
     # A name or a query. Of a longer text, such as a mail, only the alert or the metric counts.
     if len(text.split()) <= _FEW_WORDS:
         found = explain(text) or _mistyped(text) or found

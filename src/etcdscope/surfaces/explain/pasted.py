@@ -17,6 +17,7 @@ from etcdscope.surfaces.explain.uneventful import as_remark, is_headless_stack
 
 _WELL: Final = ("all-healthy", "status-healthy", "metrics-well", "components-healthy")
 _ALERT: Final = regex(r"\b(?:[Ee]tcd|Kube)[A-Z]")
+_OF_REQUESTS: Final = regex(r"GRPC|HTTP")  # a harmless line is often why these fire
 _WITHOUT_TEXT: Final = (
     "This is the general description, not a diagnosis. Give the log itself to `etcdscope explain`:"
     " it checks that this is your trouble, fills in the values, and fits the commands to how your"
@@ -89,6 +90,9 @@ def with_alert(found: ManualPage, evidence: PastedText) -> ManualPage:
     from etcdscope.surfaces.explain.alerts import alert_page
 
     alert = alert_page(text)
+    if alert and found.family == "harmless" and not _OF_REQUESTS.search(alert.name):
+        unexplained = f"{alert.says} The lines beside this alert do not show why it fires now."
+        return replace(alert, says=unexplained, facts={"The lines": found.says, **alert.facts})
     fact = {"Alert": f"{alert.name}: {alert.says}"} if alert else {}
     return replace(found, facts={**found.facts, **fact})
 

@@ -11,6 +11,7 @@ from etcdscope.model.logs import UNKNOWN
 from etcdscope.model.records import replace
 from etcdscope.model.regex import regex
 from etcdscope.paste.evidence import PastedText
+from etcdscope.paste.narration import reports_outage
 from etcdscope.surfaces.explain.page import NOT_KNOWN, NOT_UNDERSTOOD, TROUBLE, ManualPage
 
 _ELSEWHERE = (
@@ -96,6 +97,14 @@ def as_remark(found: ManualPage, evidence: PastedText) -> ManualPage:
         return replace(whole, facts={"Also seen": found.says})
     says = f"These {count(evidence.total)} lines show no failure. One remark: {found.says}"
     return replace(found, says=says)
+
+
+def with_outage(found: ManualPage, evidence: PastedText) -> ManualPage:
+    """Return no all-clear to somebody who says that the cluster is down."""
+    if found.family != "harmless" or not reports_outage(evidence):
+        return found
+    says = f"These lines do not explain the outage that you describe. {found.says}"
+    return replace(found, says=says, family="unknown", runbook=_ASK_ETCD)
 
 
 def is_headless_stack(evidence: PastedText) -> bool:
