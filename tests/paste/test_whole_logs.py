@@ -92,7 +92,7 @@ def test_a_member_that_serves_again_is_not_condemned() -> None:
 def test_the_error_of_a_start_script_is_no_all_clear() -> None:
     found = answer(start_of("3.5.30") + "etcd 09:00:00.12 ERROR ==> something new broke")
 
-    assert found.name == "not-understood"
+    assert found.name == "chart-script-fails"
 
 
 def test_a_volume_is_deleted_last_and_only_beside_a_majority() -> None:

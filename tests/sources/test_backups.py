@@ -1,5 +1,6 @@
 """Backup files: the newest counts, and only if it is whole."""
 
+import gzip
 import hashlib
 import os
 from pathlib import Path
@@ -76,3 +77,11 @@ async def test_a_place_that_cannot_be_looked_at_is_a_failure(tmp_path: Path) -> 
 
     assert reading.failure is Failure.PERMISSION_DENIED
     assert "name too long" in reading.detail
+
+
+@pytest.mark.parametrize("pages", [PAGES, PAGES * 128, PAGES * 200], ids=len)
+def test_a_backup_in_gzip_is_checked_as_well(tmp_path: Path, pages: bytes) -> None:
+    packed = gzip.compress(pages + hashlib.sha256(pages).digest())
+
+    assert broken(put(tmp_path / "a.db.gz", packed)) == ""
+    assert "cut off" in broken(put(tmp_path / "a.db.gz", packed[:-20]))

@@ -438,4 +438,11 @@ def test_flag_that_every_release_knows_is_no_trouble() -> None:
     assert page
     assert page.kind == "flag"
     assert "Releases" not in page.facts
-    assert explain("--bcrypt-cost") is None  # it has no entry
+    assert explain("--cors") is None  # it has no entry
+
+
+def test_a_page_is_headed_by_the_message_that_was_asked_for() -> None:
+    page = explain("URL must not contain a path: http://a:2380/x")
+
+    assert page
+    assert page.name == "URL must not contain a path: %s"

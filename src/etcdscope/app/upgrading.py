@@ -65,7 +65,12 @@ _BLANK = re.compile(r"\{(\w*node)\}")
 
 
 async def upgrade(
-    settings: Settings, release: Version, snapshots: Iterable[Path] = (), *, exact: bool = False
+    settings: Settings,
+    release: Version,
+    snapshots: Iterable[Path] = (),
+    *,
+    exact: bool = False,
+    runs_in: str = "",
 ) -> tuple[UpgradeReport, tuple[str, ...]]:
     """Return whether the cluster is ready for a release, and notices. Nothing is changed."""
     given = tuple(snapshots)
@@ -89,7 +94,7 @@ async def upgrade(
     facts = await _of_members(settings, _of_window(facts, window))
     facts, local = await _of_this_machine(facts, window)
     facts = await in_thread(partial(with_backup_read, facts))
-    facts = with_deployment(facts, place(window))
+    facts = with_deployment(facts, runs_in or place(window))
     return judge(_with_files(facts, [*files, *local])), checked.notices
 
 

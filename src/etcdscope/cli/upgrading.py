@@ -26,6 +26,10 @@ def upgrade(
             negative="",
         ),
     ] = None,
+    runs_in: Annotated[
+        str | None,
+        Parameter(help="How etcd runs, if the cluster does not show it: kubeadm, statefulset, …"),
+    ] = None,
     json: Json = False,
     cluster: Cluster = Cluster(),
     output: Output = Output(),
@@ -35,12 +39,17 @@ def upgrade(
     Exit code 0 ready, 1 ready with warnings, 2 not ready, 3 could not judge.
     """
     from etcdscope.app.upgrading import upgrade as judge
+    from etcdscope.reference import places
     from etcdscope.surfaces import upgrade as surface
 
     output.open_log()
     release = _release(to)
+    if (place := (runs_in or "").lower()) and place not in places():
+        raise SettingsError(f"--runs-in {runs_in}: write one of {', '.join(sorted(places()))}.")
     settings, notices = settings_of(cluster)
-    report, more = run(judge(settings, release, snapshot or (), exact=to.count(".") > 1))
+    report, more = run(
+        judge(settings, release, snapshot or (), exact=to.count(".") > 1, runs_in=place)
+    )
     if json:
         write_json(surface.objects(report))
     else:

@@ -61,8 +61,8 @@ _RUNS_AFTER: Final = (
 _MOST_FAIL: Final = (
     " Several members fail: if they are half or more, the quorum is lost.",
     (
-        "If half or more of the members fail, remove none, and keep the data of each. Follow the steps"
-        " for a cluster without a healthy majority."
+        "If half or more of the members fail, remove none, and keep the data of each. Follow the"
+        " steps for a cluster without a healthy majority."
     ),
 )
 _LAST_RESORT: Final = ("Only if it does not start any more:", "@data-keep-copy", "@restore")

@@ -199,6 +199,7 @@ def _many_leaders(evidence: PastedText) -> Mapping[str, str] | None:
     """Agree if there were several leaders more than starts and handovers explain."""
     terms = {found[1] for line in evidence.lines if (found := _WON.search(line.whole))}
     unplanned = evidence.times(_FOLLOWS) - evidence.times(_PLANNED)
+    unplanned -= evidence.times(_SHUTS_DOWN)  # a third member sees no more of a handover
     return {} if min(len(terms), unplanned) >= _MANY else None
 
 

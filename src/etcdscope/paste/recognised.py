@@ -218,7 +218,9 @@ def _of_etcd(line: ParsedLine) -> Recognised | None:
 
 def _reaches_clients(text: str) -> bool:
     """Return whether it is an error that etcd passes on under the prefix "etcdserver"."""
-    return any(f"etcdserver: {one}" in errors() for one in (text, text.removeprefix("auth: ")))
+    renamed = text.startswith("auth: ") and text in _errors()
+    bare = (text, text.removeprefix("auth: "))
+    return renamed or any(f"etcdserver: {one}" in errors() for one in bare)
 
 
 def _says_what_failed(name: str) -> bool:

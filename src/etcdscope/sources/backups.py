@@ -1,7 +1,10 @@
 """Checks the newest backup file and its checksum."""
 
+import gzip
 import hashlib
-from collections.abc import Iterable
+import zlib
+from collections.abc import Iterable, Iterator
+from functools import partial
 from pathlib import Path
 
 from etcdscope.model.kubernetes import BackupSnapshot
@@ -68,22 +71,31 @@ def newest(places: Iterable[Path], known: BackupSnapshot | None = None) -> Backu
 def _files(place: Path) -> list[Path]:
     if not place.is_dir():
         return [place] if place.exists() else []
-    found = [p for p in place.iterdir() if p.suffix in _SUFFIXES and p.is_file()]
+    found = [p for p in place.iterdir() if _is_named_as_backup(p) and p.is_file()]
     return found[:_MOST_FILES]
 
 
+def _is_named_as_backup(path: Path) -> bool:
+    return path.suffix in _SUFFIXES or path.name.endswith(".db.gz")
+
+
 def broken(path: Path) -> str:
-    size = path.stat().st_size
-    with path.open("rb") as file:
-        head = file.read(24)
-        if head[16:20] != _MAGIC:
-            return "is not an etcd database"
-        rest = size % _PAGE
-        if rest != _HASH:
-            return "has no checksum: it is cut off, or a copy of a member's database"
-        file.seek(0)
-        digest, left = hashlib.sha256(), size - _HASH
-        while left and (piece := file.read(min(left, _PIECE))):
-            digest.update(piece)
-            left -= len(piece)
-        return "" if file.read(_HASH) == digest.digest() else "has a wrong checksum"
+    """Return why a snapshot, plain or in gzip, cannot be restored; empty if it can."""
+    try:
+        with gzip.open(path) if path.suffix == ".gz" else path.open("rb") as file:
+            return _flaw(iter(partial(file.read, _PIECE), b""))
+    except (EOFError, gzip.BadGzipFile, zlib.error):
+        return "cannot be unpacked: it is cut off or damaged"
+
+
+def _flaw(pieces: Iterator[bytes]) -> str:
+    rest, digest = next(pieces, b""), hashlib.sha256()
+    if rest[16:20] != _MAGIC:
+        return "is not an etcd database"
+    for piece in pieces:  # each but the last has whole pages
+        digest.update(rest)
+        rest = piece
+    if len(rest) % _PAGE != _HASH:
+        return "has no checksum: it is cut off, or a copy of a member's database"
+    digest.update(rest[:-_HASH])
+    return "" if rest[-_HASH:] == digest.digest() else "has a wrong checksum"

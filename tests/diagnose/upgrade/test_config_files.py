@@ -21,7 +21,7 @@ SAMPLE = {"enable-v2": "false", "proxy": "off", "proxy-dial-timeout": "1000", "d
     [
         pytest.param({}, None, {"settings-unread": Level.UNKNOWN}, id="not read"),
         pytest.param({}, SAMPLE, {}, id="what is off may go"),
-        pytest.param({}, {"enable-v2": "true"}, {"settings-ignored": Level.WARNING}, id="v2"),
+        pytest.param({}, {"enable-v2": "true"}, {"v2-enabled": Level.CRITICAL}, id="v2"),
         pytest.param(ON_34, {"logger": "capnslog"}, {"settings-refused": Level.CRITICAL}, id="log"),
     ],
 )
@@ -30,7 +30,9 @@ def test_a_setting_is_judged_as_etcd_reads_the_file(
 ) -> None:
     checks = judged(**cluster, options=started(FILE, settings=settings)).checks
 
-    assert {one.id: one.level for one in checks if one.id.startswith("settings")} == expected
+    assert {
+        one.id: one.level for one in checks if one.id.startswith(("settings", "v2-e"))
+    } == expected
 
 
 def test_the_successor_is_written_as_a_key_of_the_file() -> None:

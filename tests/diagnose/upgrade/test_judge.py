@@ -88,7 +88,10 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Level]]] = {
         {"flags-refused": CRITICAL},
     ),
     "a variable is ignored": (
-        {"options": started({}, variables={"enable-v2": "true"})}, {"variables-ignored": WARNING},
+        {"options": started({}, variables={"proxy": "on"})}, {"variables-ignored": WARNING},
+    ),
+    "a variable enables v2": (
+        {"options": started({}, variables={"enable-v2": "true"})}, {"v2-enabled": CRITICAL},
     ),
     "flags are not known": ({"options": {M1: PLAIN}}, {"flags-refused": UNKNOWN}),
     "3.6 still takes experimental flags": (

@@ -7,6 +7,7 @@ from tests.diagnose.upgrade.facts import M1, M2, M3, running, started, stored
 from tests.diagnose.upgrade.test_judge import DOWN, LEARNER, MIXED, ON_36, TO_35, judged
 
 from etcdscope.model.incident import Level
+from etcdscope.model.records import replace
 from etcdscope.model.upgrade import StartOptions, V2Data
 
 ON_34 = {"verdict": running("3.4.23"), "release": TO_35}
@@ -132,3 +133,14 @@ def test_stored_learners_need_a_restart_after_the_last_member_has_the_fix() -> N
 def test_v2_keys_are_deleted_where_they_are_served() -> None:
     for member in running("3.5.33").members:
         assert f"DELETE '{member.endpoint}/v2" in advice(v2_keys={member.id: ("/foo",)})
+
+
+def test_a_learner_is_not_promoted_by_a_release_that_stores_that_wrongly() -> None:
+    old = replace(LEARNER, members=tuple(replace(m, version="3.5.1") for m in LEARNER.members))
+
+    assert "once all members run 3.5.26 or later" in advice(verdict=old)
+    assert "once it has caught up" in advice(verdict=LEARNER)
+
+
+def test_a_user_who_may_not_see_the_status_is_told_who_may() -> None:
+    assert "--user root" in advice(verdict=running(""))

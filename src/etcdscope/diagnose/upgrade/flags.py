@@ -189,7 +189,7 @@ def lost(facts: UpgradeFacts, minor: Minor, given: Mapping[str, str]) -> dict[st
         name: _with_value(name, new, given[name])
         for name, new in GONE[minor].items()
         if given.get(name)
-        and name not in facts.deployment.sets
+        and name not in (*facts.deployment.sets, "enable-v2")  # stores.v2_served has that
         and (new or given[name].lower() not in ("false", "off"))
     }
 

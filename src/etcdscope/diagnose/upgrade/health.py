@@ -2,7 +2,8 @@
 
 from collections.abc import Iterator
 
-from etcdscope.diagnose.upgrade.seen import answering, endpoints, labels, leader_url
+from etcdscope.diagnose.upgrade.releases import REQUIRED, dotted
+from etcdscope.diagnose.upgrade.seen import answering, endpoints, labels, leader_url, oldest
 from etcdscope.diagnose.upgrade.steps import save
 from etcdscope.model.finding import Severity
 from etcdscope.model.formatting import measured, roughly
@@ -82,6 +83,26 @@ def incidents(facts: UpgradeFacts) -> Iterator[Check]:
         )
 
 
+def unanswered(facts: UpgradeFacts) -> Iterator[Check]:
+    """Yield why no version is known, although a member runs."""
+    if answering(facts):
+        yield Check(
+            "version-unknown",
+            Level.UNKNOWN,
+            "No member has told its version",
+            ("with authentication on, etcd may give its status only to root",),
+            (Step("Run this again with --user root, or with a certificate whose CN is root."),),
+        )
+    elif facts.verdict.cluster and not facts.verdict.members:
+        yield Check(
+            "members-unknown",
+            Level.UNKNOWN,
+            "The endpoint answers, but does not list the members",
+            ("a learner refuses that request",),
+            (Step("Run this again with the endpoint of a voter."),),
+        )
+
+
 def _prevents(incident: Incident) -> bool:
     return incident.severity is Severity.CRITICAL or incident.cause in PREVENTS
 
@@ -92,9 +113,11 @@ def learners(facts: UpgradeFacts) -> Iterator[Check]:
         return
     names = labels(facts, [m.id for m in found])
     where = f"etcdctl --endpoints {leader_url(facts)} member"
-    promote = (
-        Step(f"Promote {m.name} once it has caught up.", f"{where} promote {m.id}") for m in found
-    )
+    # Older releases write a promotion only to the v2 store, which 3.6 no longer reads.
+    needed = REQUIRED[3, 6]
+    early = oldest(facts) < needed <= facts.release
+    when = f"all members run {dotted(needed)} or later, and " * early + "it has caught up"
+    promote = (Step(f"Promote {m.name} once {when}.", f"{where} promote {m.id}") for m in found)
     yield Check(
         "learners",
         Level.CRITICAL if len(found) > 1 else Level.WARNING,

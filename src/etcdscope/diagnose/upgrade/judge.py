@@ -24,6 +24,7 @@ CHECKS: tuple[Callable[[UpgradeFacts], Iterator[Check]], ...] = (
     versions.patch_first,
     stores.members,
     stores.v2_data,  # needs --enable-v2
+    stores.v2_served,
     flags.flags,
     config_files.settings,
     stores.v2_requests,  # must not come again
@@ -45,7 +46,7 @@ def judge(facts: UpgradeFacts) -> UpgradeReport:
 def _report(facts: UpgradeFacts) -> UpgradeReport:
     name = dotted(facts.release[:2])
     if not answering(facts) or not versions_of(facts):
-        checks = tuple(health.incidents(facts))
+        checks = (*health.incidents(facts), *health.unanswered(facts))
         lost = any(check.level is Level.CRITICAL for check in checks)
         level = Level.CRITICAL if lost else Level.UNKNOWN
         readiness = f"Not ready for etcd {name}" if lost else f"Readiness for etcd {name} unknown"

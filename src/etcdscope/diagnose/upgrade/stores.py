@@ -10,6 +10,7 @@ from etcdscope.model.incident import Level, Step
 from etcdscope.model.upgrade import Check, StoredMembers, UpgradeFacts, V2Data
 
 _MOST_KEYS = 5
+_TRUE = ("true", "t", "1")  # for Go
 # HandleMetricsHealth in etcd 3.4, HandleHealthForV2 in 3.5: both propose a QGET.
 HEALTH_REQUESTS = (
     "etcd 3.4 writes a v2 request to the WAL for each call of /health, as does 3.5 with --enable-v2"
@@ -128,7 +129,8 @@ def v2_data(facts: UpgradeFacts) -> Iterator[Check]:
                 Step(
                     "Migrate the clients to the v3 API, then delete the v2 keys. That cannot be"
                     " undone, and etcd must run with --enable-v2 for it. With TLS, add --cacert,"
-                    " --cert and --key.",
+                    " --cert and --key. Users and roles are at /v2/auth/users/NAME and"
+                    " /v2/auth/roles/NAME.",
                     f"curl -g -X DELETE '{leader_url(facts, served)}/v2/keys/KEY?recursive=true'",
                 ),
                 Step(
@@ -136,6 +138,26 @@ def v2_data(facts: UpgradeFacts) -> Iterator[Check]:
                     f" {dotted(_SKIPS_FROM)} on, etcd starts with --v2-deprecation={_SKIP_CHECK}"
                     " instead of --enable-v2."
                 ),
+            ),
+            "3.6",
+        )
+
+
+def v2_served(facts: UpgradeFacts) -> Iterator[Check]:
+    """Yield a variable or a file that enables v2: a WAL that is clean now does not stay so."""
+    given = {m: o.settings if o.config_file else o.variables for m, o in facts.options.items()}
+    serving = [m for m, one in given.items() if (one or {}).get("enable-v2", "").lower() in _TRUE]
+    if serving and _to_36(facts):
+        yield Check(
+            "v2-enabled",
+            Level.CRITICAL,
+            f"The v2 API is on at {labels(facts, serving)}: one request to it keeps etcd 3.6 from"
+            " starting",
+            (HEALTH_REQUESTS,),
+            (
+                Step("Remove ETCD_ENABLE_V2, or enable-v2 in the file, while the members run 3.5."),
+                set_flags(facts),
+                Step("Check again.", "etcdscope upgrade --to 3.6"),
             ),
             "3.6",
         )

@@ -63,7 +63,9 @@ def _as_pasted(text: str) -> ManualPage | None:
         return None
     if not found.says.startswith(entry.means):  # the text decides more than the manual page says
         return found
-    return (known_error_page if found.name in errors() else known_message_page)(found.name)
+    if found.name in errors():
+        return known_error_page(found.name)
+    return known_message_page(found.name, text)
 
 
 def alike(word: str) -> tuple[str, ...]:

@@ -22,13 +22,13 @@ _MIN_START = 20
 def line_page(text: str) -> ManualPage | None:
     """Return the page of a whole message, or of the message in a log line."""
     name = text if text in messages() else _recognised(text)
-    return known_message_page(name) if name else None
+    return known_message_page(name, text) if name else None
 
 
 def message_page(text: str) -> ManualPage | None:
     """Return the page of a message or of a part of one."""
     name = _quoted(text)
-    return line_page(text) or (known_message_page(name) if name else None)
+    return line_page(text) or (known_message_page(name, text) if name else None)
 
 
 def _recognised(text: str) -> str:
@@ -90,26 +90,34 @@ def _by_text() -> dict[str, str]:
     return {text.lower(): name for name, one in entries for text in one.messages}
 
 
-def known_message_page(name: str) -> ManualPage:
+def known_message_page(name: str, text: str) -> ManualPage:
+    """Return the page of an entry, under that one of its messages which is most like the text."""
     entry = messages()[name]
     kind = messages()[kind_of(name)]
     causes = entry.causes or kind.causes
-    shown = entry.messages[0] if entry.messages else name
-    facts, runbook = _facts(entry, kind_of(name)), _runbook(entry, causes)
+    shown = max(entry.messages, key=lambda one: max(_shared(one, text), 0), default=name)
+    facts, runbook = _facts(entry, kind_of(name), shown), _runbook(entry, causes)
     return entry_page(entry, shown, "message", "etcd's log", facts, runbook=runbook, causes=causes)
 
 
-def _facts(entry: MessageEntry, kind: str) -> dict[str, str]:
+def _shared(message: str, text: str) -> int:
+    """Return how many of its letters the text has, less those that it lacks, by whole words."""
+    said = text.replace('"', " ").split()
+    words = [word for word in message.split() if "%" not in word]
+    return sum(len(word) if word in said else -len(word) for word in words)
+
+
+def _facts(entry: MessageEntry, kind: str, shown: str) -> dict[str, str]:
     return {
         "Kind": kind,
         "Level": entry.level or "",
         "Fields": "; ".join(f"{field}: {means}" for field, means in entry.fields.items()),
         "Importance": "shown on the timeline of incidents"
         if entry.timeline or messages()[kind].timeline
-        else "low: etcd also logs it in normal operation",
+        else "not shown on the timeline of incidents",
         "Harmless": entry.harmless,
         "etcd": releases(entry.since, entry.until),
-        "Similar": "; ".join(entry.messages[1:4]),
+        "Similar": "; ".join([one for one in entry.messages if one != shown][:3]),
         "Source": entry.source,
     }
 

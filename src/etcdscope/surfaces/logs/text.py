@@ -153,7 +153,10 @@ def _shortened(name: str) -> str:
 
 def _timeline(digest: LogDigest, zone: tzinfo | None) -> list[WrappedLine]:
     if not digest.episodes:
-        return [] if digest.troubles else [line("", ("No important events.", "bold"))]
+        lines = sum(log.tally.lines for log in digest.logs)
+        unread = 0 < lines == digest.unknown.total()
+        says = "No line is known as one of etcd's." if unread else "No important events."
+        return [] if digest.troubles else [line("", (says, "bold"))]
     won = {e.event.term for e in digest.episodes if e.event.kind == "raft-leader"}
     rows = [  # the winner's own message is enough
         e for e in digest.timeline if e.event.kind != "leader-elected" or e.event.term not in won
