@@ -27,7 +27,7 @@ _UNRELATED: Final = regex(
 )
 _NAMES_ETCD: Final = regex(
     r"(?i)(?<![a-z])(?<!go\.)etcd|:23(?:79|8\d|99)\b|/registry/"
-    r"|storage backend|data ?store|/member/"
+    r"|storage backend|data ?store|/member/|/server/db/|\.(?:db\.)?part\b"
 )
 # How Kubernetes, the supervisor of k3s and their web servers write; etcd does not.
 _OTHER_FORM: Final = regex(r'(?:^|\s)(?:[IWE]\d{4} \d\d:|time="\d{4}-|http: )')
@@ -38,7 +38,7 @@ _OF_PODS: Final = (
     "/kubelet/plugins", "device plugin", "forwarding port", "fsnotify", "konnectivity", ":10250/",
     "from runtime service failed",
 )  # fmt: skip
-_ETCD_POD: Final = regex(r'[/"\-]etcd\b|:23(?:79|80)\b')  # its image, its name, its ports
+_ETCD_POD: Final = regex(r'[/"(\-]etcd\b|:23(?:79|80)\b')  # its image, its name, its ports
 _UNTAGGED: Final = "Kubernetes"
 _WHOLE_LOG: Final = 100  # lines; fewer without a journal's tags, somebody has chosen
 
@@ -61,11 +61,12 @@ def bystanders(text: PastedText) -> dict[int, Bystander]:
         return found
     hosts = {tag for tag, line in tagged if "etcd" in tag or _BY_ETCD.search(line.raw)}
     naming = {line.number: tag for tag, line in tagged if _NAMES_ETCD.search(line.whole)}
+    clients = {tag for tag, line in tagged if ":2379" in line.whole}
     involved = {"", *hosts, *naming.values()}
     for tag, line in tagged:
         if line.number in naming or "etcd" in tag:
             continue
-        if tag not in hosts and _UNRELATED.search(tag):
+        if tag not in hosts | clients and _UNRELATED.search(tag):
             found[line.number] = Bystander(tag, unrelated=True)
         elif hosts and (_is_of_another_part(line) or not (tag in involved or _HOST.search(tag))):
             found[line.number] = Bystander(tag or _UNTAGGED)

@@ -172,9 +172,10 @@ def _peers_flap(evidence: PastedText) -> Mapping[str, str] | None:
     times, stopped = Counter[str](), dict[str, float]()
     for line in recent:
         peer, age = "".join(_INACTIVE.findall(line.whole)[0]), evidence.age(line)
-        if not 0 < stopped.get(peer, 0) - age < _ONE_RESTART:
+        in_order = _SHUTS_DOWN.search(line.whole)
+        if in_order or not 0 < stopped.get(peer, 0) - age < _ONE_RESTART:
             times[peer] += 1
-            stopped[peer] = age if _SHUTS_DOWN.search(line.whole) else 0
+            stopped[peer] = age if in_order else 0
     removed = {one for line in evidence.lines for one in _REMOVED.findall(line.whole)}
     often = max((times[peer] for peer in times.keys() - removed), default=0)
     return {"times": f"at least {often}"} if often >= _MANY else None

@@ -17,6 +17,8 @@ from etcdscope.reference.patterns import Patterns
 _ENOUGH: Final = 500  # lines that decide it
 _BELOW_PODS: Final = ("docker", "systemd")  # the node of any pod may show them
 _PODS, _CHART = ("statefulset", False), ("bitnami", False)  # the chart makes a StatefulSet
+# With these, the log is that of the node's own etcd, whichever application it names.
+_OF_THE_HOST: Final = regex(r" (?:etcd|k3s|k0s)\[\d|/etc/kubernetes/pki/etcd|/server/db/etcd")
 _NOT_THERE: Final = regex(
     r"(?:[Nn]ot(?: using| on)?|(?:migrat|mov|switch)ed from) (?i:k[03]s|rke2?|talos|kubeadm)\b"
 )
@@ -66,7 +68,10 @@ def shown_place(evidence: PastedText) -> tuple[str, bool]:
     text = _NOT_THERE.sub("", text)
     nameless = _HOSTNAME.sub(" ", text)  # a host may be called anything
     found = _patterns().found_in(nameless) or (nameless != text and _patterns().found_in(text))
-    shown = [_signs()[at][1:] for at in found or ()]
+    signs = [_signs()[at] for at in found or ()]
+    if not _OF_THE_HOST.search(text):
+        signs.sort(key=lambda sign: sign[0] not in places()[sign[1]].hosted)
+    shown = [sign[1:] for sign in signs]
     if shown[:1] == [_PODS] and _CHART in shown:
         return _CHART
     return shown[0] if shown else ("", False)
@@ -75,9 +80,12 @@ def shown_place(evidence: PastedText) -> tuple[str, bool]:
 @cache
 def _signs() -> list[tuple[str, str, bool]]:
     """Return each pattern, its place, and whether it is a hint; the most telling first."""
-    signs = [(p, n, p in one.hints) for n, one in places().items() for p in one.seen + one.hints]
-    hosted = [(p, name, False) for name, one in places().items() for p in one.hosted]
-    return hosted + sorted(signs, key=lambda sign: (sign[1] in _BELOW_PODS, sign[2]))
+    signs = [
+        (p, n, p in one.hints)
+        for n, one in places().items()
+        for p in one.hosted + one.seen + one.hints
+    ]
+    return sorted(signs, key=lambda sign: (sign[1] in _BELOW_PODS, sign[2]))
 
 
 @cache

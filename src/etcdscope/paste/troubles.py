@@ -24,6 +24,7 @@ from etcdscope.paste.aftermath import (
 )
 from etcdscope.paste.bystanders import Bystander, bystanders
 from etcdscope.paste.evidence import PastedText, SeenLine
+from etcdscope.paste.narration import narrated
 from etcdscope.paste.recognised import (
     Recognised,
     by_system,
@@ -333,6 +334,8 @@ def _unless_outlived(trouble: Trouble, evidence: PastedText) -> Trouble:
     """Let a crash of last month weigh less than what a running etcd has logged since."""
     crashes = [line for line in trouble.lines if line.parsed.level in ENDING]
     if trouble.rank < _CRASH or not (crashes and runs_after(trouble.lines, evidence)):
+        return trouble
+    if evidence.parts or narrated(evidence):  # the lines may be those of two members
         return trouble
     ago = min(filter(None, map(evidence.silent_for, trouble.lines)), default=0)
     return trouble._replace(rank=WORTH, ago=ago) if ago > _OUTLIVED else trouble
