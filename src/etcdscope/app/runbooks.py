@@ -56,7 +56,7 @@ def _with_own_repairs(steps: Sequence[Step], own: Mapping[str, "OwnSteps"]) -> I
         if isinstance(first := written[0], Rejoin) and "rejoin-add" in own:
             yield from _rejoin(first, written, own)
         elif kind is Recover and "last-survivor" in own:
-            yield Step("Choose the survivor with the highest term and index for the next step.")
+            yield Step("Choose the surviving voter with the highest term and index.")
             yield from _shared(["@last-survivor"], own)
         elif kind is Recover and "restore" in own:
             restore, *rest = _shared(["@restore"], own)

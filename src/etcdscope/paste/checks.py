@@ -38,6 +38,8 @@ _WAITED: Final = regex(
     r"took too long|^request stats|for read index|\(duration: [\d.]+s\)| duration=[3-9]\d\d\.\d+ms"
 )
 _BARELY: Final = regex(r"took too long (?:took=|\()1\d\d(?:\.\d+)?ms")
+_TOOK_SECONDS: Final = regex(r"took too long (?:took=|\()(?:\d++m)?[\d.]++s")
+_DEFRAGMENTED: Final = regex(r"finished defragmenting directory|defragmented ")
 _WRITES_NO_KEY: Final = regex(r"read-only|authenticate:<")
 _ADDING: Final = regex(r"Adding member ([^\s=]++)=(\S++) to etcd cluster \[(.*)\]")
 _DIALLED: Final = regex(r"failed to connect to \{(?:https://)?([\w.\-]++):\d")
@@ -126,6 +128,14 @@ def _rarely_slow(evidence: PastedText) -> bool:
     return evidence.times(_WAITED) <= _MANY + seconds / _RARE
 
 
+def _slow_in_defragmentation(evidence: PastedText) -> Mapping[str, str] | None:
+    """Agree if every request that took seconds ended together with a defragmentation."""
+    ends = [evidence.age(one) for one in evidence.lines if _DEFRAGMENTED.match(one.whole)]
+    slow = [one for one in evidence.lines if _TOOK_SECONDS.search(one.whole)]
+    times = (*map(evidence.age, slow), *map(evidence.silent_for, slow))
+    return {} if all(any(abs(at - end) <= _AT_ONCE for end in ends) for at in times) else None
+
+
 def _address_taken(evidence: PastedText) -> Mapping[str, str] | None:
     """Agree if k3s adds a member with a peer URL that the list has under another name."""
     for found in filter(None, (_ADDING.match(line.whole) for line in evidence.lines)):
@@ -199,6 +209,7 @@ CHECKS: Final[Mapping[str, Check]] = {
     "several-endpoints": _several_endpoints,
     "silent-restarts": _silent_restarts,
     "slow-disk": measures.slow_disk,
+    "slow-in-defragmentation": _slow_in_defragmentation,
     "still-stopping": _still_stopping,
     "usual-histograms": measures.usual_histograms,
     "usual-times": measures.usual_times,

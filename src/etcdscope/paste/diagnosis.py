@@ -20,16 +20,10 @@ from etcdscope.paste.marks import unmarked
 from etcdscope.paste.narration import cluster_size, says_most_fail, without_mentions
 from etcdscope.paste.outputs.rows import Printed
 from etcdscope.paste.place import fitted, place_of, relocated, with_placeholders, without_removal
+from etcdscope.paste.ranks import EVERYDAY, HARMLESS, PASSED, WORTH, Trouble
 from etcdscope.paste.situations import Match, command, filled
 from etcdscope.paste.transcripts import outputs_in, with_cleared_alarms
-from etcdscope.paste.troubles import (
-    EVERYDAY,
-    HARMLESS,
-    PASSED,
-    WORTH,
-    Trouble,
-    troubles,
-)
+from etcdscope.paste.troubles import troubles
 from etcdscope.reference import brief, situations, steps
 from etcdscope.reference.entries import (
     Entry,

@@ -141,11 +141,15 @@ def _new_leader(evidence: PastedText) -> Mapping[str, str] | None:
             old, new = found["lost"] or found["old"] or old, found["won"] or found["new"] or ""
             elected = line.number
     handed_over = any("MsgTimeoutNow" in line.whole for line in evidence.lines)
-    if not old or new in ("", old) or handed_over:
+    if not old or new in ("", old) or handed_over or _stepped_down(old, evidence):
         return None
     after = (one for one in evidence.lines if 0 < one.number - elected < _AT_ONCE)
     stopped = any(old in _SHUTS_DOWN.findall(one.whole) for one in after)
     return {"old": old, "new": new} | ({"stopped": old} if stopped else {})
+
+
+def _stepped_down(leader: str, evidence: PastedText) -> bool:
+    return any(line.whole.startswith(leader) for line in evidence.newest(_STEPS_DOWN))
 
 
 def _leaderless(evidence: PastedText) -> Mapping[str, str] | None:

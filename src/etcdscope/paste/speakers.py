@@ -9,6 +9,7 @@ from etcdscope.paste.evidence import HEAD, PastedText
 _KUBEADM: Final = regex(r"k8s\.io/kubernetes/cmd/kubeadm|kubeadm (?:init|join|reset|upgrade)")
 _SERVER: Final = regex(r"etcdmain|etcd server|etcdserver[/.]|b?bolt\.\(|wal\.\(|/raft|embed[/.]")
 _MODULE: Final = regex(r"(?<!\S)github\.com/([\w\-]++/[\w\-]++)[\w./\-]*+\(")
+_VENDORED: Final = regex(r"github\.com/([\w\-]++/[\w\-]++)/vendor/")
 # etcd, its libraries, and programs that contain it or open its files.
 _OWN_MODULE: Final = regex(
     r"etcd|bolt|k3s|rke2|k0s|talos|rancher|openshift|/pd$|milvus|soheilhy|spf13|robfig"
@@ -47,7 +48,7 @@ def _stack_of_distribution(evidence: PastedText) -> Mapping[str, str] | None:
 def _stack_of_another(evidence: PastedText) -> Mapping[str, str] | None:
     """Agree if a stack has calls of another project, and none of etcd's server."""
     text = evidence.head.decode(errors="replace")
-    modules = _MODULE.findall(text)
+    modules = _MODULE.findall(text) + _VENDORED.findall(text)
     foreign = [one for one in modules if not _OWN_MODULE.search(one)]
     return {"program": foreign[0]} if foreign and not _OF_ETCD.search(text) else None
 

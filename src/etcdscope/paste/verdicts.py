@@ -31,6 +31,11 @@ _SLOW: Final = 1.0  # seconds for a connection and a read
 _LOGIN_REFUSED: Final = regex(
     r"etcdserver: (?:user name is empty|permission denied|authentication failed|invalid auth token)"
 )
+_REFUSALS: Final = {
+    "endpoint-refuses-user": _LOGIN_REFUSED,
+    "endpoint-lacks-revision": regex(r"mvcc: required revision"),
+    "learner-refuses-health": regex(r"for learner"),
+}
 # Further rows may refute these, and change the share of endpoints that fail.
 _OF_ALL_ROWS: Final = ("even-voters", "leader-not-asked", "only-member-cannot-grow")
 _WITHOUT_SHARE: Final = {
@@ -236,12 +241,11 @@ def _health(printed: Printed) -> Iterator[OutputFinding]:
 
 def _unwell(sick: Mapping[str, str], well: int, *, quorum: bool = False) -> Iterator[OutputFinding]:
     """Judge endpoints that fail. ``quorum``: the answer of another one proves that there is one."""
-    refusing = {who: why for who, why in sick.items() if _LOGIN_REFUSED.search(why)}
-    if refusing:
-        why = next(iter(refusing.values())).strip()
-        yield OutputFinding("endpoint-refuses-user", {"who": listed(sorted(refusing)), "why": why})
-    sick = {who: why for who, why in sick.items() if who not in refusing}
-    well += len(refusing)  # a member that refuses is up
+    for name, refusal in _REFUSALS.items():
+        if refusing := sorted(who for who, why in sick.items() if refusal.search(why)):
+            yield OutputFinding(name, {"who": listed(refusing), "why": sick[refusing[0]].strip()})
+        sick = {who: why for who, why in sick.items() if who not in refusing}
+        well += len(refusing)  # a member that refuses is up
     if sick:
         total, why = len(sick) + well, next(iter(sick.values())).strip()
         values = {"sick": str(len(sick)), "total": str(total), "who": listed(sorted(sick))}

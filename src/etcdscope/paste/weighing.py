@@ -6,17 +6,10 @@ from typing import Final
 from etcdscope.model.regex import regex
 from etcdscope.paste.evidence import PastedText
 from etcdscope.paste.outputs.rows import Printed
+from etcdscope.paste.ranks import EVERYDAY, HARMLESS, PASSED, WORTH, Trouble
 from etcdscope.paste.situations import Match
 from etcdscope.paste.transcripts import newest
-from etcdscope.paste.troubles import (
-    EVERYDAY,
-    HARMLESS,
-    PASSED,
-    WORTH,
-    Trouble,
-    reason_first,
-    troubles,
-)
+from etcdscope.paste.troubles import reason_first, troubles
 from etcdscope.paste.verdicts import verdict
 from etcdscope.reference import situations
 from etcdscope.reference.entries import Entry, ErrorEntry, SituationEntry

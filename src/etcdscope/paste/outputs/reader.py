@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
+from itertools import pairwise
 from typing import Final
 
 from etcdscope.model.regex import regex
@@ -81,8 +82,11 @@ def _without_half_row(found: Printed) -> Printed:
 
 def unreached_in(lines: Iterable[str]) -> dict[str, str]:
     """Return the endpoints that etcdctl could not ask, with the reason."""
-    failed = filter(None, (_UNREACHED.match(line.lstrip()) for line in lines))
-    return {match["endpoint"]: match["error"] for match in failed}
+    return {
+        match["endpoint"]: _LEARNER if _LEARNER in before else match["error"]  # its last retry
+        for before, line in pairwise(["", *lines])
+        if (match := _UNREACHED.match(line.lstrip()))
+    }
 
 
 def _with_learner(rows: tuple[Row, ...], lines: list[str]) -> Iterator[Row]:

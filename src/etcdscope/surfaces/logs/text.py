@@ -153,8 +153,7 @@ def _shortened(name: str) -> str:
 
 def _timeline(digest: LogDigest, zone: tzinfo | None) -> list[WrappedLine]:
     if not digest.episodes:
-        lines = sum(log.tally.lines for log in digest.logs)
-        unread = 0 < lines == digest.unknown.total()
+        unread = 0 < digest.unknown.total() == sum(log.tally.lines for log in digest.logs)
         says = "No line is known as one of etcd's." if unread else "No important events."
         return [] if digest.troubles else [line("", (says, "bold"))]
     won = {e.event.term for e in digest.episodes if e.event.kind == "raft-leader"}
