@@ -1,6 +1,7 @@
 """The commands of all entries and runbooks can work in every place, and keep the data."""
 
 import re
+from itertools import takewhile
 
 import pytest
 from tests.paste.advice import PLACES, advised, commands, lists
@@ -8,6 +9,7 @@ from tests.paste.advice import PLACES, advised, commands, lists
 from etcdscope.model.incident import Step
 from etcdscope.paste.place import fitted
 from etcdscope.reference import places, situations, steps
+from etcdscope.reference import steps as shared_steps
 from etcdscope.surfaces.explain.answers import answer_text
 
 IN_CONTAINERS = [name for name, place in places().items() if "$ alias " in place.etcdctl]
@@ -170,6 +172,18 @@ def test_a_snapshot_is_saved_before_a_member_is_replaced() -> None:
     saves = re.compile("@save-snapshot|snapshot save")
 
     assert [name for name, before in removing.items() if not saves.search(" ".join(before))] == []
+
+
+def test_a_snapshot_is_saved_before_history_or_a_voter_goes() -> None:
+    destroys = re.compile(r"etcdctl .*\b(?:compact|member remove) ")
+    without_data = re.compile(r"(?i)learner|NEW_MEMBER|unstarted|never (?:start|ran|run)")
+
+    def is_rash(texts: tuple[str, ...]) -> bool:
+        said = (f"{one.say} $ {one.run}" for one in shared_steps(texts))
+        before = takewhile(lambda one: not re.search("snapshot|backup", one), said)
+        return any(destroys.search(one) and not without_data.search(one) for one in before)
+
+    assert [name for name, texts in lists() if is_rash(texts)] == []
 
 
 def test_every_page_that_a_step_refers_to_exists() -> None:

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 from etcdscope.app.access import endpoints_of
 from etcdscope.app.auxiliary import count_keys, read_logs
 from etcdscope.app.direct import ScrapedOpener
-from etcdscope.app.runbooks import fit_to
 from etcdscope.app.scraped import open_poller, settings_of
 from etcdscope.app.settings import Assignment, Settings
 from etcdscope.app.storage import (
@@ -40,6 +39,7 @@ from etcdscope.fleet import (
 )
 from etcdscope.model.incident import Event
 from etcdscope.model.reading import Observation
+from etcdscope.paste.runbooks import fit_to
 from etcdscope.store.keyspace_counts import KeyspaceCounts
 from etcdscope.store.locations import EtcdLocations
 

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
 from etcdscope.app.auxiliary import backups_of, stopped_logs
-from etcdscope.app.runbooks import fit_to
 from etcdscope.app.settings import Settings
 from etcdscope.detect.advertised import urls_to_probe
 from etcdscope.detect.catalog import DETECTORS
@@ -22,6 +21,7 @@ from etcdscope.model.protocols import Clock, LoopClock, Source
 from etcdscope.model.reading import Observation
 from etcdscope.model.signal import PLACE
 from etcdscope.model.window import Window
+from etcdscope.paste.runbooks import fit_to
 from etcdscope.sources.certificates import CertificatesSource
 from etcdscope.sources.hashes import HashesSource, hash_targets
 from etcdscope.sources.host import HostSource

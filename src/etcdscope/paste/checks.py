@@ -7,9 +7,10 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from etcdscope.etcd.logs.messages import recognise
-from etcdscope.model.formatting import count, listed, size
+from etcdscope.model.formatting import count, listed, share, size
 from etcdscope.model.logs import ENDING, SERIOUS
 from etcdscope.model.regex import regex
+from etcdscope.model.version import DEFAULT_QUOTA
 from etcdscope.paste import measures, peers, settings, speakers, starts
 from etcdscope.paste.evidence import PastedText
 from etcdscope.reference import flags
@@ -18,6 +19,8 @@ Check = Callable[[PastedText], Mapping[str, str] | None]
 
 # More of the file than this in use: defragmenting gives nothing back.
 _LIVE: Final = 0.8
+_NEAR, _OVERSHOOT = 0.9, 1.02  # of the quota
+_SNAPSHOT_DONE: Final = regex(r"sent merged snapshot|applied snapshot|finished applying incoming")
 _K3S_SPACE: Final = regex(r"datastore using (\d+) of (\d{1,19}) bytes")
 _IN_USE: Final = regex(r"current-db-size-in-use-bytes=(\d{1,19})")
 _SIZE: Final = regex(r"current-db-size-bytes=(\d{1,19})")
@@ -68,6 +71,28 @@ def _live_data(evidence: PastedText) -> Mapping[str, str] | None:
     if not used or used[-1] < _LIVE * reached:
         return None
     return {"used": size(used[-1]), "quota": size(quota[-1])} if quota else {}
+
+
+def _logged_nearly_full(evidence: PastedText) -> Mapping[str, str] | None:
+    """Agree if the last size is close to the quota. A far larger one shows that it was raised."""
+    sizes, quotas = (
+        [int(found) for line in evidence.lines for found in pattern.findall(line.whole)]
+        for pattern in (_SIZE, _QUOTA)
+    )
+    newest = _SIZE.findall(" ".join(line.whole for line in evidence.newest(_SIZE)))
+    last, quota = [0, *sizes, *map(int, newest)][-1], [0, *quotas][-1]
+    if quota:
+        return {"share": share(last, quota), "quota": size(quota)} if last > _NEAR * quota else None
+    near = last > _NEAR * DEFAULT_QUOTA and max([last, *sizes]) < _OVERSHOOT * DEFAULT_QUOTA
+    return {"default": "2 GiB"} if near else None
+
+
+def _many_snapshots(evidence: PastedText) -> Mapping[str, str] | None:
+    """Agree if there were more than the members of a cluster need to join, in short order."""
+    done = [line for line in evidence.lines if _SNAPSHOT_DONE.match(line.whole)]
+    times = max(map(evidence.count, done), default=0)
+    often = times >= 2 * _MANY and evidence.age(done[0]) < times * _RARE
+    return {"times": count(times)} if often else None
 
 
 def _silent_restarts(evidence: PastedText) -> Mapping[str, str] | None:
@@ -200,6 +225,8 @@ CHECKS: Final[Mapping[str, Check]] = {
     "free-pages": measures.free_pages,
     "k3s-or-rke2": _k3s_or_rke2,
     "live-data": _live_data,
+    "logged-nearly-full": _logged_nearly_full,
+    "many-snapshots": _many_snapshots,
     "misspelt-flag": _misspelt_flag,
     "name-of-another-endpoint": _name_of_another_endpoint,
     "nearly-full": measures.nearly_full,

@@ -28,7 +28,7 @@ def answer_text(text: str, runs_in: str = "", host: Path | None = None) -> Manua
         text, runs_in = name, runs_in or place
     is_log = "\n" in text or '"level":' in text  # JSON has few spaces, however long it is
     page = explain(text) if not is_log and len(text.split()) <= _FEW_WORDS else None
-    if page and page.kind == "cause":  # its runbook is fitted in its incidents only
+    if page and page.kind == "cause" and not runs_in:
         return page
     otherwise = _place_of(host)
     if page and not (page.kind == TROUBLE and (runs_in or otherwise)):

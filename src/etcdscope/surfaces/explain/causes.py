@@ -16,6 +16,7 @@ from etcdscope.model.formatting import count
 from etcdscope.model.incident import Step
 from etcdscope.model.regex import regex
 from etcdscope.model.signal import Signal
+from etcdscope.paste.runbooks import fit_to
 from etcdscope.surfaces.explain.page import ManualPage
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, line
 
@@ -144,10 +145,16 @@ class _Blanks(dict[str, str]):
         return key.upper()
 
 
-def runbook(known: Detector) -> tuple[Step, ...]:
+def runbook(known: Detector, place: str = "") -> tuple[Step, ...]:
     """Return the runbook with placeholders in capitals, such as MEMBER."""
     blanks = _Blanks()
-    return tuple(Step(s.say.format_map(blanks), s.run.format_map(blanks)) for s in known.runbook)
+    steps = fit_to(place, known.runbook) if place else known.runbook
+    return tuple(Step(s.say.format_map(blanks), s.run.format_map(blanks)) for s in steps)
+
+
+def runbook_in(place: str, cause: str) -> tuple[Step, ...]:
+    """Return a cause's runbook with the commands of a place."""
+    return next(runbook(known, place) for known in DETECTORS if known.id == cause)
 
 
 def first_steps(causes: Iterable[str]) -> tuple[Step, ...]:

@@ -32,8 +32,13 @@ def place_of_host(root: Path) -> str:
 
 
 def placed(page: ManualPage, name: str) -> ManualPage:
-    """Return the page for that place. A cause's runbook is fitted in its incidents only."""
+    """Return the page for that place."""
     commands = "\n".join(one.run for one in page.runbook)
+    if page.kind == "cause" and name:
+        from etcdscope.surfaces.explain.causes import runbook_in
+
+        facts = {**page.facts, RUNS_IN: places()[name].means}
+        return replace(page, runbook=runbook_in(name, page.name), facts=facts)
     if RUNS_IN in page.facts or page.kind == "cause" or not commands.strip():
         return page
     if not name:

@@ -39,8 +39,8 @@ def fit_to(place: str, steps: tuple[Step, ...]) -> tuple[Step, ...]:
 
 def _fitted(name: str, steps: tuple[Step, ...]) -> tuple[Step, ...]:
     # Only an incident needs these texts: `check` of a healthy cluster is faster without.
-    from etcdscope.paste.place import fitted
-    from etcdscope.reference import places
+    from etcdscope.paste.place import fitted  # noqa: PLC0415
+    from etcdscope.reference import places  # noqa: PLC0415
 
     place = places().get(name)
     done = fitted(_with_own_repairs(steps, place.replaces if place else {}), place)
@@ -82,7 +82,7 @@ def _rejoin(
 
 
 def _shared(names: Sequence[str], own: Mapping[str, "OwnSteps"]) -> Iterator[Step]:
-    from etcdscope.reference import steps
+    from etcdscope.reference import steps  # noqa: PLC0415
 
     return map(_escaped, steps(names, own))
 

@@ -6,13 +6,13 @@ from collections import defaultdict
 import pytest
 from tests.detect.windows import Signals, window
 
-from etcdscope.app.runbooks import fit_to
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.facts.place import place
 from etcdscope.model.kubernetes import ETCD, Node, Nodes, StaticPod
 from etcdscope.model.place import KUBEADM, place_by_node
 from etcdscope.model.signal import PLACE
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBE_PODS, KUBERNETES
+from etcdscope.paste.runbooks import fit_to
 from etcdscope.reference import places
 
 MANAGED_BY_OTHERS = [name for name in places() if name not in ("systemd", "external")]
