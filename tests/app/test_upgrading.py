@@ -26,7 +26,10 @@ def test_a_packed_backup_still_counts(tmp_path: Path) -> None:
     (packed := tmp_path / "etcd.zip").write_bytes(b"PK" * 9000)
     facts = replace(READY, backup=replace(BACKUP, path=str(packed)))
 
-    assert with_backup_read(facts) == facts
+    read = with_backup_read(facts)
+
+    assert read.backup == facts.backup
+    assert "may be from another cluster" in read.unread[0]
 
 
 # A word of the command line, and some words of the steps that install a release there.

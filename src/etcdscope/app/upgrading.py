@@ -226,7 +226,7 @@ def _with_files(facts: UpgradeFacts, files: Sequence[StoredFiles]) -> UpgradeFac
         facts,
         stored=tuple(one for read in files for one in read.members),
         v2_data=tuple(one for read in files for one in read.v2),
-        unread=tuple(note for read in files for note in read.notes),
+        unread=(*facts.unread, *(note for read in files for note in read.notes)),
     )
 
 
@@ -238,8 +238,9 @@ def with_backup_read(
         return facts
     try:
         theirs = read(Path(facts.backup.path)).learners
-    except (FileError, OSError):  # it may be compressed
-        return facts
+    except (FileError, OSError):
+        note = f"{facts.backup.path} may be from another cluster; if it is packed, unpack it first"
+        return replace(facts, unread=(*facts.unread, note))
     if not theirs or any(member.id in theirs for member in facts.verdict.members):
         return facts
     why = "is from another cluster: it has none of these members"

@@ -53,7 +53,7 @@ _RUNS_AFTER: Final = (
     "If the member that crashed runs again and is healthy, change nothing, and stop here.",
 )
 _MOST_FAIL: Final = (
-    " Several members fail: if they are half or more, the quorum is lost.",
+    " If half or more of the members fail, the quorum is lost.",
     (
         "If half or more of the members fail, remove none, and keep the data of each. Follow the"
         " steps for a cluster without a healthy majority."

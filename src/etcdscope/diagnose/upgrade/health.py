@@ -89,7 +89,7 @@ def unanswered(facts: UpgradeFacts) -> Iterator[Check]:
         yield Check(
             "version-unknown",
             Level.UNKNOWN,
-            "No member has told its version",
+            "No member reports its version",
             ("with authentication on, etcd may give its status only to root",),
             (Step("Run this again with --user root, or with a certificate whose CN is root."),),
         )
