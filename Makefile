@@ -162,7 +162,7 @@ UPGRADE ?=
 .PHONY: pins
 pins: $(VENV)/dev ## compile pyproject.toml into requirements*.txt (UPGRADE=--upgrade takes newer ones)
 	$(PIP) uv
-	$(COMPILE) $(UPGRADE) pyproject.toml --group dev --output-file requirements-dev.txt
+	$(COMPILE) $(UPGRADE) pyproject.toml --all-extras --group dev --output-file requirements-dev.txt
 	$(COMPILE) $(UPGRADE) pyproject.toml --constraint requirements-dev.txt --output-file requirements.txt
 	$(COMPILE) $(UPGRADE) --group build --constraint requirements-dev.txt --output-file requirements-build.txt
 	$(COMPILE) $(UPGRADE) --group fuzz --output-file requirements-fuzz.txt
