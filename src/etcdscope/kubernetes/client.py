@@ -13,9 +13,9 @@ from etcdscope.kubernetes.bodies import body_of, new_session, pieces
 from etcdscope.kubernetes.errors import KubernetesError, of_library, of_status
 from etcdscope.kubernetes.identity import Identity
 from etcdscope.kubernetes.kubeconfig import Credentials
-from etcdscope.kubernetes.proxies import proxy_for
 from etcdscope.model.addresses import split_url
 from etcdscope.model.reading import Failure
+from etcdscope.net.proxies import proxy_for
 
 if TYPE_CHECKING:
     import aiohttp

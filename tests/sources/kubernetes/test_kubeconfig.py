@@ -26,7 +26,6 @@ from etcdscope.kubernetes.kubeconfig import (
     credentials,
     of_files,
 )
-from etcdscope.kubernetes.proxies import proxy_for
 
 PEM = base64.b64encode(b"-----BEGIN CERTIFICATE-----\n").decode()
 
@@ -253,21 +252,6 @@ async def _pipe(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
         while data := await reader.read(1 << 16):
             writer.write(data)
     writer.close()
-
-
-@pytest.mark.parametrize(
-    ("url", "without", "proxy"),
-    [
-        pytest.param("https://k.example.com:6443", "", "http://p:3128", id="any other host"),
-        pytest.param("https://k.example.com:6443", "a,.example.com", "", id="a domain"),
-        pytest.param("https://10.0.3.4:6443", "10.0.0.0/16", "", id="a network"),
-        pytest.param("https://10.1.3.4:6443", "10.0.0.0/16", "http://p:3128", id="another network"),
-        pytest.param("https://127.0.0.1:6443", "", "", id="this machine"),
-        pytest.param("http://k.example.com", "", "", id="another scheme"),
-    ],
-)
-def test_proxies_are_those_of_the_environment(url: str, without: str, proxy: str) -> None:
-    assert proxy_for(url, {"HTTPS_PROXY": "p:3128", "NO_PROXY": without}) == proxy
 
 
 @pytest.mark.system

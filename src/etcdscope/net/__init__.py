@@ -1,0 +1,1 @@
+"""What the HTTP clients of Kubernetes, Prometheus and the receivers share."""
