@@ -1,0 +1,285 @@
+"""Typed remedies: the state of a cluster, the actions that change it, and plans of actions.
+
+A procedure in ``runbooks`` is a pure function from a state to a plan, which is then printed or
+executed. Any fact may be unknown, as in pasted text: None, or "" for text. An unknown value is
+printed as a placeholder, and blocks execution.
+"""
+
+from enum import Enum
+from typing import ClassVar, Final
+
+from msgspec import Struct
+
+from etcdscope.model.cluster import Alarm
+
+NOSPACE: Final = "NOSPACE"
+CORRUPT: Final = "CORRUPT"
+
+
+class MemberFacts(Struct, frozen=True, kw_only=True):
+    """What is known about one member. ``MemberFacts()`` is a member of which nothing is known."""
+
+    id: str = ""  # hex
+    name: str = ""
+    endpoint: str = ""  # client URL
+    peer_url: str = ""
+    node: str = ""  # in Kubernetes
+    data_dir: str = ""
+    version: str = ""
+    is_learner: bool = False
+    started: bool | None = None  # False: added, but it has never joined
+    up: bool | None = None  # it answers
+    caught_up: bool | None = None  # it follows the leader, and has applied what is committed
+    problem: str = ""  # why it is not up or not caught up, or why that is unknown
+    defragmenting: bool | None = None
+    sending_snapshot: bool | None = None
+    slow_disk: bool | None = None
+    term: int | None = None
+    raft_index: int | None = None
+    db_bytes: int | None = None
+    db_in_use_bytes: int | None = None
+    quota_bytes: int | None = None
+    disk_free_bytes: int | None = None
+    fsync_seconds: float | None = None
+
+    @property
+    def label(self) -> str:
+        return self.name or self.id or self.endpoint or "the member"
+
+    @property
+    def healthy(self) -> bool | None:
+        """Return whether the member is up, caught up and not blocked."""
+        if False in (self.started, self.up, self.caught_up) or self.defragmenting:
+            return False
+        return True if self.up and self.caught_up else None
+
+    @property
+    def free_bytes(self) -> int | None:
+        """Return the size of the free pages in its database file."""
+        if self.db_bytes is None or self.db_in_use_bytes is None:
+            return None
+        return max(self.db_bytes - self.db_in_use_bytes, 0)
+
+
+class ClusterState(Struct, frozen=True, kw_only=True):
+    """What is known about a cluster. ``ClusterState()`` is a cluster of which nothing is known."""
+
+    id: str = ""
+    members: tuple[MemberFacts, ...] = ()
+    complete: bool = False  # there are no other members than these
+    leader_id: str | None = None  # "": there is no leader
+    alarms: tuple[Alarm, ...] | None = None
+    revision: int | None = None
+    compacted_revision: int | None = None
+    old_revision: int | None = None  # of several minutes ago, so that no client needs older ones
+    kubernetes: bool | None = None  # it stores the objects of a Kubernetes cluster
+
+    @property
+    def voters(self) -> tuple[MemberFacts, ...]:
+        return tuple(member for member in self.members if not member.is_learner)
+
+    @property
+    def single(self) -> bool | None:
+        """Return whether the cluster has only one voter."""
+        if len(self.voters) > 1:
+            return False
+        return True if self.complete else None
+
+    @property
+    def leader(self) -> MemberFacts | None:
+        return self.member(self.leader_id or "")
+
+    def member(self, member_id: str) -> MemberFacts | None:
+        return next((m for m in self.members if member_id and m.id == member_id), None)
+
+    def has_alarm(self, kind: str) -> bool | None:
+        return None if self.alarms is None else any(alarm.kind == kind for alarm in self.alarms)
+
+
+class Precondition(Enum):
+    """What must hold before an action; ``runbooks.preconditions`` evaluates it.
+
+    The values read behind "Only if". "The member" is the one that the action names.
+    """
+
+    QUORUM = "the cluster has a leader and a healthy quorum"
+    QUORUM_LOST = "a majority of the voters is lost for good"
+    ALL_VOTERS_HEALTHY = "all voters are up and caught up"
+    QUORUM_WITHOUT_MEMBER = "the other voters are healthy and form a quorum"
+    QUORUM_AFTER_REMOVAL = "the cluster has a quorum, and keeps it without this member"
+    MEMBER_HEALTHY = "the member is up and caught up"
+    MEMBER_IS_VOTER = "the member is a voter"
+    MEMBER_IS_LEARNER = "the member is a learner"
+    NO_CORRUPT_ALARM = "no CORRUPT alarm is active"
+    SAFE_TO_DEFRAGMENT = "the member's version and disk allow a defragmentation"
+    BELOW_QUOTA = "every database is below its quota"
+
+
+class Compact(Struct, frozen=True):
+    """Discard the history before a revision, and wait until its pages are free.
+
+    Without a revision: the current one, less ``keep_revisions``.
+    """
+
+    revision: int | None = None
+    keep_revisions: int = 0
+    why: str = ""
+
+    requires: ClassVar = (Precondition.QUORUM, Precondition.NO_CORRUPT_ALARM)
+    ensures: ClassVar = "older revisions are discarded"
+    destroys_data: ClassVar = True  # the history; the current value of every key stays
+
+
+class Defragment(Struct, frozen=True):
+    """Rewrite a member's database file. Without a member: each voter in turn, the leader last."""
+
+    member: MemberFacts | None = None
+    why: str = ""
+
+    requires: ClassVar = (
+        Precondition.NO_CORRUPT_ALARM,
+        Precondition.ALL_VOTERS_HEALTHY,
+        Precondition.QUORUM,
+        Precondition.SAFE_TO_DEFRAGMENT,
+    )
+    ensures: ClassVar = "the free pages are released and the member has caught up"
+    destroys_data: ClassVar = False
+
+
+class Disarm(Struct, frozen=True):
+    """Clear the NOSPACE alarms and no others. ``etcdctl alarm disarm`` also clears CORRUPT."""
+
+    why: str = ""
+
+    requires: ClassVar = (
+        Precondition.QUORUM,
+        Precondition.NO_CORRUPT_ALARM,
+        Precondition.BELOW_QUOTA,
+    )
+    ensures: ClassVar = "no NOSPACE alarm is active"
+    destroys_data: ClassVar = False
+
+
+class MoveLeader(Struct, frozen=True):
+    """Transfer leadership to ``member``. The request must go to ``leader``."""
+
+    member: MemberFacts = MemberFacts()
+    leader: MemberFacts = MemberFacts()
+    why: str = ""
+
+    requires: ClassVar = (
+        Precondition.MEMBER_IS_VOTER,
+        Precondition.MEMBER_HEALTHY,
+        Precondition.QUORUM,
+        Precondition.NO_CORRUPT_ALARM,
+    )
+    ensures: ClassVar = "the member is the leader"
+    destroys_data: ClassVar = False
+
+
+class SaveSnapshot(Struct, frozen=True):
+    """Save a member's database to a file. Without a path: a new file, named after the time."""
+
+    member: MemberFacts = MemberFacts()
+    path: str = ""
+    why: str = ""
+
+    requires: ClassVar = (Precondition.MEMBER_HEALTHY,)
+    ensures: ClassVar = "the file holds a complete snapshot"
+    destroys_data: ClassVar = False
+
+
+class RemoveMember(Struct, frozen=True):
+    """Remove a member from the member list. Its files stay, but cannot join again."""
+
+    member: MemberFacts = MemberFacts()
+    why: str = ""
+
+    requires: ClassVar = (Precondition.QUORUM_AFTER_REMOVAL,)
+    ensures: ClassVar = "the member is no longer listed"
+    destroys_data: ClassVar = False
+
+
+class AddLearner(Struct, frozen=True):
+    """Add a member without a vote, which leaves the quorum as it is."""
+
+    member: MemberFacts = MemberFacts()
+    why: str = ""
+
+    requires: ClassVar = (Precondition.ALL_VOTERS_HEALTHY,)
+    ensures: ClassVar = "the member is listed as a learner"
+    destroys_data: ClassVar = False
+
+
+class Promote(Struct, frozen=True):
+    """Make a learner a voter."""
+
+    member: MemberFacts = MemberFacts()
+    why: str = ""
+
+    requires: ClassVar = (
+        Precondition.MEMBER_IS_LEARNER,
+        Precondition.MEMBER_HEALTHY,
+        Precondition.QUORUM,
+        Precondition.NO_CORRUPT_ALARM,
+    )
+    ensures: ClassVar = "the member is a voter"
+    destroys_data: ClassVar = False
+
+
+class HostEffect(Enum):
+    """What manual work does to a member, so that a plan can be checked without reading its text."""
+
+    STOPS = "stops"
+    STARTS = "starts"
+    KEEPS_COPY = "keeps a copy of its files"
+    EMPTIES = "empties its data directory"
+    NEW_CLUSTER = "makes it part of a new cluster"
+
+
+class Manual(Struct, frozen=True):
+    """Work on a host, or a decision. It is printed and never executed.
+
+    ``effects`` apply in order to ``member``; without one, to every member.
+    """
+
+    say: str
+    run: str = ""
+    member: MemberFacts | None = None
+    effects: tuple[HostEffect, ...] = ()
+    requires: tuple[Precondition, ...] = ()
+    ensures: str = ""
+    destroys_data: bool = False
+
+
+# ``why`` of an action is empty, or whole sentences that are printed behind it.
+Action = (
+    Compact
+    | Defragment
+    | Disarm
+    | MoveLeader
+    | SaveSnapshot
+    | RemoveMember
+    | AddLearner
+    | Promote
+    | Manual
+)
+
+
+class Plan(Struct, frozen=True):
+    """Actions in order. Without actions and without a refusal, there is nothing to do.
+
+    ``refusal``: why known facts forbid the procedure; then any actions are manual advice.
+    ``warnings``: to read before the first action. ``notes``: what was left out, and why.
+    All three are whole sentences.
+    """
+
+    actions: tuple[Action, ...] = ()
+    refusal: str = ""
+    warnings: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
+
+
+def member_of(action: Action) -> MemberFacts | None:
+    """Return the member that an action names."""
+    return None if isinstance(action, Compact | Disarm) else action.member
