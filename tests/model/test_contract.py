@@ -84,7 +84,7 @@ VERDICT = Verdict(
 BLIND_SPOT = BlindSpot("metrics", Subject.member("a1"), "refused", hides=("wal-fsync-slow",))
 
 
-def event(kind: EventKind = EventKind.OPENED, **about: Any) -> Event:  # noqa: ANN401
+def event(kind: EventKind = EventKind.OPENED, **about: Any) -> Event:
     return Event(kind, AT, "10e5e39849dab251", **about)
 
 
