@@ -13,7 +13,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check
 # What `make test` runs for real; etcdscope_lab.programs finds or downloads it.
-PROGRAMS := etcd@3.4 etcd@3.5 etcd@3.5.1 etcdctl@3.4 etcdctl@3.5 prometheus@3.5 promtool@3.5 alertmanager@0.33 kubectl@1.36
+PROGRAMS := etcd@3.4 etcd@3.5 etcd@3.5.16 etcdctl@3.4 etcdctl@3.5 prometheus@3.5 promtool@3.5 alertmanager@0.33 kubectl@1.36
 # Unit tests go to whichever lane is free. System tests mostly wait, so that three lanes share two
 # cores; a file, with its cluster, stays in one. What a busy machine spoils is tried again, and
 # the summary says so (R). A system test has its third try alone, on a new cluster.

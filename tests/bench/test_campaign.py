@@ -26,7 +26,7 @@ async def works(_: Lab) -> Trial:
     return TRIAL
 
 
-def job(take: Any = works, seconds: float = 10.0) -> Job:  # noqa: ANN401
+def job(take: Any = works, seconds: float = 10.0) -> Job:
     return Job("leader-killed", "fault", 1, "three", seconds, take)
 
 

@@ -1,40 +1,20 @@
-"""What `deploy/` becomes: Kubernetes' objects, made by the real kubectl and Helm's own engine."""
+"""What `deploy/` becomes: Kubernetes' objects, made by the real kubectl and helm."""
 
 import json
 import os
 import subprocess
-import sys
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
 import yaml
 
-from etcdscope_lab.programs import Wheel, cache_folder, find
+from etcdscope_lab.programs import find
 
 ROOT = Path(__file__).parents[2]
 DEPLOY = ROOT / "deploy"
 KUSTOMIZE = DEPLOY / "kustomize"
 CHART = DEPLOY / "helm" / "etcdscope"
-# Helm 4.2.3 as a library: there is no Debian package of helm.
-HELM = (
-    "helm-python-sdk",
-    "0.2.2",
-    "28cc13abaf134c3a7e37f070c939be8d9cdc9825c3c8b8b2d35161073bcd4578",
-)
-_RENDER = """
-import json, sys
-import helm_python as helm
-asked = json.load(sys.stdin)
-try:
-    with helm.Chart.load(asked["chart"]) as chart:
-        chart.validate_schema(asked["values"])
-        said = chart.render(asked["values"], name=asked["name"], namespace=asked["namespace"])
-    lint = helm.lint(asked["chart"], asked["values"], strict=True)
-    json.dump({"files": said, "lint": lint, "helm": helm.helm_sdk_version()}, sys.stdout)
-except helm.HelmError as error:
-    json.dump({"error": str(error)}, sys.stdout)
-"""
 
 Object = dict[str, Any]
 
@@ -75,37 +55,44 @@ def kustomized(folder: Path) -> list[Object]:
     return read(kubectl("kustomize", folder))
 
 
-def chart(values: Mapping[str, Any], name: str = "etcdscope", namespace: str = "watch") -> "Chart":
-    """Return the chart as Helm renders it. Errors: Refused."""
-    asked = {"chart": str(CHART), "values": values, "name": name, "namespace": namespace}
-    place = Wheel(cache_folder(), *HELM).unpacked(lambda _: None)
-    done = subprocess.run(
-        [sys.executable, "-c", _RENDER],
-        input=json.dumps(asked),
+def helm(*words, values=None):
+    return subprocess.run(
+        [find("helm", "4").path, *words, *(() if values is None else ("--values", "-"))],
+        input=json.dumps(values),
         capture_output=True,
         text=True,
         timeout=60,
-        env={"PYTHONPATH": str(place), "PATH": os.environ["PATH"], "HOME": "/nonexistent"},
-        check=True,
+        env={"PATH": os.environ["PATH"], "HOME": "/nonexistent"},
+        check=False,
     )
-    return Chart(json.loads(done.stdout))
+
+
+def chart(values: Mapping[str, Any], name: str = "etcdscope", namespace: str = "watch") -> "Chart":
+    """Return the chart as Helm renders it. Errors: Refused."""
+    dry_run = ("--dry-run=client", "--output=json", f"--namespace={namespace}")
+    done = helm("install", name, CHART, *dry_run, values=values)
+    if done.returncode:
+        raise Refused(done.stderr)
+    return Chart(json.loads(done.stdout), values)
 
 
 class Chart:
-    """A rendered chart. ``complaints``: what `helm lint --strict` has to say above a hint."""
+    """A rendered chart."""
 
-    def __init__(self, said: dict[str, Any]) -> None:
-        if "error" in said:
-            raise Refused(said["error"])
-        self.helm: str = said["helm"]
-        self.notes = next(text for file, text in said["files"].items() if "NOTES" in file)
-        self.objects = [
-            one
-            for file, text in sorted(said["files"].items())
-            if file.endswith(".yaml")
-            for one in read(text)
-        ]
-        self.complaints = [one for one in said["lint"]["messages"] if one["severity"] > 1]
+    def __init__(self, release, values):
+        self.values = values
+        self.notes = release["info"]["notes"]
+        self.objects = read(release["manifest"])
+
+    @property
+    def helm(self):
+        return helm("version", "--short").stdout
+
+    @property
+    def complaints(self):
+        """What `helm lint --strict` prints if it fails."""
+        done = helm("lint", "--strict", CHART, values=self.values)
+        return (done.stdout + done.stderr).splitlines() if done.returncode else []
 
 
 def only(objects: Iterable[Object], kind: str) -> Object:

@@ -14,7 +14,7 @@ RECORDED = Path(__file__).parent.parent / "recorded" / "grpc"
 VERSIONS = ["3.4.23", "3.5.30", "3.6.14", "3.7.1"]
 
 
-def recorded(version: str, name: str) -> Any:  # noqa: ANN401  # JSON
+def recorded(version: str, name: str) -> Any:  # JSON
     return json.loads((RECORDED / version / f"{name}.json").read_text())
 
 

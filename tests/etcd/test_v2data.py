@@ -18,7 +18,7 @@ NOBODY: Folders = {
 }
 
 
-def built(name: str, **fields: Any) -> bytes:  # noqa: ANN401
+def built(name: str, **fields: Any) -> bytes:
     return bytes(v2data._classes()[name](**fields).SerializeToString())
 
 

@@ -442,7 +442,7 @@ class _Posted:
         return HttpAnswer(200, {}, self._body, 0.002)
 
 
-def _called(found: Any) -> None:  # noqa: ANN401 - made at run time
+def _called(found: Any) -> None:
     if hasattr(found, "raftTerm"):
         client = FakeClient(answers.status(found))
         taken(done(StatusSource(lambda _: client).read(ENDPOINT, NOW)))

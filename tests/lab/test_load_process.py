@@ -11,7 +11,7 @@ from etcdscope_lab.load_process import RequestSender, _answer, _revision
 from etcdscope_lab.spec import LoadShape, LoadSpec
 
 
-def load(**changes: Any) -> RequestSender:  # noqa: ANN401
+def load(**changes: Any) -> RequestSender:
     where = {"endpoints": ["http://127.0.0.1:2379"], "resources": ["/registry/pods/"]}
     return RequestSender({**asdict(LoadSpec(**changes)), **where})
 

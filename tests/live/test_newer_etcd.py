@@ -15,7 +15,7 @@ pytestmark = pytest.mark.etcd
 
 def etcd(series: str) -> str:
     """Return the program's path; skip the test where there is none: no package carries them."""
-    finder = programs.finder(programs.cache_folder(), series)
+    finder = programs.finder(programs.cache_folder())
     found = (origin.get(programs.RECIPES["etcd"], series, print) for origin in finder.local)
     if program := next(filter(None, found), None):
         return str(program.path)

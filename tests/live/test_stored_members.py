@@ -1,7 +1,7 @@
 """The member list in a real database file: `upgrade` names what etcd 3.6 would take from it.
 
 Both mistakes are those of old releases: `etcdctl snapshot restore` 3.4 keeps the members of before
-(a cluster upgraded to 3.6 calls them back), and 3.5.1 does not write there that a learner was
+(a cluster upgraded to 3.6 calls them back), and 3.5.16 does not write there that a learner was
 promoted (3.6 finds too many learners).
 """
 
@@ -29,7 +29,7 @@ async def lab() -> AsyncIterator[Lab]:
     async with Lab.start(LabSpec(members=1, version="3.4", network="loopback")) as one:
         await one.fault("restore", writes=1)
         await one.ready()
-        await one.restart_member("m1", version="3.5.1")
+        await one.restart_member("m1", version="3.5.16")
         learner = await one.add_member(learner=True)
         await promote(one, learner.member_id)
         yield one

@@ -108,7 +108,7 @@ class Pages:
         *,
         size: tuple[int, int] = DESKTOP,
         theme: Theme = "light",
-        **context: Any,  # noqa: ANN401  # playwright's own options
+        **context: Any,  # playwright's own options
     ) -> AsyncIterator[OpenPage]:
         """Open the page; what its console complained of fails the test at the end."""
         viewport = {"width": size[0], "height": size[1]}

@@ -31,7 +31,7 @@ class FakeAgent:
     numbers: int = 0
     listeners: dict[asyncio.Queue[bytes | None], str] = field(default_factory=dict)
 
-    def publish(self, name: str, data: Any, key: str = "") -> None:  # noqa: ANN401  # any JSON
+    def publish(self, name: str, data: Any, key: str = "") -> None:  # any JSON
         """Send an event to all who listen to all, or to that cluster."""
         self.numbers += 1
         wire = f"event: {name}\nid: {self.numbers}\ndata: {json.dumps(data)}\n\n".encode()

@@ -108,7 +108,7 @@ class FakeReceiver:
 
 
 @asynccontextmanager
-async def receiving(**how: Any) -> AsyncIterator[FakeReceiver]:  # noqa: ANN401
+async def receiving(**how: Any) -> AsyncIterator[FakeReceiver]:
     """Run a receiver on a free port of loopback."""
     receiver = FakeReceiver(**how)
     app = web.Application()
@@ -159,7 +159,7 @@ INCIDENT = Incident(
 )
 
 
-def incident(number: int = 0, **changes: Any) -> Incident:  # noqa: ANN401
+def incident(number: int = 0, **changes: Any) -> Incident:
     """Return the incident, or another of that number about another member."""
     other: dict[str, Any] = (
         {"id": f"i{number}", "subject": Subject.member(f"{number:x}")} if number else {}

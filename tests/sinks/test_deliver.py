@@ -12,7 +12,7 @@ from etcdscope.sinks.http import BusyError, RefusedError
 from etcdscope.sinks.queue import Queue
 
 
-def make(sink: FakeSink, waiting: int = 0, **options: Any) -> Delivery:  # noqa: ANN401
+def make(sink: FakeSink, waiting: int = 0, **options: Any) -> Delivery:
     clock = FakeClock()
     queue = Queue(clock)
     for number in range(waiting):

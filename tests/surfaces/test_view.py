@@ -35,7 +35,7 @@ from etcdscope.surfaces.view.shapes import LimitObject
 WELL, _ = watched(30)
 
 
-def presenter(state: State = WELL, **more: Any) -> ClusterPresenter:  # noqa: ANN401 - any field of Watched
+def presenter(state: State = WELL, **more: Any) -> ClusterPresenter:
     return ClusterPresenter(ClusterHandle("prod", lambda: state, **more))
 
 

@@ -17,7 +17,7 @@ PLAIN = StartOptions({"name": "m", "data-dir": "/var/lib/etcd"}, {}, "/usr/bin/e
 BACKUP = BackupSnapshot("/backup/etcd.db", states.AT - 600.0, 1_000_000, whole=True)
 
 
-def running(*versions: str, **more: Any) -> Verdict:  # noqa: ANN401
+def running(*versions: str, **more: Any) -> Verdict:
     """Return a healthy cluster; one version is that of all members."""
     known = versions if len(versions) == 3 else versions * 3
     members = states.healthy().members
@@ -25,7 +25,7 @@ def running(*versions: str, **more: Any) -> Verdict:  # noqa: ANN401
     return replace(states.healthy(), version=min(known), members=seen, **more)
 
 
-def started(flags: Mapping[str, str], **more: Any) -> dict[str, StartOptions]:  # noqa: ANN401
+def started(flags: Mapping[str, str], **more: Any) -> dict[str, StartOptions]:
     """Return the options of all members, of which m1 has these flags."""
     own = replace(PLAIN, flags={**PLAIN.flags, **flags}, **more)
     return {M1: own, M2: PLAIN, M3: PLAIN}

@@ -33,7 +33,7 @@ LEARNER = replace(running("3.5.33"), members=(*OTHERS, replace(LAST, is_learner=
 SILENT = replace(running("3.5.33"), members=(*OTHERS, states.gone(LAST, "refused")))
 
 
-def judged(**changes: Any) -> UpgradeReport:  # noqa: ANN401
+def judged(**changes: Any) -> UpgradeReport:
     return judge(replace(READY, **changes))
 
 

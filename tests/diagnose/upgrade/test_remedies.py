@@ -14,7 +14,7 @@ ON_34 = {"verdict": running("3.4.23"), "release": TO_35}
 CORRUPT_CHECK = "experimental-initial-corrupt-check"
 
 
-def advice(**changes: Any) -> str:  # noqa: ANN401
+def advice(**changes: Any) -> str:
     """Return the reasons, steps and notes of a report as one text."""
     report = judged(**changes)
     steps = (*(step for check in report.checks for step in check.steps), *report.steps)

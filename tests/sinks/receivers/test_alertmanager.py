@@ -41,7 +41,7 @@ ALIVE = moment(AT + 240)
 class FakeAlertmanager:
     """A sink, its clock, and the alerts of the last request."""
 
-    def __init__(self, there: FakeReceiver, **settings: Any) -> None:  # noqa: ANN401
+    def __init__(self, there: FakeReceiver, **settings: Any) -> None:
         receiver = Receiver(there.url)
         self.server = there
         self.clock = FakeClock()
@@ -62,7 +62,7 @@ class FakeAlertmanager:
 
 
 @pytest.fixture
-async def alertmanager() -> Any:  # noqa: ANN401
+async def alertmanager() -> Any:
     async with receiving() as there:
         alertmanager = FakeAlertmanager(there)
         yield alertmanager

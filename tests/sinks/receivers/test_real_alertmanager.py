@@ -118,7 +118,7 @@ async def agent(url: str, path: Path | None = None) -> AsyncIterator[Outbox]:
         running.cancel()
 
 
-def now(publish: Callable[..., Any], *about: Any, **changes: Any) -> Any:  # noqa: ANN401
+def now(publish: Callable[..., Any], *about: Any, **changes: Any) -> Any:
     """Return an effect of this moment."""
     at = time.time()
     return publish(incident(*about, since=at - 2, **changes), at)

@@ -385,5 +385,5 @@ async def test_the_end_of_its_only_feed_is_its_own_and_says_why() -> None:
 class Headless(Top):
     """Without a terminal."""
 
-    async def run_async(self, **_: Any) -> None:  # noqa: ANN401
+    async def run_async(self, **_: Any) -> None:
         await super().run_async(headless=True, size=SMALL)
