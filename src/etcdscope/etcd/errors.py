@@ -1,5 +1,6 @@
 """The errors that the other rooms see."""
 
+from etcdscope.inputs.errors import SettingsError as SettingsError  # noqa: PLC0414
 from etcdscope.model.reading import Failure
 
 
@@ -27,7 +28,3 @@ class PasswordWithheldError(EtcdError):
         detail = f"etcdscope sends no password to {endpoint}: {why}."
         super().__init__(Failure.UNAUTHENTICATED, detail, code)
         self.why = why
-
-
-class SettingsError(Exception):
-    """A wrong setting, in one sentence: where, what, and what to use instead."""

@@ -1,0 +1,224 @@
+"""Unpacks gzip, bzip2, xz, zstd, zip and tar as a stream. The content decides, not the name."""
+
+# ruff: noqa: PLC0415 - a plain file must not pay for importing the decompressors
+
+from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import closing, contextmanager
+from functools import partial
+from io import BufferedIOBase, BufferedReader, RawIOBase
+from itertools import chain
+from os import PathLike, fspath
+from typing import IO, TYPE_CHECKING, Final, TypeAlias
+
+from etcdscope.inputs.errors import FileContentError, UnsupportedPackingError
+from etcdscope.inputs.paths import expand_path
+
+if TYPE_CHECKING:
+    from _typeshed import WriteableBuffer
+
+# Chooses a file in an archive by its first bytes.
+Selector: TypeAlias = Callable[[bytes], bool]
+
+CHUNK_BYTES: Final = 2**18  # fits the cache of a CPU
+HEAD_BYTES: Final = 512  # one tar header
+# zstandard cannot limit the output of a call. This much input unpacks to at most 32 MiB.
+_ZSTD_INPUT_BYTES: Final = 1024
+_MAGIC: Final = {
+    b"\x1f\x8b": "gzip",
+    b"\xfd7zXZ\0": "xz",
+    b"\x28\xb5\x2f\xfd": "zstd",
+    b"\x50\x2a\x4d\x18": "zstd",  # pzstd begins with a skippable frame
+    b"PK\x03\x04": "zip",
+    b"PK\x05\x06": "zip",
+    b"\x04\x22\x4d\x18": "lz4",
+    b"7z\xbc\xaf\x27\x1c": "7z",
+    b"Rar!\x1a\x07": "rar",
+    b"age-encryption.org/": "age",
+    b"-----BEGIN AGE ENCRYPTED": "age",
+    b"-----BEGIN PGP MESSAGE": "gpg",
+    b"Salted__": "openssl",
+}
+_UNSUPPORTED: Final = {
+    "lz4": "it is packed with lz4; unpack it with `lz4 -d`",
+    "7z": "it is a 7z archive; unpack it with `7z x`",
+    "rar": "it is a rar archive; unpack it with `unrar x`",
+    "age": "it is encrypted; decrypt it with `age -d`",
+    "gpg": "it is encrypted; decrypt it with `gpg -d`",
+    "openssl": "it is encrypted; decrypt it with `openssl enc -d`",
+}
+
+
+def packing_of(head: bytes) -> str:
+    """Name the packing of a file from its first ``HEAD_BYTES``; empty for a plain file."""
+    if head[:3] == b"BZh" and head[4:10] in (b"1AY&SY", b"\x17rE8P\x90"):
+        return "bzip2"
+    if head[257:265] in (b"ustar\x0000", b"ustar  \0"):
+        return "tar"
+    return next((name for magic, name in _MAGIC.items() if head.startswith(magic)), "")
+
+
+@contextmanager
+def open_unpacked(
+    path: str | PathLike[str], select: Selector | None = None
+) -> Iterator[BufferedReader]:
+    """Open a plain or packed file for sequential reading. Errors: as ``unpacked_chunks``."""
+    with (
+        expand_path(path).open("rb") as file,
+        closing(unpacked_chunks(file, fspath(path), select)) as chunks,
+    ):
+        yield chunk_reader(chunks)
+
+
+def unpacked_chunks(
+    file: IO[bytes], name: str, select: Selector | None = None
+) -> Generator[bytes, None, None]:
+    """Yield the content of an open file or pipe, ``CHUNK_BYTES`` at a time.
+
+    Of an archive, this reads the first file that ``select`` accepts, or else its only file.
+    Errors: OSError; FileContentError if the packing is damaged or not supported.
+    """
+    head, content = _peek(_chunks(file))
+    packing = packing_of(head)
+    if not packing:
+        yield from content
+        return
+    if packing in _UNSUPPORTED:
+        raise UnsupportedPackingError(name, _UNSUPPORTED[packing])
+    with _reporting_damage(name, packing):
+        if packing == "zip":
+            yield from _from_zip(file, name, select)
+            return
+        if packing != "tar":
+            head, content = _peek(_chunks(_decompressed(chunk_reader(content), packing)))
+        yield from _from_tar(content, name, select) if packing_of(head) == "tar" else content
+
+
+def chunk_reader(chunks: Iterable[bytes]) -> BufferedReader:
+    """Return a file object that reads from the chunks."""
+    return BufferedReader(_ChunkStream(chunks))
+
+
+class _ChunkStream(RawIOBase):
+    def __init__(self, chunks: Iterable[bytes]) -> None:
+        self._chunks = filter(None, chunks)
+        self._rest = memoryview(b"")
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: "WriteableBuffer") -> int:
+        target = memoryview(buffer)
+        source = self._rest or memoryview(next(self._chunks, b""))
+        size = min(len(target), len(source))
+        target[:size], self._rest = source[:size], source[size:]
+        return size
+
+
+def _chunks(file: IO[bytes] | BufferedIOBase) -> Iterator[bytes]:
+    return iter(partial(file.read, CHUNK_BYTES), b"")
+
+
+def _peek(chunks: Iterator[bytes]) -> tuple[bytes, Iterator[bytes]]:
+    """Return the first chunk, and all chunks including the first."""
+    first = next(chunks, b"")
+    return first, chain([first] if first else [], chunks)
+
+
+@contextmanager
+def _reporting_damage(name: str, packing: str) -> Iterator[None]:
+    import zlib
+    from lzma import LZMAError
+    from tarfile import TarError
+    from zipfile import BadZipFile
+
+    try:
+        yield
+    except (OSError, EOFError, zlib.error, LZMAError, TarError, BadZipFile, UnicodeError) as error:
+        if isinstance(error, OSError) and error.errno:  # gzip and bz2 raise theirs without one
+            raise
+        raise FileContentError(name, f"its {packing} data is truncated or damaged") from None
+
+
+def _decompressed(file: BufferedReader, packing: str) -> BufferedIOBase:
+    import bz2
+    import gzip
+    import lzma
+
+    if packing == "gzip":
+        return gzip.GzipFile(fileobj=file, mode="rb")
+    if packing == "bzip2":
+        return bz2.BZ2File(file)
+    if packing == "xz":
+        return lzma.LZMAFile(file)
+    return chunk_reader(_from_zstd(file))
+
+
+def _from_zstd(file: BufferedReader) -> Iterator[bytes]:
+    """Unpack all frames. The library's stream reader would accept a truncated one."""
+    import zstandard
+
+    decompressor = zstandard.ZstdDecompressor()
+    frame, unused = decompressor.decompressobj(), b""
+    while data := unused or file.read(_ZSTD_INPUT_BYTES):
+        if frame.eof:
+            frame = decompressor.decompressobj()
+        try:
+            yield frame.decompress(data)
+        except zstandard.ZstdError:
+            raise EOFError from None
+        unused = frame.unused_data if frame.eof else b""
+    if not frame.eof:
+        raise EOFError
+
+
+def _from_zip(file: IO[bytes], name: str, select: Selector | None) -> Iterator[bytes]:
+    from zipfile import BadZipFile, ZipFile
+
+    if not file.seekable():
+        raise UnsupportedPackingError(name, "a zip archive cannot be piped; name the file")
+
+    def members(archive: ZipFile) -> Iterator[Iterator[bytes]]:
+        for entry in archive.infolist():
+            if entry.header_offset < 0:
+                raise BadZipFile
+            if not entry.filename.endswith("/") and not _is_macos_metadata(entry.filename):
+                with archive.open(entry) as member:
+                    yield _chunks(member)
+
+    try:
+        with ZipFile(file) as archive:
+            yield from _chosen(members(archive), name, select)
+    except RuntimeError:
+        raise UnsupportedPackingError(
+            name, "the zip archive is encrypted or uses an unknown method; unpack it with `unzip`"
+        ) from None
+
+
+def _from_tar(content: Iterator[bytes], name: str, select: Selector | None) -> Iterator[bytes]:
+    import tarfile
+
+    with tarfile.open(fileobj=chunk_reader(content), mode="r|") as archive:
+        files = (
+            archive.extractfile(entry)
+            for entry in archive
+            if entry.isfile() and not _is_macos_metadata(entry.name)
+        )
+        yield from _chosen((_chunks(file) for file in files if file), name, select)
+    for _ in content:  # the checksum of a .tar.gz is at its very end
+        pass
+
+
+def _is_macos_metadata(name: str) -> bool:
+    return name.rpartition("/")[2].startswith(("._", ".DS_Store"))
+
+
+def _chosen(
+    members: Iterator[Iterator[bytes]], name: str, select: Selector | None
+) -> Iterator[bytes]:
+    """Yield the content of one file of an archive; nothing if ``select`` accepts none."""
+    for head, content in map(_peek, members):
+        if select is None or select(head):
+            yield from content
+            break
+    if select is None and next(members, None) is not None:
+        raise UnsupportedPackingError(name, "the archive holds several files; unpack it first")
