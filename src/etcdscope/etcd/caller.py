@@ -1,24 +1,28 @@
 """Makes calls to one endpoint: over gRPC, or over the JSON gateway if gRPC is blocked.
 
-All calls only read, so that they may be repeated.
+``unary`` may repeat a request, so it is only for reads. ``once`` is for requests that change
+something.
 """
 
 import asyncio
 import re
 import time
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager, closing, suppress
 from functools import cache
+from typing import Self, TypeVar
 
 from etcdscope.etcd.answers import hex_id
-from etcdscope.etcd.channel import Channel
+from etcdscope.etcd.channel import Channel, Metadata, as_etcd_errors
 from etcdscope.etcd.endpoint import Endpoint
 from etcdscope.etcd.errors import EtcdError, PasswordWithheldError
 from etcdscope.etcd.failures import etcd_error
 from etcdscope.etcd.gateway import Gateway
+from etcdscope.etcd.http2 import Http2Connection
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.proto import Message, Method, method
 from etcdscope.etcd.settings import Security
+from etcdscope.etcd.streams import MessageStream
 from etcdscope.etcd.triage import second_opinion
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
@@ -35,6 +39,20 @@ _UNSURE = {
     Failure.TLS_UNTRUSTED,
 }
 _LOST = {Failure.REFUSED, Failure.CLOSED, Failure.TIMEOUT}
+_REFUSALS = {
+    Failure.REJECTED,
+    Failure.UNAUTHENTICATED,
+    Failure.PERMISSION_DENIED,
+    Failure.UNSUPPORTED,
+}
+# With these errors etcd only stops waiting: the proposal may still be committed.
+_ABANDONED = re.compile(r"timed out|leader changed|server stopped|cancel|deadline")
+
+_T = TypeVar("_T")
+
+
+class OutcomeUnknownError(EtcdError):
+    """A request was sent, and etcd may or may not have applied it. Check before sending another."""
 
 
 class Caller:
@@ -58,6 +76,7 @@ class Caller:
         self._policy = policy or PasswordPolicy((endpoint.url,))
         self._proven = False  # it has shown to be a member of the cluster
         self._deadline = deadline_seconds
+        self._most_bytes = most_bytes
         self._channel = Channel(endpoint, security, most_bytes)
         self._gateway = Gateway(endpoint, security, most_bytes)
         self._gateway_until = 0.0
@@ -69,30 +88,118 @@ class Caller:
         """Return ``grpc`` or ``gateway``."""
         return "gateway" if time.monotonic() < self._gateway_until else "grpc"
 
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
     async def aclose(self) -> None:
         await self._channel.aclose()
         await self._gateway.aclose()
 
     async def unary(self, service: str, name: str, **fields: object) -> Message:
-        answer = await self._call(method(service, name), fields)
+        return await self.within(self._deadline, service, name, **fields)
+
+    async def within(
+        self, deadline_seconds: float, service: str, name: str, **fields: object
+    ) -> Message:
+        """Make a call that only reads, with its own deadline."""
+        answer = await self._call(method(service, name), fields, deadline_seconds)
         if name == "MemberList" and self._policy.trusts(self._endpoint):
             self._policy.learn(hex_id(member.ID) for member in answer.members)
         return answer
 
     async def unparsed(self, service: str, name: str, **fields: object) -> bytes:
         """Make a call, and return the answer's bytes."""
-        answer = await self._call(_unparsed(service, name), fields)
+        answer = await self._call(_unparsed(service, name), fields, self._deadline)
         # The gateway's answer comes from JSON.
         return answer if isinstance(answer, bytes) else bytes(answer.SerializeToString())
 
-    async def _call(self, wanted: Method, fields: dict[str, object]) -> Message:
+    async def once(
+        self, service: str, name: str, *, deadline_seconds: float | None = None, **fields: object
+    ) -> Message:
+        """Make a call that etcd applies at most once, over a new gRPC connection.
+
+        Errors: OutcomeUnknownError if etcd may have applied it; any other EtcdError if it has not.
+        """
+        deadline = deadline_seconds or self._deadline
+
+        async def attempt() -> Message:
+            with closing(await self._open(method(service, name), fields, deadline)) as stream:
+                try:
+                    async with self._timeout(deadline):
+                        return await stream.only()
+                except EtcdError as error:
+                    if error.failure in _REFUSALS and not _ABANDONED.search(error.code):
+                        raise
+                    raise OutcomeUnknownError(error.failure, error.detail, error.code) from None
+
+        return await self._authorized(attempt)
+
+    @asynccontextmanager
+    async def stream(
+        self, service: str, name: str, *, idle_seconds: float | None = None, **fields: object
+    ) -> AsyncIterator[MessageStream]:
+        """Open a streaming call, over a new gRPC connection, and wait for its first message.
+
+        ``idle_seconds``: the longest wait for more data; None for no limit after the first message.
+        """
+
+        async def attempt() -> MessageStream:
+            stream = await self._open(method(service, name), fields, None)
+            try:
+                stream.idle_seconds = idle_seconds or self._deadline
+                await stream.wait()
+            except BaseException:
+                stream.close()
+                raise
+            stream.idle_seconds = idle_seconds
+            return stream
+
+        with closing(await self._authorized(attempt)) as opened:
+            yield opened
+
+    async def connect_bulk(self) -> Http2Connection:
+        """Open a separate connection, which must be closed. Its requests start with ``head``."""
+        try:
+            return await self._channel.connect_bulk(self._deadline)
+        except EtcdError as error:
+            if error.failure not in _UNSURE:
+                raise
+            async with self._timeout(self._deadline):
+                raise await second_opinion(self._endpoint, self._security) or error from None
+
+    def head(self, wanted: Method, deadline_seconds: float | None = None) -> bytes:
+        """Return the encoded headers of a request, with the token of the latest call."""
+        with as_etcd_errors(self._endpoint.address):
+            return self._channel.head(wanted.path, tuple(self._metadata), deadline_seconds)
+
+    @property
+    def _metadata(self) -> Metadata:
+        return (("token", self._token),) if self._token else ()
+
+    async def _open(
+        self, wanted: Method, fields: dict[str, object], deadline: float | None
+    ) -> MessageStream:
+        head, request = self.head(wanted, deadline), wanted.request(**fields)
+        connection = await self.connect_bulk()
+        stream = MessageStream(connection, wanted, self._endpoint.address, self._most_bytes)
+        stream.start(head, request)
+        return stream
+
+    async def _call(self, wanted: Method, fields: dict[str, object], deadline: float) -> Message:
         request = wanted.request(**fields)
+        return await self._authorized(lambda: self._send(wanted, request, deadline))
+
+    async def _authorized(self, attempt: Callable[[], Awaitable[_T]]) -> _T:
+        """Make a call with a token. If etcd refuses the token, make it again with a new one."""
         if not self._security.user:
-            return await self._send(wanted, request)
+            return await attempt()
         await self._ensure_token()
         used = self._token
         try:
-            return await self._send(wanted, request)
+            return await attempt()
         except EtcdError as error:
             if self.withheld and error.failure is Failure.UNAUTHENTICATED:
                 raise PasswordWithheldError(self._endpoint.url, self.withheld, error.code) from None
@@ -103,51 +210,49 @@ class Caller:
                 raise
         self._proven = False  # another host may have taken over the address
         await self._ensure_token(other_than=used)
-        return await self._send(wanted, request)
+        return await attempt()
 
-    async def _send(self, wanted: Method, request: Message) -> Message:
+    async def _send(self, wanted: Method, request: Message, deadline: float) -> Message:
         if self.transport == "gateway":
-            return await self._through_gateway(wanted, request)
+            return await self._through_gateway(wanted, request, deadline)
         try:
-            return await self._through_grpc(wanted, request)
+            return await self._through_grpc(wanted, request, deadline)
         except EtcdError as error:
             if error.failure not in _UNSURE:
                 raise
         # Over HTTP/2 an HTTP/1.1 proxy, a wrong scheme and a web server look the same.
-        async with self._timeout():
+        async with self._timeout(deadline):
             if (why := await second_opinion(self._endpoint, self._security)) is not None:
                 raise why
-        return await self._try_both(wanted, request)
+        return await self._try_both(wanted, request, deadline)
 
-    async def _try_both(self, wanted: Method, request: Message) -> Message:
+    async def _try_both(self, wanted: Method, request: Message, deadline: float) -> Message:
         """Call an etcd that answers HTTP/1.1: it has just started, or something blocks gRPC."""
         self._channel.renew()
         try:
-            return await self._through_grpc(wanted, request)
+            return await self._through_grpc(wanted, request, deadline)
         except EtcdError as error:
             if error.failure not in _UNSURE:
                 raise
             by_grpc = error
         try:
-            answer = await self._through_gateway(wanted, request)
+            answer = await self._through_gateway(wanted, request, deadline)
         except EtcdError as error:
             raise (error if error.code else by_grpc) from None
         self._gateway_until = time.monotonic() + GATEWAY_SECONDS
         return answer
 
-    async def _through_grpc(self, wanted: Method, request: Message) -> Message:
-        metadata = (("token", self._token),) if self._token else ()
-        return await self._channel.unary(wanted, request, metadata, self._deadline)
+    async def _through_grpc(self, wanted: Method, request: Message, deadline: float) -> Message:
+        return await self._channel.unary(wanted, request, self._metadata, deadline)
 
-    async def _through_gateway(self, wanted: Method, request: Message) -> Message:
-        async with self._timeout():
+    async def _through_gateway(self, wanted: Method, request: Message, deadline: float) -> Message:
+        async with self._timeout(deadline):
             return await self._gateway.unary(wanted, request, self._token)
 
     @asynccontextmanager
-    async def _timeout(self) -> AsyncIterator[None]:
-        """Apply the deadline to what is not gRPC."""
+    async def _timeout(self, deadline: float) -> AsyncIterator[None]:
         try:
-            async with asyncio.timeout(self._deadline):
+            async with asyncio.timeout(deadline):
                 yield
         except TimeoutError:
             raise etcd_error(Failure.TIMEOUT, self._endpoint.address) from None
@@ -169,7 +274,7 @@ class Caller:
         wanted = method("Auth", "Authenticate")
         request = wanted.request(name=self._security.user, password=self._security.password)
         try:
-            answer = await self._send(wanted, request)
+            answer = await self._send(wanted, request, self._deadline)
         except EtcdError as error:
             if "authentication is not enabled" in error.code:  # then no token is needed
                 return ""
@@ -191,11 +296,13 @@ class Caller:
     async def _member_id(self) -> str:
         """Ask who answers, as far as etcd says that without a user; "" if it does not."""
         with suppress(EtcdError):
-            async with self._timeout():
+            async with self._timeout(self._deadline):
                 return await self._gateway.member_id()
         try:  # which needed no user in older releases
             status = method("Maintenance", "Status")
-            return hex_id((await self._send(status, status.request())).header.member_id)
+            return hex_id(
+                (await self._send(status, status.request(), self._deadline)).header.member_id
+            )
         except EtcdError as error:
             if error.failure is Failure.UNAUTHENTICATED:
                 return ""

@@ -1,4 +1,4 @@
-"""Unary gRPC calls to one endpoint, over a connection that is replaced when it is of no more use.
+"""gRPC calls to one endpoint, over a connection that is replaced when it is of no more use.
 
 The format is that of gRPC's doc/PROTOCOL-HTTP2.md.
 """
@@ -6,7 +6,8 @@ The format is that of gRPC's doc/PROTOCOL-HTTP2.md.
 import asyncio
 import ssl
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import lru_cache
 from typing import Final
 from urllib.parse import unquote
@@ -32,7 +33,7 @@ STALE_AFTER_SECONDS = 2.0
 FLOOD_PAUSE_SECONDS = 60.0
 _FLOODS: Final = "it sends HTTP/2 frames without end"
 # Before each message: whether it is compressed, and its length in four bytes.
-_PREFIX_BYTES: Final = 5
+PREFIX_BYTES: Final = 5
 
 Metadata = Sequence[tuple[str, str]]
 
@@ -80,30 +81,28 @@ class Channel:
         self._line: _Line | None = None
         self._context: tuple[tls.Stamp, ssl.SSLContext] | None = None
         self._flooded = float("-inf")
-        self._head = lru_cache(maxsize=16)(self._encoded_head)
+        self.head = lru_cache(maxsize=16)(self._encoded_head)
 
     async def unary(
         self, method: Method, request: Message, metadata: Metadata, deadline_seconds: float
     ) -> Message:
-        where, message = self._endpoint.address, request.SerializeToString()
-        try:
-            head = self._head(method.path, tuple(metadata), deadline_seconds)
+        where = self._endpoint.address
+        with as_etcd_errors(where, self._most_bytes):
+            head = self.head(method.path, tuple(metadata), deadline_seconds)
             async with asyncio.timeout(deadline_seconds):
-                answer = await self._ask(head, len(message).to_bytes(_PREFIX_BYTES) + message)
-            return method.answer.FromString(message_of(answer, where))
-        except TimeoutError:
-            raise etcd_error(Failure.TIMEOUT, where, code="DEADLINE_EXCEEDED") from None
-        except FragmentedAnswerError:
-            raise etcd_error(Failure.TOO_LARGE, where, _FLOODS) from None
-        except LongAnswerError:
-            why = f"more than {self._most_bytes} bytes"
-            raise etcd_error(Failure.TOO_LARGE, where, why, "RESOURCE_EXHAUSTED") from None
-        except (OSError, EOFError) as error:
-            raise failure_of(error, where) from None
-        except DecodeError:
-            raise etcd_error(Failure.NOT_ETCD, where, f"no answer to {method.name}") from None
-        except ValueError as error:
-            raise etcd_error(Failure.NOT_ETCD, where, str(error)) from None
+                answer = await self._ask(head, framed(request.SerializeToString()))
+            return decoded(method, message_of(answer, where))
+
+    async def connect_bulk(self, deadline_seconds: float) -> http2.Http2Connection:
+        """Open a separate bulk connection, which the caller closes."""
+        with as_etcd_errors(self._endpoint.address):
+            context = self._tls(tls.stamp(self._security)) if self._endpoint.tls else None
+            async with asyncio.timeout(deadline_seconds):
+                connection = await http2.connect(self._endpoint, context, bulk=True)
+            if not connection.free_streams:
+                connection.close()
+                raise EOFError
+            return connection
 
     async def aclose(self) -> None:
         """Close the connection and end its calls; a later call opens a new one."""
@@ -126,7 +125,7 @@ class Channel:
                 await asyncio.wait((line.opening,))
             if line.opening.cancelled():
                 raise EOFError
-            answer = await line.opening.result().ask(head, body, self._most_bytes + _PREFIX_BYTES)
+            answer = await line.opening.result().ask(head, body, self._most_bytes + PREFIX_BYTES)
         except FragmentedAnswerError:
             self._flooded = time.monotonic()
             raise
@@ -161,7 +160,10 @@ class Channel:
             self._context = stamp, tls.client_context(self._security, alpn=("h2",))
         return self._context[1]
 
-    def _encoded_head(self, path: str, metadata: Metadata, deadline_seconds: float) -> bytes:
+    def _encoded_head(self, path: str, metadata: Metadata, deadline_seconds: float | None) -> bytes:
+        if deadline_seconds is not None:
+            milliseconds = min(max(round(1000 * deadline_seconds), 1), 10**8 - 1)
+            metadata = (("grpc-timeout", f"{milliseconds}m"), *metadata)
         if not all(value.isascii() and value.isprintable() for _, value in metadata):
             raise ValueError("its token has characters that no header can hold")
         return http2.header_block(
@@ -173,20 +175,55 @@ class Channel:
                 ("te", "trailers"),
                 ("content-type", "application/grpc"),
                 ("user-agent", "etcdscope"),
-                ("grpc-timeout", f"{min(max(round(1000 * deadline_seconds), 1), 10**8 - 1)}m"),
                 *metadata,
             )
         )
 
 
-def message_of(answer: http2.Http2Answer, where: str) -> bytes:
-    """Return the one message of an answer. Errors: EtcdError; ValueError if it is not gRPC's."""
-    headers, body = answer.headers, answer.body
+@contextmanager
+def as_etcd_errors(where: str, most_bytes: int = MAX_ANSWER_BYTES) -> Iterator[None]:
+    """Turn the errors of a connection into EtcdError. ``where``: host:port."""
+    try:
+        yield
+    except TimeoutError:
+        raise etcd_error(Failure.TIMEOUT, where, code="DEADLINE_EXCEEDED") from None
+    except FragmentedAnswerError:
+        raise etcd_error(Failure.TOO_LARGE, where, _FLOODS) from None
+    except LongAnswerError:
+        why = f"more than {most_bytes} bytes"
+        raise etcd_error(Failure.TOO_LARGE, where, why, "RESOURCE_EXHAUSTED") from None
+    except (OSError, EOFError) as error:
+        raise failure_of(error, where) from None
+    except ValueError as error:
+        raise etcd_error(Failure.NOT_ETCD, where, str(error)) from None
+
+
+def framed(message: bytes) -> bytes:
+    """Return a serialized message with gRPC's length prefix."""
+    return len(message).to_bytes(PREFIX_BYTES) + message
+
+
+def decoded(method: Method, message: bytes) -> Message:
+    """Parse a response. Errors: ValueError."""
+    try:
+        return method.answer.FromString(message)
+    except DecodeError:
+        raise ValueError(f"no answer to {method.name}") from None
+
+
+def check_status(headers: Mapping[str, str], where: str) -> None:
+    """Raise EtcdError unless the call succeeded, or ValueError if the headers are not gRPC's."""
     if (status := headers.get("grpc-status")) is None:
         raise ValueError(f"HTTP status {whole(headers.get(':status', ''))} without one of gRPC")
     if status != "0":
         message = unquote(headers.get("grpc-message", ""))
         raise of_status(status_name(whole(status)), message, where)
-    if body[:_PREFIX_BYTES] != max(len(body) - _PREFIX_BYTES, 0).to_bytes(_PREFIX_BYTES):
+
+
+def message_of(answer: http2.Http2Answer, where: str) -> bytes:
+    """Return the one message of an answer. Errors: EtcdError; ValueError if it is not gRPC's."""
+    check_status(answer.headers, where)
+    body = answer.body
+    if body[:PREFIX_BYTES] != max(len(body) - PREFIX_BYTES, 0).to_bytes(PREFIX_BYTES):
         raise ValueError("its answer is not one plain message")
-    return bytes(memoryview(body)[_PREFIX_BYTES:])
+    return bytes(memoryview(body)[PREFIX_BYTES:])

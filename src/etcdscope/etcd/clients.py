@@ -2,7 +2,10 @@
 
 from collections.abc import Callable
 
+from etcdscope.etcd.caller import Caller
+from etcdscope.etcd.channel import MAX_ANSWER_BYTES
 from etcdscope.etcd.client import Calls, EtcdClient
+from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.settings import Access
 
@@ -51,6 +54,11 @@ class Clients:
         return EtcdClient(
             endpoint, self._security, deadline_seconds=deadline_seconds, policy=self._policy
         )
+
+    def caller(self, endpoint: str, deadline_seconds: float) -> Caller:
+        """Return a new Caller for any method of etcd's API. It must be closed after use."""
+        parsed = parse_endpoint(endpoint, tls=bool(self._security.files))
+        return Caller(parsed, self._security, deadline_seconds, MAX_ANSWER_BYTES, self._policy)
 
     async def leave(self, endpoint: str) -> None:
         if client := self._open.pop(endpoint, None):

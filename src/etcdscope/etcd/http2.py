@@ -1,8 +1,7 @@
-"""The client's side of one HTTP/2 connection (RFC 9113): requests with one whole answer each.
+"""The client's side of one HTTP/2 connection (RFC 9113).
 
-It does what unary gRPC calls need, and no more: no push, no priorities, no streaming. hpack decodes
-the headers. All that a server sends is charged to a budget, so that it cannot take a core.
-docs/internals.md says why this is not a library.
+It implements what gRPC needs: concurrent streams and flow control in both directions, but no push
+and no priorities. hpack decodes the headers. docs/internals.md says why this is not a library.
 """
 
 import asyncio
@@ -10,32 +9,22 @@ import logging
 import ssl
 import struct
 from collections.abc import Iterable, Mapping
-from enum import IntEnum
+from functools import partial
 from typing import Final, cast
 
 import hpack
 from msgspec import Struct, field
 
 from etcdscope.etcd.endpoint import Endpoint
-from etcdscope.etcd.frame_budget import FrameBudget
+from etcdscope.etcd.frame_budget import IN_FLIGHT, FrameBudget
 from etcdscope.etcd.http_connection import FragmentedAnswerError, LongAnswerError, dial
 
 # At level DEBUG it logs every header, tokens too.
 logging.getLogger("hpack").setLevel(logging.WARNING)
 
-
-class _Type(IntEnum):
-    DATA = 0
-    HEADERS = 1
-    RST_STREAM = 3
-    SETTINGS = 4
-    PUSH_PROMISE = 5
-    PING = 6
-    GOAWAY = 7
-    WINDOW_UPDATE = 8
-    CONTINUATION = 9
-
-
+# Frame types. Not an enum: a load test compares them several hundred thousand times a second.
+_DATA, _HEADERS, _RST_STREAM, _SETTINGS, _PUSH_PROMISE = 0, 1, 3, 4, 5
+_PING, _GOAWAY, _WINDOW_UPDATE, _CONTINUATION = 6, 7, 8, 9
 # Flags of frames, and the numbers of settings and errors.
 _ACK = _END_STREAM = 0x1
 _END_HEADERS, _PADDED, _PRIORITY = 0x4, 0x8, 0x20
@@ -51,6 +40,8 @@ _FRAME_BYTES: Final = 16_384
 _FIRST_WINDOW: Final = 65_535
 # More than any answer may have, so that a server never waits.
 _WINDOW: Final = 1 << 30
+# What a bulk connection buffers for one stream. At a round trip of 50 ms it allows 80 MB/s.
+BULK_WINDOW: Final = 4 << 20
 # The limit of gRPC's own libraries.
 HEADER_BYTES: Final = 16_384
 # No request is as long: a server that lets so much wait does not read.
@@ -69,16 +60,13 @@ def header_block(headers: Iterable[tuple[str, str]]) -> bytes:
     return _NO_TABLE + hpack.Encoder().encode(never_indexed, huffman=False)
 
 
-_GREETING: Final = (
-    b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-    + frame(
-        _Type.SETTINGS,
-        0,
-        0,
-        _SETTING.pack(_ENABLE_PUSH, 0) + _SETTING.pack(_INITIAL_WINDOW_SIZE, _WINDOW),
+def _greeting(stream_window: int) -> bytes:
+    settings = _SETTING.pack(_ENABLE_PUSH, 0) + _SETTING.pack(_INITIAL_WINDOW_SIZE, stream_window)
+    return (
+        b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+        + frame(_SETTINGS, 0, 0, settings)
+        + frame(_WINDOW_UPDATE, 0, 0, _NUMBER.pack(_WINDOW))
     )
-    + frame(_Type.WINDOW_UPDATE, 0, 0, _NUMBER.pack(_WINDOW))
-)
 
 
 class Http2Answer(Struct):
@@ -88,38 +76,84 @@ class Http2Answer(Struct):
     body: bytearray = field(default_factory=bytearray)
 
 
-class _Stream(Struct):
-    """A request. ``unsent``: its body beyond ``window``, the bytes that the server takes now."""
+class Http2Stream(Struct, kw_only=True, eq=False):
+    """One request. A subclass receives the response by overriding ``on_data`` and ``on_end``.
+
+    ``duplex``: the request stays open for ``Http2Connection.send``. The connection maintains the
+    other fields. ``unsent``: the part of the body that does not fit the server's ``window`` yet.
+    """
+
+    duplex: bool = False
+    number: int = 0
+    window: int = 0
+    unsent: bytes = b""
+    headers: Mapping[str, str] | None = None
+    trailers: Mapping[str, str] | None = None
+
+    @property
+    def all_headers(self) -> dict[str, str]:
+        return {**(self.headers or {}), **(self.trailers or {})}
+
+    def on_data(self, data: bytes) -> None:
+        """Receive a part of the body. Raising LongAnswerError resets the stream."""
+
+    def on_end(self, error: BaseException | None) -> None:
+        """Receive the end of the response, or why it will not come. Not called after ``cancel``."""
+
+
+class _Buffered(Http2Stream):
+    """A request whose response is returned in one piece."""
 
     done: asyncio.Future[Http2Answer]
     max_bytes: int
-    unsent: bytes
-    window: int
-    answer: Http2Answer = field(default_factory=Http2Answer)
+    body: bytearray = field(default_factory=bytearray)
+
+    def on_data(self, data: bytes) -> None:
+        self.body += data
+        if len(self.body) > self.max_bytes:
+            raise LongAnswerError
+
+    def on_end(self, error: BaseException | None) -> None:
+        if self.done.done():
+            return
+        if error:
+            self.done.set_exception(error)
+        else:
+            self.done.set_result(Http2Answer(self.all_headers, self.body))
 
 
 class Http2Connection(asyncio.Protocol):
-    """Sends several requests at a time. Whatever breaks the protocol closes it.
+    """Sends several requests at a time. A protocol violation closes it.
+
+    By default, everything that the server sends is charged to a budget, so that it cannot take a
+    core from the agent. A ``bulk`` connection is for snapshots, watches and load tests: it has no
+    budget, and each stream pauses after BULK_WINDOW bytes until they are reported as ``consumed``.
 
     ``greeted``: set once the server has sent its settings, or the connection has ended. ``ending``:
     set once it takes no more requests. ``goaway``: the server announced that. ``error``: why it was
     closed, None while it is open.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *, bulk: bool = False) -> None:
         self.greeted, self.ending = asyncio.Event(), asyncio.Event()
         self.goaway = False
         self.error: BaseException | None = None
         self.transport: asyncio.Transport
-        self._incoming, self._outgoing = bytearray(), bytearray()
-        self._streams: dict[int, _Stream] = {}
+        self._incoming, self._outgoing = b"", bytearray()
+        self._streams: dict[int, Http2Stream] = {}
+        self._blocked: dict[int, Http2Stream] = {}  # those that wait for a window
         self._last_stream = -1
         self._window = self._stream_window = _FIRST_WINDOW  # what may be sent
         self._received = 0  # bytes of data since the last WINDOW_UPDATE
         self._headers = _HeaderReader()
-        self._budget = FrameBudget()
+        self._budget = None if bulk else FrameBudget()
         self._most_streams = _31_BITS
         self._stream_ended = asyncio.Event()
+
+    @property
+    def free_streams(self) -> int:
+        """Return how many more requests the server accepts now."""
+        return 0 if self.ending.is_set() else max(self._most_streams - len(self._streams), 0)
 
     async def ask(self, headers: bytes, body: bytes, max_bytes: int) -> Http2Answer:
         """Send a request; ``headers``: a ``header_block``; ``body``: not empty.
@@ -127,30 +161,60 @@ class Http2Connection(asyncio.Protocol):
         Errors: LongAnswerError, FragmentedAnswerError, OSError; EOFError if the server ends the
         connection or the stream; ValueError if it breaks the protocol.
         """
-        while len(self._streams) >= self._most_streams and not self.ending.is_set():
+        while not self.free_streams:
+            if self.ending.is_set():
+                raise EOFError
             self._stream_ended.clear()
             await self._stream_ended.wait()
-        if self.ending.is_set():
-            raise EOFError
-        if len(headers) > _FRAME_BYTES:
-            raise ValueError("the headers of the request are too long")
-        number = self._last_stream = self._last_stream + 2
-        if number + 2 > _31_BITS:
-            self.ending.set()
-        done = asyncio.get_running_loop().create_future()
-        stream = self._streams[number] = _Stream(done, max_bytes, body, self._stream_window)
-        self._budget.asked()
-        self._outgoing += frame(_Type.HEADERS, _END_HEADERS, number, headers)
-        self._send_body(number, stream)
-        self._flush()
+        stream = _Buffered(asyncio.get_running_loop().create_future(), max_bytes)
+        self.start(stream, headers, body)
+        self.flush()
         try:
             return await stream.done
         finally:
-            if self._streams.pop(number, None):  # cancelled, or its answer is too long
-                self._outgoing += frame(_Type.RST_STREAM, 0, number, _NUMBER.pack(_CANCEL))
-                self._flush()
-                self._budget.gave_up(max_bytes)
+            self.cancel(stream, max_bytes)
+            self.flush()
             self._stream_ended.set()
+
+    def start(self, stream: Http2Stream, headers: bytes, body: bytes) -> None:
+        """Queue a request until the next ``flush``. The caller checks ``free_streams`` first."""
+        if len(headers) > _FRAME_BYTES:
+            raise ValueError("the headers of the request are too long")
+        number = stream.number = self._last_stream = self._last_stream + 2
+        if number + 2 > _31_BITS:
+            self.ending.set()
+        if self._budget:
+            self._budget.asked()
+        self._streams[number] = stream
+        stream.window, stream.unsent = self._stream_window, body
+        self._outgoing += frame(_HEADERS, _END_HEADERS, number, headers)
+        self._send_body(stream)
+
+    def send(self, stream: Http2Stream, data: bytes) -> None:
+        """Queue more data on a duplex stream, unless it has ended."""
+        if stream.number in self._streams:
+            stream.unsent += data
+            self._send_body(stream)
+
+    def consumed(self, stream: Http2Stream, size: int) -> None:
+        """Queue the permission for the server to send ``size`` more bytes on a stream."""
+        if size and stream.number in self._streams:
+            self._outgoing += frame(_WINDOW_UPDATE, 0, stream.number, _NUMBER.pack(size))
+
+    def cancel(self, stream: Http2Stream, expected_bytes: int = IN_FLIGHT) -> None:
+        """Queue the reset of a stream, unless it has ended."""
+        if self._streams.pop(stream.number, None):
+            self._reset(stream.number)
+            if self._budget:
+                self._budget.gave_up(expected_bytes)
+
+    def flush(self) -> None:
+        """Write all queued frames with one system call."""
+        outgoing, self._outgoing = self._outgoing, bytearray()
+        if outgoing and self.error is None:
+            self.transport.write(outgoing)
+            if self._budget and self.transport.get_write_buffer_size() > _MOST_UNSENT:
+                self.close(FragmentedAnswerError())
 
     def close(self, error: BaseException | None = None) -> None:
         """Disconnect; all requests that wait fail with the error."""
@@ -163,111 +227,134 @@ class Http2Connection(asyncio.Protocol):
             for number in [*self._streams]:
                 self._end(number, self.error)
 
-    def _send_body(self, number: int, stream: _Stream) -> None:
-        while (size := min(len(stream.unsent), stream.window, self._window, _FRAME_BYTES)) > 0:
-            piece, stream.unsent = stream.unsent[:size], stream.unsent[size:]
+    def _send_body(self, stream: Http2Stream) -> None:
+        while unsent := stream.unsent:
+            size = min(len(unsent), stream.window, self._window, _FRAME_BYTES)
+            if size <= 0:
+                self._blocked[stream.number] = stream
+                return
+            stream.unsent = unsent[size:]
             stream.window -= size
             self._window -= size
-            self._outgoing += frame(_Type.DATA, 0 if stream.unsent else _END_STREAM, number, piece)
+            flags = 0 if stream.unsent or stream.duplex else _END_STREAM
+            self._outgoing += frame(_DATA, flags, stream.number, unsent[:size])
 
-    def _flush(self) -> None:
-        outgoing, self._outgoing = self._outgoing, bytearray()
-        if outgoing and self.error is None:
-            self.transport.write(outgoing)
-            if self.transport.get_write_buffer_size() > _MOST_UNSENT:
-                self.close(FragmentedAnswerError())
+    def _send_blocked(self) -> None:
+        for stream in [*self._blocked.values()]:
+            if self._window <= 0:
+                return
+            self._send_body(stream)
+            if not stream.unsent:
+                del self._blocked[stream.number]
+
+    def _reset(self, number: int) -> None:
+        self._blocked.pop(number, None)
+        self._outgoing += frame(_RST_STREAM, 0, number, _NUMBER.pack(_CANCEL))
 
     def _end(self, number: int, error: BaseException | None = None) -> None:
-        stream = self._streams.pop(number, None)
-        if stream is None or stream.done.done():
+        if (stream := self._streams.pop(number, None)) is None:
             return
         if error:
-            stream.done.set_exception(error)
-            return
-        stream.done.set_result(stream.answer)
-        if stream.unsent:  # the server did not wait for the whole request
-            self._outgoing += frame(_Type.RST_STREAM, 0, number, _NUMBER.pack(_CANCEL))
+            self._blocked.pop(number, None)
+        elif stream.unsent or stream.duplex:  # the server did not wait for the whole request
+            self._reset(number)
+        stream.on_end(error)
 
     # --- called by asyncio -----------------------------------------------------------------------
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast("asyncio.Transport", transport)
-        self.transport.write(_GREETING)
+        self.transport.write(_greeting(_WINDOW if self._budget else BULK_WINDOW))
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.close(exc)
 
     def data_received(self, data: bytes) -> None:
-        self._incoming += data
         try:
-            self._budget.packet(len(self._streams))
-            self._read_frames()
+            if self._budget:
+                self._budget.packet(len(self._streams))
+            self._incoming = self._read_frames(self._incoming + data)
         except (struct.error, hpack.HPACKError):
             self.close(ValueError("a damaged frame of HTTP/2"))
         except (ValueError, FragmentedAnswerError) as error:
             self.close(error)
-        self._flush()
+        self.flush()
 
     # --- frames; an exception closes the connection ----------------------------------------------
 
-    def _read_frames(self) -> None:
-        incoming = self._incoming
-        while len(incoming) >= _HEAD.size:
-            length_and_type, flags, number = _HEAD.unpack_from(incoming)
-            length, kind = divmod(length_and_type, 256)
-            if length > _FRAME_BYTES or (kind != _Type.SETTINGS and not self.greeted.is_set()):
+    def _read_frames(self, data: bytes) -> bytes:
+        """Handle all complete frames, and return the rest."""
+        at, size, budget = 0, len(data), self._budget
+        if size >= _HEAD.size and data[3] != _SETTINGS and not self.greeted.is_set():
+            raise ValueError("no HTTP/2")
+        while (start := at + _HEAD.size) <= size:
+            length_and_type, flags, number = _HEAD.unpack_from(data, at)
+            length, kind, number = length_and_type >> 8, length_and_type & 0xFF, number & _31_BITS
+            if length > _FRAME_BYTES:
                 raise ValueError("no HTTP/2")
-            if len(incoming) < (end := _HEAD.size + length):
-                return
-            payload = bytes(incoming[_HEAD.size : end])
-            del incoming[:end]
-            self._budget.frame()
-            self._on_frame(kind, flags, number & _31_BITS, payload)
+            if start + length > size:
+                break
+            at = start + length
+            if budget:
+                budget.frame()
+            if self._headers.continued != (number if kind == _CONTINUATION else None):
+                raise ValueError("headers of HTTP/2 are interrupted")
+            if kind == _DATA:
+                self._on_data(flags, number, data[start:at])
+            elif kind in (_HEADERS, _CONTINUATION):
+                self._on_headers(kind, flags, number, data[start:at])
+            else:
+                self._on_control(kind, flags, number, data[start:at])
+        return data[at:]
 
-    def _on_frame(self, kind: int, flags: int, number: int, payload: bytes) -> None:
-        if self._headers.continued != (number if kind == _Type.CONTINUATION else None):
-            raise ValueError("headers of HTTP/2 are interrupted")
-        if kind in {_Type.HEADERS, _Type.CONTINUATION}:
-            self._on_headers(kind, flags, number, payload)
-        elif kind == _Type.DATA:
-            self._on_data(flags, number, payload)
-        elif kind == _Type.WINDOW_UPDATE:
+    def _on_control(self, kind: int, flags: int, number: int, payload: bytes) -> None:
+        if kind == _WINDOW_UPDATE:
             self._on_window(number, _NUMBER.unpack(payload)[0] & _31_BITS)
-        elif kind == _Type.PING and not flags & _ACK:
-            self._outgoing += frame(_Type.PING, _ACK, 0, payload[:8])
-        elif kind == _Type.SETTINGS and not flags & _ACK:
+        elif kind == _PING and not flags & _ACK:
+            self._outgoing += frame(_PING, _ACK, 0, payload[:8])
+        elif kind == _SETTINGS and not flags & _ACK:
             self._on_settings(payload)
-        elif kind == _Type.RST_STREAM:
+        elif kind == _RST_STREAM:
             self._end(number, EOFError())
-        elif kind == _Type.GOAWAY:
+        elif kind == _GOAWAY:
             self._on_goaway(_NUMBER.unpack_from(payload)[0] & _31_BITS)
-        elif kind == _Type.PUSH_PROMISE:
+        elif kind == _PUSH_PROMISE:
             raise ValueError("it pushes, although that is switched off")
 
     def _on_headers(self, kind: int, flags: int, number: int, payload: bytes) -> None:
-        self._budget.parsed(len(payload))
+        if self._budget:
+            self._budget.parsed(len(payload))
         headers = self._headers.read(kind, flags, number, payload)
         if headers is None or (stream := self._streams.get(number)) is None:
             return
-        stream.answer.headers.update(headers)
+        if stream.headers is None:
+            stream.headers = headers
+        else:
+            stream.trailers = headers
         if self._headers.ends_stream:
             self._end(number)
 
     def _on_data(self, flags: int, number: int, payload: bytes) -> None:
         self._received += len(payload)
         if self._received > _WINDOW // 2:
-            self._outgoing += frame(_Type.WINDOW_UPDATE, 0, 0, _NUMBER.pack(self._received))
+            self._outgoing += frame(_WINDOW_UPDATE, 0, 0, _NUMBER.pack(self._received))
             self._received = 0
-        stream = self._streams.get(number)
-        if stream is None or stream.done.done():
-            self._budget.late(len(payload))
+        if (stream := self._streams.get(number)) is None:
+            if self._budget:
+                self._budget.late(len(payload))
             return
-        data = _unpadded(flags, payload)
-        stream.answer.body += data
-        self._budget.answered(len(data))
-        if len(stream.answer.body) > stream.max_bytes:
-            stream.done.set_exception(LongAnswerError())
-        elif flags & _END_STREAM:
+        data = payload
+        if flags & _PADDED:
+            data = _unpadded(flags, payload)
+            self.consumed(stream, len(payload) - len(data))
+        if self._budget:
+            self._budget.answered(len(data))
+        try:
+            stream.on_data(data)
+        except LongAnswerError as error:
+            self.cancel(stream)
+            stream.on_end(error)
+        if flags & _END_STREAM:
             self._end(number)
 
     def _on_window(self, number: int, more: int) -> None:
@@ -275,17 +362,18 @@ class Http2Connection(asyncio.Protocol):
             self._window += more
         elif stream := self._streams.get(number):
             stream.window += more
-        for waiting in self._streams.items():
-            self._send_body(*waiting)
+        self._send_blocked()
 
     def _on_settings(self, payload: bytes) -> None:
-        self._budget.parsed(len(payload))
+        if self._budget:
+            self._budget.parsed(len(payload))
         settings = dict(_SETTING.iter_unpack(payload))
-        self._outgoing += frame(_Type.SETTINGS, _ACK, 0)
+        self._outgoing += frame(_SETTINGS, _ACK, 0)
         before = self._stream_window
         self._stream_window = settings.get(_INITIAL_WINDOW_SIZE, before)
-        for number in self._streams:
-            self._on_window(number, self._stream_window - before)
+        for stream in self._streams.values():
+            stream.window += self._stream_window - before
+        self._send_blocked()
         self._most_streams = settings.get(_MAX_CONCURRENT_STREAMS, self._most_streams)
         self._stream_ended.set()
         self.greeted.set()
@@ -313,9 +401,11 @@ class _HeaderReader:
 
     def read(self, kind: int, flags: int, number: int, payload: bytes) -> Mapping[str, str] | None:
         """Return the headers once their block is complete. Errors: ValueError, HPACKError."""
-        if kind == _Type.HEADERS:
+        if kind == _HEADERS:
+            self.ends_stream = flags & _END_STREAM != 0
+            if flags & ~_END_STREAM == _END_HEADERS and (known := self._known.get(payload)):
+                return known
             self._block = _unpadded(flags, payload)[5 if flags & _PRIORITY else 0 :]
-            self.ends_stream = bool(flags & _END_STREAM)
         else:
             self._block += payload
         if len(self._block) > HEADER_BYTES:
@@ -344,9 +434,11 @@ def _unpadded(flags: int, payload: bytes) -> bytes:
     return payload[1 : len(payload) - payload[0]]
 
 
-async def connect(server: Endpoint, context: ssl.SSLContext | None) -> Http2Connection:
+async def connect(
+    server: Endpoint, context: ssl.SSLContext | None, *, bulk: bool = False
+) -> Http2Connection:
     """Return a connection whose server has greeted. It has no timeout; errors: those of ``ask``."""
-    connection = await dial(Http2Connection, server, context)
+    connection = await dial(partial(Http2Connection, bulk=bulk), server, context)
     try:
         await connection.greeted.wait()
     except asyncio.CancelledError:

@@ -16,12 +16,16 @@ Message: TypeAlias = Any
 
 
 class Method(Struct, frozen=True):
-    """One RPC. ``request`` and ``answer``: message classes."""
+    """One RPC. ``request`` and ``answer``: message classes.
+
+    ``duplex``: the client may send more than one request.
+    """
 
     service: str
     name: str
     request: Message
     answer: Message
+    duplex: bool = False
 
     @property
     def path(self) -> str:
@@ -48,4 +52,6 @@ def message(name: str) -> Message:
 def method(service: str, name: str) -> Method:
     found = _pool().FindServiceByName(f"etcdserverpb.{service}").methods_by_name[name]
     made = message_factory.GetMessageClass
-    return Method(service, name, made(found.input_type), made(found.output_type))
+    return Method(
+        service, name, made(found.input_type), made(found.output_type), found.client_streaming
+    )

@@ -1,0 +1,124 @@
+"""Streaming gRPC calls: Snapshot, Watch and LeaseKeepAlive."""
+
+import asyncio
+from typing import Self
+
+from msgspec import field
+
+from etcdscope.etcd.channel import PREFIX_BYTES, as_etcd_errors, check_status, decoded, framed
+from etcdscope.etcd.failures import etcd_error
+from etcdscope.etcd.http2 import BULK_WINDOW, Http2Connection, Http2Stream
+from etcdscope.etcd.http_connection import LongAnswerError
+from etcdscope.etcd.proto import Message, Method
+from etcdscope.model.reading import Failure
+
+
+class _Inbox(Http2Stream):
+    """The received bytes. ``used_window``: how many the server has not been allowed to replace."""
+
+    data: bytearray = field(default_factory=bytearray)
+    changed: asyncio.Event = field(default_factory=asyncio.Event)
+    used_window: int = 0
+    ended: bool = False
+    error: BaseException | None = None
+
+    def on_data(self, data: bytes) -> None:
+        self.used_window += len(data)
+        if self.used_window > BULK_WINDOW:
+            raise ValueError("it ignores the flow control of HTTP/2")
+        self.data += data
+        self.changed.set()
+
+    def on_end(self, error: BaseException | None) -> None:
+        self.ended, self.error = True, error
+        self.changed.set()
+
+
+class MessageStream:
+    """The responses of one call, as an asynchronous iterator. It owns its bulk connection.
+
+    A slow reader slows the server down. The iteration ends only if the server reports success;
+    any other end raises EtcdError. ``idle_seconds``: the longest wait for more data.
+    """
+
+    def __init__(
+        self, connection: Http2Connection, method: Method, where: str, most_bytes: int
+    ) -> None:
+        self.idle_seconds: float | None = None
+        self._connection = connection
+        self._method = method
+        self._where = where
+        self._most_bytes = most_bytes
+        self._inbox = _Inbox(duplex=method.duplex)
+
+    def start(self, head: bytes, request: Message) -> None:
+        """Send the first request. The next read raises any error."""
+        try:
+            self._connection.start(self._inbox, head, framed(request.SerializeToString()))
+        except ValueError as error:
+            self._inbox.on_end(error)
+        self._connection.flush()
+
+    def send(self, **fields: object) -> None:
+        """Send another request of a duplex method. The next read raises any error."""
+        if not self._method.duplex:
+            raise TypeError(f"{self._method.name} takes only one request")
+        request = self._method.request(**fields)
+        self._connection.send(self._inbox, framed(request.SerializeToString()))
+        self._connection.flush()
+
+    def close(self) -> None:
+        self._connection.close()
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Message:
+        if not (size := await self.wait()):
+            raise StopAsyncIteration
+        message = bytes(memoryview(self._inbox.data)[PREFIX_BYTES:size])
+        del self._inbox.data[:size]
+        with as_etcd_errors(self._where):
+            return decoded(self._method, message)
+
+    async def only(self) -> Message:
+        """Return the response of a method that has exactly one."""
+        response = await anext(self, None)
+        if response is None or await self.wait():
+            raise etcd_error(Failure.NOT_ETCD, self._where, "its answer is not one plain message")
+        return response
+
+    async def wait(self) -> int:
+        """Wait for a complete message and return its size with the prefix, or 0 at the end."""
+        inbox = self._inbox
+        with as_etcd_errors(self._where, self._most_bytes):
+            while not (size := self._complete()) and not inbox.ended:
+                await self._more()
+            if size:
+                return size
+            if inbox.error:
+                raise inbox.error
+            check_status(inbox.all_headers, self._where)
+            if inbox.data:
+                raise ValueError("its last message is incomplete")
+            return 0
+
+    def _complete(self) -> int:
+        data = self._inbox.data
+        if len(data) < PREFIX_BYTES:
+            return 0
+        if data[0]:
+            raise ValueError("its answer is not a plain message")
+        if (length := int.from_bytes(data[:PREFIX_BYTES])) > self._most_bytes:
+            raise LongAnswerError
+        return PREFIX_BYTES + length if len(data) >= PREFIX_BYTES + length else 0
+
+    async def _more(self) -> None:
+        inbox = self._inbox
+        if inbox.used_window >= BULK_WINDOW // 4:
+            self._connection.consumed(inbox, inbox.used_window)
+            self._connection.flush()
+            inbox.used_window = 0
+        inbox.changed.clear()
+        async with asyncio.timeout(self.idle_seconds):
+            await inbox.changed.wait()
