@@ -63,6 +63,7 @@ class Settings:
     record: Path | None = None
     listen: str = "127.0.0.1:2390"
     token: str = field(default="", repr=False)
+    write_token: str = field(default="", repr=False)
     receivers: tuple["ReceiverOptions", ...] = ()
     logs: tuple["LogSettings", ...] = ()
     node_exporters: Mapping[str, str] = field(default_factory=dict)

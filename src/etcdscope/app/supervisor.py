@@ -181,7 +181,14 @@ async def supervise(
         ]
         agents = [worker.agent for worker in workers]
         url = await stack.enter_async_context(
-            serving_agents(settings.listen, settings.token, agents, clock.now, ready)
+            serving_agents(
+                settings.listen,
+                settings.token,
+                agents,
+                clock.now,
+                ready,
+                write_token=settings.write_token,
+            )
         )
         log.info("listening on %s with %d workers", url, len(workers))
         await _run_workers(workers, outbox)
@@ -213,6 +220,7 @@ def assignments(
                 shares=(*settings.shares, Share(number, count, places)),
                 listen=f"unix:{folder / str(number)}",
                 token="",
+                write_token="",
                 receivers=(),
                 own_health=number == 0,
             ),

@@ -46,7 +46,14 @@ async def serve_http(
         handle_of(one, watcher, logs)
         for one, (watcher, logs) in zip(settings.clusters, watchers, strict=True)
     ]
-    async with serving(settings.listen, settings.token, shown, shared.clock.now, ready) as page:
+    async with serving(
+        settings.listen,
+        settings.token,
+        shown,
+        shared.clock.now,
+        ready,
+        write_token=settings.write_token,
+    ) as page:
 
         def connect(key: str, watcher: ClusterWatcher) -> None:
             watcher.also_publish(lambda events, _: page.publish(key, events))
@@ -69,6 +76,8 @@ async def show_agents(settings: Settings, ready: Ready | None) -> None:
 
     agents = [RemoteAgent(address) for address in settings.agents]
     now = SystemClock().now
-    async with serving_agents(settings.listen, settings.token, agents, now, ready) as url:
+    async with serving_agents(
+        settings.listen, settings.token, agents, now, ready, write_token=settings.write_token
+    ) as url:
         log.info("listening on %s", url)
         await asyncio.Event().wait()

@@ -43,6 +43,10 @@ class Agent:
         Path | None,
         Parameter(help="File with the token that clients must send; required beyond loopback."),
     ] = None
+    write_token: Annotated[str | None, Parameter(parse=False)] = None
+    write_token_file: Annotated[
+        Path | None, Parameter(help="File with a second token, which may also manage silences.")
+    ] = None
     data_dir: Data = None
     history_from: Annotated[
         str | None,
@@ -156,6 +160,7 @@ def agent_settings(
         data_dir=agent.data_dir or (Path(state) if state else None),
         listen=agent.listen or settings.listen,
         token=_secret("--token-file", agent.token_file, agent.token),
+        write_token=_secret("--write-token-file", agent.write_token_file, agent.write_token),
         registry=agent.registry is not False,
         receivers=tuple(_complete(one, file.agent, environ) for one in kinds),
         agents=addresses(agent.agents, tokens.split()),

@@ -19,6 +19,7 @@ from etcdscope.surfaces.web.api import Api
 from etcdscope.surfaces.web.clusters import WRITE_SECONDS, EventsQuery, fleet, listened
 from etcdscope.surfaces.web.routes import BASE, asked, one_of
 from etcdscope.surfaces.web.server import Served, answering, page
+from etcdscope.surfaces.web.write_access import require_write_access
 
 # A chart or a past state takes its agent about a second, and others may wait for theirs.
 ANSWER_SECONDS: Final = 60.0
@@ -34,13 +35,17 @@ async def serving_agents(
     agents: Sequence[RemoteAgent],
     now: Callable[[], float],
     ready: Callable[[Served], None] | None = None,
+    *,
+    write_token: str = "",
 ) -> AsyncIterator[str]:
     """Show the clusters of these agents until the block ends; yields the URL.
 
     Errors: ListenError.
     """
     all_ = Federation(agents, now)
-    async with answering(listen, token, [*_routes(all_, now)], all_.hub, ready) as url:
+    async with answering(
+        listen, token, [*_routes(all_, now)], all_.hub, ready, write_token=write_token
+    ) as url:
         following = [
             asyncio.create_task(agent.follow(partial(all_.take, agent))) for agent in agents
         ]
@@ -62,7 +67,10 @@ def _routes(all_: Federation, now: Callable[[], float]) -> Iterator[web.RouteDef
     own = {route.path: route for route in fleet(all_.clusters, all_.hub, now)}
     for route in Api({}, {}, all_.hub, now).routes:
         about_one = "{cluster}" in route.path or route.path == "/check"
-        handler = _forward(all_) if about_one else own.get(route.path, route).handler()
+        if about_one:
+            handler = _forward(all_, writes=route.writes)
+        else:
+            handler = own.get(route.path, route).handler()
         yield web.route(route.method, BASE + route.pattern, handler)
     yield web.post(f"{BASE}/clusters/{{cluster}}/logs/{{member}}", _forward(all_))
 
@@ -76,9 +84,11 @@ def _healthz(all_: Federation) -> Handler:
     return healthz
 
 
-def _forward(all_: Federation) -> Handler:
+def _forward(all_: Federation, *, writes: bool = False) -> Handler:
     async def forward(request: web.Request) -> web.StreamResponse:
         try:
+            if writes:
+                require_write_access(request)
             names = [*all_.clusters]
             only = names[0] if len(names) == 1 else ""
             key = request.match_info.get("cluster", only)

@@ -20,6 +20,7 @@ _NAMED: Mapping[str, tuple[str, dict[str, Any]]] = {
         {"type": "string", "minLength": 1},
     ),
     "incident": ("Incident id with its slashes.", {"type": "string", "minLength": 1}),
+    "silence": ("Silence id.", {"type": "string", "minLength": 1}),
     "chart": ("Chart id.", {"type": "string", "minLength": 1}),
     "member": ("Member name or hex id.", {"type": "string", "minLength": 1}),
 }
@@ -52,7 +53,11 @@ resumes the stream."""
 def document(routes: Sequence[Route]) -> dict[str, Any]:
     carried = (SummaryObject, LiveObject, HelloObject, ResetObject)  # by events
     shapes = [*(route.gives for route in routes if _is_struct(route.gives)), *carried]
+    shapes += [route.accepts for route in routes if route.accepts]
     _, parts = components(shapes, _REFERENCE)
+    paths: dict[str, dict[str, Any]] = {}
+    for route in routes:
+        paths.setdefault(BASE + route.path, {})[route.method.lower()] = _operation(route)
     return {
         "openapi": "3.1.0",
         "info": {
@@ -65,7 +70,7 @@ def document(routes: Sequence[Route]) -> dict[str, Any]:
         },
         "servers": [{"url": "/"}],
         "security": [{}, {"token": []}],
-        "paths": {BASE + r.path: {r.method.lower(): _operation(r)} for r in routes} | _logs(),
+        "paths": paths | _logs(),
         "components": {
             "schemas": {**_tidied(parts), "Error": _error()},
             "securitySchemes": {
@@ -99,13 +104,13 @@ def _operation(route: Route) -> dict[str, Any]:
     streamed = route.kind == "text/event-stream"
     if streamed:
         parameters.append(_last_event_id())
-    body = {"content": {route.body: {"schema": {"type": "string", "format": "binary"}}}}
+    name = f"{route.method.lower()}{route.path}" if route.writes else route.path
     return {
-        "operationId": re.sub(r"\W+", "-", route.path).strip("-"),
+        "operationId": re.sub(r"\W+", "-", name).strip("-"),
         "summary": route.does,
         **({"description": _EVENTS} if streamed else {}),
         **({"parameters": parameters} if parameters else {}),
-        **({"requestBody": body} if route.body else {}),
+        **({"requestBody": _request_body(route)} if route.body else {}),
         "responses": {
             "200": {
                 "description": route.does,
@@ -114,12 +119,23 @@ def _operation(route: Route) -> dict[str, Any]:
             "304": {"description": "Not modified (`If-None-Match`)."},
             "400": _failure("A parameter is invalid."),
             "401": _failure("The token is missing or wrong."),
-            "403": _failure("Without a token, `Host` must be a loopback address."),
+            "403": _failure(
+                "The client has no write access."
+                if route.writes
+                else "Without a token, `Host` must be a loopback address."
+            ),
             **({"404": _failure(missing)} if missing else {}),
             **(_wrong_body(route.body) if route.body else {}),
             "503": _failure("There is no data yet, or the history cannot be read."),
         },
     }
+
+
+def _request_body(route: Route) -> dict[str, Any]:
+    if route.accepts is None:
+        return {"content": {route.body: {"schema": {"type": "string", "format": "binary"}}}}
+    schema = {"$ref": _REFERENCE.format(name=route.accepts.__name__)}
+    return {"required": True, "content": {route.body: {"schema": schema}}}
 
 
 def _schema(route: Route) -> dict[str, Any]:

@@ -1,5 +1,6 @@
 """API routes: path, query, response. The OpenAPI document is generated from them."""
 
+import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from math import isfinite
@@ -13,8 +14,10 @@ from msgspec import Meta, Struct
 from etcdscope.model.protocols import StoreError
 from etcdscope.surfaces.view.cluster import ClusterPresenter
 from etcdscope.surfaces.web.answers import Refusal, error, sent
+from etcdscope.surfaces.web.write_access import require_write_access
 
 BASE = "/api/v1"
+BODY_SECONDS = 30.0
 UNKNOWN_CLUSTER = "Unknown cluster."
 Moment = Annotated[float, Meta(ge=0, le=4_102_444_800)]  # until 2100
 
@@ -41,7 +44,9 @@ class Route:
 
     ``path``: relative to ``BASE``, with ``{names}``; ``whole``: the name that may contain slashes.
     ``gives``, ``kind``: type and media type of the response. ``missing``: when it responds with
-    404. ``body``: the media type of the request, which is then a POST.
+    404. ``body``: the media type of the request, which is then a POST; ``accepts``: its type, if
+    it is JSON. ``writes``: it changes the agent and needs write access; without a body it is a
+    DELETE.
     """
 
     path: str
@@ -53,10 +58,14 @@ class Route:
     kind: str = "application/json"
     whole: str = ""
     body: str = ""
+    accepts: type[Struct] | None = None
+    writes: bool = False
 
     @property
     def method(self) -> str:
-        return "POST" if self.body else "GET"
+        if self.body:
+            return "POST"
+        return "DELETE" if self.writes else "GET"
 
     @property
     def pattern(self) -> str:
@@ -67,6 +76,8 @@ class Route:
     def handler(self) -> Handler:
         async def handle(request: web.Request) -> web.StreamResponse:
             try:
+                if self.writes:
+                    require_write_access(request)
                 query = asked(request.query, self.takes)
                 found = await self.answer(Call(request, dict(request.match_info), query))
             except Refusal as refusal:
@@ -91,6 +102,17 @@ def asked(given: Mapping[str, str], shape: type[Query]) -> Query:
         if isinstance(value, float) and not isfinite(value):
             raise Refusal(400, f"{name} must be a finite number.")
     return query
+
+
+async def json_body(request: web.Request, shape: type[Query]) -> Query:
+    """Parse the body of a request. Errors: Refusal, which names the invalid field."""
+    try:
+        async with asyncio.timeout(BODY_SECONDS):
+            return msgspec.json.decode(await request.read(), type=shape)
+    except TimeoutError:
+        raise Refusal(408, f"The body did not arrive within {BODY_SECONDS:.0f} s.") from None
+    except (ValueError, RecursionError) as wrong:
+        raise Refusal(400, _sentence(str(wrong))) from None
 
 
 def _sentence(wrong: str) -> str:

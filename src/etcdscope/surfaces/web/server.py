@@ -1,7 +1,6 @@
 """The agent's HTTP server and its access control."""
 
 import asyncio
-import hmac
 import logging
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -24,6 +23,7 @@ from etcdscope.surfaces.web.connections import IDLE_SECONDS, Connections, most_c
 from etcdscope.surfaces.web.events import Hub
 from etcdscope.surfaces.web.exposition import exposition
 from etcdscope.surfaces.web.routes import BASE, Presenters
+from etcdscope.surfaces.web.write_access import TOKENS, AgentTokens, bears
 from etcdscope.threads import in_thread
 
 # /healthz fails if the last evaluation is older; normally there is one per second.
@@ -79,6 +79,8 @@ async def serving(
     watched: Sequence[ClusterHandle],
     now: Callable[[], float],
     ready: Callable[[Served], None] | None = None,
+    *,
+    write_token: str = "",
 ) -> AsyncIterator[Server]:
     """Serve until the block ends. Errors: ListenError."""
     presenters: dict[str, ClusterPresenter] = {}
@@ -97,7 +99,7 @@ async def serving(
             hub.publish(key, events)
 
     routes = _routes(presenters, histories, hub, now)
-    async with answering(listen, token, routes, hub, ready) as url:
+    async with answering(listen, token, routes, hub, ready, write_token=write_token) as url:
         yield Server(url, publish, add, hub.shows)
 
 
@@ -108,6 +110,8 @@ async def answering(
     routes: Sequence[web.RouteDef],
     hub: Hub,
     ready: Callable[[Served], None] | None = None,
+    *,
+    write_token: str = "",
 ) -> AsyncIterator[str]:
     """Answer requests until the block ends; yields the URL.
 
@@ -125,6 +129,7 @@ async def answering(
     connections = Connections(most_connections())
     guard = _guard(token, connections.allow)
     app = web.Application(middlewares=[guard], client_max_size=MOST_BYTES)
+    app[TOKENS] = AgentTokens(token, write_token)
     app.on_response_prepare.append(_add_headers)
     app.add_routes(routes)
     async with _running(app) as server, AsyncExitStack() as stack:
@@ -234,9 +239,7 @@ def _denied(request: web.Request, token: str) -> web.Response | None:
         return error(403, f"{why} Use 127.0.0.1, or start the agent with a token.")
     if _is_open(request.path):
         return None
-    given = request.headers.get("Authorization", "").removeprefix("Bearer ")
-    # Invalid UTF-8 arrives as surrogates.
-    if hmac.compare_digest(given.encode(errors="surrogateescape"), token.encode()):
+    if bears(request, token) or bears(request, request.app[TOKENS].write):
         return None
     answer = error(401, "Missing or wrong token. Send it as 'Authorization: Bearer …'.")
     answer.headers["WWW-Authenticate"] = "Bearer"
