@@ -34,6 +34,7 @@ class MemberFacts(Struct, frozen=True, kw_only=True):
     defragmenting: bool | None = None
     sending_snapshot: bool | None = None
     slow_disk: bool | None = None
+    incidents: tuple[str, ...] = ()  # causes of its open warnings and critical incidents
     term: int | None = None
     raft_index: int | None = None
     db_bytes: int | None = None
@@ -72,6 +73,7 @@ class ClusterState(Struct, frozen=True, kw_only=True):
     revision: int | None = None
     compacted_revision: int | None = None
     old_revision: int | None = None  # of several minutes ago, so that no client needs older ones
+    live_bytes: int | None = None  # what the current keys need in a database file, without history
     kubernetes: bool | None = None  # it stores the objects of a Kubernetes cluster
 
     @property
@@ -111,7 +113,8 @@ class Precondition(Enum):
     MEMBER_IS_VOTER = "the member is a voter"
     MEMBER_IS_LEARNER = "the member is a learner"
     NO_CORRUPT_ALARM = "no CORRUPT alarm is active"
-    SAFE_TO_DEFRAGMENT = "the member's version and disk allow a defragmentation"
+    SAFE_VERSION = "the member runs a version in which defragmentation is safe"
+    SAFE_TO_DEFRAGMENT = "the member has disk space for a copy, and is not sending a snapshot"
     BELOW_QUOTA = "every database is below its quota"
 
 
@@ -140,6 +143,7 @@ class Defragment(Struct, frozen=True):
         Precondition.NO_CORRUPT_ALARM,
         Precondition.ALL_VOTERS_HEALTHY,
         Precondition.QUORUM,
+        Precondition.SAFE_VERSION,
         Precondition.SAFE_TO_DEFRAGMENT,
     )
     ensures: ClassVar = "the free pages are released and the member has caught up"
@@ -269,7 +273,7 @@ Action = (
 class Plan(Struct, frozen=True):
     """Actions in order. Without actions and without a refusal, there is nothing to do.
 
-    ``refusal``: why known facts forbid the procedure; then any actions are manual advice.
+    ``refusal``: why known facts forbid the procedure; its actions must not be run now.
     ``warnings``: to read before the first action. ``notes``: what was left out, and why.
     All three are whole sentences.
     """

@@ -1,0 +1,47 @@
+"""Published defects of defragmentation, from etcd's changelogs."""
+
+from typing import Final
+
+from msgspec import Struct
+
+from etcdscope.model.version import Version, version_of
+
+
+class DefragDefect(Struct, frozen=True):
+    """A defect of the versions from ``first`` up to, but without, ``fixed``.
+
+    ``avoidable``: it cannot occur on a member that stays caught up and has enough disk space.
+    """
+
+    first: Version
+    fixed: Version
+    issue: str
+    summary: str
+    avoidable: bool = False
+
+
+_CORRUPTS = "a defragmentation can corrupt the database"
+_REVISION = "after a crash during a defragmentation, a member can be at another revision"
+_SNAPSHOT = "a member that receives a raft snapshot during a defragmentation can corrupt its data"
+_DISK_FULL = "a member crashes if its disk fills up during a defragmentation"
+# The worst first.
+DEFRAG_DEFECTS: Final = (
+    DefragDefect((3, 4, 0), (3, 4, 4), "etcd-io/etcd#11613", _CORRUPTS),
+    DefragDefect((3, 5, 0), (3, 5, 6), "etcd-io/etcd#14733", _REVISION),
+    DefragDefect((3, 4, 0), (3, 4, 38), "etcd-io/etcd#20653", _SNAPSHOT, avoidable=True),
+    DefragDefect((3, 5, 0), (3, 5, 23), "etcd-io/etcd#20653", _SNAPSHOT, avoidable=True),
+    DefragDefect((3, 6, 0), (3, 6, 5), "etcd-io/etcd#20653", _SNAPSHOT, avoidable=True),
+    DefragDefect((3, 4, 0), (3, 4, 35), "etcd-io/etcd#18810", _DISK_FULL, avoidable=True),
+    DefragDefect((3, 5, 0), (3, 5, 17), "etcd-io/etcd#18810", _DISK_FULL, avoidable=True),
+)
+
+
+def defrag_defects(version: str, *, avoidable: bool) -> list[str]:
+    """Return a sentence about each defect of that kind in a version."""
+    numbers = version_of(version)
+    return [
+        f"In etcd {version}, {defect.summary}"
+        f" ({defect.issue}, fixed in {'.'.join(map(str, defect.fixed))})."
+        for defect in DEFRAG_DEFECTS
+        if numbers and defect.first <= numbers < defect.fixed and defect.avoidable == avoidable
+    ]

@@ -1,0 +1,47 @@
+"""Moves leadership to another voter."""
+
+from math import inf
+
+from etcdscope.model.formatting import duration, listed
+from etcdscope.model.plan import ClusterState, MemberFacts, MoveLeader, Plan
+from etcdscope.runbooks.preconditions import with_refusal
+
+
+def plan_leader_move(cluster: ClusterState, to: MemberFacts | None = None) -> Plan:
+    """Transfer leadership to a member; without one, to the healthiest voter."""
+    if to is not None and to.id == cluster.leader_id and to.healthy is not False:
+        return Plan(notes=(f"{to.label} is already the leader.",))
+    if to is None and cluster.single:
+        return Plan(refusal="The cluster has only one voter, so no other member can lead.")
+    move = MoveLeader(to, cluster.leader or MemberFacts()) if to else move_to_successor(cluster)
+    target = move.member
+    concern = f"{target.label} has an open incident: {listed(target.incidents)}."
+    return with_refusal(Plan((move,), warnings=(concern,) if target.incidents else ()), cluster)
+
+
+def move_to_successor(cluster: ClusterState) -> MoveLeader:
+    """Return the transfer to the best follower; its preconditions fail if none is healthy."""
+    leader = cluster.leader
+    followers = sorted((voter for voter in cluster.voters if voter is not leader), key=_rank)
+    if leader is None or not followers:
+        return MoveLeader(MemberFacts(), leader or MemberFacts())
+    best, *others = followers
+    return MoveLeader(best, leader, _why(best, others) if best.healthy else "")
+
+
+def _rank(voter: MemberFacts) -> tuple[int, bool, bool, float, str]:
+    health = (True, None, False).index(voter.healthy)
+    fsync = inf if voter.fsync_seconds is None else voter.fsync_seconds
+    return health, bool(voter.slow_disk), bool(voter.incidents), fsync, voter.label
+
+
+def _why(best: MemberFacts, others: list[MemberFacts]) -> str:
+    healthy = [voter for voter in others if voter.healthy]
+    if not healthy:
+        return f"{best.label} is the only follower that is caught up."
+    if affected := [voter.label for voter in healthy if _rank(voter)[:3] > _rank(best)[:3]]:
+        return f"{best.label} is caught up, and healthier than {listed(affected)}."
+    if best.fsync_seconds is None:
+        return f"{best.label} is caught up, and no follower is known to be healthier."
+    fsync = duration(best.fsync_seconds)
+    return f"{best.label} is caught up, and no follower has a faster disk (WAL fsync {fsync})."

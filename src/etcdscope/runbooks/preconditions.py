@@ -1,0 +1,231 @@
+"""Evaluates the preconditions of actions against what is known about a cluster."""
+
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from typing import Final
+
+from msgspec import Struct
+
+from etcdscope.model.cluster import quorum
+from etcdscope.model.defrag_defects import defrag_defects
+from etcdscope.model.formatting import mib
+from etcdscope.model.plan import (
+    CORRUPT,
+    Action,
+    ClusterState,
+    MemberFacts,
+    Plan,
+    Precondition,
+    member_of,
+)
+from etcdscope.model.records import replace
+from etcdscope.model.version import version_of
+
+# Above this share of its quota, a database would raise NOSPACE again soon after a disarm.
+FULL_SHARE: Final = 0.9
+# etcd raises NOSPACE when a request does not fit any more; one has up to 1.5 MiB.
+REQUEST_BYTES: Final = 2 << 20
+# A defragmentation writes a copy of the pages in use, while the WAL may start another file.
+COPY_FACTOR: Final = 1.1
+WAL_FILE_BYTES: Final = 64_000_000
+
+
+class Assessment(Struct, frozen=True):
+    """Whether a condition holds; None if that is unknown. ``reason``: why not, in sentences."""
+
+    holds: bool | None
+    reason: str = ""
+
+
+HOLDS: Final = Assessment(holds=True)
+_NO_MEMBER_LIST: Final = Assessment(None, "The member list is unknown.")
+
+
+def evaluate(
+    precondition: Precondition, cluster: ClusterState, member: MemberFacts | None = None
+) -> Assessment:
+    """Evaluate a precondition, with the facts that ``cluster`` has about the member."""
+    member = member or MemberFacts()
+    return _CHECKS[precondition](cluster, cluster.member(member.id) or member)
+
+
+def all_of(assessments: Iterable[Assessment]) -> Assessment:
+    """Return the first that fails, else the first that is unknown."""
+    unmet = (one for one in assessments if not one.holds)
+    return min(unmet, key=lambda one: one.holds is None, default=HOLDS)
+
+
+def assess(
+    actions: Sequence[Action], cluster: ClusterState, waived: Collection[Precondition] = ()
+) -> Assessment:
+    """Return whether maintenance may begin: it does not if it would have to stop half-way.
+
+    Not for plans whose actions change the membership that later ones depend on.
+    """
+
+    def assessed(position: int, action: Action, needed: Precondition) -> Assessment:
+        found = evaluate(needed, cluster, member_of(action))
+        # The actions before a disarm make the databases smaller.
+        expected = needed is Precondition.BELOW_QUOTA and position > 0 and found.holds is False
+        return HOLDS if expected or needed in waived else found
+
+    return all_of(
+        assessed(position, action, needed)
+        for position, action in enumerate(actions)
+        for needed in action.requires
+    )
+
+
+def with_refusal(plan: Plan, cluster: ClusterState, waived: Collection[Precondition] = ()) -> Plan:
+    """Return the plan, refused if a known fact contradicts one of its preconditions."""
+    found = assess(plan.actions, cluster, waived)
+    return replace(plan, refusal=found.reason) if found.holds is False else plan
+
+
+def fills_quota(octets: int | None, member: MemberFacts) -> bool | None:
+    """Return whether a database of that size leaves too little of the member's quota."""
+    if octets is None or not (quota := member.quota_bytes):
+        return None
+    return octets >= max(min(FULL_SHARE * quota, quota - REQUEST_BYTES), quota / 2)
+
+
+def _member_healthy(_: ClusterState, member: MemberFacts) -> Assessment:
+    if member.healthy:
+        return HOLDS
+    if member.started is False:
+        return Assessment(holds=False, reason=f"{member.label} has never started.")
+    if member.defragmenting:
+        return Assessment(holds=False, reason=f"{member.label} is being defragmented.")
+    if member.healthy is None:
+        state = f"The health of {member.label} is unknown"
+    else:
+        state = f"{member.label} {'does not answer' if member.up is False else 'has not caught up'}"
+    detail = f": {member.problem.rstrip('.')}" if member.problem else ""
+    return Assessment(member.healthy, f"{state}{detail}.")
+
+
+def _enough(cluster: ClusterState, voters: Sequence[MemberFacts], needed: int) -> Assessment:
+    """Return whether so many of these voters are healthy."""
+    if not cluster.complete:
+        return _NO_MEMBER_LIST
+    healthy = sum(bool(voter.healthy) for voter in voters)
+    if healthy >= needed:
+        return HOLDS
+    possible = sum(voter.healthy is not False for voter in voters) >= needed
+    reasons = [_member_healthy(cluster, voter).reason for voter in voters if not voter.healthy]
+    count = f"A quorum needs {needed} healthy voters, and this leaves {healthy}."
+    return Assessment(None if possible else False, " ".join((*reasons, count)))
+
+
+def _has_leader(cluster: ClusterState) -> Assessment:
+    if cluster.leader_id is None:
+        return Assessment(None, "The leader is unknown.")
+    return HOLDS if cluster.leader_id else Assessment(False, "The cluster has no leader.")
+
+
+def _quorum(cluster: ClusterState, _: MemberFacts) -> Assessment:
+    voters = cluster.voters
+    return all_of((_enough(cluster, voters, quorum(len(voters))), _has_leader(cluster)))
+
+
+def _quorum_lost(cluster: ClusterState, _: MemberFacts) -> Assessment:
+    if cluster.complete and sum(bool(m.up) for m in cluster.voters) >= quorum(len(cluster.voters)):
+        return Assessment(False, "A majority of the voters is running.")
+    return Assessment(None, "etcdscope cannot know whether the missing voters will return.")
+
+
+def _all_voters_healthy(cluster: ClusterState, _: MemberFacts) -> Assessment:
+    listed = HOLDS if cluster.complete else _NO_MEMBER_LIST
+    down_first = sorted(cluster.voters, key=lambda voter: voter.up is not False)
+    return all_of((listed, *(_member_healthy(cluster, voter) for voter in down_first)))
+
+
+def _others_suffice(cluster: ClusterState, member: MemberFacts, voters: int) -> Assessment:
+    """Return whether the other voters are a quorum in a cluster of so many."""
+    if cluster.single and not member.is_learner:
+        return Assessment(False, "The cluster has only one voter.")
+    if member not in cluster.members:
+        return Assessment(None, "It is unknown which member is meant.")
+    others = [voter for voter in cluster.voters if voter is not member]
+    return _enough(cluster, others, quorum(voters))
+
+
+def _quorum_without_member(cluster: ClusterState, member: MemberFacts) -> Assessment:
+    return all_of((_others_suffice(cluster, member, len(cluster.voters)), _has_leader(cluster)))
+
+
+def _quorum_after_removal(cluster: ClusterState, member: MemberFacts) -> Assessment:
+    remaining = len(cluster.voters) - (not member.is_learner)
+    return all_of((_others_suffice(cluster, member, remaining), _quorum(cluster, member)))
+
+
+def _is_voter(_: ClusterState, member: MemberFacts) -> Assessment:
+    if member.is_learner:
+        return Assessment(False, f"{member.label} is a learner, and only a voter can lead.")
+    return HOLDS
+
+
+def _is_learner(_: ClusterState, member: MemberFacts) -> Assessment:
+    return HOLDS if member.is_learner else Assessment(False, f"{member.label} is already a voter.")
+
+
+def _no_corrupt_alarm(cluster: ClusterState, _: MemberFacts) -> Assessment:
+    if cluster.alarms is None:
+        return Assessment(None, "The alarms are unknown.")
+    if cluster.has_alarm(CORRUPT):
+        return Assessment(False, "A CORRUPT alarm is active. Replace the damaged member first.")
+    return HOLDS
+
+
+def _safe_version(_: ClusterState, member: MemberFacts) -> Assessment:
+    if version_of(member.version) is None:
+        return Assessment(None, f"The version of {member.label} is unknown.")
+    if defects := defrag_defects(member.version, avoidable=False):
+        return Assessment(False, f"{defects[0]} Upgrade {member.label} first.")
+    return HOLDS
+
+
+def _safe_to_defragment(cluster: ClusterState, member: MemberFacts) -> Assessment:
+    """etcd does not report its disk space, so only a known lack of it counts."""
+    if member.sending_snapshot:
+        why = "a defragmentation would block it until the download ends"
+        return Assessment(False, f"{member.label} is sending a snapshot, and {why}.")
+    if member.disk_free_bytes is None or member.db_in_use_bytes is None:
+        return HOLDS
+    copied = min(member.db_in_use_bytes, cluster.live_bytes or member.db_in_use_bytes)
+    needed = COPY_FACTOR * copied + WAL_FILE_BYTES
+    if member.disk_free_bytes >= needed:
+        return HOLDS
+    free = f"The disk of {member.label} has {mib(member.disk_free_bytes)} free"
+    return Assessment(False, f"{free}, and a defragmentation needs {mib(needed)}.")
+
+
+def _below_quota(cluster: ClusterState, _: MemberFacts) -> Assessment:
+    def below(member: MemberFacts) -> Assessment:
+        if member.db_bytes is None:
+            return Assessment(None, f"The database size of {member.label} is unknown.")
+        if not member.quota_bytes:
+            return Assessment(None, f"The quota of {member.label} is unknown.")
+        if not fills_quota(member.db_bytes, member):
+            return HOLDS
+        share = f"{mib(member.db_bytes)} of its quota of {mib(member.quota_bytes)}"
+        return Assessment(False, f"The database of {member.label} takes {share}.")
+
+    # A member that is down raises the alarm again when it returns with a full database.
+    running = (m for m in cluster.members if False not in (m.started, m.up))
+    return all_of((HOLDS if cluster.complete else _NO_MEMBER_LIST, *map(below, running)))
+
+
+_CHECKS: Final[Mapping[Precondition, Callable[[ClusterState, MemberFacts], Assessment]]] = {
+    Precondition.QUORUM: _quorum,
+    Precondition.QUORUM_LOST: _quorum_lost,
+    Precondition.ALL_VOTERS_HEALTHY: _all_voters_healthy,
+    Precondition.QUORUM_WITHOUT_MEMBER: _quorum_without_member,
+    Precondition.QUORUM_AFTER_REMOVAL: _quorum_after_removal,
+    Precondition.MEMBER_HEALTHY: _member_healthy,
+    Precondition.MEMBER_IS_VOTER: _is_voter,
+    Precondition.MEMBER_IS_LEARNER: _is_learner,
+    Precondition.NO_CORRUPT_ALARM: _no_corrupt_alarm,
+    Precondition.SAFE_VERSION: _safe_version,
+    Precondition.SAFE_TO_DEFRAGMENT: _safe_to_defragment,
+    Precondition.BELOW_QUOTA: _below_quota,
+}

@@ -1,0 +1,157 @@
+"""Reclaims database space: compaction, defragmentation and the NOSPACE alarm."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec import Struct
+
+from etcdscope.model.defrag_defects import defrag_defects
+from etcdscope.model.formatting import mib, share
+from etcdscope.model.plan import (
+    NOSPACE,
+    Action,
+    ClusterState,
+    Compact,
+    Defragment,
+    Disarm,
+    Manual,
+    MemberFacts,
+    Plan,
+    Precondition,
+)
+from etcdscope.model.records import replace
+from etcdscope.model.version import DEFAULT_QUOTA
+from etcdscope.runbooks.leadership import move_to_successor
+from etcdscope.runbooks.preconditions import fills_quota, with_refusal
+
+# etcd reuses free pages, so a few are not worth blocking a member. Of the default quota this is
+# 100 MB, the threshold of the etcd-mixin and of db-fragmented.
+MIN_FREE_OF_QUOTA: Final = 0.05
+MIN_FREE_RATIO: Final = 0.3
+# From here on quota-near warns, and the ratio does not matter.
+NEAR_QUOTA: Final = 0.8
+# With less of the quota in use, a defragmentation is enough and the history can stay.
+COMPACT_ABOVE: Final = 0.5
+# While clients write, watches and paginated lists need the latest revisions.
+RECENT_REVISIONS: Final = 1_000
+DELETE_OR_RAISE: Final = (
+    "Delete keys through the application that owns them, or raise --quota-backend-bytes on all"
+    " members, to 8 GiB at most."
+)
+
+
+class SpacePolicy(Struct, frozen=True, kw_only=True):
+    """The user's choices. ``skip``: ids of members that are not to be defragmented."""
+
+    min_free_ratio: float | None = None
+    min_free_bytes: int | None = None
+    keep_revisions: int = 0
+    skip: frozenset[str] = frozenset()
+    waived: frozenset[Precondition] = frozenset()
+
+
+_DEFAULT: Final = SpacePolicy()
+
+
+def plan_defragmentation(cluster: ClusterState, policy: SpacePolicy = _DEFAULT) -> Plan:
+    """Defragment the voters where it pays, one at a time, and none while it is the leader."""
+    due = [voter for voter in cluster.voters if _is_due(cluster, voter, policy)]
+    return with_refusal(_defragment(cluster, due), cluster, policy.waived)
+
+
+def plan_reclaim(cluster: ClusterState, policy: SpacePolicy = _DEFAULT) -> Plan:
+    """Compact, defragment and disarm NOSPACE, as far as each is needed.
+
+    Unknown alarms count as NOSPACE.
+    """
+    alarmed = cluster.has_alarm(NOSPACE) is not False
+    if alarmed and _alarm_is_stale(cluster):
+        return with_refusal(Plan((Disarm("Every database is below its quota."),)), cluster)
+    if full := next((m for m in cluster.voters if fills_quota(cluster.live_bytes, m)), None):
+        return Plan(
+            (Manual(DELETE_OR_RAISE),),
+            f"Live data takes about {mib(cluster.live_bytes or 0)} of the quota of"
+            f" {mib(full.quota_bytes or 0)}, so compaction and defragmentation cannot help.",
+        )
+    compact = tuple(_compaction(cluster, policy, alarmed=alarmed))
+    due = [voter for voter in cluster.voters if compact or _is_due(cluster, voter, policy)]
+    plan = _defragment(cluster, due, sized=not compact)
+    actions = (*compact, *plan.actions, *([Disarm()] if alarmed else []))
+    return with_refusal(replace(plan, actions=actions), cluster, policy.waived)
+
+
+def _alarm_is_stale(cluster: ClusterState) -> bool:
+    full = {fills_quota(m.db_bytes, m) for m in cluster.voters if False not in (m.up, m.started)}
+    return cluster.complete and full == {False}
+
+
+def _compaction(cluster: ClusterState, policy: SpacePolicy, *, alarmed: bool) -> Iterator[Compact]:
+    if cluster.voters and all(map(_uses_little, cluster.voters)):
+        return
+    keep = policy.keep_revisions or (0 if alarmed else RECENT_REVISIONS)
+    revision = None if cluster.revision is None else cluster.revision - keep
+    if not alarmed and cluster.old_revision:
+        revision = cluster.old_revision
+    if revision is None or revision > (cluster.compacted_revision or 0):
+        yield Compact(revision, keep)
+
+
+def _uses_little(member: MemberFacts) -> bool:
+    used, quota = member.db_in_use_bytes, member.quota_bytes
+    return used is not None and quota is not None and used < COMPACT_ABOVE * quota
+
+
+def _is_due(cluster: ClusterState, member: MemberFacts, policy: SpacePolicy) -> bool:
+    if cluster.has_alarm(NOSPACE):
+        # No lock can be written now, so all runs must choose alike, whatever their flags. And
+        # without writes etcd does not update the size in use, so the file size decides.
+        return bool(fills_quota(member.db_bytes, member)) or _pays(member, _DEFAULT)
+    return member.id not in policy.skip and _pays(member, policy)
+
+
+def _pays(member: MemberFacts, policy: SpacePolicy) -> bool:
+    if member.free_bytes is None or not member.db_bytes:
+        return True
+    quota = member.quota_bytes or DEFAULT_QUOTA
+    least = MIN_FREE_OF_QUOTA * quota if policy.min_free_bytes is None else policy.min_free_bytes
+    ratio = policy.min_free_ratio
+    if ratio is None:
+        ratio = 0.0 if member.db_bytes >= NEAR_QUOTA * quota else MIN_FREE_RATIO
+    return member.free_bytes >= max(least, ratio * member.db_bytes)
+
+
+def _defragment(cluster: ClusterState, due: Sequence[MemberFacts], *, sized: bool = True) -> Plan:
+    """``sized``: the free pages that the members report are all that will be released."""
+    warnings = tuple(dict.fromkeys(_warnings(cluster, due)))
+    if not cluster.complete:
+        return Plan((Defragment(),), warnings=warnings)
+    actions: list[Action] = []
+    for member in sorted(due, key=lambda voter: (voter is cluster.leader, voter.label, voter.id)):
+        if member is cluster.leader and not cluster.single:
+            actions.append(move_to_successor(cluster))
+        actions.append(Defragment(member, _free_pages(member) if sized else ""))
+    return Plan(tuple(actions), warnings=warnings, notes=tuple(_left_out(cluster, due)))
+
+
+def _free_pages(member: MemberFacts) -> str:
+    if member.free_bytes is None or not member.db_bytes:
+        return ""
+    free, size = member.free_bytes, member.db_bytes
+    return f"{mib(free)} of its {mib(size)} are free pages ({share(free, size)})."
+
+
+def _warnings(cluster: ClusterState, due: Sequence[MemberFacts]) -> Iterator[str]:
+    if due and cluster.single:
+        yield "The cluster has only one voter: all reads and writes wait while it is defragmented."
+    elif due and cluster.complete and len(cluster.voters) == 2:
+        yield "The quorum needs both voters: all requests may wait while either is defragmented."
+    for member in due:
+        yield from defrag_defects(member.version, avoidable=True)
+
+
+def _left_out(cluster: ClusterState, due: Sequence[MemberFacts]) -> Iterator[str]:
+    for member in sorted(cluster.members, key=lambda one: one.label):
+        if member.is_learner:
+            yield f"{member.label} is skipped: etcd does not defragment a learner online."
+        elif member not in due:
+            yield f"{member.label} is skipped. {_free_pages(member)}".strip()
