@@ -52,14 +52,21 @@ class Authority:
             template.add_extension(usage, critical=True).add_extension(_SIGNS, critical=True),
         )
 
-    def issue(self, name: str, addresses: Sequence[str], lasts: timedelta) -> Certificates:
-        """Sign a certificate for servers and clients: etcd's gateway is a client of its member."""
+    def issue(
+        self, name: str, addresses: Sequence[str], lasts: timedelta, *, common_name: bool = True
+    ) -> Certificates:
+        """Sign a certificate for servers and clients: etcd's gateway is a client of its member.
+
+        With authentication on, the gateway refuses clients whose certificate has a `common_name`.
+        """
+        attribute = NameOID.COMMON_NAME if common_name else NameOID.ORGANIZATION_NAME
+        subject = x509.Name([x509.NameAttribute(attribute, name)])
         key = ec.generate_private_key(ec.SECP256R1())
         names: list[x509.GeneralName] = [x509.DNSName("localhost"), x509.DNSName(name)]
         names += [x509.IPAddress(ipaddress.ip_address(address)) for address in addresses]
         sides = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
         template = (
-            _template(_name(name), self._name, key.public_key(), self._key, lasts)
+            _template(subject, self._name, key.public_key(), self._key, lasts)
             .add_extension(x509.SubjectAlternativeName(names), critical=False)
             .add_extension(x509.ExtendedKeyUsage(sides), critical=False)
         )

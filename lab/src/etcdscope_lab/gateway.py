@@ -13,6 +13,8 @@ import aiohttp
 from etcdscope_lab.certificates import Certificates
 from etcdscope_lab.spec import LabError
 
+_OLD_TOKEN = ("invalid auth token", "revision of auth store is old")
+
 
 class GatewayClient:
     """An HTTP session for all members of a lab.
@@ -22,6 +24,8 @@ class GatewayClient:
     """
 
     def __init__(self, certificates: Certificates | None) -> None:
+        self.token = ""
+        self._credentials: dict[str, str] = {}
         self._session = aiohttp.ClientSession(
             connector=aiohttp.TCPConnector(
                 limit=0, ssl=_context(certificates) or True, force_close=True
@@ -40,10 +44,29 @@ class GatewayClient:
     ) -> None:
         await self._session.close()
 
+    async def log_in(self, url: str, name: str, password: str) -> None:
+        """Send all later requests as this user."""
+        self._credentials = {"name": name, "password": password}
+        self.token = (await self._post(url, "auth/authenticate", self._credentials, ""))["token"]
+
     async def call(self, url: str, method: str, **fields: Any) -> dict[str, Any]:  # noqa: ANN401
         """POST `/v3/<method>`; 64-bit numbers are strings, as in proto3's JSON."""
         try:
-            async with self._session.post(f"{url}/v3/{method}", json=fields) as answer:
+            return await self._post(url, method, fields, self.token)
+        except LabError as error:
+            if not self.token or not any(words in str(error) for words in _OLD_TOKEN):
+                raise
+        await self.log_in(url, **self._credentials)
+        return await self._post(url, method, fields, self.token)
+
+    async def _post(
+        self, url: str, method: str, fields: dict[str, Any], token: str
+    ) -> dict[str, Any]:
+        headers = {"Authorization": token} if token else {}
+        try:
+            async with self._session.post(
+                f"{url}/v3/{method}", json=fields, headers=headers
+            ) as answer:
                 body, fine = await answer.text(), answer.ok
         except (aiohttp.ClientError, OSError) as error:
             raise LabError(f"{url} does not respond to {method}: {error}") from error

@@ -78,13 +78,19 @@ class LoadGenerator:
         lab_id: str,
         log: Path,
         inside: Sequence[str] = (),
+        token: str = "",
     ) -> "LoadGenerator":
         async def run(module: ModuleType) -> Process:
             program = (*inside, sys.executable, "-I", "-S", str(module.__file__))
             return await spawn(program, lab_id=lab_id, log=log, talk=True, line_bytes=LINE_BYTES)
 
         load = cls(await run(load_process), await run(watch_process), spec)
-        first = {**asdict(spec), "endpoints": list(endpoints), "resources": RESOURCES}
+        first = {
+            **asdict(spec),
+            "endpoints": list(endpoints),
+            "resources": RESOURCES,
+            "token": token,
+        }
         if certificates:
             first |= {name: str(path) for name, path in asdict(certificates).items()}
         for process in (load._process, load._watching):

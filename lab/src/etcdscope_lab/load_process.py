@@ -33,6 +33,7 @@ class RequestSender:
         self.due: asyncio.Queue[None] = asyncio.Queue(len(spec["endpoints"]) * spec["workers"])
         self.value = base64.b64encode(os.urandom(spec["value_bytes"])).decode()
         self.tls = _tls(spec)
+        self.token: str = spec.get("token", "")
         self.revisions: dict[str, int] = {}  # of the keys that this client has written
         self.clear()
 
@@ -133,11 +134,11 @@ class RequestSender:
     def read(self, host: str, key: str) -> bytes:
         """Get a key; sometimes list the first page of its resource."""
         if random.random() * LIST_EVERY >= 1:  # noqa: S311
-            return _request(host, "range", {"key": _encoded(key)})
+            return _request(host, self.token, "range", {"key": _encoded(key)})
         prefix = key[:-6]
         after = prefix[:-1] + chr(ord(prefix[-1]) + 1)
         page = {"key": _encoded(prefix), "range_end": _encoded(after), "limit": str(PAGE_SIZE)}
-        return _request(host, "range", page)
+        return _request(host, self.token, "range", page)
 
     def update(self, host: str, key: str) -> bytes:
         """Put a key if nobody else has changed it, else read it: GuaranteedUpdate of Kubernetes."""
@@ -145,7 +146,9 @@ class RequestSender:
         known = {"key": name, "target": "MOD", "mod_revision": str(self.revisions.get(key, 0))}
         put = {"request_put": {"key": name, "value": self.value}}
         get = {"request_range": {"key": name}}
-        return _request(host, "txn", {"compare": [known], "success": [put], "failure": [get]})
+        return _request(
+            host, self.token, "txn", {"compare": [known], "success": [put], "failure": [get]}
+        )
 
     async def report(self) -> None:
         while True:
@@ -166,10 +169,12 @@ def _encoded(key: str) -> str:
     return base64.b64encode(key.encode()).decode()
 
 
-def _request(host: str, method: str, fields: dict[str, Any]) -> bytes:
+def _request(host: str, token: str, method: str, fields: dict[str, Any]) -> bytes:
     body = json.dumps(fields)
-    head = f"POST /v3/kv/{method} HTTP/1.1\r\nHost: {host}\r\nContent-Length: {len(body)}\r\n\r\n"
-    return (head + body).encode()
+    head = f"POST /v3/kv/{method} HTTP/1.1\r\nHost: {host}\r\nContent-Length: {len(body)}\r\n"
+    if token:
+        head += f"Authorization: {token}\r\n"
+    return f"{head}\r\n{body}".encode()
 
 
 def _revision(answer: bytes) -> int:

@@ -13,7 +13,7 @@ from etcdscope_lab.certificates import Certificates
 from etcdscope_lab.children import end, spawn
 from etcdscope_lab.network import CLIENT_PORT, METRICS_PORT, PEER_PORT
 from etcdscope_lab.programs import Program
-from etcdscope_lab.spec import LabError, LabSpec
+from etcdscope_lab.spec import SIGNING_KEY, LabError, LabSpec
 
 # On SIGTERM, etcd waits up to 7 s for open streams, transfers leadership and takes another second.
 GRACE_S: Final = 20.0
@@ -175,6 +175,9 @@ class LabMember:
             flags["election-timeout"] = str(spec.election_ms)
         if own.quota_bytes:
             flags["quota-backend-bytes"] = str(own.quota_bytes)
+        if spec.auth:  # unlike a simple token, a JWT stays valid when members restart
+            key = self.directory / SIGNING_KEY
+            flags["auth-token"] = f"jwt,priv-key={key},sign-method=HS256,ttl=720h"
         if spec.metrics_listener:
             flags["listen-metrics-urls"] = f"http://{self.address}:{METRICS_PORT}"
         if files := own.certificates:

@@ -9,6 +9,7 @@ from typing import Any, Final, Literal, get_args
 NetworkKind = Literal["auto", "loopback", "namespaces"]
 LoadShape = Literal["steady", "sine", "steps"]
 
+SIGNING_KEY: Final = "jwt.key"
 KIB: Final = 1024
 MIB: Final = 1024 * KIB
 
@@ -92,6 +93,7 @@ class LabSpec:
     `--listen-metrics-urls` on port 2381. `certificate_days` is negative for expired certificates.
     `distance` is between this host and the members; the members and the load are near each other.
     `timeouts_in_environment`: the command line does not show raft's timeouts, as under Kubespray.
+    `auth` turns authentication on, with JWTs and the users of `auth.py`.
     """
 
     members: int = 3
@@ -109,6 +111,7 @@ class LabSpec:
     metrics_listener: bool = False
     keep: bool = False
     distance: Distance = Distance()
+    auth: bool = False
 
     def __post_init__(self) -> None:
         if not 1 <= self.members <= 9:

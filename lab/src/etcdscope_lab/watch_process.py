@@ -49,11 +49,12 @@ def frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
     return len(payload).to_bytes(3) + bytes((kind, flags)) + stream.to_bytes(4) + payload
 
 
-def headers(path: str, host: str, *, tls: bool) -> bytes:
+def headers(path: str, host: str, *, tls: bool, token: str = "") -> bytes:
     """Return the header block of a gRPC call; HPACK (RFC 7541) without its dynamic table."""
 
     def text(value: str) -> bytes:
-        return bytes((len(value),)) + value.encode()
+        size = len(value)
+        return (bytes((size,)) if size < 0x7F else b"\x7f" + varint(size - 0x7F)) + value.encode()
 
     return b"".join(
         (
@@ -63,6 +64,7 @@ def headers(path: str, host: str, *, tls: bool) -> bytes:
             b"\x0f\x10" + text("application/grpc"),  # content-type
             b"\x00" + text("te") + text("trailers"),
             b"\x00" + text("hasleader") + text("true"),  # clientv3.WithRequireLeader
+            b"\x00" + text("token") + text(token) if token else b"",
         )
     )
 
@@ -104,7 +106,10 @@ def expired(response: bytes) -> bool:
 class WatchConnection(asyncio.Protocol):
     """One HTTP/2 connection to a member; `call` opens a stream."""
 
-    def __init__(self, host: str, *, tls: bool, begin: Callable[["WatchConnection"], None]) -> None:
+    def __init__(
+        self, host: str, *, tls: bool, begin: Callable[["WatchConnection"], None], token: str = ""
+    ) -> None:
+        self.token = token
         self.host, self.tls, self.begin = host, tls, begin
         self.closed = asyncio.get_running_loop().create_future()
         self.heard = time.monotonic()
@@ -131,7 +136,7 @@ class WatchConnection(asyncio.Protocol):
     def call(self, path: str, *messages: bytes, last: bool = False) -> int:
         """Open a stream with these messages; return its number."""
         stream, self._next = self._next, self._next + 2
-        head = headers(path, self.host, tls=self.tls)
+        head = headers(path, self.host, tls=self.tls, token=self.token)
         self.transport.write(frame(HEADERS, END_HEADERS, stream, head))
         for message in messages:
             self.send(stream, message, last=last)
@@ -240,7 +245,9 @@ def _later(do: Callable[[], None]) -> None:
     asyncio.get_running_loop().call_later(random.uniform(*RETRY_S), do)  # noqa: S311
 
 
-async def hold(endpoint: str, tls: ssl.SSLContext | None, what: Watches | KeptLeases) -> None:
+async def hold(
+    endpoint: str, tls: ssl.SSLContext | None, token: str, what: Watches | KeptLeases
+) -> None:
     """Keep a connection to the member, and open another when it ends."""
     url = urlsplit(endpoint)
     host, port = url.hostname or "", url.port or 2379
@@ -249,7 +256,7 @@ async def hold(endpoint: str, tls: ssl.SSLContext | None, what: Watches | KeptLe
         with contextlib.suppress(OSError, TimeoutError):
             async with asyncio.timeout(10):
                 _, connection = await loop.create_connection(
-                    lambda: WatchConnection(host, tls=tls is not None, begin=what.begin),
+                    lambda: WatchConnection(host, tls=bool(tls), begin=what.begin, token=token),
                     host, port, ssl=tls,
                 )  # fmt: skip
             await connection.keep()
@@ -275,7 +282,7 @@ async def _end_with_input() -> None:
 
 
 async def _main(spec: dict[str, Any]) -> None:
-    tls, resources = _tls(spec), spec["resources"]
+    tls, resources, token = _tls(spec), spec["resources"], spec.get("token", "")
     requests = [
         watch_request(resources[number % len(resources)], progress=number % PROGRESS_EVERY == 0)
         for number in range(spec["watches"])
@@ -285,9 +292,11 @@ async def _main(spec: dict[str, Any]) -> None:
         group.create_task(_end_with_input())
         for endpoint in spec["endpoints"]:
             for first in range(0, len(requests), size):
-                group.create_task(hold(endpoint, tls, Watches(requests[first : first + size])))
+                group.create_task(
+                    hold(endpoint, tls, token, Watches(requests[first : first + size]))
+                )
             if spec["leases"]:
-                group.create_task(hold(endpoint, tls, KeptLeases(spec["leases"])))
+                group.create_task(hold(endpoint, tls, token, KeptLeases(spec["leases"])))
 
 
 if __name__ == "__main__":
