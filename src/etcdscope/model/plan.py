@@ -239,6 +239,8 @@ class HostEffect(Enum):
     KEEPS_COPY = "keeps a copy of its files"
     EMPTIES = "empties its data directory"
     NEW_CLUSTER = "makes it part of a new cluster"
+    REMOVES = "removes it from the member list"
+    JOINS = "has the platform add it to the member list"
 
 
 class Manual(Struct, frozen=True):
