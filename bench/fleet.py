@@ -34,8 +34,6 @@ from bench.books import cpu_seconds, resident_mb
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.spec import LabSpec
 
-DOCS = Path(__file__).parents[1] / "docs" / "benchmarks.md"
-MARKS = "<!-- {name}: begin -->", "<!-- {name}: end -->"
 WORKERS, SHARDS = 4, 3
 SCRAPE = "30s"
 PATIENCE_S = 600.0
@@ -227,7 +225,7 @@ async def _all_seen(fleet: Fleet, clusters: int) -> bool:
     return levels.total() - levels["unseen"] - levels["unknown"] == clusters
 
 
-async def main(clusters: int, seconds: float, *, direct: bool, dry: bool) -> None:
+async def main(clusters: int, seconds: float, *, direct: bool) -> None:
     """Measure both ways; print the table, and write it between its marks."""
     ways: dict[str, Over] = {f"{WORKERS} workers": over_workers, f"{SHARDS} shards": over_shards}
     found = {n: await measured(o, clusters, seconds, direct=direct) for n, o in ways.items()}
@@ -236,10 +234,6 @@ async def main(clusters: int, seconds: float, *, direct: bool, dry: bool) -> Non
     for row, value in first.items():
         table.append(f"| {row} | {' | '.join([value, *(one[row] for one in others)])} |")
     print("\n".join(table))
-    if not dry:
-        begin, end = (m.format(name="fleet-direct" if direct else "fleet") for m in MARKS)
-        head, _, rest = DOCS.read_text().partition(begin)
-        DOCS.write_text("\n".join([head + begin, *table, end + rest.partition(end)[2]]))
 
 
 if __name__ == "__main__":
@@ -247,6 +241,5 @@ if __name__ == "__main__":
     parser.add_argument("--clusters", type=int, default=300)
     parser.add_argument("--seconds", type=float, default=60.0, help="of the calm period")
     parser.add_argument("--direct", action="store_true", help="without a Prometheus")
-    parser.add_argument("--dry", action="store_true", help="only print")
     asked = parser.parse_args()
-    asyncio.run(main(asked.clusters, asked.seconds, direct=asked.direct, dry=asked.dry))
+    asyncio.run(main(asked.clusters, asked.seconds, direct=asked.direct))

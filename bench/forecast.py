@@ -1,7 +1,6 @@
 """When will the quota be full: our forecast against Prometheus' ``predict_linear``.
 
-    python -m bench.forecast            # prints the table and writes it into docs/benchmarks.md
-    python -m bench.forecast --dry      # prints only
+    python -m bench.forecast
 
 Recorded growth (``bench/growth/*.json``: real etcd with a small quota, a look every second; made by
 ``python -m bench.growth``) and made-up growth, drawn from what etcd does: live data, history that a
@@ -13,7 +12,6 @@ The peer is the rule ``etcdExcessiveDatabaseGrowth`` of etcd-mixin, as shipped (
 ``predict_linear(etcd_mvcc_db_total_size_in_bytes[4h], 4*60*60) > etcd_server_quota_backend_bytes``.
 """
 
-import argparse
 import json
 import random
 from collections.abc import Callable, Iterator, Sequence
@@ -26,9 +24,7 @@ from etcdscope.model.trend import Track, forecast_quota
 HOUR = 3600.0
 MIB = 2.0**20
 QUOTA = 2048 * MIB
-DOCS = Path(__file__).parents[1] / "docs" / "benchmarks.md"
 GROWTH = Path(__file__).parent / "growth"
-BEGIN, END = "<!-- forecast: begin -->", "<!-- forecast: end -->"
 
 
 # --- the peer ------------------------------------------------------------------------------------
@@ -388,17 +384,7 @@ def table(growths: Sequence[Growth]) -> str:
 
 
 def main() -> None:
-    """Print the table; write it between its marks in docs/benchmarks.md."""
-    parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n", 1)[0])
-    parser.add_argument("--dry", action="store_true", help="only print")
-    given = parser.parse_args()
-    text = table([*recorded(), *filling(), *never_full()])
-    print(text)
-    docs = DOCS.read_text()
-    if not given.dry and BEGIN in docs:
-        head, rest = docs.split(BEGIN, 1)
-        tail = rest.split(END, 1)[1]
-        DOCS.write_text(f"{head}{BEGIN}\n{text}\n{END}{tail}")
+    print(table([*recorded(), *filling(), *never_full()]))
 
 
 if __name__ == "__main__":
