@@ -7,6 +7,7 @@ from etcdscope.detect.facts.nodes import bindings, fact
 from etcdscope.model.addresses import split_url
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Subject
+from etcdscope.model.incident import Step
 from etcdscope.model.kubernetes import Leases
 from etcdscope.model.printable import shell_word
 from etcdscope.model.signal import CURRENT_REVISION_LONG
@@ -116,3 +117,7 @@ def for_commands(values: Mapping[str, str]) -> Fillings:
     """Return those values that a shell only reads."""
     words = {n: text.split(" ") if n == "followers_first" else [text] for n, text in values.items()}
     return Fillings({name: values[name] for name in values if all(map(shell_word, words[name]))})
+
+
+def fill_step(step: Step, values: Mapping[str, str]) -> Step:
+    return Step(step.say.format_map(Fillings(values)), step.run.format_map(for_commands(values)))

@@ -338,6 +338,35 @@ class RuleEntry(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
 
 
 OwnSteps = str | tuple[str, ...]
+ProcedurePart = Literal[
+    "check-others",
+    "set-aside",
+    "remove",
+    "prepare-join",
+    "join",
+    "restore",
+    "restore-file",
+    "recover",
+    "rescue",
+]
+_Effect = Literal["stops", "starts", "keeps-copy", "empties", "new-cluster", "removes", "joins"]
+
+
+class HostStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """One manual step of a procedure. It may have the blanks of ``runbooks/values.py``."""
+
+    say: _Sentence
+    run: Annotated[str, Meta(description="The command, if there is one.")] = ""
+    on: Annotated[
+        Literal["member", "others", "voters", "all", "none"],
+        Meta(description="The members that it applies to. member: the one the procedure is about."),
+    ] = "member"
+    effects: Annotated[
+        tuple[_Effect, ...], Meta(description="What it does to each of those members, in order.")
+    ] = ()
+    destroys_data: Annotated[
+        bool, Meta(description="It erases files or discards writes. The sentence must say so.")
+    ] = False
 
 
 class PlaceEntry(Entry, frozen=True):
@@ -377,6 +406,14 @@ class PlaceEntry(Entry, frozen=True):
         dict[str, OwnSteps],
         Meta(description="Shared steps by name, as they are done here: in one step or several."),
     ] = {}
+    procedures: Annotated[
+        dict[ProcedurePart, tuple[HostStep, ...]],
+        Meta(description="The manual parts of procedures. Missing parts are those of systemd."),
+    ] = {}
+    save: Annotated[str, Meta(description="The platform's own command to save a snapshot.")] = ""
+    host_paths: Annotated[
+        bool, Meta(description="The paths on etcd's command line are also valid on its host.")
+    ] = False
     flags: Annotated[str, Meta(description="Where etcd's flags are set.")] = ""
     joins: Annotated[
         str, Meta(description="What to do instead, if it computes the flags --initial-… itself.")

@@ -1,0 +1,59 @@
+"""How detectors and reference entries name a procedure. ``runbooks.advice`` expands the name."""
+
+from enum import StrEnum
+
+from etcdscope.model.incident import Step
+
+
+class Procedure(StrEnum):
+    """The procedures, by the names that TOML entries write after "@"."""
+
+    RECLAIM_SPACE = "reclaim-space"  # under a NOSPACE alarm
+    SHRINK = "shrink"  # compact and defragment while clients still write
+    COMPACT = "compact"
+    DEFRAGMENT = "defragment"
+    DISARM = "disarm"  # NOSPACE
+    DISARM_CORRUPT = "disarm-corrupt"
+    SAVE_SNAPSHOT = "save-snapshot"
+    SAVE_MEMBER = "save-member"
+    SAVE_ALL_MEMBERS = "save-all-members"
+    MOVE_LEADER = "move-leader"
+    MOVE_LEADER_AWAY = "move-leader-away"  # only if the member leads
+    REPLACE_MEMBER = "replace-member"
+    REPLACE_DIVERGED = "replace-diverged"  # after save-all-members
+    REJOIN_MEMBER = "rejoin-member"  # one that was removed already
+    RESTORE = "restore"
+    RESTORE_FILE = "restore-file"
+    RECOVER_QUORUM = "recover-quorum"
+    # The parts of a replacement, which are also needed alone.
+    OTHERS_HEALTHY = "others-healthy"
+    KEEP_DATA = "keep-data"
+    REMOVE_NODE = "remove-node"  # in the platform's own way
+    REMOVE_MEMBER = "remove-member"
+    REMOVE_LEARNER = "remove-learner"
+    JOIN_MEMBER = "join-member"
+    ADD_LEARNER = "add-learner"
+    PROMOTE = "promote"
+
+
+class Remedy(Step, frozen=True, kw_only=True):
+    """A step of a runbook that stands for the steps of a procedure.
+
+    ``say``: when or why to run it. It replaces the sentence of a plan with one action, unless it
+    ends with a colon. ``argument``: a member's ID, or the name of a snapshot. ``platform``: the
+    one that the advice is about. ``automatic``: offer the etcdscope command that runs the plan.
+    """
+
+    procedure: Procedure
+    argument: str = ""
+    platform: str = ""
+    automatic: bool = False
+
+
+def remedy(procedure: Procedure, say: str = "", argument: str = "") -> Remedy:
+    return Remedy(say, procedure=procedure, argument=argument)
+
+
+def offer_fix(procedure: Procedure) -> Remedy:
+    """Return the step that offers ``etcdscope fix``. It is left out if that would do nothing."""
+    return Remedy("", procedure=procedure, automatic=True)

@@ -1,0 +1,95 @@
+"""The function behind each name of a procedure."""
+
+from collections.abc import Callable, Mapping
+
+from etcdscope.model.plan import (
+    AddLearner,
+    ClusterState,
+    Compact,
+    Disarm,
+    MemberFacts,
+    Plan,
+    Promote,
+)
+from etcdscope.model.records import replace
+from etcdscope.model.remedy import Procedure
+from etcdscope.runbooks.hosts import host_actions
+from etcdscope.runbooks.leadership import plan_leader_move
+from etcdscope.runbooks.preconditions import with_refusal
+from etcdscope.runbooks.recover import plan_recovery
+from etcdscope.runbooks.replace import (
+    CLEAR_CORRUPT,
+    plan_join,
+    plan_rejoin,
+    plan_removal,
+    plan_replacement,
+)
+from etcdscope.runbooks.restore import plan_file_restore, plan_restore
+from etcdscope.runbooks.snapshot import plan_all_snapshots, plan_member_snapshot, plan_snapshot
+from etcdscope.runbooks.space import RECENT_REVISIONS, plan_defragmentation, plan_reclaim
+
+
+def plan_of(
+    procedure: Procedure,
+    cluster: ClusterState,
+    member: MemberFacts,
+    platform: str = "",
+    argument: str = "",
+) -> Plan:
+    """Return the plan. ``member`` is the one that the advice is about, if ``argument`` is no ID."""
+    named = member
+    if argument:
+        named = cluster.member(argument) or MemberFacts(id=argument, node=argument)
+    learner = named if named in cluster.members else _as_learner(named)
+    where = (cluster, member, platform)
+    plans: Mapping[Procedure, Callable[[], Plan]] = {
+        Procedure.RECLAIM_SPACE: lambda: _reclaim(cluster),
+        Procedure.SHRINK: lambda: _reclaim(replace(cluster, alarms=cluster.alarms or ())),
+        Procedure.COMPACT: lambda: _compaction(cluster),
+        Procedure.DEFRAGMENT: lambda: plan_defragmentation(cluster),
+        Procedure.DISARM: lambda: with_refusal(Plan((Disarm(),)), cluster),
+        Procedure.DISARM_CORRUPT: lambda: Plan((CLEAR_CORRUPT,)),
+        Procedure.SAVE_SNAPSHOT: lambda: plan_snapshot(cluster, platform, argument, besides=member),
+        Procedure.SAVE_MEMBER: lambda: plan_member_snapshot(member, argument),
+        Procedure.SAVE_ALL_MEMBERS: lambda: plan_all_snapshots(cluster, member),
+        Procedure.MOVE_LEADER: lambda: _leader_move(cluster, MemberFacts()),
+        Procedure.MOVE_LEADER_AWAY: lambda: _leader_move(cluster, member),
+        Procedure.REPLACE_MEMBER: lambda: plan_replacement(*where),
+        Procedure.REPLACE_DIVERGED: lambda: plan_replacement(*where, diverged=True),
+        Procedure.REJOIN_MEMBER: lambda: plan_rejoin(member, platform),
+        Procedure.RESTORE: lambda: plan_restore(cluster, platform, argument),
+        Procedure.RESTORE_FILE: lambda: plan_file_restore(*where),
+        Procedure.RECOVER_QUORUM: lambda: plan_recovery(cluster, platform),
+        Procedure.OTHERS_HEALTHY: lambda: Plan(host_actions("check-others", *where)),
+        Procedure.KEEP_DATA: lambda: Plan(host_actions("set-aside", *where)),
+        Procedure.REMOVE_NODE: lambda: plan_removal(cluster, named, platform),
+        Procedure.REMOVE_MEMBER: lambda: plan_removal(cluster, named),
+        Procedure.REMOVE_LEARNER: lambda: plan_removal(cluster, learner),
+        Procedure.JOIN_MEMBER: lambda: plan_join(*where),
+        Procedure.ADD_LEARNER: lambda: Plan((AddLearner(),)),
+        Procedure.PROMOTE: lambda: with_refusal(Plan((Promote(learner),)), cluster),
+    }
+    return plans[procedure]()
+
+
+def _as_learner(member: MemberFacts) -> MemberFacts:
+    return replace(member, id=member.id or "LEARNER_ID", is_learner=True)
+
+
+def _reclaim(cluster: ClusterState) -> Plan:
+    """Return the plan that ``fix`` runs, after a snapshot of the history that it discards."""
+    plan = plan_reclaim(cluster)
+    if not any(action.destroys_data for action in plan.actions):
+        return plan
+    return replace(plan, actions=(*plan_snapshot(cluster).actions, *plan.actions))
+
+
+def _compaction(cluster: ClusterState) -> Plan:
+    return with_refusal(Plan((Compact(cluster.old_revision, RECENT_REVISIONS),)), cluster)
+
+
+def _leader_move(cluster: ClusterState, away_from: MemberFacts) -> Plan:
+    """Return the transfer, or nothing if it cannot help: it only eases a fault."""
+    follows = away_from.id and cluster.leader_id and away_from.id != cluster.leader_id
+    plan = plan_leader_move(cluster)
+    return Plan() if follows or plan.refusal else plan

@@ -1,0 +1,113 @@
+"""The sentence and the etcdctl command of each action. The blanks are those of ``values.py``."""
+
+from typing import Final
+
+from etcdscope.model.incident import Step
+from etcdscope.model.plan import (
+    Action,
+    AddLearner,
+    ClusterState,
+    Compact,
+    Defragment,
+    Disarm,
+    Manual,
+    MoveLeader,
+    Promote,
+    RemoveMember,
+    SaveSnapshot,
+)
+from etcdscope.runbooks.platforms import platform_entry
+
+# The renderer leaves this flag out if no healthy member is known: any member will do.
+ANY_ENDPOINT: Final = " --endpoints {healthy_endpoint}"
+_ETCDCTL: Final = f"etcdctl{ANY_ENDPOINT}"
+_MEMBER: Final = "etcdctl --endpoints {one_endpoint}"
+# etcdctl gives up after 5 s by default, while etcd goes on working.
+_LONG: Final = "--command-timeout=5m"
+DISARM_ALL: Final = f"{_ETCDCTL} alarm disarm"
+COMPARE_HASHES: Final = "etcdctl --endpoints {other_endpoints} endpoint hashkv -w table"
+CHECK_HEALTH: Final = f"{_ETCDCTL} endpoint health --cluster"
+_REVISION: Final = (
+    f"$({_ETCDCTL} endpoint status -w json | grep -o '\"revision\":[0-9]*' | head -1 | cut -d: -f2)"
+)
+# A member gets a new ID when it is added.
+_NEW_ID: Final = f"$({_ETCDCTL} member list | grep -F ', {{peer_url}},' | cut -d, -f1)"
+
+
+def command_of(action: Action, cluster: ClusterState, platform: str) -> Step:  # noqa: PLR0911
+    """Return the step for an action. ``{label}`` in its sentence is the member's name."""
+    match action:
+        case Manual():
+            return Step(action.say, action.run)
+        case Compact():
+            return _compact(action)
+        case Defragment():
+            return _defragment(action, cluster)
+        case Disarm():
+            return Step(
+                "When every database is below its quota, disarm the NOSPACE alarm. This command"
+                " changes nothing under a CORRUPT alarm, which etcdctl would clear too.",
+                f'alarms=$({_ETCDCTL} alarm list) && ! echo "$alarms" | grep CORRUPT'
+                f" && {DISARM_ALL}",
+            )
+        case MoveLeader():
+            target = "{label}" if action.member.id else "a healthy voter"
+            run = "etcdctl --endpoints {leader_url} move-leader {member_id}"
+            return Step(f"Move leadership to {target}.", run)
+        case SaveSnapshot():
+            return _save(action, platform)
+        case RemoveMember():
+            return Step(
+                "Only if the other members are healthy and a majority, remove {label} from the"
+                " member list. If etcd refuses, try again after ten seconds.",
+                f"{_ETCDCTL} member remove {{member_id}}",
+            )
+        case AddLearner():
+            return Step(
+                "Add {label} as a learner, which cannot cost the quorum. If etcd answers 'unhealthy"
+                " cluster', try again after ten seconds.",
+                f"{_ETCDCTL} member add {{name}} --learner --peer-urls={{peer_url}}",
+            )
+        case Promote():
+            return _promote(action)
+
+
+def _compact(action: Compact) -> Step:
+    revision = str(action.revision or _REVISION)
+    if action.revision is None and action.keep_revisions:
+        revision = f"$(({_REVISION} - {action.keep_revisions}))"
+    return Step(
+        "Compact the history. This discards old revisions, which nobody can read or watch"
+        " afterwards. Current keys and values stay.",
+        f"{_ETCDCTL} {_LONG} compact --physical {revision}",
+    )
+
+
+def _defragment(action: Defragment, cluster: ClusterState) -> Step:
+    if action.member is None:
+        say = (
+            "Defragment one member at a time, the leader last, and only while all members run and"
+            " the disk has space for a second copy of the database. The member serves no requests"
+            " meanwhile."
+        )
+    else:
+        say = "Defragment {label}, which serves no requests meanwhile."
+        say += "" if cluster.single else " Go on only when it has caught up."
+    return Step(say, f"{_MEMBER} {_LONG} defrag")
+
+
+def _save(action: SaveSnapshot, platform: str) -> Step:
+    own = platform_entry(platform).save
+    # A tool that chooses the file's name needs a working cluster, and cannot rescue one member.
+    usable = own and ("{file}" in own or not action.path)
+    run = own if usable else f"{_MEMBER} snapshot save {{file}}"
+    source = "{label}" if action.member.id else "a healthy member"
+    file = (action.path or "backup-{time}.db").replace("{time}", "$(date +%Y%m%d-%H%M%S)")
+    return Step(f"Save a snapshot of {source}.", run.replace("{file}", file))
+
+
+def _promote(action: Promote) -> Step:
+    say = "Promote {label} to a voter. etcd refuses that until it has caught up."
+    if action.member.id:
+        return Step(say, f"{_ETCDCTL} member promote {{member_id}}")
+    return Step(say, f"until {_ETCDCTL} member promote {_NEW_ID}; do sleep 5; done")

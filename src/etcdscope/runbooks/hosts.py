@@ -1,0 +1,57 @@
+"""The manual parts of procedures, as ``reference/places.toml`` describes them for a platform."""
+
+from collections.abc import Iterator
+
+from etcdscope.model.plan import ClusterState, HostEffect, Manual, MemberFacts, Precondition
+from etcdscope.reference.entries import HostStep, ProcedurePart
+from etcdscope.runbooks.platforms import DEFAULT, platform_entry
+
+
+def host_actions(
+    part: ProcedurePart,
+    cluster: ClusterState,
+    member: MemberFacts,
+    platform: str,
+    requires: tuple[Precondition, ...] = (),
+) -> tuple[Manual, ...]:
+    """Return one action for each step of the part and each known member that it applies to."""
+    parts = platform_entry(DEFAULT).procedures | platform_entry(platform).procedures
+    return tuple(
+        _action(step, target, requires)
+        for step in parts.get(part, ())
+        for target in _targets(step, cluster, member)
+    )
+
+
+def _targets(
+    step: HostStep, cluster: ClusterState, member: MemberFacts
+) -> Iterator[MemberFacts | None]:
+    if step.on == "member":
+        yield member
+    elif step.on == "none" or not cluster.complete:
+        yield None
+    elif step.on == "others" and member not in cluster.members:
+        yield None  # the reader chooses the member, so the others are unknown too
+    else:
+        for one in cluster.voters if step.on == "voters" else cluster.members:
+            if one.started is not False and (step.on != "others" or one != member):
+                yield one
+
+
+def _action(
+    step: HostStep, member: MemberFacts | None, requires: tuple[Precondition, ...]
+) -> Manual:
+    effects = tuple(HostEffect[name.upper().replace("-", "_")] for name in step.effects)
+    ensures = _POSTCONDITIONS[effects[-1]] if effects else ""
+    return Manual(step.say, step.run, member, effects, requires, ensures, step.destroys_data)
+
+
+_POSTCONDITIONS = {
+    HostEffect.STOPS: "the member is stopped",
+    HostEffect.STARTS: "the member runs",
+    HostEffect.KEEPS_COPY: "a copy of the member's files exists",
+    HostEffect.EMPTIES: "the member's data directory is empty",
+    HostEffect.NEW_CLUSTER: "the member's data belongs to a new cluster",
+    HostEffect.REMOVES: "the member is no longer listed",
+    HostEffect.JOINS: "the member is listed again",
+}

@@ -1,0 +1,37 @@
+"""The runbook of a cause, with what is known about its cluster."""
+
+from collections.abc import Mapping
+from typing import Final
+
+from etcdscope.diagnose.blanks import Fillings, fill_step
+from etcdscope.model.incident import Step
+from etcdscope.model.plan import ClusterState, MemberFacts
+
+_DATA_DIR: Final = (
+    "DATA_DIR is etcd's data directory: see --data-dir in `ps -o args -C etcd`, or data-dir in the"
+    " first lines of its log."
+)
+
+
+def fit_to(
+    platform: str, cluster: ClusterState, steps: tuple[Step, ...], blanks: Mapping[str, str]
+) -> tuple[Step, ...]:
+    """Return a detector's runbook as it is printed. ``blanks`` are those of its subject."""
+    # Only an incident needs the reference: `check` of a healthy cluster is faster without it.
+    from etcdscope.runbooks.advice import advise  # noqa: PLC0415
+
+    values = Fillings(blanks)
+    if not any("{node}" in one.run for one in steps):
+        # A platform's commands mean the member's node. For a finding about the whole cluster,
+        # {node} is one whose lease has ended, perhaps a worker.
+        values["node"] = values["member_node"]
+    member = cluster.member(blanks.get("member_id", "")) or MemberFacts()
+    done = advise(steps, platform, cluster, member=member, filled=lambda s: fill_step(s, values))
+    return _with_data_dir_explained(done)
+
+
+def _with_data_dir_explained(steps: tuple[Step, ...]) -> tuple[Step, ...]:
+    first = next((one for one in steps if "DATA_DIR" in one.run), None)
+    if first is None or "DATA_DIR" in first.say:
+        return steps
+    return tuple(Step(f"{one.say} {_DATA_DIR}", one.run) if one is first else one for one in steps)

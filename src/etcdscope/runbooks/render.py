@@ -1,0 +1,90 @@
+"""Prints a plan as steps, for incidents, ``explain``, ``upgrade`` and ``--dry-run`` alike."""
+
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+from typing import Final
+
+from etcdscope.model.formatting import listed
+from etcdscope.model.incident import Step
+from etcdscope.model.plan import (
+    Action,
+    ClusterState,
+    Defragment,
+    Manual,
+    MemberFacts,
+    MoveLeader,
+    Plan,
+    SaveSnapshot,
+    member_of,
+)
+from etcdscope.model.printable import shell_word
+from etcdscope.runbooks.commands import ANY_ENDPOINT, command_of
+from etcdscope.runbooks.platforms import COMMENT, PlatformAdapter, platform_entry
+from etcdscope.runbooks.values import command_values, fill, healthy_voter
+
+# These programs act over the network, so their commands name no host to run them on.
+_REMOTE: Final = (
+    *("etcdctl --endpoints ", "etcdctl endpoint ", "etcdctl member ", "etcdctl alarm "),
+    *("etcdscope ", "etcd-manager-ctl ", "helm ", "k0s etcd ", "kubectl ", "oc ", "rke "),
+    "talosctl ",
+)
+
+
+def render(plan: Plan, cluster: ClusterState, platform: str = "") -> tuple[Step, ...]:
+    """Return the plan's actions as steps, without its refusal, warnings and notes."""
+    return tuple(render_actions(plan.actions, cluster, PlatformAdapter(platform)))
+
+
+def render_actions(
+    actions: Sequence[Action], cluster: ClusterState, adapter: PlatformAdapter, say: str = ""
+) -> Iterator[Step]:
+    """Yield the steps for the actions. ``say`` replaces their own sentences."""
+    for _, group in groupby(actions, _kind_of_work):
+        same = list(group)
+        rendered = [_steps(action, cluster, adapter, say) for action in same]
+        if isinstance(same[0], Manual):
+            yield from rendered[0][:-1]
+            yield from _on_hosts([steps[-1] for steps in rendered], same)
+        else:
+            yield from (step for steps in rendered for step in steps)
+
+
+def _kind_of_work(action: Action) -> object:
+    return (action.say, action.run) if isinstance(action, Manual) else action
+
+
+def _steps(action: Action, cluster: ClusterState, adapter: PlatformAdapter, say: str) -> list[Step]:
+    member = member_of(action) or MemberFacts()
+    values = _values(action, cluster, member)
+    step = command_of(action, cluster, adapter.platform)
+    run = step.run if "healthy_endpoint" in values else step.run.replace(ANY_ENDPOINT, "")
+    if platform_entry(adapter.platform).host_paths and member.data_dir.startswith("/"):
+        run = run.replace("DATA_DIR", shell_word(member.data_dir.rstrip("/"), "DATA_DIR"))
+    why = "" if isinstance(action, Manual) else action.why
+    written = Step(f"{say or step.say} {why}".rstrip(), run)
+    words = values | {"label": member.label}
+    return [Step(fill(one.say, words), fill(one.run, values)) for one in adapter.adapt(written)]
+
+
+def _values(action: Action, cluster: ClusterState, member: MemberFacts) -> dict[str, str]:
+    if isinstance(action, SaveSnapshot | Defragment):
+        return command_values(cluster, member, member)
+    # A member that is added again is still listed here, under its former ID.
+    former = (one for one in cluster.members if one.peer_url and one.peer_url == member.peer_url)
+    contact = healthy_voter(cluster, besides=next(former, member))
+    values = command_values(cluster, member, contact)
+    if isinstance(action, MoveLeader):  # an earlier action may have moved leadership already
+        values["leader_url"] = shell_word(action.leader.endpoint)
+    return values
+
+
+def _on_hosts(steps: Sequence[Step], actions: Sequence[Action]) -> Iterator[Step]:
+    """Yield the same work on several members: each distinct command once, with its hosts."""
+    hosts = dict[str, list[str]]()
+    for step, action in zip(steps, actions, strict=True):
+        member = member_of(action) or MemberFacts()
+        hosts.setdefault(step.run, []).append(shell_word(member.name, shell_word(member.id)))
+    for position, (run, names) in enumerate(hosts.items()):
+        say = f"Do the same for {listed(names)}." if position else steps[0].say
+        local = run and all(names) and not run.startswith(_REMOTE)
+        yield Step(say, f"{run}{COMMENT}on {listed(names)}" if local else run)

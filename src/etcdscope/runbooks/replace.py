@@ -1,0 +1,137 @@
+"""Replacing a member, and the membership changes that a replacement consists of.
+
+The member's files are always kept, and it always returns as a learner.
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+from etcdscope.model.formatting import listed
+from etcdscope.model.plan import (
+    CORRUPT,
+    Action,
+    AddLearner,
+    ClusterState,
+    HostEffect,
+    Manual,
+    MemberFacts,
+    Plan,
+    Precondition,
+    Promote,
+    RemoveMember,
+)
+from etcdscope.model.records import replace
+from etcdscope.runbooks.commands import CHECK_HEALTH, COMPARE_HASHES, DISARM_ALL
+from etcdscope.runbooks.hosts import host_actions
+from etcdscope.runbooks.preconditions import evaluate
+from etcdscope.runbooks.snapshot import plan_snapshot
+
+_SPARE: Final = Precondition.QUORUM_WITHOUT_MEMBER
+_OTHERWISE: Final = (
+    "Without such a majority, stop here. Never replace a cluster's only member. Send the next"
+    " commands to a healthy member."
+)
+_RESTORE_INSTEAD: Final = Manual(
+    "If its data is lost or damaged, restore the newest snapshot instead.",
+    "etcdscope explain asked-how-to-restore",
+)
+_QUORUM_FIRST: Final = Manual(
+    "Bring the other members back first. If they are lost for good, recover the quorum.",
+    "etcdscope explain no-quorum",
+)
+CLEAR_CORRUPT: Final = Manual(
+    "Only when all members that remain have the same hash, disarm the CORRUPT alarm. No member can"
+    " join while it is active.",
+    DISARM_ALL,
+    ensures="no alarm is active",
+)
+
+
+def plan_replacement(
+    cluster: ClusterState, member: MemberFacts, platform: str = "", *, diverged: bool = False
+) -> Plan:
+    """Replace a listed member by an empty one at the same address.
+
+    ``diverged``: its data differs, so that a CORRUPT alarm is assumed unless the alarms are known.
+    """
+    if reason := _objection(_SPARE, cluster, member):
+        advice = _RESTORE_INSTEAD if cluster.single and not member.is_learner else _QUORUM_FIRST
+        return Plan((advice,), f"Do not replace {member.label}. {reason}")
+    corrupt = diverged if cluster.alarms is None else bool(cluster.has_alarm(CORRUPT))
+    actions = (
+        *_check_others(cluster, member, platform, by_hash=diverged or corrupt),
+        *plan_snapshot(cluster, platform, besides=member).actions * (not diverged),
+        *host_actions("set-aside", cluster, member, platform, (_SPARE,)),
+        # A platform's own way to remove a member needs writes, which the alarm forbids.
+        *plan_removal(cluster, member, "" if corrupt else platform).actions,
+        *([replace(CLEAR_CORRUPT, member=member)] if corrupt else []),
+        *plan_join(cluster, member, platform).actions,
+    )
+    return Plan(actions, warnings=tuple(_obstacles(cluster, member)))
+
+
+def plan_rejoin(member: MemberFacts, platform: str = "") -> Plan:
+    """Bring back a member that was removed. What it knows about the cluster is out of date."""
+    cluster = ClusterState()
+    actions = (
+        *_check_others(cluster, member, platform, by_hash=False),
+        *plan_snapshot(cluster, platform).actions,
+        *host_actions("set-aside", cluster, member, platform, (_SPARE,)),
+        *plan_join(cluster, member, platform).actions,
+    )
+    return Plan(actions)
+
+
+def plan_removal(cluster: ClusterState, member: MemberFacts, platform: str = "") -> Plan:
+    """Remove a member from the list, in the platform's own way if it has one."""
+    needed = Precondition.QUORUM_AFTER_REMOVAL
+    if reason := _objection(needed, cluster, member):
+        return Plan(refusal=f"Remove no member now. {reason}")
+    own = host_actions("remove", cluster, member, platform, (needed,))
+    return Plan(own or (RemoveMember(member),))
+
+
+def plan_join(cluster: ClusterState, member: MemberFacts, platform: str = "") -> Plan:
+    """Add a member that is not listed any more and whose files were set aside."""
+    start = host_actions("join", cluster, member, platform, (Precondition.QUORUM,))
+    actions: list[Action] = [*host_actions("prepare-join", cluster, member, platform)]
+    if any(HostEffect.JOINS in action.effects for action in start):
+        actions += start
+    else:
+        new = replace(member, id="", is_learner=True)
+        actions += (AddLearner(new), *start, *([] if member.is_learner else [Promote(new)]))
+    if not member.is_learner:  # a learner fails every health check
+        say = "Wait until all members are healthy before you touch another one."
+        actions.append(Manual(say, CHECK_HEALTH, member))
+    return Plan(tuple(actions))
+
+
+def _objection(needed: Precondition, cluster: ClusterState, member: MemberFacts) -> str:
+    """Return the known fact that rules the change out. An election in progress does not."""
+    found = evaluate(needed, replace(cluster, leader_id=cluster.leader_id or None), member)
+    return found.reason if found.holds is False else ""
+
+
+def _check_others(
+    cluster: ClusterState, member: MemberFacts, platform: str, *, by_hash: bool
+) -> Iterator[Manual]:
+    """Yield the check that protects the cluster when the steps are followed later, or blindly."""
+    if by_hash:
+        say = (
+            "Check that the other members are a majority with one hash. Under a CORRUPT alarm all"
+            " members report unhealthy, and those with that hash count as healthy."
+        )
+        yield Manual(f"{say} {_OTHERWISE}", COMPARE_HASHES, member)
+        return
+    for check in host_actions("check-others", cluster, member, platform):
+        yield replace(check, say=f"{check.say} {_OTHERWISE}")
+
+
+def _obstacles(cluster: ClusterState, member: MemberFacts) -> Iterator[str]:
+    if member not in cluster.members:
+        return
+    others = [one for one in cluster.members if one != member]
+    if down := [one.label for one in others if not one.is_learner and one.up is False]:
+        yield f"First start or remove {listed(down)}: etcd adds no member while a voter is down."
+    if learners := [one.label for one in others if one.is_learner]:
+        yield f"First promote or remove {listed(learners)}: by default etcd allows one learner."

@@ -1,0 +1,62 @@
+"""Restoring a whole cluster from a snapshot, or from the database file of one member."""
+
+import shlex
+from typing import Final
+
+from etcdscope.model.formatting import listed
+from etcdscope.model.plan import ClusterState, Manual, MemberFacts, Plan
+from etcdscope.model.records import replace
+from etcdscope.model.version import Version, version_of
+from etcdscope.runbooks.hosts import host_actions
+from etcdscope.runbooks.platforms import platform_entry
+from etcdscope.runbooks.values import healthy_voter, member_list
+
+# From etcd's recovery guide: more revisions than a week of 1,500 writes a second.
+_BUMP: Final = 1_000_000_000
+_ANY_LIST: Final = "NAME_1=PEER_URL_1,NAME_2=PEER_URL_2,..."
+_OLDER_RELEASES: Final = (
+    "Before 3.5 the program is etcdctl. Before 3.4.27 and 3.5.10, leave out the last two flags."
+)
+
+
+def plan_restore(cluster: ClusterState, platform: str = "", snapshot: str = "") -> Plan:
+    """Make a new cluster of the same voters from one snapshot. The old files are kept."""
+    actions = host_actions("restore", cluster, healthy_voter(cluster), platform)
+    file = shlex.quote(snapshot or "SNAPSHOT")
+    learners = [one.label for one in cluster.members if one.is_learner]
+    warning = f"A restore drops the learners. Add {listed(learners)} again afterwards."
+    return Plan(
+        tuple(_with_options(action, cluster, platform, file) for action in actions),
+        warnings=(warning,) if learners else (),
+    )
+
+
+def plan_file_restore(cluster: ClusterState, member: MemberFacts, platform: str = "") -> Plan:
+    """Make a cluster of one from a copy of a member's database file, for lack of a snapshot."""
+    return Plan(host_actions("restore-file", cluster, member, platform))
+
+
+def _with_options(action: Manual, cluster: ClusterState, platform: str, file: str) -> Manual:
+    version = min(filter(None, (version_of(one.version) for one in cluster.members)), default=None)
+    tool = "etcdutl"
+    if version and version < (3, 5, 0):
+        # Where etcdctl is an alias for one in a container, that container is stopped by now.
+        tool = "command etcdctl" if platform_entry(platform).etcdctl else "etcdctl"
+    run = action.run.replace("{etcdutl}", tool).replace("{restore_flags}", _flags(cluster, version))
+    unsure = version is None and run != action.run
+    say = f"{action.say} {_OLDER_RELEASES}" if unsure else action.say
+    return replace(action, say=say, run=run.replace("{snapshot}", file))
+
+
+def _flags(cluster: ClusterState, version: Version | None) -> str:
+    voters = [one for one in cluster.voters if one.started is not False]
+    members = (cluster.complete and member_list(voters)) or _ANY_LIST
+    # The token decides the cluster's ID. With the file's checksum in it, neither a member with
+    # old data nor one that was restored from another file can join.
+    token = "restored-$(cksum < {snapshot} | cut -d' ' -f1)"  # noqa: S105  # no secret
+    flags = f"--initial-cluster {members} --initial-cluster-token {token}"
+    if version and (version < (3, 4, 27) or (3, 5, 0) <= version < (3, 5, 10)):
+        return flags
+    # No revision may repeat, not even one that an earlier bump has produced.
+    bump = ((cluster.revision or 0) // _BUMP + 1) * _BUMP
+    return f"{flags} --bump-revision {bump} --mark-compacted"

@@ -1,0 +1,33 @@
+"""Taking snapshots. Every file name has the time in it, so that none overwrites an earlier one."""
+
+from etcdscope.model.plan import ClusterState, MemberFacts, Plan, SaveSnapshot
+from etcdscope.model.printable import shell_word
+from etcdscope.runbooks.platforms import platform_entry
+from etcdscope.runbooks.values import healthy_voter
+
+
+def plan_snapshot(
+    cluster: ClusterState, platform: str = "", name: str = "", *, besides: MemberFacts | None = None
+) -> Plan:
+    """Back up the cluster from a healthy voter, with the platform's own tool if it has one."""
+    path = _path(name) if name and not platform_entry(platform).save else ""
+    return Plan((SaveSnapshot(healthy_voter(cluster, besides), path),))
+
+
+def plan_member_snapshot(member: MemberFacts, name: str) -> Plan:
+    """Save the data of one particular member. This needs no quorum."""
+    return Plan((SaveSnapshot(member, _path(name)),))
+
+
+def plan_all_snapshots(cluster: ClusterState, suspect: MemberFacts | None = None) -> Plan:
+    """Save the data of every running voter, for when it is not known which of them is right."""
+    running = [one for one in cluster.voters if one.up]
+    if not running:
+        return plan_member_snapshot(MemberFacts(), "MEMBER")
+    # The first action decides in whose pod etcdctl runs, and the suspect's is about to stop.
+    running.sort(key=lambda one: one == suspect)
+    return Plan(tuple(SaveSnapshot(one, _path(f"member-{one.id}")) for one in running))
+
+
+def _path(name: str) -> str:
+    return f"{shell_word(name, 'backup')}-{{time}}.db"
