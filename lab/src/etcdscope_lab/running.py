@@ -11,13 +11,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from etcdscope.model.records import replace
-from etcdscope_lab import cleanup, programs, queries
+from etcdscope_lab import auth, cleanup, programs, queries
 from etcdscope_lab.children import end, finish
 from etcdscope_lab.gateway import GatewayClient, hexadecimal
 from etcdscope_lab.load import LoadGenerator
 from etcdscope_lab.member import LabMember, MemberFlags
 from etcdscope_lab.network import Network, open_network
-from etcdscope_lab.spec import LabError, LabSpec, LoadSpec
+from etcdscope_lab.spec import SIGNING_KEY, LabError, LabSpec, LoadSpec
 
 if TYPE_CHECKING:
     from etcdscope_lab.certificates import Authority, Certificates
@@ -52,6 +52,7 @@ class LabCluster:
         self.tasks: set[asyncio.Task[None]] = set()
         self.tracers: list[asyncio.subprocess.Process] = []
         self.certificates: Certificates | None = None
+        self.password = ""  # of the users in auth.py
         self.load: LoadGenerator | None = None
         self.started = datetime.now(UTC)
         self.gateway: GatewayClient
@@ -86,6 +87,9 @@ class LabCluster:
         ids = await queries.ids(lab.gateway, lab.members)
         for member in lab.members:
             member.member_id = ids[member.name]
+        if spec.auth:
+            lab.password = await auth.enable(lab.gateway, lab.members[0])
+            await lab.ready()
         if spec.load:
             await lab.start_load(spec.load)
         return lab
@@ -105,6 +109,8 @@ class LabCluster:
         network = await open_network(spec.network, lab_id, directory, spec.distance)
         stack.push_async_callback(network.close)
         lab = cls(spec, lab_id, directory, network, record)
+        if spec.auth:
+            auth.write_signing_key(directory / SIGNING_KEY)
         if spec.tls:
             lab._create_certificates()
         lab.gateway = await stack.enter_async_context(GatewayClient(lab.certificates))
@@ -124,7 +130,9 @@ class LabCluster:
         from etcdscope_lab.certificates import Authority  # noqa: PLC0415
 
         self._authority = Authority(self.directory / "certificates")
-        self.certificates = self._authority.issue("client", (), self._lasting)
+        self.certificates = self._authority.issue(
+            "client", (), self._lasting, common_name=not self.spec.auth
+        )
 
     def renew_certificate(self, name: str) -> None:
         """Replace the member's certificate and key in their files."""
@@ -310,6 +318,7 @@ class LabCluster:
             lab_id=self.lab_id,
             log=self.directory / "load.log",
             inside=await self.network.clients(),
+            token=self.gateway.token,
         )
         return self.load
 
