@@ -78,6 +78,13 @@ class EtcdctlCaller:
         if set(ways) != set(self._ways):
             self._ways = deque(ways)
 
+    def command(self) -> tuple[Pod, tuple[str, ...]]:
+        """Return the preferred pod, and etcdctl with the flags that reach the member from it."""
+        self._follow_pods()
+        if not self._ways:
+            raise EtcdError(Failure.UNREACHABLE, f"no pod can reach {self._endpoint}.")
+        return self._ways[0]
+
     async def aclose(self) -> None:
         """Do nothing: every command has a connection of its own."""
 
@@ -91,7 +98,7 @@ class EtcdctlCaller:
         words, key = _COMMANDS[name]
         printed = await self._run(words(fields))
         if printed.code:
-            raise _error(printed.err, where)
+            raise etcdctl_error(printed.err, where)
         try:
             found = json.loads(printed.out)
             body = found[0][key] if key else found
@@ -141,7 +148,7 @@ def _program(pod: StaticPod, url: str = "") -> tuple[str, ...]:
     return ("etcdctl", *(f"--{name}={value}" for name, value in given.items() if value))
 
 
-def _error(stderr: str, where: str) -> EtcdError:
+def etcdctl_error(stderr: str, where: str) -> EtcdError:
     """Return the error that etcdctl printed: log lines as JSON, then ``Error: …``."""
     last = stderr.rpartition("Error: ")[2].strip() or stderr[-200:]
     failure = next((failure for word, failure in _WORDS if word in stderr), None)
