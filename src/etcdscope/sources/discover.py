@@ -109,6 +109,11 @@ def _given(
     return {url: chosen[url] for url in urls if url in chosen}, notices
 
 
+def usable_urls(member: Member, given: Sequence[str]) -> list[str]:
+    """Return the member's advertised URLs that may lead to it from here."""
+    return _advertised(member, {}, local=any(is_loopback(host_of(url)) for url in given))[0]
+
+
 def _advertised(
     member: Member, answered: Mapping[str, str], *, local: bool
 ) -> tuple[list[str], list[str]]:
