@@ -18,6 +18,7 @@ class DefragDefect(Struct, frozen=True):
     issue: str
     summary: str
     avoidable: bool = False
+    needs_peers: bool = False
 
 
 _CORRUPTS = "a defragmentation can corrupt the database"
@@ -27,10 +28,16 @@ _DISK_FULL = "a member crashes if its disk fills up during a defragmentation"
 # The worst first.
 DEFRAG_DEFECTS: Final = (
     DefragDefect((3, 4, 0), (3, 4, 4), "etcd-io/etcd#11613", _CORRUPTS),
-    DefragDefect((3, 5, 0), (3, 5, 6), "etcd-io/etcd#14733", _REVISION),
-    DefragDefect((3, 4, 0), (3, 4, 38), "etcd-io/etcd#20653", _SNAPSHOT, avoidable=True),
-    DefragDefect((3, 5, 0), (3, 5, 23), "etcd-io/etcd#20653", _SNAPSHOT, avoidable=True),
-    DefragDefect((3, 6, 0), (3, 6, 5), "etcd-io/etcd#20653", _SNAPSHOT, avoidable=True),
+    DefragDefect((3, 5, 0), (3, 5, 6), "etcd-io/etcd#14733", _REVISION, needs_peers=True),
+    DefragDefect(
+        (3, 4, 0), (3, 4, 38), "etcd-io/etcd#20653", _SNAPSHOT, avoidable=True, needs_peers=True
+    ),
+    DefragDefect(
+        (3, 5, 0), (3, 5, 23), "etcd-io/etcd#20653", _SNAPSHOT, avoidable=True, needs_peers=True
+    ),
+    DefragDefect(
+        (3, 6, 0), (3, 6, 5), "etcd-io/etcd#20653", _SNAPSHOT, avoidable=True, needs_peers=True
+    ),
     DefragDefect((3, 4, 0), (3, 4, 35), "etcd-io/etcd#18810", _DISK_FULL, avoidable=True),
     DefragDefect((3, 5, 0), (3, 5, 17), "etcd-io/etcd#18810", _DISK_FULL, avoidable=True),
 )

@@ -286,6 +286,16 @@ class Plan(Struct, frozen=True):
     notes: tuple[str, ...] = ()
 
 
+class SpacePolicy(Struct, frozen=True, kw_only=True):
+    """The user's choices. ``skip``: ids of members that are not to be defragmented."""
+
+    min_free_ratio: float | None = None
+    min_free_bytes: int | None = None
+    keep_revisions: int = 0
+    skip: frozenset[str] = frozenset()
+    waived: frozenset[Precondition] = frozenset()
+
+
 def member_of(action: Action) -> MemberFacts | None:
     """Return the member that an action names."""
     return None if isinstance(action, Compact | Disarm) else action.member

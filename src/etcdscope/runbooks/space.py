@@ -3,8 +3,6 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from msgspec import Struct
-
 from etcdscope.model.defrag_defects import defrag_defects
 from etcdscope.model.formatting import mib, share
 from etcdscope.model.plan import (
@@ -17,7 +15,7 @@ from etcdscope.model.plan import (
     Manual,
     MemberFacts,
     Plan,
-    Precondition,
+    SpacePolicy,
 )
 from etcdscope.model.records import replace
 from etcdscope.model.version import DEFAULT_QUOTA
@@ -38,16 +36,6 @@ DELETE_OR_RAISE: Final = (
     "Delete keys through the application that owns them, or raise --quota-backend-bytes on all"
     " members, to 8 GiB at most."
 )
-
-
-class SpacePolicy(Struct, frozen=True, kw_only=True):
-    """The user's choices. ``skip``: ids of members that are not to be defragmented."""
-
-    min_free_ratio: float | None = None
-    min_free_bytes: int | None = None
-    keep_revisions: int = 0
-    skip: frozenset[str] = frozenset()
-    waived: frozenset[Precondition] = frozenset()
 
 
 _DEFAULT: Final = SpacePolicy()

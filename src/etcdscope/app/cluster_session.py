@@ -1,0 +1,98 @@
+"""The connections of a command that operates on a cluster, directly or through its pods."""
+
+from collections.abc import AsyncIterator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from typing import Final
+
+from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
+from etcdscope.app.settings import Settings
+from etcdscope.etcd.admin import PROPOSAL_SECONDS, Admin, GrpcAdmin
+from etcdscope.etcd.errors import EtcdError
+from etcdscope.etcd.http import HttpClient
+from etcdscope.model.keyspace import KeyspaceCount
+from etcdscope.model.plan import ClusterState, MemberFacts
+from etcdscope.model.protocols import Clock
+from etcdscope.model.reading import Failure
+from etcdscope.model.records import replace
+from etcdscope.operations.observer import ClusterObserver
+from etcdscope.sources.metrics import MAX_BYTES
+from etcdscope.sources.pages import page, page_url
+from etcdscope.sources.registry.live import Scan
+
+# A member that takes longer for a read is not healthy enough to rely on.
+READ_SECONDS: Final = 2.0
+KEY_PAGE_SECONDS: Final = 30.0
+FUTURE_REVISION: Final = 1 << 62
+
+
+class ClusterSession:
+    """Observes and changes one cluster; ``stack`` closes its connections."""
+
+    def __init__(self, route: EtcdRoute, given: Sequence[str], stack: AsyncExitStack) -> None:
+        self._route = route
+        self._stack = stack
+        self._clients = route.clients(given, READ_SECONDS)
+        stack.push_async_callback(self._clients.aclose)
+        self._http = stack.push_async_exit(HttpClient(route.access.security))
+        self._admins: dict[str, Admin] = {}
+        self.observer = ClusterObserver(given, self._clients, self._metrics)
+
+    async def observe(self) -> ClusterState:
+        """Errors: EtcdError."""
+        cluster = await self.observer.observe()
+        return replace(cluster, members=tuple(map(self._with_node, cluster.members)))
+
+    def admin(self, endpoint: str) -> Admin:
+        if endpoint not in self._admins:
+            self._admins[endpoint] = self._new_admin(endpoint)
+        return self._admins[endpoint]
+
+    async def count_keys(self, endpoint: str, clock: Clock) -> KeyspaceCount:
+        """Read the size of every key from one member. Errors: EtcdError."""
+        if self._route.through:
+            raise EtcdError(Failure.UNSUPPORTED, "keys cannot be counted through exec.")
+        async with self._clients.separate(endpoint, KEY_PAGE_SECONDS) as client:
+            return await Scan(client, endpoint, clock, hashed=True).keyspace()
+
+    async def lacks_root(self, endpoint: str) -> bool:
+        """Test the user's role with a read that needs root, and that etcd refuses at no cost."""
+        try:
+            await self._clients(endpoint).hash_kv(FUTURE_REVISION)
+        except EtcdError as error:
+            return error.failure in (Failure.PERMISSION_DENIED, Failure.UNAUTHENTICATED)
+        return False
+
+    def _with_node(self, member: MemberFacts) -> MemberFacts:
+        pod = self._route.found.pods.get(member.endpoint) if self._route.found else None
+        return replace(member, node=pod.node) if pod else member
+
+    def _new_admin(self, endpoint: str) -> Admin:
+        if self._route.through and self._route.kubernetes:
+            from etcdscope.operations.pod_admin import PodAdmin
+
+            return PodAdmin(self._route.kubernetes.client, self._route.through.calls(endpoint))
+        caller = self._clients.caller(endpoint, PROPOSAL_SECONDS)
+        return GrpcAdmin(self._stack.push_async_exit(caller))
+
+    async def _metrics(self, endpoint: str) -> bytes:
+        through, found = self._route.through, self._route.found
+        if through is None:
+            url = page_url(endpoint, "/metrics", found.metrics if found else {})
+            return (await page(self._http, url, MAX_BYTES)).body
+        if (port := await through.metrics_port(endpoint)) is None:
+            raise EtcdError(Failure.UNSUPPORTED, f"no pod can read the metrics of {endpoint}.")
+        try:
+            return (await page(self._http, f"{port.url}/metrics", MAX_BYTES)).body
+        except EtcdError as error:
+            why = port.failure or error
+            raise EtcdError(why.failure, why.detail) from None
+
+
+@asynccontextmanager
+async def open_session(settings: Settings, clock: Clock) -> AsyncIterator[ClusterSession]:
+    async with AsyncExitStack() as stack:
+        route = await route_to(settings, clock, stack)
+        if not (given := await endpoints_of(route.access)):
+            advice = "Use --endpoints, --cacert, --cert and --key, or run it on an etcd node."
+            raise EtcdError(Failure.UNREACHABLE, f"etcd cannot be reached from here. {advice}")
+        yield ClusterSession(route, given, stack)

@@ -1,0 +1,205 @@
+"""`defrag`, `move-leader` and `fix`: diagnose, show the plan, ask, and execute it."""
+
+from asyncio import gather
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Protocol
+
+from etcdscope.app.checking import check
+from etcdscope.app.cluster_session import ClusterSession, open_session
+from etcdscope.app.settings import Settings
+from etcdscope.clock import SystemClock
+from etcdscope.etcd.errors import EtcdError
+from etcdscope.model.formatting import elapsed
+from etcdscope.model.keyspace import KeyspaceCount
+from etcdscope.model.operation import OperationRequest, OperationResult, OperationStatus
+from etcdscope.model.plan import NOSPACE, ClusterState, Plan, SpacePolicy
+from etcdscope.model.protocols import Clock
+from etcdscope.model.rbac import with_rule
+from etcdscope.model.records import replace
+from etcdscope.operations.background import Background, background_of
+from etcdscope.operations.executor import ExecutionError, ExecutionListener, PlanExecutor, Planner
+from etcdscope.operations.member_names import find_member
+from etcdscope.operations.ok_to_stop import wait_until_ok
+from etcdscope.runbooks.fix import QUOTA_EXHAUSTED, plan_fix, plan_member_fix
+from etcdscope.runbooks.leadership import plan_leader_move
+from etcdscope.runbooks.preconditions import Assessment, fills_quota
+from etcdscope.runbooks.space import plan_defragmentation
+
+if TYPE_CHECKING:
+    from etcdscope.diagnose.step import State
+
+
+class OperatorDialog(ExecutionListener, Protocol):
+    def show(self, planned: OperationResult) -> None: ...
+
+    async def approves(self) -> bool: ...
+
+
+async def operate(
+    settings: Settings, request: OperationRequest, dialog: OperatorDialog
+) -> OperationResult:
+    """Errors: SettingsError for an unknown member; KubernetesError if etcd is not found."""
+    clock = SystemClock()
+    try:
+        async with open_session(settings, clock) as session:
+            result = await _Run(settings, request, dialog, session, clock).run()
+    except EtcdError as error:
+        result = OperationResult(OperationStatus.UNKNOWN, error.detail)
+    return replace(result, summary=with_rule(result.summary))
+
+
+async def ok_to_stop(
+    settings: Settings, member: str, wait: float, waiting: Callable[[str], None]
+) -> OperationResult:
+    clock = SystemClock()
+    async with open_session(settings, clock) as session:
+        result = await wait_until_ok(member, session.observe, clock, wait, waiting)
+    return replace(result, summary=with_rule(result.summary))
+
+
+@dataclass
+class _Run:
+    settings: Settings
+    request: OperationRequest
+    dialog: OperatorDialog
+    session: ClusterSession
+    clock: Clock
+
+    async def run(self) -> OperationResult:
+        first = await self.session.observe()
+        member_id = "" if (name := self.request.member) is None else find_member(first, name).id
+        background = await self._diagnose(first)
+
+        async def observe() -> ClusterState:
+            return background.added_to(await self.session.observe())
+
+        executor = PlanExecutor(
+            observe=observe,
+            admins=self.session.admin,
+            planner=self._planner(first, member_id, background),
+            clock=self.clock,
+            listener=self.dialog,
+            policy=self.request.policy,
+            timeout=self.request.timeout,
+            pause=self.request.pause,
+        )
+        planned = self._planned(*await executor.prepare(), background)
+        if planned.status is not OperationStatus.PLANNED:
+            return planned
+        self.dialog.show(planned)
+        if self.request.dry_run:
+            return planned
+        # Any user may compact, and would then be stuck with a plan that is half done.
+        if (leader := planned.cluster.leader) and await self.session.lacks_root(leader.endpoint):
+            summary = "etcd denies the permission. Use --user with a user who has the root role."
+            return replace(planned, status=OperationStatus.REFUSED, summary=summary)
+        if not await self.dialog.approves():
+            summary = "The plan was not confirmed."
+            return replace(planned, status=OperationStatus.REFUSED, summary=summary)
+        return await self._execute(executor, planned, background)
+
+    @property
+    def _fixes_cluster(self) -> bool:
+        return self.request.command == "fix" and self.request.member is None
+
+    async def _diagnose(self, cluster: ClusterState) -> Background:
+        latest: list[State] = []
+
+        def keep(state: "State") -> None:
+            latest[:] = [state]
+
+        outage = self._fixes_cluster and cluster.has_alarm(NOSPACE)
+        if observe := 0.0 if outage or self.request.member else self.request.observe:
+            self.dialog.waiting(f"Observing the cluster for {elapsed(observe)}.")
+        checking = check(self.settings, observe=observe, watched=keep)
+        _, (keyspace, warnings) = await gather(checking, self._live_data(cluster))
+        background = background_of(latest[0])
+        return replace(
+            background,
+            causes=frozenset([QUOTA_EXHAUSTED]) if outage else background.causes,
+            quota_bytes=self.request.quota_bytes,
+            keyspace=keyspace,
+            warnings=warnings,
+        )
+
+    async def _live_data(
+        self, cluster: ClusterState
+    ) -> tuple[KeyspaceCount | None, tuple[str, ...]]:
+        """Count the keys if they may be the cause of NOSPACE; return a warning if that fails."""
+        healthy = (voter for voter in cluster.voters if voter.healthy)
+        full = [m for m in healthy if fills_quota(m.db_in_use_bytes, m) is not False]
+        if not (full and self._fixes_cluster and cluster.has_alarm(NOSPACE)):
+            return None, ()
+        member = min(full, key=lambda one: one.id == cluster.leader_id)
+        self.dialog.waiting(f"Measuring the live data on {member.label}.")
+        try:
+            return await self.session.count_keys(member.endpoint, self.clock), ()
+        except EtcdError as error:
+            return None, (f"It is unknown whether a compaction frees enough: {error.detail}",)
+
+    def _planner(self, first: ClusterState, member_id: str, background: Background) -> Planner:
+        def move(cluster: ClusterState, _: SpacePolicy) -> Plan:
+            if member_id:
+                gone = Plan(refusal=f"{member_id} is no longer a member.")
+                return plan_leader_move(cluster, to) if (to := cluster.member(member_id)) else gone
+            if first.leader and cluster.leader and cluster.leader_id != first.leader_id:
+                return Plan(notes=(f"Leadership has already moved to {cluster.leader.label}.",))
+            return plan_leader_move(cluster)
+
+        if self.request.command == "defrag":
+            return plan_defragmentation
+        if self.request.command == "move-leader":
+            return move
+        if member_id:
+            return lambda cluster, _: plan_member_fix(cluster, member_id)
+        return partial(plan_fix, causes=background.causes)
+
+    def _planned(
+        self, cluster: ClusterState, plan: Plan, assessment: Assessment, background: Background
+    ) -> OperationResult:
+        unresolved = background.unresolved_by(plan) if self._fixes_cluster else ()
+        if assessment.holds is None:
+            status, summary = OperationStatus.UNKNOWN, assessment.reason + self._quota_hint(cluster)
+        elif not assessment.holds:
+            status, summary = OperationStatus.REFUSED, assessment.reason
+        elif plan.actions:
+            status, summary = OperationStatus.PLANNED, ""
+        elif unresolved:
+            status, summary = OperationStatus.REFUSED, "No automatic remedy applies."
+        elif self._fixes_cluster and background.doubt:
+            status, summary = OperationStatus.UNKNOWN, background.doubt
+        else:
+            status, summary = OperationStatus.NOTHING_TO_DO, ""
+        keys_fill = any(fills_quota(cluster.live_bytes, voter) for voter in cluster.voters)
+        return OperationResult(
+            status,
+            summary,
+            cluster,
+            replace(plan, warnings=(*plan.warnings, *background.warnings)),
+            background.platform,
+            keyspace=background.keyspace if keys_fill else None,
+            unresolved=unresolved,
+        )
+
+    def _quota_hint(self, cluster: ClusterState) -> str:
+        if not self._fixes_cluster or all(m.quota_bytes for m in cluster.members if m.up):
+            return ""
+        problem = self.session.observer.metrics_problem or "they do not have it."
+        return f" Give the quota with --quota-backend-bytes, or fix the metrics: {problem}"
+
+    async def _execute(
+        self, executor: PlanExecutor, planned: OperationResult, background: Background
+    ) -> OperationResult:
+        began = self.clock.now()
+        try:
+            await executor.execute(planned.cluster, planned.plan)
+        except (ExecutionError, EtcdError) as error:
+            status = OperationStatus.FAILED if executor.sent else OperationStatus.REFUSED
+            ended = replace(planned, status=status, summary=str(error))
+            ended = replace(ended, keyspace=background.keyspace)
+        else:
+            summary = f"The plan is complete after {elapsed(self.clock.now() - began)}."
+            ended = replace(planned, status=OperationStatus.DONE, summary=summary)
+        return replace(ended, completed=tuple(executor.completed))

@@ -1,0 +1,207 @@
+"""The commands defrag, move-leader, fix and ok-to-stop."""
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Annotated
+
+from cyclopts import Parameter
+
+from etcdscope.cli.access import Cluster, Json, Output
+from etcdscope.cli.confirmation import DryRun, Yes
+from etcdscope.cli.output import notice, write_json
+from etcdscope.cli.running import run
+from etcdscope.cli.settings import settings_of
+from etcdscope.inputs.durations import parse_duration
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.inputs.sizes import parse_size
+from etcdscope.model.operation import OperationRequest
+from etcdscope.model.plan import Precondition, SpacePolicy
+from etcdscope.model.records import replace
+
+if TYPE_CHECKING:
+    from etcdscope.app.settings import Settings
+
+Pause = Annotated[
+    str, Parameter(help="Pause after each member, in which clients recover. Not during NOSPACE.")
+]
+UnsafeVersion = Annotated[
+    bool,
+    Parameter(
+        help="Defragment even on a version where that can corrupt data. Save a snapshot first.",
+        negative="",
+    ),
+]
+Observe = Annotated[str, Parameter(help="How long to observe the disks first.")]
+
+
+@Parameter(name="*")
+@dataclass(frozen=True, kw_only=True)
+class ExecutionFlags:
+    """The flags of every command that executes a plan."""
+
+    yes: Yes = False
+    dry_run: DryRun = False
+    timeout: Annotated[
+        str, Parameter(help="Limit for one action, and for the wait until a member has caught up.")
+    ] = "10m"
+    json: Json = False
+
+
+def defrag(
+    *,
+    min_free_ratio: Annotated[
+        float | None,
+        Parameter(
+            help="Skip members with a smaller share of free pages. Default: 0.3, or 0 above 80 %"
+            " of the quota."
+        ),
+    ] = None,
+    min_free: Annotated[
+        str | None,
+        Parameter(help="Skip members with fewer free bytes, e.g. 50MB. Default: 5 % of the quota."),
+    ] = None,
+    pause: Pause = "5s",
+    allow_unsafe_version: UnsafeVersion = False,
+    flags: ExecutionFlags = ExecutionFlags(),
+    cluster: Cluster = Cluster(),
+    output: Output = Output(),
+) -> int:
+    """Defragment the members that have enough free pages, one at a time.
+
+    Moves leadership away first, and waits until each member has caught up. Shows the plan and asks.
+
+    Exit codes: 0 done or nothing to do, 2 refused or failed, 3 could not evaluate.
+    """
+    if min_free_ratio is not None and not 0 <= min_free_ratio <= 1:
+        raise SettingsError(f"--min-free-ratio {min_free_ratio:g}: write a number from 0 to 1.")
+    policy = SpacePolicy(
+        min_free_ratio=min_free_ratio,
+        min_free_bytes=None if min_free is None else parse_size(min_free, "--min-free"),
+        waived=_waived(unsafe_version=allow_unsafe_version),
+    )
+    request = OperationRequest("defrag", policy=policy, pause=_seconds(pause, "--pause"))
+    return _operate(request, flags, cluster, output)
+
+
+def move_leader(
+    member: Annotated[
+        str | None, Parameter(help="Name, id or host of the new leader. Default: the healthiest.")
+    ] = None,
+    /,
+    *,
+    observe: Observe = "7s",
+    flags: ExecutionFlags = ExecutionFlags(),
+    cluster: Cluster = Cluster(),
+    output: Output = Output(),
+) -> int:
+    """Transfer leadership to a voter that is caught up. Any member's endpoint will do.
+
+    Exit codes: 0 done or nothing to do, 2 refused or failed, 3 could not evaluate.
+    """
+    request = OperationRequest("move-leader", member, observe=_seconds(observe, "--observe"))
+    return _operate(request, flags, cluster, output)
+
+
+def fix(
+    *,
+    member: Annotated[
+        str | None,
+        Parameter(help="Only promote this learner, or remove this member if it never started."),
+    ] = None,
+    keep_revisions: Annotated[
+        int, Parameter(help="Revisions of history to keep when NOSPACE needs a compaction.")
+    ] = 0,
+    quota_backend_bytes: Annotated[
+        str | None, Parameter(help="The members' quota, if their metrics cannot be read.")
+    ] = None,
+    observe: Observe = "7s",
+    pause: Pause = "5s",
+    allow_unsafe_version: UnsafeVersion = False,
+    flags: ExecutionFlags = ExecutionFlags(),
+    cluster: Cluster = Cluster(),
+    output: Output = Output(),
+) -> int:
+    """Diagnose the cluster, and fix what etcd's API can fix.
+
+    That is NOSPACE, a stale alarm, fragmentation, and a leader with a slow disk. Shows the plan and
+    asks. Work on hosts is printed, never executed.
+
+    Exit codes: 0 done or nothing to do, 2 refused or failed, 3 could not evaluate.
+    """
+    if keep_revisions < 0:
+        raise SettingsError(f"--keep-revisions {keep_revisions}: write 0 or more.")
+    waived = _waived(unsafe_version=allow_unsafe_version)
+    request = OperationRequest(
+        "fix",
+        member,
+        SpacePolicy(keep_revisions=keep_revisions, waived=waived),
+        quota_bytes=parse_size(quota_backend_bytes or "0", "--quota-backend-bytes") or None,
+        observe=_seconds(observe, "--observe"),
+        pause=_seconds(pause, "--pause"),
+    )
+    return _operate(request, flags, cluster, output)
+
+
+def ok_to_stop(
+    member: Annotated[str, Parameter(help="Name, id, host or Kubernetes node of the member.")],
+    /,
+    *,
+    wait: Annotated[str, Parameter(help="How long to wait for a yes, e.g. 5m.")] = "0s",
+    json: Json = False,
+    cluster: Cluster = Cluster(),
+    output: Output = Output(),
+) -> int:
+    """Check whether the other voters form a healthy, caught-up quorum. Changes nothing.
+
+    Exit codes: 0 the member can be stopped, 2 it cannot, 3 could not evaluate.
+    """
+    from etcdscope.app import operating
+    from etcdscope.cli.operation_dialog import TerminalDialog
+    from etcdscope.surfaces.operation.objects import operation_object
+    from etcdscope.surfaces.operation.text import paragraph
+
+    seconds, dialog = _seconds(wait, "--wait"), TerminalDialog(output.color, json=json)
+    result = run(operating.ok_to_stop(_settings(cluster, output), member, seconds, dialog.waiting))
+    if json:
+        write_json(operation_object("ok-to-stop", result))
+    else:
+        dialog.write(lambda width: paragraph(result.summary, width))
+    return result.status.exit_code
+
+
+def _operate(
+    request: OperationRequest, flags: ExecutionFlags, cluster: Cluster, output: Output
+) -> int:
+    from etcdscope.app.operating import operate
+    from etcdscope.cli.operation_dialog import TerminalDialog
+    from etcdscope.surfaces.operation.objects import operation_object
+    from etcdscope.surfaces.operation.text import result_lines
+
+    timeout = parse_duration(flags.timeout, "--timeout")
+    request = replace(request, timeout=timeout, dry_run=flags.dry_run)
+    dialog = TerminalDialog(output.color, json=flags.json, yes=flags.yes, dry_run=flags.dry_run)
+    try:
+        result = run(operate(_settings(cluster, output), request, dialog))
+    except (KeyboardInterrupt, SystemExit):
+        if dialog.running:
+            notice("etcd finishes the running action by itself. Run the command again to continue.")
+        raise
+    if flags.json:
+        write_json(operation_object(request.command, result))
+    else:
+        dialog.write(lambda width: result_lines(result, width))
+    return result.status.exit_code
+
+
+def _settings(cluster: Cluster, output: Output) -> "Settings":
+    output.open_log()
+    settings, notices = settings_of(cluster)
+    notice(*notices)
+    return settings
+
+
+def _seconds(text: str, flag: str) -> float:
+    return parse_duration(text, flag, allow_zero=True)
+
+
+def _waived(*, unsafe_version: bool) -> frozenset[Precondition]:
+    return frozenset([Precondition.SAFE_VERSION] if unsafe_version else [])

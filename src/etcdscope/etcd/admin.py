@@ -1,0 +1,84 @@
+"""The requests that change a cluster. The agent must not import this module."""
+
+from typing import Final, Protocol
+
+from etcdscope.etcd.caller import Caller
+from etcdscope.etcd.mvcc import prefix_end
+
+# etcd gives up on a proposal after 7 s, with the default election timeout.
+PROPOSAL_SECONDS: Final = 10.0
+
+
+class Admin(Protocol):
+    """Changes a cluster through one member, and sends each request once. Member ids are hex.
+
+    Errors: OutcomeUnknownError if etcd may have applied the request, any other EtcdError if not.
+    """
+
+    async def compact(self, revision: int, seconds: float) -> None:
+        """Compact, and wait until this member has deleted the old revisions."""
+
+    async def defragment(self, seconds: float) -> None: ...
+
+    async def disarm_nospace(self, member_id: str) -> None: ...
+
+    async def move_leader(self, member_id: str) -> None:
+        """Transfer leadership; this member must be the leader."""
+
+    async def promote(self, member_id: str) -> None: ...
+
+    async def remove(self, member_id: str) -> None: ...
+
+    async def grant_lease(self, ttl_seconds: int) -> int: ...
+
+    async def revoke_lease(self, lease: int) -> None: ...
+
+    async def put(self, key: str, value: str, lease: int) -> None: ...
+
+    async def oldest_lease(self, prefix: str) -> int | None:
+        """Return the lease of the key with this prefix that was created first."""
+
+
+class GrpcAdmin:
+    """An ``Admin`` with a connection of its own."""
+
+    def __init__(self, caller: Caller) -> None:
+        self._caller = caller
+
+    async def compact(self, revision: int, seconds: float) -> None:
+        await self._caller.once(
+            "KV", "Compact", deadline_seconds=seconds, revision=revision, physical=True
+        )
+
+    async def defragment(self, seconds: float) -> None:
+        await self._caller.once("Maintenance", "Defragment", deadline_seconds=seconds)
+
+    async def disarm_nospace(self, member_id: str) -> None:
+        member = int(member_id or "0", 16)
+        await self._caller.once(
+            "Maintenance", "Alarm", action="DEACTIVATE", memberID=member, alarm="NOSPACE"
+        )
+
+    async def move_leader(self, member_id: str) -> None:
+        await self._caller.once("Maintenance", "MoveLeader", targetID=int(member_id, 16))
+
+    async def promote(self, member_id: str) -> None:
+        await self._caller.once("Cluster", "MemberPromote", ID=int(member_id, 16))
+
+    async def remove(self, member_id: str) -> None:
+        await self._caller.once("Cluster", "MemberRemove", ID=int(member_id, 16))
+
+    async def grant_lease(self, ttl_seconds: int) -> int:
+        return int((await self._caller.once("Lease", "LeaseGrant", TTL=ttl_seconds)).ID)
+
+    async def revoke_lease(self, lease: int) -> None:
+        await self._caller.once("Lease", "LeaseRevoke", ID=lease)
+
+    async def put(self, key: str, value: str, lease: int) -> None:
+        await self._caller.once("KV", "Put", key=key.encode(), value=value.encode(), lease=lease)
+
+    async def oldest_lease(self, prefix: str) -> int | None:
+        key = prefix.encode()
+        answer = await self._caller.unary("KV", "Range", key=key, range_end=prefix_end(key))
+        keys = sorted(answer.kvs, key=lambda one: one.create_revision)
+        return int(keys[0].lease) if keys else None

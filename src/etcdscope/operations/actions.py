@@ -1,0 +1,107 @@
+"""The request and the postcondition of each action that etcdscope executes."""
+
+from collections.abc import Callable
+from typing import Final
+
+from etcdscope.etcd.admin import Admin
+from etcdscope.etcd.errors import EtcdError
+from etcdscope.model.formatting import mib
+from etcdscope.model.plan import (
+    NOSPACE,
+    ClusterState,
+    Compact,
+    Defragment,
+    Disarm,
+    MemberFacts,
+    MoveLeader,
+    Promote,
+    RemoveMember,
+    member_of,
+)
+from etcdscope.model.reading import Failure
+
+ApiAction = Compact | Defragment | Disarm | MoveLeader | Promote | RemoveMember
+Admins = Callable[[str], Admin]
+_COMPACTED: Final = "required revision has been compacted"
+_TEST_LEASE_SECONDS: Final = 5
+
+
+def via_leader(admins: Admins, cluster: ClusterState) -> Admin:
+    """Return the leader's admin: followers refuse a transfer, and some a promotion."""
+    if cluster.leader is None or not cluster.leader.up:
+        raise EtcdError(Failure.UNREACHABLE, "the leader cannot be reached from here.")
+    return admins(cluster.leader.endpoint)
+
+
+async def send(action: ApiAction, cluster: ClusterState, admins: Admins, seconds: float) -> None:
+    """Send the request of an action once. Errors: those of ``Admin``."""
+    leader = via_leader(admins, cluster)
+    match action:
+        case Compact(revision=int(revision)):
+            await _compact(leader, revision, seconds)
+        case Defragment(member=MemberFacts(endpoint=endpoint)):
+            await admins(endpoint).defragment(seconds)
+        case Disarm():
+            for alarm in cluster.alarms or ():
+                if alarm.kind == NOSPACE:
+                    await leader.disarm_nospace(alarm.member)
+        case MoveLeader():
+            await leader.move_leader(action.member.id)
+        case Promote():
+            await leader.promote(action.member.id)
+        case RemoveMember():
+            await leader.remove(action.member.id)
+        case _:
+            raise EtcdError(Failure.UNSUPPORTED, "a value of this action is unknown.")
+
+
+async def await_compaction(admin: Admin, seconds: float) -> None:
+    """Wait until a member has deleted all compacted revisions; each does so in the background.
+
+    etcd refuses a revision that is compacted already, as -1 always is, but only once the pending
+    compactions are over: updateCompactRev in mvcc/kvstore.go.
+    """
+    await _compact(admin, -1, seconds)
+
+
+async def _compact(admin: Admin, revision: int, seconds: float) -> None:
+    try:
+        await admin.compact(revision, seconds)
+    except EtcdError as error:
+        if _COMPACTED not in error.code:
+            raise
+
+
+async def try_a_write(admin: Admin) -> None:
+    """NOSPACE refuses a lease like any other write, and a lease changes no key."""
+    await admin.revoke_lease(await admin.grant_lease(_TEST_LEASE_SECONDS))
+
+
+def achieved(action: ApiAction, cluster: ClusterState, *, acknowledged: bool) -> str:
+    """Return the result as a sentence if the postcondition holds, else "".
+
+    ``acknowledged``: etcd has answered that the request succeeded.
+    """
+    before = member_of(action) or MemberFacts()
+    after = cluster.member(before.id)
+    match action:
+        case Compact():
+            holds = acknowledged or (cluster.compacted_revision or 0) >= (action.revision or 1)
+            result = f"The history before revision {action.revision} is discarded."
+        case Defragment():
+            old, new = before.db_bytes or 0, (after or before).db_bytes or 0
+            holds = bool(after and after.healthy) and (acknowledged or new < old)
+            result = f"{before.label} went from {mib(old)} to {mib(new)} and has caught up."
+        case Disarm():
+            holds = cluster.has_alarm(NOSPACE) is False
+            result = "The alarm is cleared, and the cluster accepts writes."
+        case MoveLeader():
+            holds = cluster.leader_id == before.id and bool(after and after.healthy)
+            result = f"{before.label} is the leader."
+        case Promote():
+            holds = after is not None and not after.is_learner
+            result = f"{before.label} is a voter."
+        case RemoveMember():
+            holds = after is None
+            result = f"{before.label} is no longer a member."
+    return result if holds else ""

@@ -1,0 +1,78 @@
+"""What takes too long to observe before every action: the diagnosis, disks and the live data."""
+
+from collections.abc import Mapping
+
+from msgspec import Struct
+
+from etcdscope.detect.facts.place import place
+from etcdscope.diagnose.step import State
+from etcdscope.model.finding import Severity, Subject
+from etcdscope.model.incident import Incident, Level, serious
+from etcdscope.model.keyspace import KeyspaceCount
+from etcdscope.model.plan import ClusterState, Defragment, Disarm, MemberFacts, Plan
+from etcdscope.model.records import replace
+from etcdscope.model.signal import FS_FREE
+from etcdscope.runbooks.fix import FRAGMENTED, QUOTA_EXHAUSTED, SLOW_DISK, live_bytes
+
+
+class Background(Struct, frozen=True, kw_only=True):
+    """Facts from the start of a run. ``doubt``: the verdict, if it is "unknown"."""
+
+    members: Mapping[str, MemberFacts]
+    causes: frozenset[str]
+    incidents: tuple[Incident, ...]
+    platform: str
+    doubt: str
+    quota_bytes: int | None = None
+    keyspace: KeyspaceCount | None = None
+    warnings: tuple[str, ...] = ()
+
+    def added_to(self, cluster: ClusterState) -> ClusterState:
+        return replace(
+            cluster,
+            members=tuple(map(self._member, cluster.members)),
+            live_bytes=live_bytes(self.keyspace) if self.keyspace else None,
+        )
+
+    def unresolved_by(self, plan: Plan) -> tuple[Incident, ...]:
+        """Return the incidents that the plan does not address. A slow disk stays slow."""
+        frees = any(isinstance(action, Defragment | Disarm) for action in plan.actions)
+        addressed = {QUOTA_EXHAUSTED, *(FRAGMENTED if frees else ())}
+        return tuple(incident for incident in self.incidents if incident.cause not in addressed)
+
+    def _member(self, member: MemberFacts) -> MemberFacts:
+        known = self.members.get(member.id, MemberFacts())
+        return replace(
+            member,
+            quota_bytes=member.quota_bytes or known.quota_bytes or self.quota_bytes,
+            slow_disk=known.slow_disk,
+            incidents=known.incidents,
+            disk_free_bytes=known.disk_free_bytes,
+            fsync_seconds=known.fsync_seconds,
+        )
+
+
+def background_of(state: State) -> Background:
+    incidents, verdict = tuple(serious(state.incidents)), state.verdict
+    findings = state.judged.findings
+    slow = {f.subject for f in findings if f.detector in SLOW_DISK and f.severity > Severity.INFO}
+    # A full database does not make a member a worse leader.
+    faults = [i for i in incidents if i.cause not in {QUOTA_EXHAUSTED, *FRAGMENTED}]
+    members = {}
+    for member in verdict.members if verdict else ():
+        subject, free = Subject.member(member.id), state.window.number(member.id, FS_FREE, "data")
+        causes = tuple(incident.cause for incident in faults if incident.subject == subject)
+        members[member.id] = MemberFacts(
+            quota_bytes=max(member.quota_bytes or 0, 0) or None,
+            slow_disk=subject in slow or not SLOW_DISK.isdisjoint(causes),
+            incidents=causes,
+            disk_free_bytes=None if free is None else int(free),
+            fsync_seconds=member.fsync_p99,
+        )
+    return Background(
+        members=members,
+        causes=frozenset(finding.detector for finding in findings),
+        incidents=incidents,
+        platform=place(state.window),
+        doubt=verdict.sentence if verdict and verdict.level is Level.UNKNOWN else "",
+    )

@@ -1,0 +1,138 @@
+"""A plan, its progress and its result as text."""
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from etcdscope.model.cluster import quorum
+from etcdscope.model.formatting import count, mib
+from etcdscope.model.incident import Step
+from etcdscope.model.keyspace import KeyspaceCount
+from etcdscope.model.operation import OperationResult, OperationStatus
+from etcdscope.model.plan import (
+    Action,
+    ClusterState,
+    Compact,
+    Defragment,
+    Disarm,
+    Manual,
+    MemberFacts,
+    MoveLeader,
+    Plan,
+    Promote,
+    RemoveMember,
+    member_of,
+)
+from etcdscope.model.printable import visible
+from etcdscope.runbooks.render import render
+from etcdscope.runbooks.space import DELETE_OR_RAISE
+from etcdscope.surfaces.spans import Span, wrapped
+
+Lines = Iterator[list[Span]]
+LARGEST: Final = 5
+_TITLES: Final[dict[type, str]] = {
+    Compact: "Compact the history",
+    Defragment: "Defragment {}",
+    Disarm: "Disarm the NOSPACE alarm",
+    MoveLeader: "Move leadership to {}",
+    Promote: "Promote {} to a voter",
+    RemoveMember: "Remove {} from the cluster",
+}
+_UNCHANGED: Final = "Nothing was changed."
+_ENDINGS: Final = {
+    OperationStatus.DONE: ("Done.", ""),
+    OperationStatus.NOTHING_TO_DO: ("Nothing to do.", ""),
+    OperationStatus.PLANNED: ("Dry run.", _UNCHANGED),
+    OperationStatus.REFUSED: ("Refused:", _UNCHANGED),
+    OperationStatus.FAILED: ("Failed:", "Once that is resolved, run the command again."),
+    OperationStatus.UNKNOWN: ("Could not evaluate:", _UNCHANGED),
+}
+
+
+def title(action: Action) -> str:
+    return _TITLES[type(action)].format((member_of(action) or MemberFacts()).label)
+
+
+def describe(action: Action) -> str:
+    if isinstance(action, Manual):
+        return action.say
+    if isinstance(action, Compact):
+        return (
+            f"{title(action)}. This destroys all revisions before {action.revision}; the current"
+            " value of every key stays. Clients that watch from an older revision must list again."
+        )
+    return f"{title(action)}. {action.why}".strip()
+
+
+def quorum_effect(cluster: ClusterState, plan: Plan) -> str:
+    voters, healthy = len(cluster.voters), sum(bool(m.healthy) for m in cluster.voters)
+    now = f"Voters: {healthy} of {voters} healthy, quorum {quorum(voters)}."
+    match plan.actions:
+        case [Promote()]:
+            when, healthy, voters = "Afterwards", healthy + 1, voters + 1
+        case [RemoveMember(member=MemberFacts(is_learner=False))]:
+            when, voters = "Afterwards", voters - 1
+        case actions if any(isinstance(action, Defragment) for action in actions):
+            when, healthy = "During each defragmentation", healthy - 1
+        case _:
+            return f"{now} The plan does not change that."
+    margin = healthy - quorum(voters)
+    outcome = f"tolerates {margin or 'no'} further failure{'s' if margin > 1 else ''}"
+    then = f"{healthy} of {voters}, and the cluster {outcome if margin >= 0 else 'is blocked'}"
+    return f"{now} {when}: {then}."
+
+
+def plan_lines(planned: OperationResult, width: int | None, *, commands: bool) -> Lines:
+    """``commands``: show how to do it by hand."""
+    cluster, plan = planned.cluster, planned.plan
+    for warning in plan.warnings:
+        yield from wrapped([("Warning: ", "bold"), (warning, "")], width)
+    leader = f" (leader {visible(cluster.leader.label)})" if cluster.leader else ""
+    yield [(f"Plan for cluster {cluster.id}{leader}", "bold")]
+    described = (Step(describe(action)) for action in plan.actions)
+    yield from _steps(render(plan, cluster, planned.platform) if commands else described, width)
+    for note in (*plan.notes, quorum_effect(cluster, plan)):
+        yield from paragraph(note, width)
+    yield []
+
+
+def result_lines(result: OperationResult, width: int | None) -> Lines:
+    for incident in result.unresolved:
+        head = f"Needs manual work ({incident.cause}): {incident.summary}"
+        yield from paragraph(head, width, "bold")
+        yield from _steps((s for s in incident.runbook if _is_manual(s)), width)
+        yield []
+    if result.keyspace:
+        yield from _largest(result.keyspace, width)
+    if not result.plan.actions:
+        for note in result.plan.notes:
+            yield from paragraph(note, width)
+    head, tail = _ENDINGS[result.status]
+    rest = "".join(f" {text}" for text in (result.summary, tail) if text)
+    yield from wrapped([("", ""), (head, "bold"), (rest, "")], width)
+
+
+def paragraph(text: str, width: int | None, style: str = "", indent: str = "") -> Lines:
+    return wrapped([(indent, ""), (text, style)], width)
+
+
+def _is_manual(step: Step) -> bool:
+    return "etcdscope fix" not in step.run or "--member" in step.run
+
+
+def _steps(steps: Iterable[Step], width: int | None) -> Lines:
+    for number, step in enumerate(steps, 1):
+        yield from paragraph(step.say, width, indent=f"{number:>3}. ")
+        if step.run:
+            yield [("     ", ""), (visible(step.run), "cyan")]
+
+
+def _largest(keyspace: KeyspaceCount, width: int | None) -> Lines:
+    yield [("Largest prefixes", "bold")]
+    for cell in keyspace.by_resource()[:LARGEST]:
+        row = f"{cell.prefix} (keys: {count(cell.keys)})"
+        yield from paragraph(row, width, indent=f"{mib(cell.bytes):>10}  ")
+    yield [("Largest keys", "bold")]
+    for key in keyspace.largest[:LARGEST]:
+        yield from paragraph(key.key, width, indent=f"{mib(key.value_bytes):>10}  ")
+    yield from paragraph(f"{DELETE_OR_RAISE} etcdscope registry shows more.", width)
+    yield []
