@@ -41,6 +41,7 @@ from etcdscope.sinks.receivers import webhook
 from etcdscope.surfaces import upgrade
 from etcdscope.surfaces.explain import objects as explain
 from etcdscope.surfaces.logs import objects
+from etcdscope.surfaces.operation import objects as operation
 from etcdscope.surfaces.registry import objects as registry
 from etcdscope.surfaces.replay import objects as replay
 
@@ -116,6 +117,7 @@ def schemas() -> dict[str, str]:
         | {"webhook.schema.json": webhook.schema(), "logs.schema.json": objects.schema()}
         | {"upgrade.schema.json": upgrade.schema(), "explain.schema.json": explain.schema()}
         | {"replay.schema.json": replay.schema()}
+        | {"operation.schema.json": operation.schema()}
         | registry.schema()
     )
     return {name: written(schema) for name, schema in known.items()}

@@ -19,8 +19,9 @@ if TYPE_CHECKING:
 # What people type to run us.
 PROGRAM = "kubectl etcdscope" if "kubectl-" in "".join(sys.argv[:1]) else "etcdscope"
 FAILED = 1
+OPERATIONS = ("fix", "defrag", "move-leader", "ok-to-stop")
 # `check` serves as a probe, and a probe that could not be made is neither fine nor trouble.
-CHECKS = ("check", "upgrade")
+CHECKS = ("check", "upgrade", *OPERATIONS)
 NOT_CHECKED = 3
 MISUSED = 64  # EX_USAGE of sysexits.h
 INTERRUPTED = 130
@@ -30,7 +31,7 @@ VERSION = ("--version", "-V")
 
 
 # Commands that reach a cluster, and so can find it through Kubernetes.
-CLUSTER_COMMANDS = ("check", "watch", "top", "serve", "registry", "logs", "upgrade")
+CLUSTER_COMMANDS = ("check", "watch", "top", "serve", "registry", "logs", "upgrade", *OPERATIONS)
 # With kubectl these may stand before the command.
 KUBECTL_FLAGS = ("--context", "--kubeconfig", "--namespace", "-n")
 TARGET_FLAGS = ("--endpoints", "--config", "--prometheus", "--agent", "--agents", "--discovery-srv")

@@ -13,6 +13,7 @@ from etcdscope.cli import PROGRAM
 
 WATCHING = Group("Watching", sort_key=1)
 LEARNING = Group("Understanding", sort_key=2)
+OPERATING = Group("Operating", sort_key=3)
 FLAGS = Group("Flags", sort_key=9)
 # In etcdscope-lab: an agent in production holds no code that kills members.
 OF_THE_LAB = ("demo", "lab")
@@ -50,9 +51,13 @@ for _order, (_function, _group, _help) in enumerate(
             "Explains what you paste: logs, errors, alerts, metrics.",
         ),
         ("learning:completion", LEARNING, "Prints the completion script of a shell."),
+        ("operations:fix", OPERATING, "Fixes NOSPACE, fragmentation or a slow leader."),
+        ("operations:defrag", OPERATING, "Defragments members, one at a time."),
+        ("operations:move_leader", OPERATING, "Transfers leadership to a healthy voter."),
+        ("operations:ok_to_stop", OPERATING, "Checks whether a member can be stopped."),
     )
 ):
-    _name = _function.partition(":")[2]
+    _name = _function.partition(":")[2].replace("_", "-")
     app.command(f"{_ROOM}.{_function}", name=_name, sort_key=_order, group=_group, help=_help)
 app.command(
     f"{_ROOM}.learning:install_completion",
