@@ -75,6 +75,11 @@ def kept_logs(root: Path = Path("/")) -> list[Path]:
     return sorted(root.glob(LOGS), key=lambda file: file.stat().st_mtime)
 
 
+def authorities_here(root: Path = Path("/")) -> str:
+    """Return the Kubernetes CA certificates on this machine, in PEM."""
+    return "\n".join(_text(root / file) for file in _AUTHORITIES)
+
+
 def is_of_this_node(authority: str, root: Path = Path("/")) -> bool:
     """Return whether this machine is a control-plane node of the Kubernetes with that authority."""
     return bool(authority) and any(
