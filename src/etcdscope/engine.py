@@ -20,7 +20,7 @@ from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import LOOP_LAG
 from etcdscope.model.source import FASTEST, SourceName
-from etcdscope.sources.discover import choose_from
+from etcdscope.sources.discover import choose_from, normalised, proxies_in
 
 log = logging.getLogger(__name__)
 
@@ -65,7 +65,8 @@ class Engine:
     sources without a member URL, such as logs, by endpoint. ``left``: closes the connections to an
     endpoint that is no longer polled. ``phase``: seconds by which polls are shifted, so that many
     clusters are not polled all at once. ``shown``: returns whether somebody looks at the cluster's
-    numbers; otherwise the readings of a calm cluster wait for the next scrape.
+    numbers; otherwise the readings of a calm cluster wait for the next scrape. ``extra_time``:
+    seconds that the user has added to the timeouts of polls.
     """
 
     def __init__(
@@ -82,7 +83,11 @@ class Engine:
         left: Callable[[str], Awaitable[None]] | None = None,
         phase: float = 0.0,
         shown: Callable[[], bool] = lambda: True,
+        extra_time: float = 0.0,
     ) -> None:
+        self._extra_time = extra_time
+        self.connecting = extra_time > 0
+        self._proxies: dict[str, str] = {}  # endpoint → notice
         self.state = state
         self.sources = sources
         self.notices: tuple[str, ...] = ()
@@ -127,7 +132,7 @@ class Engine:
                 now = self._clock.now()
                 news = self._unusual or self._fast.is_set or late > STALL
                 rests = self.state.rests(now) and not news and not self._shown()
-                if rests or self._awaits_answers(now):
+                if rests or self._awaits_connections() or self._awaits_answers(now):
                     continue
                 self.judge(now)
                 if self.state.judged_at == now:  # else nothing has changed
@@ -151,6 +156,17 @@ class Engine:
         elif await self._news.wait(latest := earliest + rest):
             await self._never.wait(min(max(self._clock.now(), earliest) + NEWS_SPREADS, latest))
         self._news.clear()
+
+    def _awaits_connections(self) -> bool:
+        """Return whether first polls are still within a timeout that the user has raised.
+
+        Until then a distant member cannot be distinguished from one that is down.
+        """
+        if not self.connecting:
+            return False
+        first = {at for at in self._polls if at[0].proves_alive and self._awaits_first(at)}
+        self.connecting = bool(first)
+        return bool(first - {(reading.source, reading.endpoint) for reading in self._inbox})
 
     def _awaits_answers(self, now: float) -> bool:
         """Return whether `check` should leave the CPU to first polls that are still running.
@@ -256,8 +272,10 @@ class Engine:
     def _endpoints(self) -> Mapping[str, str]:
         now = self._clock.now()
         dropped = [e for e in self._given if now - self._left.get(e, 0.0) < RECHECK_DUPLICATES]
-        choice = choose_from(self.state.window, self._given, dropped)
-        self.notices = choice.notices
+        self._proxies |= proxies_in(self.state.window)
+        direct = [e for e in self._given if normalised(e) not in self._proxies]
+        choice = choose_from(self.state.window, direct or self._given, dropped)
+        self.notices = (*choice.notices, *(self._proxies.values() if direct else ()))
         return choice.endpoints
 
     def _stop(self, at: At) -> asyncio.Task[None]:
@@ -367,7 +385,7 @@ class Engine:
 
     async def read(self, source: Source, endpoint: str, at: float) -> Reading:
         """Poll once. Errors: none leave."""
-        timeout = source.schedule.timeout
+        timeout = source.schedule.timeout + (0.0 if source.name.auxiliary else self._extra_time)
         try:
             async with asyncio.timeout(timeout + GRACE):
                 return _in_bounds(await source.read(endpoint, at))

@@ -15,6 +15,7 @@ from etcdscope.diagnose.step import State
 from etcdscope.etcd.settings import Access, Security
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident
+from etcdscope.model.records import replace
 from etcdscope_lab.cluster import Lab, LabSpec
 
 # Long enough for rates to have a past.
@@ -69,14 +70,21 @@ class WatchedLab:
         return await self.until(lambda: not self.serious) is not None
 
 
+def security_of(lab: Lab, user: str = "root") -> Security:
+    given = lab.certificates
+    security = Security(given.ca, given.cert, given.key) if given else Security()
+    return replace(security, user=user, password=lab.password) if lab.spec.auth else security
+
+
 @asynccontextmanager
-async def watching(spec: LabSpec, data_dir: Path | None = None) -> AsyncIterator[WatchedLab]:
-    """Bring a lab up, and watch it from one of its endpoints."""
+async def watching(
+    spec: LabSpec, data_dir: Path | None = None, **options: object
+) -> AsyncIterator[WatchedLab]:
+    """Bring a lab up, and watch it from one of its endpoints. ``options``: fields of Access."""
     async with Lab.start(spec) as lab:
         watched = WatchedLab(lab)
-        given = lab.certificates
-        security = Security(given.ca, given.cert, given.key) if given else Security()
-        settings = Settings(access=Access((lab.endpoints[0],), security), data_dir=data_dir)
+        access = Access((lab.endpoints[0],), security_of(lab))
+        settings = Settings(access=replace(access, **options), data_dir=data_dir)
         task = asyncio.create_task(watch(settings, watched.publish))
         try:
             await asyncio.sleep(WARM_SECONDS)

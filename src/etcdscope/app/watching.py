@@ -11,9 +11,10 @@ from etcdscope.app.auxiliary import backups_of, stopped_logs
 from etcdscope.app.settings import Settings
 from etcdscope.detect.advertised import urls_to_probe
 from etcdscope.detect.catalog import DETECTORS
+from etcdscope.detect.facts.distance import fastest_response
 from etcdscope.diagnose.step import IDLE_INTERVAL, State
 from etcdscope.engine import TICK, Deliver, Engine
-from etcdscope.etcd.clients import Clients
+from etcdscope.etcd.clients import LONGEST_SECONDS, Clients
 from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.settings import Access
 from etcdscope.model.keyspace import REGISTRY_AT
@@ -28,6 +29,7 @@ from etcdscope.sources.host import HostSource
 from etcdscope.sources.liveness import LivenessSource
 from etcdscope.sources.members import MembersSource
 from etcdscope.sources.metrics import MetricsSource
+from etcdscope.sources.pages import UrlTemplates
 from etcdscope.sources.ports import AdvertisedSource, PortsSource
 from etcdscope.sources.probe import ProbeSource
 from etcdscope.sources.raft_status import RaftStatusSource
@@ -41,6 +43,8 @@ if TYPE_CHECKING:
 
 # The metrics of a calm cluster are read this often, in seconds.
 LONGEST_INTERVAL = 5.0
+# Of a first call: TCP, TLS, the settings of HTTP/2, and the request.
+ROUND_TRIPS = 4
 # Steps of the golden ratio spread the polls of any number of clusters evenly over that time.
 _PHASES = count(0.0, (5**0.5 - 1) / 2)
 # Builds the source that counts the keys, on the cluster's clients.
@@ -99,6 +103,7 @@ async def open_engine(
             left=clients.leave,
             shown=shown,
             auxiliary=auxiliary,
+            extra_time=_extra_time(route.access),
         )
         if route.place:
             engine.receive(Observation(PLACE, route.place))
@@ -175,22 +180,42 @@ def _of_members(
     ``found``: where Kubernetes says that their pages are, if not at the client URLs.
     """
     peer = partial(_peer_url, window)
+    extra = partial(_extra_time_of_probes, _extra_time(access), window)
+    pages = UrlTemplates(access.http_urls, found.pages if found else {})
+    metrics = UrlTemplates(
+        access.metrics_urls, UrlTemplates(access.http_urls, found.metrics if found else {})
+    )
     return (
         StatusSource(clients, lambda: raft_status_works(window())),
-        MembersSource(clients),
-        RaftStatusSource(http, found.pages if found else None),
-        MetricsSource(http, found.metrics if found else None),
-        PortsSource(access.security, peer),
-        ProbeSource(clients, http),
+        MembersSource(clients, extra),
+        RaftStatusSource(http, pages),
+        MetricsSource(http, metrics, access.scrape_interval),
+        PortsSource(access.security, peer, extra),
+        ProbeSource(clients, http, pages, extra),
         CertificatesSource(access.security, peer),
     )
+
+
+def _extra_time(access: Access) -> float:
+    """Return by how many seconds the user has raised the timeout of polls."""
+    return max(access.deadline(LONGEST_SECONDS) - LONGEST_SECONDS, 0.0)
+
+
+def _extra_time_of_probes(most: float, window: Callable[[], Window], endpoint: str) -> float:
+    """Return only what the distance requires: a probe that times out is how a fault shows."""
+    if not most:
+        return 0.0
+    fastest = fastest_response(window(), window().endpoints.get(endpoint, ""))
+    return most if fastest is None else min(ROUND_TRIPS * fastest, most)
 
 
 def _hashes(
     route: EtcdRoute, clients: Clients, clock: Clock, window: Callable[[], Window], phase: float
 ) -> HashesSource:
     security = route.access.security
-    anonymous = not (security.user or security.cert or route.through)  # a pod has a certificate
+    anonymous = not (
+        security.user or security.token or security.cert or route.through
+    )  # a pod has a certificate
     turn = phase / LONGEST_INTERVAL
     return HashesSource(
         clients, clock, lambda: hash_targets(window()), anonymous=anonymous, phase=phase, turn=turn

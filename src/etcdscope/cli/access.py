@@ -8,6 +8,8 @@ from cyclopts import Group, Parameter
 
 from etcdscope.cli.log import open_log
 from etcdscope.cli.output import Colour, write
+from etcdscope.inputs.errors import SettingsError, reason_of
+from etcdscope.inputs.paths import expand_path
 from etcdscope.model.records import replace
 
 if TYPE_CHECKING:
@@ -27,6 +29,9 @@ CaCert = Annotated[
 Cert = Annotated[str | None, Parameter(help="Client certificate.")]
 Key = Annotated[str | None, Parameter(help="Key of the client certificate.")]
 Insecure = Annotated[bool | None, Parameter(help="Accept any server certificate. For tests.")]
+_Ignored = Annotated[
+    str | None, Parameter(show=False, help="Accepted as in etcdctl, and has no effect.")
+]
 
 
 @Parameter(name="*", group=CLUSTER, negative=())
@@ -51,34 +56,72 @@ class Cluster:
     password: Annotated[
         str | None, Parameter(help="Password of --user; ETCDCTL_PASSWORD keeps it out of ps.")
     ] = None
-    password_file: Annotated[Path | None, Parameter(parse=False)] = None
+    password_file: Annotated[
+        Path | None, Parameter(help="File with the password of --user. It is read at each login.")
+    ] = None
+    auth_jwt_token: Annotated[
+        str | None, Parameter(help="JWT to use instead of --user, or ETCDCTL_AUTH_JWT_TOKEN.")
+    ] = None
     insecure_skip_tls_verify: Insecure = None
-    insecure_transport: Annotated[bool | None, Parameter(show=False)] = None
+    insecure_transport: Annotated[
+        bool | None, Parameter(show=False, help="If false, endpoints without a scheme use TLS.")
+    ] = None
+    insecure_discovery: Annotated[
+        bool | None,
+        Parameter(
+            show=False,
+            help="If false, --discovery-srv uses only TLS, and certificates must name the domain.",
+        ),
+    ] = None
+    keepalive_time: _Ignored = None
+    keepalive_timeout: _Ignored = None
+    max_request_bytes: _Ignored = None
+    max_recv_bytes: _Ignored = None
     discovery_srv: Annotated[
         str | None, Parameter(help="Domain whose SRV records list the members.")
     ] = None
     discovery_srv_name: Annotated[
         str | None, Parameter(help="Suffix of the SRV records' service name.")
     ] = None
-    command_timeout: Annotated[str | None, Parameter(help="Timeout of a request; 5s.")] = None
-    dial_timeout: Annotated[str | None, Parameter(help="Timeout of a connection; 2s.")] = None
+    command_timeout: Annotated[
+        str | None, Parameter(help="Timeout of a request. Default: 1s for polls, otherwise 5s.")
+    ] = None
+    dial_timeout: Annotated[
+        str | None,
+        Parameter(help="Timeout for opening a gRPC connection. Default: that of the request."),
+    ] = None
+    http_url: Annotated[
+        list[str] | None,
+        Parameter(
+            help="Where members with --listen-client-http-urls serve HTTP: https://{host}:2382 for"
+            " all, or HOST[:PORT]=URL for one. Repeatable."
+        ),
+    ] = None
+    metrics_url: Annotated[
+        list[str] | None,
+        Parameter(help="Like --http-url, for --listen-metrics-urls: http://{host}:2381."),
+    ] = None
+    scrape_interval: Annotated[
+        str | None,
+        Parameter(help="How often to read /metrics of a healthy cluster, 1s to 1m. Default: 5s."),
+    ] = None
     logs: Annotated[
         list[str] | None,
         Parameter(
             name="--log",
-            help="A member's log: NAME=PATH, NAME=journald:UNIT or NAME=-; may be given again.",
+            help="A member's log: NAME=PATH, NAME=journald:UNIT or NAME=-. Repeatable.",
         ),
     ] = None
     node_exporter: Annotated[
         list[str] | None,
         Parameter(
-            help="MEMBER=URL of the node_exporter on the member's host; may be given again. Append"
+            help="MEMBER=URL of the node_exporter on the member's host. Repeatable. Append"
             " #/PATH where etcd's data directory is not /var/lib/etcd."
         ),
     ] = None
     backups: Annotated[
         list[Path] | None,
-        Parameter(name="--backup", help="Backup file or directory of them; may be given again."),
+        Parameter(name="--backup", help="Backup file or directory of them. Repeatable."),
     ] = None
     labels: Annotated[dict[str, str] | None, Parameter(parse=False)] = None
     kubernetes: Annotated[
@@ -130,15 +173,33 @@ class Cluster:
             values[name] = [*values[name], *(w for w in rest if w.partition("=")[0] not in members)]
         return replace(filed, **values)
 
+    @property
+    def used_password_file(self) -> Path | None:
+        """Return the password file, unless it is set to "" or a password overrides it."""
+        path = self.password_file
+        return expand_path(path) if path and path != Path() and not self.password else None
+
     def etcdctl(self) -> dict[str, str | None]:
         """Return the options under the names of etcdctl's flags, with others among them."""
         values = self.given
-        if self.password_file:
-            values.setdefault("password", self.password_file.read_text().strip())
+        if path := self.used_password_file:
+            values["password"] = _read_password(path)
         return {
             name.replace("_", "-"): ",".join(map(str, v)) if isinstance(v, list) else str(v)
             for name, v in values.items()
         }
+
+
+def _read_password(path: Path) -> str:
+    from etcdscope.inputs.text import read_secret
+
+    try:
+        password = read_secret(path)
+    except OSError as error:
+        raise SettingsError(f"password-file {path}: {reason_of(error)}.") from None
+    if not password:
+        raise SettingsError(f"password-file {path} is empty.")
+    return password
 
 
 @Parameter(name="*", group=OUTPUT)

@@ -3,14 +3,17 @@
 import os
 import sys
 from collections.abc import Mapping, Sequence
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from etcdscope.cli.access import Cluster
 from etcdscope.cli.configuration import Configuration, read
 from etcdscope.etcd.errors import SettingsError
-from etcdscope.model.addresses import masked, split_url
+from etcdscope.inputs.durations import parse_duration
+from etcdscope.model.addresses import split_url
 from etcdscope.model.records import replace
+from etcdscope.model.redact import without_userinfo
 
 if TYPE_CHECKING:
     from etcdscope.app.settings import Settings
@@ -66,13 +69,51 @@ def access_of(one: Cluster, environ: Mapping[str, str] = os.environ) -> "tuple[A
     user = said.get("user") or environ.get("ETCDCTL_USER", "")
     known = ":" in user or said.get("password") or environ.get("ETCDCTL_PASSWORD")
     if user and not known and environ and sys.stdin.isatty():  # of several clusters none asks
-        from getpass import getpass
+        said["password"] = _prompt_for_password(user)
+    access, notices = access_from(said, environ)
+    access = replace(
+        access,
+        security=replace(access.security, password_file=one.used_password_file),
+        http_urls=tuple(_page_url("--http-url", word) for word in one.http_url or ()),
+        metrics_urls=tuple(_page_url("--metrics-url", word) for word in one.metrics_url or ()),
+        scrape_interval=_scrape_interval(one.scrape_interval) if one.scrape_interval else None,
+    )
+    return access, notices
 
-        try:
-            said["password"] = getpass("Password: ")
-        except EOFError:
-            raise SettingsError(f"--user {user} needs a password; set ETCDCTL_PASSWORD.") from None
-    return access_from(said, environ)
+
+@cache  # a reload of the configuration must not prompt again
+def _prompt_for_password(user: str) -> str:
+    from getpass import getpass
+
+    try:
+        return getpass("Password: ")
+    except EOFError:
+        raise SettingsError(f"--user {user} needs a password; set ETCDCTL_PASSWORD.") from None
+
+
+def _page_url(flag: str, word: str) -> tuple[str, str]:
+    """Return the host or host:port that a URL is for, "" for all members, and the URL."""
+    member, equals, url = word.partition("=")
+    if not equals or "{host}" in member:
+        member, url = "", word
+    parts = split_url(url.replace("{host}", "host"))
+    if (
+        parts.scheme not in ("http", "https")
+        or not parts.hostname
+        or not (member or "{host}" in url)
+    ):
+        raise SettingsError(
+            f"{flag} {without_userinfo(word)}: write http://{{host}}:PORT for all members, or"
+            " HOST[:PORT]=URL for the member at that endpoint."
+        )
+    return member.rpartition("://")[2].rstrip("/").lower(), url
+
+
+def _scrape_interval(text: str) -> float:
+    seconds = parse_duration(text, "--scrape-interval")
+    if not 1 <= seconds <= 60:  # detectors keep two minutes, and need two scrapes
+        raise SettingsError(f"--scrape-interval {text} must be between 1s and 1m.")
+    return seconds
 
 
 def limits_of(file: Configuration) -> "Mapping[str, Limits]":
@@ -159,7 +200,9 @@ def _node_exporter(word: str) -> tuple[str, str]:
     name, _, url = word.partition("=")
     parts = split_url(url)
     if not name or parts.scheme not in ("http", "https") or not parts.hostname:
-        raise SettingsError(f"--node-exporter {masked(word)}: write MEMBER=http://HOST:9100.")
+        raise SettingsError(
+            f"--node-exporter {without_userinfo(word)}: write MEMBER=http://HOST:9100."
+        )
     return name, url
 
 

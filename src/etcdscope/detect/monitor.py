@@ -183,6 +183,9 @@ def _blind(target: TargetHealth, remedy: str = "") -> BlindSpot:
     return BlindSpot(target.source, subject, target.detail or str(target.failure), remedy)
 
 
+_HTTP_URL = "set --http-url to the member's --listen-client-http-urls if it has that flag"
+
+
 @detector("metrics-unreachable", impact="etcdscope cannot check disk, peers and quota there.")
 def metrics_unreachable(window: Window, limits: Limits) -> Iterator[BlindSpot]:
     """A member answers, but etcdscope cannot read its metrics (a blind spot).
@@ -190,13 +193,12 @@ def metrics_unreachable(window: Window, limits: Limits) -> Iterator[BlindSpot]:
     Signal:  failed scrapes of a member whose gRPC API answers.
     Source:  /metrics.
     Means:   etcdscope knows nothing of the member's disk, peers and quota. They may have problems.
-    Next:    Start etcd with --listen-metrics-urls on an address that etcdscope reaches.
+    Next:    If etcd runs with --listen-client-http-urls, pass that address to --http-url. Otherwise
+             start it with --listen-metrics-urls, and pass that address to --metrics-url.
     """
     for target in _failing(window):
         if target.source is SourceName.METRICS and target.failure not in DENIED:
-            yield _blind(
-                target, "start etcd with --listen-metrics-urls on an address that etcdscope reaches"
-            )
+            yield _blind(target, f"{_HTTP_URL}, or --metrics-url to its --listen-metrics-urls")
 
 
 @detector("monitor-permission-denied", impact="Checks that need the refused call do not run.")
@@ -205,20 +207,31 @@ def monitor_permission_denied(window: Window, limits: Limits) -> Iterator[BlindS
 
     Signal:  "permission denied" or missing authentication from a member that is otherwise healthy.
     Source:  gRPC API.
-    Means:   Authentication is on. Status needs any user; HashKV and snapshots need root.
+    Means:   Authentication is on. HashKV and snapshots need the role root. So does Status in
+             etcd 3.5.28 to 3.5.31 and 3.6.0 to 3.6.11; other releases accept any user.
     Next:    Set --user, or grant the missing roles.
     """
     if unreadable(window) is not None:  # etcd-unseen reports it once for all members
         return
     for target in window.targets.values():
         if not target.source.auxiliary and target.failure in DENIED and target.failures >= 1:
-            root = target.source is SourceName.HASHES
-            role = " with the role root: hashes need it" if root else ""
             withheld = window.word(target.member or target.endpoint, PASSWORD_WITHHELD)
-            user = f"set --user NAME:PASSWORD of a user{role}"
             rule = missing_rule(target.detail)  # Kubernetes refused, on the way to etcd's pod
-            remedy = f"add to {rule}, or {_CERTIFICATE}" if rule else user
+            remedy = f"add to {rule}, or {_CERTIFICATE}" if rule else _needed_user(target)
             yield _blind(target, _TRUSTED if withheld else remedy)
+
+
+def _needed_user(target: TargetHealth) -> str:
+    if "invalid user ID or password" in target.detail:
+        return "correct the name or the password of --user"
+    if target.source is SourceName.HASHES:
+        return "set --user NAME:PASSWORD of a user with the role root: hashes need it"
+    if target.source is SourceName.STATUS and target.failure is Failure.PERMISSION_DENIED:
+        return (
+            "upgrade etcd to 3.5.32 or 3.6.12, or grant the user the role root, which also allows"
+            " writes: this release answers Status only to root"
+        )
+    return "set --user NAME:PASSWORD of a user"
 
 
 _CERTIFICATE = "use etcd's own certificate with --cacert, --cert and --key"
@@ -269,8 +282,7 @@ def source_blind(window: Window, limits: Limits) -> Iterator[BlindSpot]:
         if target.source is SourceName.HOST and window.now - target.since < LATE_VIEW:
             continue
         if target.source not in _REPORTED_ELSEWHERE and target.failure not in DENIED:
-            remedy = "let etcdscope reach the client URL, or set etcd's --listen-client-http-urls"
-            yield _blind(target, remedy if target.source is SourceName.RAFTVARS else "")
+            yield _blind(target, _HTTP_URL if target.source is SourceName.RAFTVARS else "")
 
 
 @detector("log-unreadable", impact="Checks that need this log do not run.")

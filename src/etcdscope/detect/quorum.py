@@ -34,6 +34,7 @@ from etcdscope.model.kubernetes import ETCD
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.repair import Recover
 from etcdscope.model.signal import (
+    ACTIVE_PEERS,
     LEADER,
     MEMBER_LIST,
     RAFT_LEAD,
@@ -90,6 +91,7 @@ def quorum_lost(window: Window, limits: Limits) -> Iterator[Finding]:
     total = window.voters
     if not total:
         yield from _lost_without_list(window)
+        yield from _lost_without_login(window)
     if len(total) < 2:
         return
     now = voters(window)
@@ -187,6 +189,35 @@ def _lost_without_list(window: Window) -> Iterator[Finding]:
     )
 
 
+def _lost_without_login(window: Window) -> Iterator[Finding]:
+    """Judge by the pages that need no user: without a quorum nobody can log in to list members."""
+    polls = (t for t in window.targets.values() if t.source is SourceName.RAFTVARS)
+    up = {t.member: t.endpoint for t in polls if t.failure is None}
+    lists = [window.targets.get((SourceName.MEMBERS, url)) for url in up.values()]
+    if not all(poll and poll.failure for poll in lists):
+        return
+    if not up or any(window.word(m, RAFT_LEAD) != "" for m in up):
+        return
+    links = [(m, peer) for m in up for peer in window.keys(m, ACTIVE_PEERS)]
+    known = {*up, *(peer for _, peer in links)}
+    missing = known - {*up, *(peer for m, peer in links if window.number(m, ACTIVE_PEERS, peer))}
+    seconds = min(window.held(m, RAFT_LEAD, "") for m in up)
+    names = listed(sorted(map(host, up.values())))
+    summary = f"{names} {'has' if len(up) == 1 else 'have'} no leader"
+    if len(missing) > tolerance(len(known)):
+        summary += f" and cannot reach {len(missing)} of {len(known)} members"
+    elif seconds < ELECTS_WITHIN * election_timeout(window, min(up))[0]:
+        return
+    yield Finding(
+        CLUSTER,
+        Severity.CRITICAL,
+        f"Quorum lost: {summary}",
+        tuple(window.evidence(m, RAFT_LEAD, "none", says=f"at {url}") for m, url in up.items()),
+        confidence=0.8,
+        next_test=f"Run etcdctl endpoint status on another member's host: {_STILL_SERVES}",
+    )
+
+
 # Polls time out after one second, and a member that restarts answers again after a few.
 SILENT_FOR = 5.0
 _NO_ANSWER = {
@@ -255,6 +286,8 @@ def cluster_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
 
 
 def _never_answered(window: Window, polls: Sequence[TargetHealth]) -> bool:
+    if any(t.source is SourceName.RAFTVARS and t.failure is None for t in window.targets.values()):
+        return False
     lasts = window.now - max(t.since for t in polls) >= SILENT_FOR
     return lasts and all(t.last_ok is None for t in polls) and not serving(window)
 

@@ -14,11 +14,12 @@ from typing import Self, TypeVar
 
 from etcdscope.etcd.answers import hex_id
 from etcdscope.etcd.channel import Channel, Metadata, as_etcd_errors
-from etcdscope.etcd.endpoint import Endpoint
+from etcdscope.etcd.endpoint import Endpoint, is_endpoint, parse_endpoint
 from etcdscope.etcd.errors import EtcdError, PasswordWithheldError
 from etcdscope.etcd.failures import etcd_error
 from etcdscope.etcd.gateway import Gateway
 from etcdscope.etcd.http2 import Http2Connection
+from etcdscope.etcd.login import Login
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.proto import Message, Method, method
 from etcdscope.etcd.settings import Security
@@ -26,9 +27,12 @@ from etcdscope.etcd.streams import MessageStream
 from etcdscope.etcd.triage import second_opinion
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
+from etcdscope.model.redact import without_secrets
 
 # How long the gateway is used before gRPC is tried again.
 GATEWAY_SECONDS = 300.0
+# The shortest deadline of a login, and how long calls wait for one that does not finish.
+LOGIN_SECONDS = 5.0
 # Failures that do not show their reason, as when a proxy in between only supports HTTP/1.1.
 _UNSURE = {
     Failure.CLOSED,
@@ -39,12 +43,8 @@ _UNSURE = {
     Failure.TLS_UNTRUSTED,
 }
 _LOST = {Failure.REFUSED, Failure.CLOSED, Failure.TIMEOUT}
-_REFUSALS = {
-    Failure.REJECTED,
-    Failure.UNAUTHENTICATED,
-    Failure.PERMISSION_DENIED,
-    Failure.UNSUPPORTED,
-}
+_DENIED = {Failure.UNAUTHENTICATED, Failure.PERMISSION_DENIED}
+_REFUSALS = {Failure.REJECTED, Failure.UNSUPPORTED, *_DENIED}
 # With these errors etcd only stops waiting: the proposal may still be committed.
 _ABANDONED = re.compile(r"timed out|leader changed|server stopped|cancel|deadline")
 
@@ -69,6 +69,7 @@ class Caller:
         deadline_seconds: float,
         most_bytes: int,
         policy: PasswordPolicy | None = None,
+        dial_seconds: float | None = None,
     ) -> None:
         self.withheld = ""
         self._endpoint = endpoint
@@ -77,11 +78,10 @@ class Caller:
         self._proven = False  # it has shown to be a member of the cluster
         self._deadline = deadline_seconds
         self._most_bytes = most_bytes
-        self._channel = Channel(endpoint, security, most_bytes)
+        self._channel = Channel(endpoint, security, most_bytes, dial_seconds)
         self._gateway = Gateway(endpoint, security, most_bytes)
         self._gateway_until = 0.0
-        self._token = ""
-        self._authenticating = asyncio.Lock()
+        self._login = Login(self._authenticate)
 
     @property
     def transport(self) -> str:
@@ -95,6 +95,7 @@ class Caller:
         await self.aclose()
 
     async def aclose(self) -> None:
+        await self._login.aclose()
         await self._channel.aclose()
         await self._gateway.aclose()
 
@@ -176,6 +177,10 @@ class Caller:
             return self._channel.head(wanted.path, tuple(self._metadata), deadline_seconds)
 
     @property
+    def _token(self) -> str:
+        return self._login.token or ""
+
+    @property
     def _metadata(self) -> Metadata:
         return (("token", self._token),) if self._token else ()
 
@@ -190,27 +195,72 @@ class Caller:
 
     async def _call(self, wanted: Method, fields: dict[str, object], deadline: float) -> Message:
         request = wanted.request(**fields)
-        return await self._authorized(lambda: self._send(wanted, request, deadline))
+        return await self._authorized(lambda: self._send(wanted, request, deadline), deadline)
 
-    async def _authorized(self, attempt: Callable[[], Awaitable[_T]]) -> _T:
-        """Make a call with a token. If etcd refuses the token, make it again with a new one."""
-        if not self._security.user:
+    async def _authorized(
+        self, attempt: Callable[[], Awaitable[_T]], read_deadline: float | None = None
+    ) -> _T:
+        """Make a call with a token. If etcd refuses the token, make it again with a new one.
+
+        A call with a ``read_deadline`` is also tried without a token while the login stalls.
+        """
+        if not (self._security.user or self._security.token):
             return await attempt()
-        await self._ensure_token()
-        used = self._token
+        login = self._login
+        if (used := login.token) is not None:
+            try:
+                return await attempt()
+            except EtcdError as error:
+                # Tokens expire, also when etcd restarts. "": authentication was off.
+                expired = _token_is_old(error) or (not used and error.failure in _DENIED)
+                if expired or (error.failure in _LOST and self._proven):
+                    login.discard(used)
+                    self._proven = False  # another host may have taken over the address
+                if not expired:
+                    raise _without(used, error) from None
+        if login.paused:
+            await self._check_connection()
+        login.start()
+        await login.wait(None if read_deadline is None else read_deadline / 2 - login.age)
+        if login.stalled and read_deadline is not None:
+            return await self._while_login_stalls(attempt, read_deadline)
+        return await self._after_login(attempt)
+
+    async def _after_login(self, attempt: Callable[[], Awaitable[_T]]) -> _T:
+        if failed := self._login.error:
+            raise EtcdError(failed.failure, failed.detail, failed.code)
         try:
             return await attempt()
         except EtcdError as error:
             if self.withheld and error.failure is Failure.UNAUTHENTICATED:
                 raise PasswordWithheldError(self._endpoint.url, self.withheld, error.code) from None
-            if error.failure in _LOST and self._proven:  # whoever answers next may be another
-                self._token, self._proven = "", False
-            # Tokens expire, also when etcd restarts.
-            if not _token_is_old(error):
+            raise _without(self._token, error) from None
+
+    async def _while_login_stalls(
+        self, attempt: Callable[[], Awaitable[_T]], deadline: float
+    ) -> _T:
+        """Try a read without a token: many releases answer Status and MemberList to anyone."""
+        try:
+            return await attempt()
+        except EtcdError as error:
+            if error.failure not in _DENIED:
                 raise
-        self._proven = False  # another host may have taken over the address
-        await self._ensure_token(other_than=used)
-        return await attempt()
+            code = error.code
+        await self._login.wait(min(deadline / 2, max(LOGIN_SECONDS, deadline) - self._login.age))
+        if not self._login.stalled:
+            return await self._after_login(attempt)
+        why = "etcd needs a quorum to check a password"
+        detail = f"{self._endpoint.address} answers, but the login does not finish: {why}."
+        raise EtcdError(Failure.REJECTED, detail, code)
+
+    async def _check_connection(self) -> None:
+        """Raise the error of an endpoint that is down, which a wrong password must not hide."""
+        status = method("Maintenance", "Status")
+        try:
+            await self._send(status, status.request(), self._deadline)
+        except EtcdError as error:
+            if error.failure not in _REFUSALS:
+                raise
 
     async def _send(self, wanted: Method, request: Message, deadline: float) -> Message:
         if self.transport == "gateway":
@@ -257,29 +307,50 @@ class Caller:
         except TimeoutError:
             raise etcd_error(Failure.TIMEOUT, self._endpoint.address) from None
 
-    async def _ensure_token(self, other_than: str = "") -> None:
-        if self._token and self._token != other_than:
-            return
-        async with self._authenticating:
-            if self._token and self._token != other_than:
-                return
-            self._token = ""
-            self._token = await self._authenticate()
+    async def _authenticate(self) -> str | None:
+        try:
+            return await self._own_token()
+        except EtcdError as error:
+            if "not supported for learner" not in error.code:
+                raise
+        return await self._token_of_a_voter()
 
-    async def _authenticate(self) -> str:
-        """Return a token; "" if etcd needs none, or if the endpoint may not get the password."""
+    async def _own_token(self) -> str | None:
+        """Return a token; "" if etcd needs none; None if the endpoint may not get the password."""
         self.withheld = await self._objection()
         if self.withheld:
-            return ""
-        wanted = method("Auth", "Authenticate")
-        request = wanted.request(name=self._security.user, password=self._security.password)
+            return None
+        if self._security.token:
+            return self._security.token
+        wanted, password = method("Auth", "Authenticate"), self._security.current_password()
+        request = wanted.request(name=self._security.user, password=password)
         try:
-            answer = await self._send(wanted, request, self._deadline)
+            answer = await self._send(wanted, request, max(self._deadline, LOGIN_SECONDS))
         except EtcdError as error:
-            if "authentication is not enabled" in error.code:  # then no token is needed
+            if "authentication is not enabled" in error.code:
                 return ""
-            raise _without(self._security.password, error) from None
+            raise _without(password, error) from None
+        self._policy.logged_in(self._endpoint)
         return str(answer.token)
+
+    async def _token_of_a_voter(self) -> str:
+        """Log in elsewhere: a learner refuses logins, but accepts the tokens of its cluster."""
+        for endpoint in map(parse_endpoint, filter(is_endpoint, self._policy.login_urls)):
+            if endpoint == self._endpoint:
+                continue
+            voter = Caller(endpoint, self._security, self._deadline, self._most_bytes, self._policy)
+            try:
+                async with voter:
+                    if (token := await voter._own_token()) is not None:
+                        return token
+            except EtcdError as error:
+                if error.failure is Failure.UNAUTHENTICATED:
+                    raise
+        raise EtcdError(
+            Failure.UNAUTHENTICATED,
+            f"{self._endpoint.address} is a learner, which accepts no login, and no voter issued a"
+            " token; add a voter to --endpoints.",
+        )
 
     async def _objection(self) -> str:
         """Return why the endpoint does not get the password, "" if it does."""
@@ -334,11 +405,9 @@ def _token_is_old(error: EtcdError) -> bool:
     )
 
 
-def _without(password: str, error: EtcdError) -> EtcdError:
-    """Return the error without the password, which a server may repeat as a word of its own."""
-    if not password or error.code.endswith("invalid user ID or password"):  # etcd's own
+def _without(secret: str, error: EtcdError) -> EtcdError:
+    """Return the error without a secret, which a server may have repeated."""
+    if error.code.endswith("invalid user ID or password"):  # etcd's own message
         return error
-    word = re.compile(rf"(?<!\w){re.escape(password)}(?!\w)")
-    if not word.search(f"{error.code} {error.detail}"):
-        return error
-    return EtcdError(error.failure, word.sub("***", error.detail), word.sub("***", error.code))
+    detail, code = (without_secrets(text, (secret,)) for text in (error.detail, error.code))
+    return type(error)(error.failure, detail, code)

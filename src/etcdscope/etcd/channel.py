@@ -73,8 +73,13 @@ class Channel:
     """
 
     def __init__(
-        self, endpoint: Endpoint, security: Security, most_bytes: int = MAX_ANSWER_BYTES
+        self,
+        endpoint: Endpoint,
+        security: Security,
+        most_bytes: int = MAX_ANSWER_BYTES,
+        dial_seconds: float | None = None,
     ) -> None:
+        self._dial_seconds = dial_seconds
         self._endpoint = endpoint
         self._security = security
         self._most_bytes = most_bytes
@@ -98,7 +103,7 @@ class Channel:
         with as_etcd_errors(self._endpoint.address):
             context = self._tls(tls.stamp(self._security)) if self._endpoint.tls else None
             async with asyncio.timeout(deadline_seconds):
-                connection = await http2.connect(self._endpoint, context, bulk=True)
+                connection = await self._connect(context, bulk=True)
             if not connection.free_streams:
                 connection.close()
                 raise EOFError
@@ -152,8 +157,14 @@ class Channel:
         if now < self._flooded + FLOOD_PAUSE_SECONDS:
             raise FragmentedAnswerError
         context = self._tls(stamp) if self._endpoint.tls else None
-        self._line = _Line(asyncio.create_task(http2.connect(self._endpoint, context)), stamp, now)
+        self._line = _Line(asyncio.create_task(self._connect(context)), stamp, now)
         return self._line
+
+    async def _connect(
+        self, context: ssl.SSLContext | None, *, bulk: bool = False
+    ) -> http2.Http2Connection:
+        async with asyncio.timeout(self._dial_seconds):
+            return await http2.connect(self._endpoint, context, bulk=bulk)
 
     def _tls(self, stamp: tls.Stamp) -> ssl.SSLContext:
         if self._context is None or self._context[0] != stamp:

@@ -8,7 +8,8 @@ from etcdscope.etcd.answers import HashKV, Membership, ResponseHeader, Status
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.channel import MAX_ANSWER_BYTES
 from etcdscope.etcd.endpoint import parse_endpoint
-from etcdscope.etcd.failures import etcd_error
+from etcdscope.etcd.errors import EtcdError
+from etcdscope.etcd.failures import IS_GRPC_PROXY, etcd_error
 from etcdscope.etcd.mvcc import RangePage, Stored
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.proto import Message
@@ -56,9 +57,13 @@ class EtcdClient:
         most_bytes: int = MAX_ANSWER_BYTES,
         policy: PasswordPolicy | None = None,
         call: Calls | None = None,
+        dial_seconds: float | None = None,
     ) -> None:
         self.endpoint = parse_endpoint(endpoint, tls=bool(security.files))
-        self._call = call or Caller(self.endpoint, security, deadline_seconds, most_bytes, policy)
+        self._call = call or Caller(
+            self.endpoint, security, deadline_seconds, most_bytes, policy, dial_seconds
+        )
+        self._is_proxy = False
         self._version: tuple[int, int] | None = None
 
     @property
@@ -77,6 +82,7 @@ class EtcdClient:
 
     async def status(self) -> Status:
         answer = await self._call.unary("Maintenance", "Status")
+        self._refuse_proxy()
         if answer.ByteSize() > _STATUS_BYTES:
             raise self._too_large(f"a status of {answer.ByteSize()} bytes")
         status = answers.status(answer, self.transport, self._call.withheld)
@@ -87,6 +93,10 @@ class EtcdClient:
         """Return the member list as this member sees it, or as a quorum does (since 3.5)."""
         confirmed = linearizable and await self._known_version() >= (3, 5)
         answer = await self._call.unary("Cluster", "MemberList", linearizable=confirmed)
+        # The gRPC proxy lists itself, without an id and peer URLs, and without a header.
+        real = answer.header.member_id or any(row.ID or row.peerURLs for row in answer.members)
+        self._is_proxy = bool(answer.members) and not real
+        self._refuse_proxy()
         if len(answer.members) > MOST_MEMBERS:
             count = len(answer.members)
             raise self._too_large(f"it lists {count} members, more than {MOST_MEMBERS}")
@@ -148,6 +158,10 @@ class EtcdClient:
             yield from keys
         except mvcc.GarbledError as error:
             raise self._garbled(error) from None
+
+    def _refuse_proxy(self) -> None:
+        if self._is_proxy:
+            raise EtcdError(Failure.NOT_ETCD, f"{self.endpoint.address} {IS_GRPC_PROXY}")
 
     def _too_large(self, why: str) -> Exception:
         return etcd_error(Failure.TOO_LARGE, self.endpoint.address, why)

@@ -9,7 +9,7 @@ from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.settings import Access
 
-# A poll's deadline, whatever --command-timeout is.
+# A poll's deadline, unless the user sets a timeout.
 LONGEST_SECONDS = 1.0
 # What polls ask for has a few hundred bytes for each member.
 MOST_BYTES = 64 << 10
@@ -33,7 +33,8 @@ class Clients:
         self._through = through
         self._security = access.security
         self._policy = policy or PasswordPolicy(access.endpoints)
-        self._deadline = min(access.command_timeout, longest_seconds)
+        self._deadline = access.deadline(longest_seconds)
+        self._dial = access.dial_timeout if access.dial_timeout_given else None
         self._open: dict[str, EtcdClient] = {}
 
     def __call__(self, endpoint: str) -> EtcdClient:
@@ -45,6 +46,7 @@ class Clients:
                 deadline_seconds=self._deadline,
                 most_bytes=MOST_BYTES,
                 policy=self._policy,
+                dial_seconds=self._dial,
                 call=self._through(endpoint) if self._through else None,
             )
         return self._open[endpoint]
@@ -52,13 +54,19 @@ class Clients:
     def separate(self, endpoint: str, deadline_seconds: float) -> EtcdClient:
         """Return a client that the caller closes, with a deadline of its own."""
         return EtcdClient(
-            endpoint, self._security, deadline_seconds=deadline_seconds, policy=self._policy
+            endpoint,
+            self._security,
+            deadline_seconds=deadline_seconds,
+            policy=self._policy,
+            dial_seconds=self._dial,
         )
 
     def caller(self, endpoint: str, deadline_seconds: float) -> Caller:
         """Return a new Caller for any method of etcd's API. It must be closed after use."""
         parsed = parse_endpoint(endpoint, tls=bool(self._security.files))
-        return Caller(parsed, self._security, deadline_seconds, MAX_ANSWER_BYTES, self._policy)
+        return Caller(
+            parsed, self._security, deadline_seconds, MAX_ANSWER_BYTES, self._policy, self._dial
+        )
 
     async def leave(self, endpoint: str) -> None:
         if client := self._open.pop(endpoint, None):

@@ -29,8 +29,20 @@ async def endpoints(
     domain = access.discovery_srv
     suffix = f"-{access.discovery_srv_name}" if access.discovery_srv_name else ""
     found: list[str] = []
-    for service, scheme in _SERVICES:
-        found += await _look_up(resolver, f"_{service}{suffix}._tcp.{domain}", scheme)
+    errors: list[EtcdError] = []
+    for service, scheme in _SERVICES if access.insecure_discovery else _SERVICES[:1]:
+        try:
+            found += await _look_up(resolver, f"_{service}{suffix}._tcp.{domain}", scheme)
+        except EtcdError as error:
+            errors.append(error)
+    if errors and not found:
+        raise errors[0]
+    if not found and not access.insecure_discovery:
+        raise EtcdError(
+            Failure.DNS,
+            f"{domain} has no SRV record _etcd-client-ssl{suffix}._tcp, and"
+            " --insecure-discovery=false forbids endpoints without TLS.",
+        )
     if not found:
         raise EtcdError(
             Failure.DNS,

@@ -11,6 +11,21 @@ from etcdscope.model.addresses import host_port
 _NAME = re.compile(r"(?!-)[A-Za-z0-9_-]{1,63}(?<!-)")
 _ZONE = re.compile(r"[A-Za-z0-9_.-]{1,17}")  # an interface, in a URL behind 25
 _PORTS = range(1, 65536)
+# What is left of environment files, YAML lists and etcd's own flags.
+_MISTAKES = (
+    (r"^unixs?:", "Unix sockets are not supported; use http:// or https:// and a TCP port"),
+    (r"\$[{(\w]", "the variable was not expanded; write its value"),
+    (r"\s#", "remove the comment; an environment file keeps it as part of the value"),
+    (r"^[\w -]{1,64}=", "remove the name and the = before the URL"),
+    (
+        r"^\[\s*(?:[\"']|\w+://|[\w.-]+:\d+$)",
+        "remove the brackets and separate endpoints with commas",
+    ),
+    (r"[\"'`\u2018-\u201e]", "remove the quotes; they have become part of the value"),
+    (r"\\", "remove the backslash"),
+    (r"[\ufeff\u200b]", "it contains an invisible character; type it again"),
+    (r":\d{1,5}/?(?:[\s;|\uff0c]|https?://)", "separate endpoints with commas"),
+)
 
 
 class Endpoint(Struct, frozen=True):
@@ -44,6 +59,10 @@ def parse_endpoint(text: str, where: str = "endpoint", *, tls: bool = False) -> 
         scheme, rest = "https" if tls else "http", text
     if "@" in text:
         raise SettingsError(f"{where}: put the user into --user, not the URL.")
+    for pattern, advice in _MISTAKES:
+        if re.search(pattern, text):
+            raise SettingsError(f"{where} {text}: {advice}.")
+    scheme = scheme.lower()
     if scheme not in {"http", "https"}:
         raise SettingsError(f"{where} {text}: use http:// or https://, not {scheme}://.")
     host, port = _split(rest.rstrip("/"), f"{where} {text}")

@@ -13,6 +13,10 @@ from etcdscope.model.grpc_codes import CODES
 from etcdscope.model.reading import Failure
 
 _F = Failure
+IS_GRPC_PROXY = (
+    "is etcd's gRPC proxy, which hides the members behind it; set --endpoints to the members' own"
+    " client URLs."
+)
 
 # Messages of OpenSSL, the system and proxies, in the order in which they are tried.
 _WORDS: tuple[tuple[str, Failure], ...] = (
@@ -91,13 +95,16 @@ def failure_of(error: BaseException, where: str) -> EtcdError:
 
 def of_message(message: str, code: str, where: str) -> EtcdError | None:
     """Return the error of etcd's own message, over gRPC or the JSON gateway; None for others."""
+    if message.endswith("invalid user ID or password"):
+        detail = f"{where} rejects the login: {message}; check --user and its password."
+        return EtcdError(_F.UNAUTHENTICATED, detail, message)
     if any(part in message for part in _UNAUTHENTICATED):
         return etcd_error(_F.UNAUTHENTICATED, where, message, message)
     if code == "PERMISSION_DENIED":
         return etcd_error(_F.PERMISSION_DENIED, where, message, message)
-    if "not supported for learner" in message:  # all but Status and serializable reads
-        return etcd_error(_F.UNSUPPORTED, where, message, message)
-    if code == "UNIMPLEMENTED" and ("unknown" in message or "not implemented" in message.lower()):
+    missing = "unknown" in message or "not implemented" in message.lower()
+    # Learners refuse all but Status and serializable reads.
+    if "not supported for learner" in message or (code == "UNIMPLEMENTED" and missing):
         return etcd_error(_F.UNSUPPORTED, where, message, message)
     if re.match(r"(etcdserver|mvcc|auth|lease|raft|client|rafthttp|context)\b.*: ?", message):
         return etcd_error(_F.REJECTED, where, message, message)

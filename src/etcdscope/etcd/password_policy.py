@@ -8,6 +8,8 @@ from collections.abc import Iterable
 
 from etcdscope.etcd.endpoint import Endpoint
 
+_MOST_VOTERS = 7
+
 
 class PasswordPolicy:
     """Trusts the configured endpoints, and members that prove to belong to their cluster.
@@ -31,6 +33,16 @@ class PasswordPolicy:
         self._needs_tls = needs_tls or bool(encrypted)
         self._given = encrypted if found and self._needs_tls else urls
         self._members = set(members)
+        self._recent_logins: tuple[str, ...] = ()
+
+    @property
+    def login_urls(self) -> tuple[str, ...]:
+        """Return where a login is likely to work, the most likely first."""
+        return tuple(dict.fromkeys((*self._recent_logins, *sorted(self._given))))
+
+    def logged_in(self, endpoint: Endpoint) -> None:
+        urls = dict.fromkeys((endpoint.url, *self._recent_logins))
+        self._recent_logins = tuple(urls)[:_MOST_VOTERS]
 
     def learn(self, members: Iterable[str]) -> None:
         """Take the ids of the members that a configured endpoint lists; removed ones go."""

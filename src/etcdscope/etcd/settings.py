@@ -1,6 +1,7 @@
 """Access to a cluster by etcdctl's flags and ETCDCTL_* variables."""
 
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -8,13 +9,15 @@ from msgspec import Struct
 
 from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.errors import SettingsError
-from etcdscope.etcd.logs.quantities import duration
+from etcdscope.inputs.durations import parse_duration
+from etcdscope.inputs.paths import expand_path
 
 DEFAULT_ENDPOINTS = "127.0.0.1:2379"  # as etcdctl
 # Flags that etcdctl has as well; each has an ETCDCTL_* variable.
 FLAGS = (
     "endpoints", "cacert", "cert", "key", "user", "password", "insecure-skip-tls-verify",
     "insecure-transport", "command-timeout", "dial-timeout", "discovery-srv", "discovery-srv-name",
+    "insecure-discovery", "auth-jwt-token",
 )  # fmt: skip
 
 # As Go's strconv.ParseBool.
@@ -24,7 +27,11 @@ _FALSE = {"0", "f", "F", "false", "FALSE", "False"}
 
 @dataclass(frozen=True, slots=True)
 class Security:
-    """Credentials and the trusted authority; files are in PEM."""
+    """Credentials and the trusted authority; files are in PEM.
+
+    ``token``: a JWT to use instead of a login. ``server_name``: the name that the certificates of
+    all members must have, if not their hosts.
+    """
 
     cacert: Path | None = None
     cert: Path | None = None
@@ -32,6 +39,18 @@ class Security:
     insecure_skip_tls_verify: bool = False
     user: str = ""
     password: str = field(default="", repr=False)
+    password_file: Path | None = None
+    token: str = field(default="", repr=False)
+    server_name: str = ""
+
+    def current_password(self) -> str:
+        """Return the password. Its file is read again, so that a rotation needs no restart."""
+        from etcdscope.inputs.text import read_secret  # noqa: PLC0415
+
+        with suppress(OSError):
+            if self.password_file and self.password_file.is_file():  # a pipe can be read only once
+                return read_secret(self.password_file) or self.password
+        return self.password
 
     @property
     def files(self) -> tuple[Path, ...]:
@@ -41,7 +60,10 @@ class Security:
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """Endpoints (URLs), credentials and timeouts (seconds) of a cluster."""
+    """Endpoints (URLs), credentials and timeouts (seconds) of a cluster.
+
+    ``http_urls``, ``metrics_urls``: URL templates by host or host:port; "" stands for all members.
+    """
 
     endpoints: tuple[str, ...]
     security: Security = Security()
@@ -49,6 +71,19 @@ class Access:
     dial_timeout: float = 2.0
     discovery_srv: str = ""
     discovery_srv_name: str = ""
+    insecure_discovery: bool = True
+    command_timeout_given: bool = False
+    dial_timeout_given: bool = False
+    http_urls: tuple[tuple[str, str], ...] = ()
+    metrics_urls: tuple[tuple[str, str], ...] = ()
+    scrape_interval: float | None = None
+
+    def deadline(self, default: float) -> float:
+        """Return the deadline of a call, which includes the time to connect."""
+        if self.command_timeout_given:
+            return self.command_timeout
+        dial = self.dial_timeout if self.dial_timeout_given else 0.0
+        return dial + min(default, self.command_timeout)
 
 
 def access_from(
@@ -59,8 +94,10 @@ def access_from(
     Errors: SettingsError. A flag overrides its variable, with a notice; etcdctl refuses both.
     """
     settings = {name: _Setting.of(name, flags, environ) for name in FLAGS}
-    security = _security(settings)
-    tls = bool(security.files) or not _bool(settings["insecure-transport"], default=True)
+    insecure_discovery = _bool(settings["insecure-discovery"], default=True)
+    security = _security(settings, "" if insecure_discovery else settings["discovery-srv"].value)
+    plain = _bool(settings["insecure-transport"], default=True)
+    tls = bool(security.files) or security.insecure_skip_tls_verify or not plain
     endpoints = settings["endpoints"]
     access = Access(
         endpoints=tuple(
@@ -73,6 +110,9 @@ def access_from(
         dial_timeout=_seconds(settings["dial-timeout"], 2.0),
         discovery_srv=settings["discovery-srv"].value,
         discovery_srv_name=settings["discovery-srv-name"].value,
+        insecure_discovery=insecure_discovery,
+        command_timeout_given=bool(settings["command-timeout"].value),
+        dial_timeout_given=bool(settings["dial-timeout"].value),
     )
     if not access.endpoints:
         raise SettingsError(f"{endpoints.where} names no endpoint; use host:2379.")
@@ -98,7 +138,7 @@ class _Setting(Struct, frozen=True):
         return cls(flag, f"--{name}", notice)
 
 
-def _security(settings: Mapping[str, _Setting]) -> Security:
+def _security(settings: Mapping[str, _Setting], server_name: str) -> Security:
     cert, key = _file(settings["cert"]), _file(settings["key"])
     if bool(cert) != bool(key):
         given, missing = ("cert", "key") if cert else ("key", "cert")
@@ -106,6 +146,9 @@ def _security(settings: Mapping[str, _Setting]) -> Security:
             f"{settings[given].where} {settings[given].value} also needs --{missing}."
         )
     user, password = _user(settings["user"], settings["password"])
+    token = settings["auth-jwt-token"]
+    if token.value and user:
+        raise SettingsError(f"Use either {token.where} or {settings['user'].where}, not both.")
     return Security(
         cacert=_file(settings["cacert"]),
         cert=cert,
@@ -113,6 +156,8 @@ def _security(settings: Mapping[str, _Setting]) -> Security:
         insecure_skip_tls_verify=_bool(settings["insecure-skip-tls-verify"], default=False),
         user=user,
         password=password,
+        token=token.value.strip(),
+        server_name=server_name,
     )
 
 
@@ -134,7 +179,7 @@ def _user(user: _Setting, password: _Setting) -> tuple[str, str]:
 def _file(setting: _Setting) -> Path | None:
     if not setting.value:
         return None
-    path = Path(setting.value)
+    path = expand_path(setting.value)
     try:
         with path.open("rb") as file:
             start = file.read(1)
@@ -157,9 +202,4 @@ def _bool(setting: _Setting, *, default: bool) -> bool:
 
 
 def _seconds(setting: _Setting, default: float) -> float:
-    if not setting.value:
-        return default
-    seconds = duration(setting.value)
-    if not seconds or seconds < 0:
-        raise SettingsError(f"{setting.where} {setting.value} is not a duration; use 5s or 1m30s.")
-    return seconds
+    return parse_duration(setting.value, setting.where) if setting.value else default

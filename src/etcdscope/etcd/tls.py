@@ -19,6 +19,23 @@ _SYSTEM_AUTHORITIES = (
 Stamp = tuple[tuple[int, int, int], ...]
 
 
+class _ClientContext(ssl.SSLContext):
+    """Checks certificates against ``server_name`` if it is set, whichever host is dialled."""
+
+    server_name = ""
+
+    def wrap_bio(
+        self,
+        incoming: ssl.MemoryBIO,
+        outgoing: ssl.MemoryBIO,
+        server_side: bool = False,
+        server_hostname: str | bytes | None = None,
+        session: ssl.SSLSession | None = None,
+    ) -> ssl.SSLObject:
+        name = self.server_name or server_hostname
+        return super().wrap_bio(incoming, outgoing, server_side, name, session)
+
+
 def stamp(security: Security) -> Stamp:
     """Return a value that changes when a certificate file is replaced, touched or deleted."""
     return tuple(_stamp(path) for path in security.files)
@@ -39,7 +56,8 @@ def client_context(
 
     Errors: EtcdError, if one of the security files is unusable.
     """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context = _ClientContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.server_name = security.server_name
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     if not verify or security.insecure_skip_tls_verify:
         context.check_hostname = False
@@ -70,7 +88,7 @@ def _load(context: ssl.SSLContext, cacert: Path) -> None:
     try:
         context.load_verify_locations(cacert)
     except OSError as error:  # including ssl.SSLError
-        raise _unusable(f"authority {cacert}", error) from None
+        raise _unusable(f"authority {cacert}", error, cacert) from None
 
 
 def _load_chain(context: ssl.SSLContext, cert: Path, key: Path) -> None:
@@ -80,11 +98,19 @@ def _load_chain(context: ssl.SSLContext, cert: Path, key: Path) -> None:
     try:
         context.load_cert_chain(cert, key, no_password)
     except OSError as error:
-        raise _unusable(f"certificate {cert} with key {key}", error) from None
+        raise _unusable(f"certificate {cert} with key {key}", error, cert, key) from None
 
 
-def _unusable(what: str, error: OSError) -> EtcdError:
-    why = getattr(error, "reason", None) or error.strerror or "not PEM"
-    messages = {"KEY_VALUES_MISMATCH": "the key belongs to another certificate"}
-    why = messages.get(why, why.replace("_", " ").lower())
+def _unusable(what: str, error: OSError, cert: Path, key: Path | None = None) -> EtcdError:
+    from etcdscope.etcd.pem import format_problem  # noqa: PLC0415
+
+    if problem := format_problem(cert) or (key and format_problem(key, key=True)):
+        return EtcdError(Failure.TLS_REJECTED, problem)
+    why = getattr(error, "reason", None) or error.strerror or "PEM"
+    if why == "KEY_VALUES_MISMATCH":
+        why = "the key belongs to another certificate"
+    elif "PEM" in why or why == "NO_CERTIFICATE_OR_CRL_FOUND":
+        why = "the PEM text is damaged; check for missing, indented or joined lines"
+    else:
+        why = why.replace("_", " ").lower()
     return EtcdError(Failure.TLS_REJECTED, f"{what} cannot be loaded: {why}.")

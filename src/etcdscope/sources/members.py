@@ -33,6 +33,7 @@ class MembersSource:
 
     One working endpoint at a time is also asked for a list that a quorum confirms. If that fails,
     the next endpoint is asked in its next poll.
+    ``extra_time``: returns the seconds by which the timeouts of a distant endpoint are longer.
     Returns: a Reading with one member list, ``linearizable`` if it is confirmed.
     Errors:  none leave; a list without confirmation is the member's own view.
     """
@@ -40,7 +41,12 @@ class MembersSource:
     name = SourceName.MEMBERS
     schedule = Schedule(interval=5.0, timeout=2.5, fast_interval=1.0)
 
-    def __init__(self, client: Callable[[str], MemberListReader]) -> None:
+    def __init__(
+        self,
+        client: Callable[[str], MemberListReader],
+        extra_time: Callable[[str], float] = lambda _: 0.0,
+    ) -> None:
+        self._extra_time = extra_time
         self._client = client
         self._failures: dict[str, int] = {}  # failed confirmations in a row, by working endpoint
 
@@ -58,7 +64,7 @@ class MembersSource:
         known, members = self._failures, answer.list
         known.setdefault(endpoint, 0)
         if endpoint == min(known, key=lambda url: (known[url], url)):
-            confirmed = await _confirmed(client)
+            confirmed = await _confirmed(client, CONFIRM_SECONDS + self._extra_time(endpoint))
             known[endpoint] = 0 if confirmed else known[endpoint] + 1
             members = confirmed or members
         return poll.result([Observation(MEMBER_LIST, members)], answer.header.member_id)
@@ -68,9 +74,9 @@ class MembersSource:
         self._failures.pop(endpoint, None)
 
 
-async def _confirmed(client: MemberListReader) -> MemberList | None:
+async def _confirmed(client: MemberListReader, within: float) -> MemberList | None:
     with suppress(EtcdError, TimeoutError):
-        async with asyncio.timeout(CONFIRM_SECONDS):
+        async with asyncio.timeout(within):
             members = (await client.membership(linearizable=True)).list
             return members if members.linearizable else await _caught_up(client)
     return None

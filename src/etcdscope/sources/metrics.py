@@ -1,21 +1,21 @@
 """Reads a member's ``/metrics``."""
 
-from collections.abc import Mapping
-
 from etcdscope.budget import CpuBudget
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     BESIDE,
     BY_METRIC,
     METRICS_SECONDS,
     PROCESS_AT,
     PROCESS_START,
+    SCRAPE_INTERVAL,
 )
 from etcdscope.model.source import SourceName
 from etcdscope.sources.exposition import Layout
-from etcdscope.sources.pages import Pages, page, page_url
+from etcdscope.sources.pages import Pages, UrlLookup, page, page_url
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.samples import KnownSeries, MalformedError, TooLargeError
 from etcdscope.sources.series import SeriesNames
@@ -45,10 +45,15 @@ class MetricsSource:
     def __init__(
         self,
         http: Pages,
-        urls: Mapping[str, str] | None = None,
+        urls: UrlLookup | None = None,
+        interval: float | None = None,
     ) -> None:
+        # The window must know for how long values stay fresh, also in a replay.
+        self._interval = (Observation(SCRAPE_INTERVAL, interval),) if interval else ()
+        if interval:
+            self.schedule = replace(self.schedule, interval=interval)
         self._http = http
-        self._urls = {} if urls is None else urls
+        self._urls: UrlLookup = {} if urls is None else urls
         self._layouts: dict[str, Layout] = {}
         self._budgets: dict[str, CpuBudget] = {}
 
@@ -80,7 +85,7 @@ class MetricsSource:
         ]
         took = Observation(METRICS_SECONDS, answer.seconds)
         # A long page from far away may still arrive when the member is dead.
-        return poll.result((*seen, *here, took), layout.member, answer.begins)
+        return poll.result((*seen, *here, took, *self._interval), layout.member, answer.begins)
 
     def leave(self, endpoint: str) -> None:
         self._layouts.pop(endpoint, None)

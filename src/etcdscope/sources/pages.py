@@ -1,6 +1,6 @@
 """Gets HTTP pages of an endpoint for sources."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Protocol
 
@@ -24,7 +24,29 @@ class Pages(Protocol):
     ) -> HttpAnswer: ...
 
 
-def page_url(endpoint: str, path: str, elsewhere: Mapping[str, str]) -> str:
+class UrlLookup(Protocol):
+    """Where the pages of endpoints are: a dictionary, or ``UrlTemplates``."""
+
+    def get(self, endpoint: str, default: str, /) -> str: ...
+
+
+class UrlTemplates:
+    """URLs by host:port, by host, or for all members (""), in which ``{host}`` is replaced."""
+
+    def __init__(self, templates: Iterable[tuple[str, str]], otherwise: UrlLookup) -> None:
+        self._templates = dict(templates)
+        self._otherwise = otherwise
+
+    def get(self, endpoint: str, default: str, /) -> str:
+        address = split_url(endpoint).netloc
+        host = address.rpartition(":")[0]
+        for key in (address, host, ""):
+            if key in self._templates:
+                return self._templates[key].replace("{host}", host)
+        return self._otherwise.get(endpoint, default)
+
+
+def page_url(endpoint: str, path: str, elsewhere: UrlLookup) -> str:
     """Return the URL of an endpoint's page; URLs in ``elsewhere`` may lack the path."""
     return _with_path(elsewhere.get(endpoint, endpoint), path)
 

@@ -27,6 +27,7 @@ class PortsSource:
     """Probes a member's client port and its peer port.
 
     ``peer``: returns the peer URL of an endpoint's member, empty if unknown.
+    ``extra_time``: returns the seconds by which the timeouts of a distant endpoint are longer.
     Returns: a Reading, also if ports refuse or stay silent.
     Errors:  none leave.
     """
@@ -34,7 +35,13 @@ class PortsSource:
     name = SourceName.PORTS
     schedule = Schedule(interval=5.0, timeout=1.0, fast_interval=0.5)
 
-    def __init__(self, security: Security, peer: Callable[[str], str] = lambda _: "") -> None:
+    def __init__(
+        self,
+        security: Security,
+        peer: Callable[[str], str] = lambda _: "",
+        extra_time: Callable[[str], float] = lambda _: 0.0,
+    ) -> None:
+        self._extra_time = extra_time
         self._peer = peer
         self._tls = _TlsContext(security)
 
@@ -47,18 +54,19 @@ class PortsSource:
 
     async def _ports(self, endpoint: str) -> tuple[Observation, ...]:
         port, peer = parse_endpoint(endpoint), advertised_port(self._peer(endpoint))
-        ours = probe_port(port, PROBE_TIMEOUT, self._tls.context() if port.tls else None)
+        extra = self._extra_time(endpoint)
+        ours = probe_port(port, PROBE_TIMEOUT + extra, self._tls.context() if port.tls else None)
         if peer is None:
             return tuple(_client_port(await ours))
         if not peer.tls:
-            first, second = await asyncio.gather(ours, probe_port(peer, PROBE_TIMEOUT))
+            first, second = await asyncio.gather(ours, probe_port(peer, PROBE_TIMEOUT + extra))
             return (*_client_port(first), Observation(PORT_STATE, second.state, "peer"))
         # Peers may reject etcdscope's certificate, and log each attempt: probe their port only if
         # the client port does not answer.
         first = await ours
         if first.state == "open" and (first.handshake_seconds is not None or not port.tls):
             return tuple(_client_port(first))
-        second = await probe_port(peer, PEER_TIMEOUT)
+        second = await probe_port(peer, PEER_TIMEOUT + extra)
         return (*_client_port(first), Observation(PORT_STATE, second.state, "peer"))
 
 

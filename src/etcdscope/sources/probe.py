@@ -19,7 +19,7 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.source import SourceName
 from etcdscope.sources.clock import ClockOffset
-from etcdscope.sources.pages import Pages
+from etcdscope.sources.pages import Pages, UrlLookup, page_url
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.questions import KEY, path_works
 
@@ -55,6 +55,7 @@ class ProbeSource:
     Every 5 s it also compares clocks.
 
     ``client``: returns the client of an endpoint.
+    ``extra_time``: returns the seconds by which the timeouts of a distant endpoint are longer.
     Returns: a Reading within the timeout, whatever hangs.
     Errors:  none leave.
     """
@@ -62,7 +63,15 @@ class ProbeSource:
     name = SourceName.PROBE
     schedule = Schedule(interval=1.0, timeout=2.0)
 
-    def __init__(self, client: Callable[[str], KeyReader], http: Pages) -> None:
+    def __init__(
+        self,
+        client: Callable[[str], KeyReader],
+        http: Pages,
+        urls: UrlLookup | None = None,
+        extra_time: Callable[[str], float] = lambda _: 0.0,
+    ) -> None:
+        self._urls: UrlLookup = urls or {}
+        self._extra_time = extra_time
         self._client = client
         self._http = http
         self._offsets: dict[str, ClockOffset] = {}
@@ -70,29 +79,29 @@ class ProbeSource:
 
     async def read(self, endpoint: str, at: float) -> Reading:
         poll = Poll(self.name, endpoint, at)
-        client = self._client(endpoint)
+        client, within = self._client(endpoint), REQUEST_TIMEOUT + self._extra_time(endpoint)
         if at < self._dated.get(endpoint, 0.0) + CLOCK_INTERVAL:
-            return await self._quickly(poll, client)
+            return await self._quickly(poll, client, within)
         async with asyncio.TaskGroup() as group:
-            local = group.create_task(_read(client, serializable=True))
-            quorum = group.create_task(_read(client, serializable=False))
-            clock = group.create_task(self._clock(endpoint, at, poll))
+            local = group.create_task(_read(client, within, serializable=True))
+            quorum = group.create_task(_read(client, within, serializable=False))
+            clock = group.create_task(self._clock(endpoint, at, poll, within))
         offset = clock.result()
         clocks = () if offset is None else (Observation(CLOCK_OFFSET, offset),)
         return _reading(poll, local.result(), quorum.result(), clocks)
 
-    async def _quickly(self, poll: Poll, client: KeyReader) -> Reading:
+    async def _quickly(self, poll: Poll, client: KeyReader, within: float) -> Reading:
         """Read linearizably, and only if that is slow or fails also serializably, to compare."""
         local: asyncio.Task[_Try] | None = None
 
         def compare() -> None:
             nonlocal local
-            local = group.create_task(_read(client, serializable=True))
+            local = group.create_task(_read(client, within, serializable=True))
 
         async with asyncio.TaskGroup() as group:
             slow = asyncio.get_running_loop().call_later(QUICK, compare)
             try:
-                quorum = await _read(client, serializable=False)
+                quorum = await _read(client, within, serializable=False)
             finally:
                 slow.cancel()
             if local is None and not quorum.works:
@@ -103,12 +112,12 @@ class ProbeSource:
         self._offsets.pop(endpoint, None)
         self._dated.pop(endpoint, None)
 
-    async def _clock(self, endpoint: str, at: float, poll: Poll) -> float | None:
+    async def _clock(self, endpoint: str, at: float, poll: Poll, within: float) -> float | None:
         self._dated[endpoint] = at
-        asked = at + poll.seconds
+        asked, url = at + poll.seconds, page_url(endpoint, "/version", self._urls)
         try:
-            async with asyncio.timeout(REQUEST_TIMEOUT):
-                answer = await self._http.get(f"{endpoint}/version", max_bytes=VERSION_BYTES)
+            async with asyncio.timeout(within):
+                answer = await self._http.get(url, max_bytes=VERSION_BYTES)
         except (EtcdError, TimeoutError):
             return None
         offset = self._offsets.setdefault(endpoint, ClockOffset())
@@ -116,15 +125,15 @@ class ProbeSource:
         return offset.seen(answer.headers.get("date", ""), asked, at + poll.seconds)
 
 
-async def _read(client: KeyReader, *, serializable: bool) -> _Try:
+async def _read(client: KeyReader, within: float, *, serializable: bool) -> _Try:
     began = perf_counter()
     try:
-        async with asyncio.timeout(REQUEST_TIMEOUT):
+        async with asyncio.timeout(within):
             answer = await client.get(KEY, serializable=serializable)
     except EtcdError as error:
         return _Try(perf_counter() - began, error=error)
     except TimeoutError:
-        late = EtcdError(Failure.TIMEOUT, f"a read got no answer in {REQUEST_TIMEOUT} s.")
+        late = EtcdError(Failure.TIMEOUT, f"a read got no answer in {within:.1f} s.")
         return _Try(perf_counter() - began, error=late)
     return _Try(perf_counter() - began, answer.member_id)
 

@@ -1,7 +1,7 @@
 """Reads raft's status from a member's ``/debug/vars``."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from itertools import pairwise
 from typing import Annotated
@@ -28,7 +28,7 @@ from etcdscope.model.signal import (
     RAFT_TERM,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.sources.pages import Pages, page, page_url
+from etcdscope.sources.pages import Pages, UrlLookup, page, page_url
 from etcdscope.sources.poll import Poll
 
 # The page has 5 kB; only a very long command line or a huge cluster makes it larger.
@@ -95,9 +95,9 @@ class RaftStatusSource:
     name = SourceName.RAFTVARS
     schedule = Schedule(interval=0.5, timeout=1.0, fast_interval=0.5)
 
-    def __init__(self, http: Pages, urls: Mapping[str, str] | None = None) -> None:
+    def __init__(self, http: Pages, urls: UrlLookup | None = None) -> None:
         self._http = http
-        self._urls = urls or {}
+        self._urls: UrlLookup = urls or {}
         self._settings = lru_cache(maxsize=16)(lambda cmdline: tuple(settings(cmdline)))
 
     async def read(self, endpoint: str, at: float) -> Reading:

@@ -20,6 +20,8 @@ DOWN = frozenset({"member-down", "member-frozen", "member-isolated"})
 
 def margin_and_quorum(verdict: Verdict) -> str:
     quorum = f"{verdict.quorum} of {verdict.voters}"
+    if not verdict.voters:
+        return "members unknown"
     if verdict.voters == 1:
         return "a single voter"
     if verdict.margin is None:

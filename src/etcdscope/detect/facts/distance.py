@@ -13,7 +13,7 @@ from statistics import fmean, median
 
 from msgspec import Struct
 
-from etcdscope.model.signal import CONNECT_SECONDS
+from etcdscope.model.signal import CONNECT_SECONDS, RAFT_STATUS_SECONDS, STATUS_SECONDS
 from etcdscope.model.window import Window, once
 
 # The last 20 s of probes. They stay known while the member is gone.
@@ -26,6 +26,8 @@ SPAN = 5.0
 FEWEST, CALM_SPAN = 3, 16.0
 MOST = 0.9
 VARIES = 2.0
+# If no response was ever faster, that is distance, even where a tunnel accepts connections nearby.
+FAR = 0.5
 
 
 class Latency(Struct, frozen=True):
@@ -44,8 +46,27 @@ def connect_times(window: Window, member: str) -> Sequence[float]:
 
 
 @once
+def fastest_response(window: Window, member: str) -> float | None:
+    """Return the seconds of the member's fastest response in the window."""
+    times = (window.numbers(member, s, over=inf) for s in (RAFT_STATUS_SECONDS, STATUS_SECONDS))
+    return min((min(some) for some in times if some), default=None)
+
+
+def _tunnel_time(window: Window, member: str) -> float:
+    """Return the round trip if all members that answer are that far away, otherwise 0."""
+    for one in window.members:
+        recent = window.number(one.id, STATUS_SECONDS)
+        if window.through_pod(one.id) or (recent is not None and recent < FAR):
+            return 0.0
+    fastest = fastest_response(window, member) or 0.0
+    return fastest if fastest >= FAR else 0.0
+
+
+@once
 def latency(window: Window, member: str) -> Latency:
     """Return the latency of the last seconds; it varies by a part of itself. 0 if not known."""
+    if far := _tunnel_time(window, member):
+        return Latency(far, VARIES * far)
     connects = sorted(connect_times(window, member))
     if not connects:
         return Latency()
@@ -62,6 +83,8 @@ def travel_time(window: Window, member: str) -> float:
     """
     if seldom := window.asked_every(member):
         return seldom
+    if far := _tunnel_time(window, member):
+        return VARIES * far
     times = window.numbers(member, CONNECT_SECONDS, over=inf)[-PROBES:]
     if not times:
         return 0.0

@@ -1,0 +1,82 @@
+"""The authentication token of one endpoint: when to log in, and when not to."""
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from typing import Final
+
+from etcdscope.etcd.errors import EtcdError
+from etcdscope.model.reading import Failure
+
+# etcd runs bcrypt and logs a warning for each wrong password, so the pause doubles each time.
+FIRST_PAUSE_SECONDS: Final = 5.0
+LONGEST_PAUSE_SECONDS: Final = 120.0
+_NO_QUORUM: Final = ("no leader", "leader changed", "timed out", "deadline exceeded")
+
+
+class Login:
+    """Obtains a token in a task that outlives the call that needed it.
+
+    A login needs a quorum, and on a busy member it takes longer than a poll may.
+    ``authenticate`` returns the token, "" if etcd needs none, or None if it sent no password.
+    ``token``: None while there is none. ``error``: why the last attempt failed.
+    """
+
+    def __init__(self, authenticate: Callable[[], Coroutine[None, None, str | None]]) -> None:
+        self.token: str | None = None
+        self.error: EtcdError | None = None
+        self._authenticate = authenticate
+        self._task: asyncio.Task[None] | None = None
+        self._since = self._pause = self._retry_at = 0.0
+
+    @property
+    def paused(self) -> bool:
+        """Return whether etcd has rejected the password too recently for another attempt."""
+        return asyncio.get_running_loop().time() < self._retry_at
+
+    @property
+    def stalled(self) -> bool:
+        """Return whether the login is still running, or has failed as it does without a quorum."""
+        if self._task and not self._task.done():
+            return True
+        if (error := self.error) is None:
+            return False
+        return error.failure is Failure.TIMEOUT or any(words in error.code for words in _NO_QUORUM)
+
+    @property
+    def age(self) -> float:
+        """Return the seconds since the first of the stalled attempts began."""
+        return asyncio.get_running_loop().time() - self._since
+
+    def start(self) -> None:
+        if self.token is not None or self.paused or (self._task and not self._task.done()):
+            return
+        if not self.stalled:
+            self._since = asyncio.get_running_loop().time()
+        self.error = None
+        self._task = asyncio.create_task(self._attempt())
+
+    async def wait(self, seconds: float | None = None) -> None:
+        """Wait for the running attempt. It continues if this times out or is cancelled."""
+        if (task := self._task) and not task.done():
+            await asyncio.wait((task,), timeout=seconds)
+        if task and task.done() and not task.cancelled():
+            task.result()
+
+    def discard(self, token: str | None) -> None:
+        """Forget a token, unless another call has already replaced it."""
+        if self.token == token:
+            self.token = None
+
+    async def aclose(self) -> None:
+        if self._task:
+            self._task.cancel()
+            await asyncio.wait((self._task,))
+
+    async def _attempt(self) -> None:
+        try:
+            self.token, self._pause = await self._authenticate(), 0.0
+        except EtcdError as error:
+            self.error = error
+            if error.failure is Failure.UNAUTHENTICATED:
+                self._pause = min(2 * self._pause or FIRST_PAUSE_SECONDS, LONGEST_PAUSE_SECONDS)
+                self._retry_at = asyncio.get_running_loop().time() + self._pause
