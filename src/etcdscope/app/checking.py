@@ -132,6 +132,9 @@ async def _run_until_sure(engine: Engine, clock: SystemClock, observe: float) ->
 
     running = asyncio.create_task(engine.run())
     try:
+        while not running.done() and engine.connecting:  # the user has raised the timeouts
+            await clock.sleep(CHECK_TICK)
+            began, late = clock.now(), clock.late()
         while not running.done() and not _sure(engine, observed(), observe):
             await clock.sleep(CHECK_TICK / 2)
         if running.done():

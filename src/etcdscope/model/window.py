@@ -18,7 +18,7 @@ from etcdscope.model.formatting import listed
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.reading import Histogram, TargetHealth, Value, quantile
 from etcdscope.model.series import NO_POINTS, Columns, Point, Series
-from etcdscope.model.signal import ASKED_EVERY, LOOP_LAG, Signal, Unit
+from etcdscope.model.signal import ASKED_EVERY, LOOP_LAG, SCRAPE_INTERVAL, Signal, Unit
 from etcdscope.model.source import FASTEST, SourceName
 
 P = ParamSpec("P")
@@ -163,13 +163,13 @@ class Window(Struct, frozen=True):
         point = self.series.get((member, signal), _NONE).get(key, NO_POINTS).newest
         if point.at >= self.now - (within or signal.fresh):
             return None if point is NO_POINTS.newest else point
-        return point if point.at >= self.now - self._polled_within(member, within) else None
+        return point if point.at >= self.now - self._polled_within(member, signal, within) else None
 
     def fresh(self, member: str, signal: Signal) -> bool:
         """Return whether the signal has a fresh value under any key."""
         for series in self.series.get((member, signal), _NONE).values():  # called most of all
             age = self.now - series.newest.at
-            if age <= signal.fresh or age <= self._polled_within(member):
+            if age <= signal.fresh or age <= self._polled_within(member, signal):
                 return True
         return False
 
@@ -181,8 +181,16 @@ class Window(Struct, frozen=True):
         """Return the seconds between two commands in its pod, however old; 0 if there are none."""
         return max(_numbers(self.columns(member, ASKED_EVERY).values[-1:]), default=0.0)
 
-    def _polled_within(self, member: str, within: float | None = None) -> float:
+    def _scraped_every(self, member: str, signal: Signal) -> float:
+        """Return the --scrape-interval if it is set and applies to the signal, otherwise 0."""
+        if signal.read_by is not SourceName.METRICS or (member, SCRAPE_INTERVAL) not in self.series:
+            return 0.0
+        return max(_numbers(self.columns(member, SCRAPE_INTERVAL).values[-1:]), default=0.0)
+
+    def _polled_within(self, member: str, signal: Signal, within: float | None = None) -> float:
         """Return how long any value is fresh where polls are rare: from Prometheus, or a pod."""
+        if not within and (every := self._scraped_every(member, signal)):
+            return SCRAPES_FRESH * every
         seldom = not within and (member, ASKED_EVERY) in self.series
         return POD_FRESH if seldom else SCRAPES_FRESH * self.interval
 
@@ -304,7 +312,8 @@ class Window(Struct, frozen=True):
         """Return times and values of the span, and of the point before it."""
         series = self.columns(member, signal, key)
         first = series.first_from(self.now - over)
-        if self.interval:  # a span holds two scrapes at least
+        every = self._scraped_every(member, signal)
+        if self.interval or series.newest.at > self.now - every:  # a span holds two scrapes
             first = min(first, len(series) - 1)
         first = max(first - 1, 0)
         return series.times[first:], series.values[first:]
