@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 # Seconds between two writes if only revisions and indexes grew; other changes are written at once.
 SAVE_EVERY: Final = 5.0
-_MEMORY: Final = "memory"
+MEMORY: Final = "memory"
 NAME: Final = "name"
 
 
@@ -44,7 +44,7 @@ class PersistedStates:
         others = await self._history.recall_all(NAME) if self._key else {}
         known = [
             m
-            for cluster, m in (await self._history.recall_all(_MEMORY)).items()
+            for cluster, m in (await self._history.recall_all(MEMORY)).items()
             if isinstance(m, PersistedState)
             and (cluster in claimed or (cluster not in others and set(given) & set(m.endpoints)))
         ]
@@ -57,7 +57,7 @@ class PersistedStates:
         same = _lasting(persisted) == _lasting(self._kept)
         if not same or last or window.now - self._at >= SAVE_EVERY:
             key = self._key or persisted.home
-            self._history.persist(key, _MEMORY, persisted)
+            self._history.persist(key, MEMORY, persisted)
             if self._name and self._named != key:
                 self._history.persist(key, NAME, self._name)
                 self._named = key
