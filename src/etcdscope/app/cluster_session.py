@@ -59,7 +59,11 @@ class ClusterSession:
         try:
             await self._clients(endpoint).hash_kv(FUTURE_REVISION)
         except EtcdError as error:
-            return error.failure in (Failure.PERMISSION_DENIED, Failure.UNAUTHENTICATED)
+            if error.failure is Failure.TIMEOUT:
+                raise
+            denied = error.failure in (Failure.PERMISSION_DENIED, Failure.UNAUTHENTICATED)
+            # etcd 3.4 sends these errors without their gRPC code.
+            return denied or error.code.startswith("auth: ")
         return False
 
     def _with_node(self, member: MemberFacts) -> MemberFacts:

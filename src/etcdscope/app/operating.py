@@ -19,13 +19,19 @@ from etcdscope.model.protocols import Clock
 from etcdscope.model.rbac import with_rule
 from etcdscope.model.records import replace
 from etcdscope.operations.background import Background, background_of
-from etcdscope.operations.executor import ExecutionError, ExecutionListener, PlanExecutor, Planner
+from etcdscope.operations.executor import (
+    ExecutionError,
+    ExecutionListener,
+    PlanExecutor,
+    Planner,
+    StillFullError,
+)
 from etcdscope.operations.member_names import find_member
 from etcdscope.operations.ok_to_stop import wait_until_ok
 from etcdscope.runbooks.fix import QUOTA_EXHAUSTED, plan_fix, plan_member_fix
 from etcdscope.runbooks.leadership import plan_leader_move
 from etcdscope.runbooks.preconditions import Assessment, fills_quota
-from etcdscope.runbooks.space import plan_defragmentation
+from etcdscope.runbooks.space import filled_by_live_data, plan_defragmentation
 
 if TYPE_CHECKING:
     from etcdscope.diagnose.step import State
@@ -129,7 +135,7 @@ class _Run:
     ) -> tuple[KeyspaceCount | None, tuple[str, ...]]:
         """Count the keys if they may be the cause of NOSPACE; return a warning if that fails."""
         healthy = (voter for voter in cluster.voters if voter.healthy)
-        full = [m for m in healthy if fills_quota(m.db_in_use_bytes, m) is not False]
+        full = [m for m in healthy if fills_quota(m.db_bytes, m) is not False]
         if not (full and self._fixes_cluster and cluster.has_alarm(NOSPACE)):
             return None, ()
         member = min(full, key=lambda one: one.id == cluster.leader_id)
@@ -172,14 +178,13 @@ class _Run:
             status, summary = OperationStatus.UNKNOWN, background.doubt
         else:
             status, summary = OperationStatus.NOTHING_TO_DO, ""
-        keys_fill = any(fills_quota(cluster.live_bytes, voter) for voter in cluster.voters)
         return OperationResult(
             status,
             summary,
             cluster,
             replace(plan, warnings=(*plan.warnings, *background.warnings)),
             background.platform,
-            keyspace=background.keyspace if keys_fill else None,
+            keyspace=background.keyspace if filled_by_live_data(cluster) else None,
             unresolved=unresolved,
         )
 
@@ -198,7 +203,8 @@ class _Run:
         except (ExecutionError, EtcdError) as error:
             status = OperationStatus.FAILED if executor.sent else OperationStatus.REFUSED
             ended = replace(planned, status=status, summary=str(error))
-            ended = replace(ended, keyspace=background.keyspace)
+            if isinstance(error, StillFullError):
+                ended = replace(ended, keyspace=background.keyspace)
         else:
             summary = f"The plan is complete after {elapsed(self.clock.now() - began)}."
             ended = replace(planned, status=OperationStatus.DONE, summary=summary)

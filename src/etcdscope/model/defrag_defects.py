@@ -43,12 +43,14 @@ DEFRAG_DEFECTS: Final = (
 )
 
 
-def defrag_defects(version: str, *, avoidable: bool) -> list[str]:
-    """Return a sentence about each defect of that kind in a version."""
+def defrag_defects(version: str, *, only_unavoidable: bool = False) -> list[str]:
+    """Return a sentence about each defect of a version."""
     numbers = version_of(version)
     return [
         f"In etcd {version}, {defect.summary}"
         f" ({defect.issue}, fixed in {'.'.join(map(str, defect.fixed))})."
         for defect in DEFRAG_DEFECTS
-        if numbers and defect.first <= numbers < defect.fixed and defect.avoidable == avoidable
+        if numbers
+        and defect.first <= numbers < defect.fixed
+        and not (only_unavoidable and defect.avoidable)
     ]

@@ -47,6 +47,10 @@ class ExecutionError(Exception):
     """The run cannot go on; the message says why."""
 
 
+class StillFullError(ExecutionError):
+    """A defragmentation has not freed enough."""
+
+
 class ExecutionListener(Protocol):
     def started(self, action: Action) -> None: ...
 
@@ -136,7 +140,7 @@ class PlanExecutor:
         if _identity(action) not in map(_identity, self.sent):
             return action
         if isinstance(action, Defragment) and action.member:
-            raise ExecutionError(f"{action.member.label} is still full after its defragmentation.")
+            raise StillFullError(f"{action.member.label} is still full after its defragmentation.")
         raise ExecutionError(f"An action was undone: it no longer holds that {action.ensures}.")
 
     async def _attempt(self, action: ApiAction, cluster: ClusterState, plan: Plan) -> bool:

@@ -81,7 +81,7 @@ async def _metrics(endpoint: str, read_metrics: MetricsReader) -> MaintenanceMet
 
 def parse_metrics(page: bytes) -> MaintenanceMetrics:
     def total(series: bytes) -> int | None:
-        values = re.findall(rb"\n" + series + rb" (-?\d{1,20}(?:\.\d+)?(?:e\+\d\d)?)\s", page)
+        values = re.findall(rb"\n" + series + rb" (-?\d{1,20}(?:\.\d+)?(?:e\+\d\d)?)(?=\s)", page)
         return int(sum(map(float, values))) if values else None
 
     snapshot = rb'\{[^}\n]*grpc_method="Snapshot"[^}\n]*\}'

@@ -63,16 +63,20 @@ def assess(
     """
 
     def assessed(position: int, action: Action, needed: Precondition) -> Assessment:
-        found = evaluate(needed, cluster, member_of(action))
-        # The actions before a disarm make the databases smaller.
-        expected = needed is Precondition.BELOW_QUOTA and position > 0 and found.holds is False
-        return HOLDS if expected or needed in waived else found
+        state = _shrunk(cluster) if needed is Precondition.BELOW_QUOTA and position else cluster
+        return HOLDS if needed in waived else evaluate(needed, state, member_of(action))
 
     return all_of(
         assessed(position, action, needed)
         for position, action in enumerate(actions)
         for needed in action.requires
     )
+
+
+def _shrunk(cluster: ClusterState) -> ClusterState:
+    """Return the cluster as the actions before a disarm leave it at best."""
+    members = (m if m.is_learner else replace(m, db_bytes=0) for m in cluster.members)
+    return replace(cluster, members=tuple(members))
 
 
 def with_refusal(plan: Plan, cluster: ClusterState, waived: Collection[Precondition] = ()) -> Plan:
@@ -179,7 +183,7 @@ def _no_corrupt_alarm(cluster: ClusterState, _: MemberFacts) -> Assessment:
 def _safe_version(_: ClusterState, member: MemberFacts) -> Assessment:
     if version_of(member.version) is None:
         return Assessment(None, f"The version of {member.label} is unknown.")
-    if defects := defrag_defects(member.version, avoidable=False):
+    if defects := defrag_defects(member.version, only_unavoidable=True):
         return Assessment(False, f"{defects[0]} Upgrade {member.label} first.")
     return HOLDS
 
@@ -208,6 +212,9 @@ def _below_quota(cluster: ClusterState, _: MemberFacts) -> Assessment:
         if not fills_quota(member.db_bytes, member):
             return HOLDS
         share = f"{mib(member.db_bytes)} of its quota of {mib(member.quota_bytes)}"
+        if member.is_learner:
+            advice = "etcd cannot defragment it online, so promote or remove it first."
+            return Assessment(False, f"The learner {member.label} uses {share}. {advice}")
         return Assessment(False, f"The database of {member.label} takes {share}.")
 
     # A member that is down raises the alarm again when it returns with a full database.

@@ -32,6 +32,8 @@ NEAR_QUOTA: Final = 0.8
 COMPACT_ABOVE: Final = 0.5
 # While clients write, watches and paginated lists need the latest revisions.
 RECENT_REVISIONS: Final = 1_000
+# Pages of the latest commits cannot be reused yet, which matters with a small quota.
+PENDING_BYTES: Final = 8 << 20
 DELETE_OR_RAISE: Final = (
     "Delete keys through the application that owns them, or raise --quota-backend-bytes on all"
     " members, to 8 GiB at most."
@@ -55,17 +57,25 @@ def plan_reclaim(cluster: ClusterState, policy: SpacePolicy = _DEFAULT) -> Plan:
     alarmed = cluster.has_alarm(NOSPACE) is not False
     if alarmed and _alarm_is_stale(cluster):
         return with_refusal(Plan((Disarm("Every database is below its quota."),)), cluster)
-    if full := next((m for m in cluster.voters if fills_quota(cluster.live_bytes, m)), None):
+    if full := filled_by_live_data(cluster):
         return Plan(
             (Manual(DELETE_OR_RAISE),),
             f"Live data takes about {mib(cluster.live_bytes or 0)} of the quota of"
-            f" {mib(full.quota_bytes or 0)}, so compaction and defragmentation cannot help.",
+            f" {mib(full.quota_bytes or 0)}, so compaction and defragmentation cannot free enough.",
         )
     compact = tuple(_compaction(cluster, policy, alarmed=alarmed))
     due = [voter for voter in cluster.voters if compact or _is_due(cluster, voter, policy)]
     plan = _defragment(cluster, due, sized=not compact)
     actions = (*compact, *plan.actions, *([Disarm()] if alarmed else []))
     return with_refusal(replace(plan, actions=actions), cluster, policy.waived)
+
+
+def filled_by_live_data(cluster: ClusterState) -> MemberFacts | None:
+    """Return a voter whose quota would be nearly full even without history and free pages."""
+    if not (live := cluster.live_bytes):
+        return None
+    needed = live + min(live // 4, PENDING_BYTES)
+    return next((voter for voter in cluster.voters if fills_quota(needed, voter)), None)
 
 
 def _alarm_is_stale(cluster: ClusterState) -> bool:
@@ -134,7 +144,7 @@ def _warnings(cluster: ClusterState, due: Sequence[MemberFacts]) -> Iterator[str
     elif due and cluster.complete and len(cluster.voters) == 2:
         yield "The quorum needs both voters: all requests may wait while either is defragmented."
     for member in due:
-        yield from defrag_defects(member.version, avoidable=True)
+        yield from defrag_defects(member.version)
 
 
 def _left_out(cluster: ClusterState, due: Sequence[MemberFacts]) -> Iterator[str]:
