@@ -84,7 +84,7 @@ async def open_engine(
         stack.push_async_callback(clients.aclose)
         counted = await counting(clients) if counting else None
         phase = next(_PHASES) % 1.0 * LONGEST_INTERVAL
-        sources = await _sources(settings, route, clients, window, stack, liveness=liveness)
+        sources = await open_sources(settings, route, clients, window, stack, liveness=liveness)
         if hashes:
             sources += (_hashes(route, clients, clock, window, phase),)
         auxiliary = _auxiliary(settings, route, logs, counted, window, stack, liveness=liveness)
@@ -113,7 +113,7 @@ async def open_engine(
         yield engine
 
 
-async def _sources(
+async def open_sources(
     settings: Settings,
     route: EtcdRoute,
     clients: Clients,

@@ -161,6 +161,15 @@ class Caller:
         with closing(await self._authorized(attempt)) as opened:
             yield opened
 
+    async def renew_token(self) -> bool:
+        """Log in again before the token expires, and return whether there is a new one."""
+        if not self._login.token:
+            return False
+        self._login.discard(self._login.token)
+        self._login.start()
+        await self._login.wait()
+        return bool(self._login.token)
+
     async def connect_bulk(self) -> Http2Connection:
         """Open a separate connection, which must be closed. Its requests start with ``head``."""
         try:

@@ -2,8 +2,9 @@
 
 from etcdscope.diagnose.step import State
 from etcdscope.model.addresses import host_of, is_loopback
+from etcdscope.model.bench import BenchRecord
 from etcdscope.model.cluster import tolerance
-from etcdscope.model.formatting import duration, listed
+from etcdscope.model.formatting import day, duration, listed
 from etcdscope.model.incident import Incident, Verdict
 from etcdscope.model.window import Window
 from etcdscope.surfaces.view.members import certificate_ends
@@ -14,7 +15,7 @@ DAY = 86_400.0
 _INSECURE = frozenset({"certificate-expired", "certificate-mismatched"})
 
 
-def promises(state: State) -> tuple[PromiseObject, ...]:
+def promises(state: State, bench: BenchRecord | None = None) -> tuple[PromiseObject, ...]:
     verdict = state.verdict
     if verdict is None or not verdict.members:
         return tuple(
@@ -24,7 +25,7 @@ def promises(state: State) -> tuple[PromiseObject, ...]:
     return (
         _simple(state.window, verdict),
         _secure(state.window, verdict, state.incidents),
-        PromiseObject(id="fast", kept="unknown", say="Not measured: this needs a load test."),
+        _fast(verdict, bench),
         _reliable(verdict),
     )
 
@@ -62,6 +63,16 @@ def _secure(window: Window, verdict: Verdict, incidents: tuple[Incident, ...]) -
     days = (min(ends) - window.now) / DAY
     say = f"TLS on all members. The first certificate expires in {days:.0f} days."
     return PromiseObject(id="secure", kept="yes" if days > 0 else "no", say=say)
+
+
+def _fast(verdict: Verdict, bench: BenchRecord | None) -> PromiseObject:
+    if bench is None or bench.cluster_id != verdict.cluster:
+        say = "Not measured. Run etcdscope bench --agent URL."
+        return PromiseObject(id="fast", kept="unknown", say=say)
+    say = f"{bench.summary} Measured on {day(bench.at)}."
+    if bench.verdict == "inconclusive":
+        return PromiseObject(id="fast", kept="unknown", say=say)
+    return PromiseObject(id="fast", kept="yes" if bench.verdict == "pass" else "no", say=say)
 
 
 def _reliable(verdict: Verdict) -> PromiseObject:
