@@ -14,7 +14,7 @@ from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.formatting import elapsed
 from etcdscope.model.keyspace import KeyspaceCount
 from etcdscope.model.operation import OperationRequest, OperationResult, OperationStatus
-from etcdscope.model.plan import NOSPACE, ClusterState, Plan, SpacePolicy
+from etcdscope.model.plan import NOSPACE, ClusterState, Plan, Precondition, SpacePolicy
 from etcdscope.model.protocols import Clock
 from etcdscope.model.rbac import with_rule
 from etcdscope.model.records import replace
@@ -30,7 +30,7 @@ from etcdscope.operations.member_names import find_member
 from etcdscope.operations.ok_to_stop import wait_until_ok
 from etcdscope.runbooks.fix import QUOTA_EXHAUSTED, plan_fix, plan_member_fix
 from etcdscope.runbooks.leadership import plan_leader_move
-from etcdscope.runbooks.preconditions import Assessment, fills_quota
+from etcdscope.runbooks.preconditions import Assessment, evaluate, fills_quota
 from etcdscope.runbooks.space import filled_by_live_data, plan_defragmentation
 
 if TYPE_CHECKING:
@@ -165,7 +165,8 @@ class _Run:
     def _planned(
         self, cluster: ClusterState, plan: Plan, assessment: Assessment, background: Background
     ) -> OperationResult:
-        unresolved = background.unresolved_by(plan) if self._fixes_cluster else ()
+        unresolved = background.unresolved_by(plan, cluster) if self._fixes_cluster else ()
+        health = evaluate(Precondition.ALL_VOTERS_HEALTHY, cluster)
         if assessment.holds is None:
             status, summary = OperationStatus.UNKNOWN, assessment.reason + self._quota_hint(cluster)
         elif not assessment.holds:
@@ -174,6 +175,9 @@ class _Run:
             status, summary = OperationStatus.PLANNED, ""
         elif unresolved:
             status, summary = OperationStatus.REFUSED, "No automatic remedy applies."
+        elif self._fixes_cluster and not health.holds:
+            status = OperationStatus.UNKNOWN if health.holds is None else OperationStatus.REFUSED
+            summary = health.reason
         elif self._fixes_cluster and background.doubt:
             status, summary = OperationStatus.UNKNOWN, background.doubt
         else:

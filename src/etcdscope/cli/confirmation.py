@@ -1,6 +1,7 @@
 """Asks for consent before a command changes a cluster."""
 
 import sys
+import termios
 from typing import Annotated
 
 from cyclopts import Parameter
@@ -25,6 +26,7 @@ def confirmed(question: str, *, yes: bool) -> bool:
     if not sys.stdin.isatty():
         report("there is no terminal to ask for confirmation. Add --yes to go ahead.")
         return False
+    termios.tcflush(sys.stdin, termios.TCIFLUSH)  # what was typed before the plan is no answer
     sys.stderr.write(f"{question} [y/N] ")
     sys.stderr.flush()
     # Unbuffered: a thread that holds the lock of sys.stdin would abort Python's exit on Ctrl-C.

@@ -9,10 +9,11 @@ from etcdscope.diagnose.step import State
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Incident, Level, serious
 from etcdscope.model.keyspace import KeyspaceCount
-from etcdscope.model.plan import ClusterState, Defragment, Disarm, MemberFacts, Plan
+from etcdscope.model.plan import ClusterState, Defragment, Disarm, MemberFacts, Plan, Precondition
 from etcdscope.model.records import replace
 from etcdscope.model.signal import FS_FREE
 from etcdscope.runbooks.fix import FRAGMENTED, QUOTA_EXHAUSTED, SLOW_DISK, live_bytes
+from etcdscope.runbooks.preconditions import evaluate
 
 
 class Background(Struct, frozen=True, kw_only=True):
@@ -34,10 +35,12 @@ class Background(Struct, frozen=True, kw_only=True):
             live_bytes=live_bytes(self.keyspace) if self.keyspace else None,
         )
 
-    def unresolved_by(self, plan: Plan) -> tuple[Incident, ...]:
+    def unresolved_by(self, plan: Plan, cluster: ClusterState) -> tuple[Incident, ...]:
         """Return the incidents that the plan does not address. A slow disk stays slow."""
         frees = any(isinstance(action, Defragment | Disarm) for action in plan.actions)
         addressed = {QUOTA_EXHAUSTED, *(FRAGMENTED if frees else ())}
+        if evaluate(Precondition.QUORUM, cluster).holds:  # a later observation than the diagnosis
+            addressed |= {"quorum-lost", "leader-missing"}
         return tuple(incident for incident in self.incidents if incident.cause not in addressed)
 
     def _member(self, member: MemberFacts) -> MemberFacts:

@@ -16,7 +16,6 @@ from etcdscope.model.plan import (
     NOSPACE,
     Action,
     ClusterState,
-    Compact,
     Defragment,
     Disarm,
     MemberFacts,
@@ -118,10 +117,9 @@ class PlanExecutor:
         began = self.clock.now()
         cluster = await self.observe()
         self._observation_seconds = self.clock.now() - began
-        plan = self.planner(cluster, self.policy)
         if self.sent:  # a compaction comes first or not at all: new revisions do not repeat it
-            rest = tuple(action for action in plan.actions if not isinstance(action, Compact))
-            plan = replace(plan, actions=rest)
+            cluster = replace(cluster, compacted_revision=cluster.revision)
+        plan = self.planner(cluster, self.policy)
         if plan.refusal:
             return cluster, plan, Assessment(holds=False, reason=plan.refusal)
         return cluster, plan, assess(plan.actions, cluster, self.policy.waived)

@@ -6,6 +6,7 @@ from typing import Final
 from etcdscope.model.defrag_defects import defrag_defects
 from etcdscope.model.formatting import mib, share
 from etcdscope.model.plan import (
+    CORRUPT,
     NOSPACE,
     Action,
     ClusterState,
@@ -15,12 +16,13 @@ from etcdscope.model.plan import (
     Manual,
     MemberFacts,
     Plan,
+    Precondition,
     SpacePolicy,
 )
 from etcdscope.model.records import replace
 from etcdscope.model.version import DEFAULT_QUOTA
 from etcdscope.runbooks.leadership import move_to_successor
-from etcdscope.runbooks.preconditions import fills_quota, with_refusal
+from etcdscope.runbooks.preconditions import evaluate, fills_quota, with_refusal
 
 # etcd reuses free pages, so a few are not worth blocking a member. Of the default quota this is
 # 100 MB, the threshold of the etcd-mixin and of db-fragmented.
@@ -46,7 +48,13 @@ _DEFAULT: Final = SpacePolicy()
 def plan_defragmentation(cluster: ClusterState, policy: SpacePolicy = _DEFAULT) -> Plan:
     """Defragment the voters where it pays, one at a time, and none while it is the leader."""
     due = [voter for voter in cluster.voters if _is_due(cluster, voter, policy)]
-    return with_refusal(_defragment(cluster, due), cluster, policy.waived)
+    plan = _defragment(cluster, due)
+    if cluster.has_alarm(CORRUPT):  # also with nothing to do, so that a scheduled run fails
+        return replace(plan, refusal=evaluate(Precondition.NO_CORRUPT_ALARM, cluster).reason)
+    if cluster.has_alarm(NOSPACE):
+        note = "The NOSPACE alarm stays active. etcdscope fix also compacts and disarms."
+        plan = replace(plan, notes=(*plan.notes, note))
+    return with_refusal(plan, cluster, policy.waived)
 
 
 def plan_reclaim(cluster: ClusterState, policy: SpacePolicy = _DEFAULT) -> Plan:
