@@ -44,6 +44,16 @@ async def draw(
         wanted = _wanted(charts, known)
         points = [_recent(state.window, one, span) for one in wanted]
         return _drawn(charts, wanted, points, names, "memory")
+    return await draw_history(charts, span, names, archive, stored_as)
+
+
+async def draw_history(
+    charts: Sequence[Chart],
+    span: TimeSpan,
+    names: Mapping[str, str],
+    archive: HistoryReader,
+    stored_as: Sequence[str],
+) -> tuple["Drawn", ...]:
     there = {*await archive.clusters()}
     parts = []
     for name in (n for n in stored_as if n in there):

@@ -1,0 +1,29 @@
+"""`report`: reads a period or an incident from an agent's data directory."""
+
+from pathlib import Path
+
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.model.formatting import listed
+from etcdscope.model.protocols import StoreError
+from etcdscope.store.archive import Archive
+from etcdscope.surfaces.report.availability import Interval
+from etcdscope.surfaces.report.history import ClusterHistory, read_history, stored_clusters
+from etcdscope.surfaces.report.period import CHARTS
+from etcdscope.surfaces.report.postmortem import Postmortem, read_postmortem
+
+
+async def read_report(
+    data_dir: Path, span: Interval, cluster: str | None, incident: str | None, *, charts: bool
+) -> Postmortem | list[ClusterHistory]:
+    """Errors: StoreError; SettingsError for an unknown cluster or incident."""
+    async with Archive.open(data_dir) as archive:
+        stored = await stored_clusters(archive)
+        if not stored:
+            raise StoreError(f"the history in {data_dir} has no cluster yet.")
+        chosen = [one for one in stored if cluster in (None, one.name, *one.keys)]
+        if not chosen:
+            names = listed(one.name for one in stored)
+            raise SettingsError(f"--cluster {cluster}: the history has only {names}.")
+        if incident is not None:
+            return await read_postmortem(archive, chosen, incident, span[1])
+        return [await read_history(archive, one, span, CHARTS if charts else ()) for one in chosen]

@@ -1,0 +1,98 @@
+"""The command report."""
+
+import sys
+import time
+from datetime import UTC, tzinfo
+from pathlib import Path
+from typing import Annotated, Final, Literal
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from cyclopts import Parameter
+
+from etcdscope.cli.access import Json
+from etcdscope.cli.running import run
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.inputs.moments import parse_moment
+from etcdscope.inputs.paths import expand_path
+
+_DAY: Final = 86_400.0
+_LONGEST_DAYS: Final = 366  # the history keeps incidents for a year
+_FORMATS: Final = {".html": "html", ".htm": "html", ".json": "json"}
+
+
+def report(
+    incident: Annotated[
+        str | None,
+        Parameter(help='An incident\'s id, a cause for its latest incident, or "last".'),
+    ] = None,
+    /,
+    *,
+    data_dir: Annotated[
+        Path, Parameter(help="The agent's data directory.", env_var="ETCDSCOPE_DATA_DIR")
+    ],
+    since: Annotated[
+        str | None,
+        Parameter(help="Start of the period, e.g. 30d or 2026-01-01. Default: 7d before its end."),
+    ] = None,
+    until: Annotated[str | None, Parameter(help="End of the period. Default: now.")] = None,
+    cluster: Annotated[str | None, Parameter(help="Name or id of one cluster.")] = None,
+    output: Annotated[
+        Path | None, Parameter(name=("--output", "-o"), help="File to write instead of printing.")
+    ] = None,
+    format_: Annotated[
+        Literal["markdown", "html", "json"] | None,
+        Parameter(name="--format", help="Default: by the ending of --output, else markdown."),
+    ] = None,
+    timezone: Annotated[str, Parameter(help="Time zone to print, e.g. Europe/Berlin.")] = "UTC",
+    json: Json = False,
+) -> None:
+    """Write a report from an agent's history, which may keep running.
+
+    With an incident: its post-mortem timeline. Without: availability, incidents by cause, database
+    growth and open risks of a period.
+    """
+    import msgspec
+
+    from etcdscope.app.reporting import read_report
+    from etcdscope.model.printable import json_text
+    from etcdscope.surfaces.report.markdown import markdown
+    from etcdscope.surfaces.report.objects import report_object
+    from etcdscope.surfaces.report.page import page
+    from etcdscope.surfaces.report.period import period_report
+    from etcdscope.surfaces.report.postmortem import postmortem_report
+
+    if incident is not None and (since or until):
+        raise SettingsError("give either an incident, or a period with --since and --until.")
+    zone, span = _zone(timezone), _span(since, until)
+    kind = "json" if json else format_ or _FORMATS.get(output.suffix.lower() if output else "")
+    found = run(read_report(expand_path(data_dir), span, cluster, incident, charts=kind == "html"))
+    if isinstance(found, list):
+        blocks = period_report(found, zone)
+    else:
+        blocks = postmortem_report(found, zone)
+    if kind == "json":
+        text = json_text(msgspec.json.encode(report_object(found)).decode()) + "\n"
+    else:
+        text = page(blocks, zone) if kind == "html" else markdown(blocks)
+    if output is None or str(output) == "-":
+        sys.stdout.buffer.write(text.encode())
+    else:
+        expand_path(output).write_text(text, "utf-8")
+
+
+def _span(since: str | None, until: str | None) -> tuple[float, float]:
+    now = time.time()
+    end = min(parse_moment(until or "now", "--until", now), now)
+    begin = parse_moment(since, "--since", now) if since else end - 7 * _DAY
+    if begin >= end:
+        raise SettingsError(f"--since {since} is not before the end of the period.")
+    if end - begin > _LONGEST_DAYS * _DAY:
+        raise SettingsError(f"--since {since}: a report covers at most {_LONGEST_DAYS} days.")
+    return begin, end
+
+
+def _zone(name: str) -> tzinfo:
+    try:
+        return UTC if name.upper() == "UTC" else ZoneInfo(name)
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        raise SettingsError(f"--timezone {name} is unknown; write UTC or Europe/Berlin.") from None

@@ -1,0 +1,140 @@
+"""Classifies time as available, unavailable or not observed, in the history's slots of 5 s."""
+
+from collections.abc import Iterator, Sequence
+from enum import IntEnum
+from itertools import pairwise
+from math import ceil, floor
+from typing import Final
+
+import numpy as np
+from msgspec import Struct
+
+from etcdscope.model.finding import Severity
+from etcdscope.model.incident import Event, Incident
+from etcdscope.model.signal import DB_BYTES, HAS_LEADER, LINEARIZABLE_OK, LOOP_LAG
+from etcdscope.store.archive import Archive
+from etcdscope.store.charts import Wanted
+from etcdscope.store.chunks import Floats
+from etcdscope.store.sampler import SLOT
+
+# Reads still work under an alarm, so only the incident shows that writes do not.
+_ALARMS: Final = frozenset({"quota-exhausted", "alarm-corrupt"})
+_OUTAGES: Final = _ALARMS | {"quorum-lost", "leader-missing", "cluster-unreachable"}
+_SIGNALS: Final = (LINEARIZABLE_OK, HAS_LEADER, DB_BYTES, LOOP_LAG)
+_DAY_SLOTS: Final = int(86_400 / SLOT)
+# Prometheus advises scrape intervals of at most two minutes.
+_LONGEST_INTERVAL_SLOTS: Final = int(120 / SLOT)
+Interval = tuple[float, float]
+
+
+class ServiceState(IntEnum):
+    NOT_OBSERVED = 0
+    AVAILABLE = 1
+    UNAVAILABLE = 2
+
+    @property
+    def label(self) -> str:
+        return self.name.lower().replace("_", " ")
+
+
+class StatePeriod(Struct, frozen=True):
+    begin: float
+    end: float
+    state: ServiceState
+
+
+class Availability(Struct, frozen=True):
+    """Consecutive periods without gaps."""
+
+    periods: tuple[StatePeriod, ...]
+
+    def seconds(self, state: ServiceState) -> float:
+        return sum(one.end - one.begin for one in self.periods if one.state is state)
+
+    @property
+    def observed_seconds(self) -> float:
+        return self.seconds(ServiceState.AVAILABLE) + self.seconds(ServiceState.UNAVAILABLE)
+
+    @property
+    def ratio(self) -> float | None:
+        """Return the available share of the observed time."""
+        observed = self.observed_seconds
+        return self.seconds(ServiceState.AVAILABLE) / observed if observed else None
+
+    @property
+    def last_observed(self) -> float | None:
+        ends = (one.end for one in self.periods if one.state is not ServiceState.NOT_OBSERVED)
+        return max(ends, default=None)
+
+
+def outages_of(incident: Incident, events: Sequence[Event], until: float) -> Iterator[Interval]:
+    """Yield when an incident stopped writes; its cause and severity change over time."""
+    versions = [(e.at, e.incident) for e in events if e.incident] or [(incident.since, incident)]
+    edges = [incident.since, *(at for at, _ in versions[1:]), incident.closed_at or until]
+    for (_, one), (begin, end) in zip(versions, pairwise(edges), strict=True):
+        stops = one.cause in _OUTAGES or not _ALARMS.isdisjoint(one.effects)
+        if stops and one.severity is Severity.CRITICAL and not one.recovering and begin < end:
+            yield begin, end
+
+
+async def read_availability(
+    archive: Archive, keys: Sequence[str], span: Interval, outages: Sequence[Interval]
+) -> Availability:
+    """``keys``: the names of one cluster in the history."""
+    first, last = floor(span[0] / SLOT), ceil(span[1] / SLOT)
+    names = {signal.name for signal in _SIGNALS}
+    wanted = {
+        key: [
+            Wanted(one.member, one.signal, one.key, "max")
+            for one in await archive.known_series(key)
+            if one.signal in names
+        ]
+        for key in keys
+    }
+    states = np.zeros(last - first, np.uint8)
+    for start in range(first, last, _DAY_SLOTS):
+        stop = min(start + _DAY_SLOTS, last)
+        early = start - _LONGEST_INTERVAL_SLOTS
+        best = {name: np.full(stop - early, np.nan) for name in names}
+        for key, series in wanted.items():
+            lines = await archive.charts(key, series, early * SLOT, stop * SLOT, SLOT)
+            for one, line in zip(series, lines, strict=True):
+                best[one.signal] = np.fmax(best[one.signal], _held(line.value))
+        states[start - first : stop - first] = _states(best, early, outages)[start - early :]
+    changes = [0, *(np.flatnonzero(np.diff(states)) + 1).tolist(), len(states)]
+    return Availability(
+        tuple(
+            StatePeriod(
+                max((first + a) * SLOT, span[0]),
+                min((first + b) * SLOT, span[1]),
+                ServiceState(int(states[a])),
+            )
+            for a, b in pairwise(changes)
+        )
+    )
+
+
+def _held(samples: Floats) -> Floats:
+    """Let each sample count for the usual interval of its series, as that of a Prometheus."""
+    seen = np.flatnonzero(~np.isnan(samples))
+    interval = np.median(np.diff(seen)) if len(seen) > 2 else 1
+    if not 1 < interval <= _LONGEST_INTERVAL_SLOTS:
+        return samples
+    slots = np.arange(len(samples))
+    latest = np.maximum.accumulate(np.where(np.isnan(samples), 0, slots))
+    return np.where(slots - latest <= interval, samples[latest], np.nan)
+
+
+def _states(best: dict[str, Floats], first: int, outages: Sequence[Interval]) -> Floats:
+    """``best``: by signal, the highest value of any member in each slot."""
+    reads, led, size, agent = (best[signal.name] for signal in _SIGNALS)
+    works = np.where(np.isnan(reads), led, reads)
+    answered = ~np.isnan(works) | ~np.isnan(size)
+    stopped = works == 0
+    for begin, end in outages:
+        stopped[max(floor(begin / SLOT) - first, 0) : max(ceil(end / SLOT) - first, 0)] = True
+    states = np.zeros(len(works))
+    states[answered] = ServiceState.AVAILABLE
+    # An incident stays open while the agent is down, and then proves nothing.
+    states[stopped & (answered | ~np.isnan(agent))] = ServiceState.UNAVAILABLE
+    return states

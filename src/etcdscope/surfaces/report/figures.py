@@ -1,0 +1,94 @@
+"""The charts of an HTML report. Lines are SVG; labels are HTML, so that they do not scale."""
+
+from collections.abc import Iterator
+from datetime import tzinfo
+from math import isfinite
+from typing import Final
+
+import numpy as np
+
+from etcdscope.model.formatting import called, elapsed, mib, moment, size, value
+from etcdscope.store.chunks import Floats
+from etcdscope.surfaces.html_file import Html, tag
+from etcdscope.surfaces.report.availability import Availability, Interval, ServiceState
+from etcdscope.surfaces.report.blocks import ChartBlock
+from etcdscope.surfaces.report.period import DAY, timestamp
+
+_COLOURS: Final = 7  # --m0 to --m6 in tokens.css
+_HEADROOM: Final = 1.1
+_TICKS: Final = 3
+
+
+def availability_bar(availability: Availability, zone: tzinfo) -> Html:
+    span = availability.periods[0].begin, availability.periods[-1].end
+    parts = (
+        tag(
+            "i",
+            class_=one.state.name.lower(),
+            style=_extent((one.begin, one.end), span),
+            title=f"{timestamp(one.begin, zone)} {one.state.label}, {elapsed(one.end - one.begin)}",
+        )
+        for one in availability.periods
+    )
+    keys = (tag("span", tag("i", class_=state.name.lower()), state.label) for state in ServiceState)
+    bar = tag("div", *parts, class_="bar")
+    return tag("figure", tag("figcaption", *keys), bar, _time_axis(span, zone))
+
+
+def line_chart(block: ChartBlock, zone: tzinfo) -> Html:
+    drawn = block.drawn
+    top = max(0.0, *(float(np.nanmax(values)) for _, _, values in drawn.lines)) * _HEADROOM or 1.0
+    lines = [
+        (" → ".join(called(part, drawn.names) for part in (member, key) if part), values)
+        for member, key, values in drawn.lines
+    ]
+    lines.sort(key=lambda line: line[0])
+    paths, keys = [], []
+    for number, (label, values) in enumerate(lines):
+        colour = f"color:var(--m{number % _COLOURS})"
+        path = "".join(_path(drawn.at, values / top, block.span))
+        paths.append(tag("path", d=path, style=colour))
+        keys.append(tag("span", tag("i", style=colour), label))
+    title = tag("title", drawn.chart.title)
+    svg = tag("svg", title, *paths, viewBox="0 0 100 100", preserveAspectRatio="none", role="img")
+    marked = tag("i", style=_extent(block.marked, block.span)) if block.marked else ""
+    amounts = (tag("span", _amount(top * part, drawn.chart.unit)) for part in (1, 0.5, 0))
+    return tag(
+        "figure",
+        tag("figcaption", tag("b", drawn.chart.title), *keys),
+        tag("div", *amounts, class_="amounts"),
+        tag("div", marked, svg, class_="plot"),
+        _time_axis(block.span, zone),
+        class_="chart",
+    )
+
+
+def _path(times: Floats, heights: Floats, span: Interval) -> Iterator[str]:
+    """Yield a line that breaks where nothing was observed; a single value is a dot."""
+    connected = False
+    for at, height in zip(times.tolist(), heights.tolist(), strict=True):
+        if isfinite(height):
+            point = f"{_position(at, span):.2f} {100 * (1 - max(height, 0)):.1f}"
+            yield f"L{point}" if connected else f"M{point}h.01"
+        connected = isfinite(height)
+
+
+def _amount(number: float, unit: str) -> str:
+    if unit == "B/s":
+        return f"{size(number)}/s"
+    return mib(number) if unit == "B" else value(number, unit.removeprefix("1"))
+
+
+def _time_axis(span: Interval, zone: tzinfo) -> Html:
+    layout = "%H:%M:%S" if span[1] - span[0] < DAY else "%b %d %H:%M"
+    times = (moment(at, zone).strftime(layout) for at in np.linspace(*span, _TICKS))
+    return tag("div", *(tag("span", text) for text in times), class_="times")
+
+
+def _position(at: float, span: Interval) -> float:
+    return 100 * min(max((at - span[0]) / (span[1] - span[0]), 0.0), 1.0)
+
+
+def _extent(part: Interval, span: Interval) -> str:
+    left, right = (_position(at, span) for at in part)
+    return f"left:{left:.3f}%;width:{right - left:.3f}%"

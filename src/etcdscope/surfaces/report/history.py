@@ -1,0 +1,140 @@
+"""Reads what a report says about a cluster from the history."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+import numpy as np
+
+from etcdscope.model.incident import Event, Incident
+from etcdscope.model.persisted import PersistedState
+from etcdscope.model.records import replace
+from etcdscope.store.archive import Archive
+from etcdscope.store.persisted import MEMORY, NAME
+from etcdscope.surfaces.report.availability import (
+    Availability,
+    Interval,
+    outages_of,
+    read_availability,
+)
+from etcdscope.surfaces.view.chart_data import Drawn, TimeSpan, draw_history
+from etcdscope.surfaces.view.charts import BY_ID
+
+_NO_LIMIT: Final = -1  # in SQLite
+CHART_POINTS: Final = 400
+# Sizes are read more finely, so that the first and the last are close to the edges of the period.
+SIZE_POINTS: Final = 10_000
+
+
+@dataclass(frozen=True)
+class StoredCluster:
+    """``keys``: its names in the history; a restore gives a cluster another id."""
+
+    name: str
+    keys: tuple[str, ...]
+    members: Mapping[str, str]
+
+
+@dataclass(frozen=True)
+class DatabaseGrowth:
+    """A member's first and last observed sizes, in bytes, and the seconds between them."""
+
+    member: str
+    first: float
+    last: float
+    seconds: float
+    in_use: float | None
+    quota_ratio: float | None
+
+
+@dataclass(frozen=True)
+class ClusterHistory:
+    """``incidents``: as they were at the end of the span, but each at its highest severity."""
+
+    name: str
+    span: Interval
+    availability: Availability
+    incidents: tuple[Incident, ...]
+    still_open: tuple[Incident, ...]
+    growth: tuple[DatabaseGrowth, ...]
+    charts: tuple[Drawn, ...]
+
+    def seconds_of(self, incident: Incident) -> float:
+        """Return its time within the span; that of an open one up to the last observation."""
+        end = incident.closed_at or self.availability.last_observed or incident.opened_at
+        return max(min(end, self.span[1]) - max(incident.since, self.span[0]), 0.0)
+
+
+async def stored_clusters(archive: Archive) -> list[StoredCluster]:
+    names, saved = await archive.recall_all(NAME), await archive.recall_all(MEMORY)
+    states = {key: one for key, one in saved.items() if isinstance(one, PersistedState)}
+    homes = {one.cluster: key for key, one in states.items() if key == one.home}
+    groups: dict[str, list[str]] = {}
+    for key in await archive.clusters():
+        home = homes.get(key, key)
+        groups.setdefault(names.get(home) or home, []).append(key)
+    return [
+        StoredCluster(
+            name,
+            tuple(keys),
+            {m.id: m.name for key in keys if key in states for m in states[key].members},
+        )
+        for name, keys in sorted(groups.items())
+        # Until a member has answered, the agent stores a cluster under its address.
+        if any([key in states or await archive.incidents(key, 0, np.inf, 1) for key in keys])
+    ]
+
+
+async def incidents_of(archive: Archive, cluster: StoredCluster, span: Interval) -> list[Incident]:
+    found = [one for key in cluster.keys for one in await archive.incidents(key, *span, _NO_LIMIT)]
+    return sorted(found, key=lambda one: one.since)
+
+
+async def events_of(archive: Archive, cluster: StoredCluster, incident: Incident) -> list[Event]:
+    found = [e for key in cluster.keys for e in await archive.events_of(key, incident, _NO_LIMIT)]
+    return sorted(found, key=lambda event: event.at)
+
+
+async def read_history(
+    archive: Archive, cluster: StoredCluster, span: Interval, charts: Sequence[str]
+) -> ClusterHistory:
+    begin, end = span
+    incidents, still_open, outages, names = [], [], list[Interval](), dict(cluster.members)
+    for stored in await incidents_of(archive, cluster, span):
+        events = [event for event in await events_of(archive, cluster, stored) if event.at <= end]
+        versions = [event.incident for event in events if event.incident] or [stored]
+        worst = max(reversed(versions), key=lambda one: (one.severity, not one.recovering))
+        incidents.append(replace(worst, closed_at=versions[-1].closed_at))
+        still_open += [one for one in versions[-1:] if one.open]
+        outages += outages_of(stored, events, end)
+        names = {**stored.names, **names}
+
+    async def drawn(ids: Sequence[str], points: int) -> tuple[Drawn, ...]:
+        grid = TimeSpan(begin, end, (end - begin) / points)
+        return await draw_history([BY_ID[one] for one in ids], grid, names, archive, cluster.keys)
+
+    return ClusterHistory(
+        cluster.name,
+        span,
+        await read_availability(archive, cluster.keys, span, outages),
+        tuple(incidents),
+        tuple(still_open),
+        tuple(_growth(*await drawn(("db-size", "db-in-use", "quota-used"), SIZE_POINTS))),
+        tuple(chart for chart in await drawn(charts, CHART_POINTS) if chart.lines),
+    )
+
+
+def _growth(sizes: Drawn, in_use: Drawn, quota: Drawn) -> Iterator[DatabaseGrowth]:
+    def latest(chart: Drawn, member: str) -> float | None:
+        return next((float(v[~np.isnan(v)][-1]) for m, _, v in chart.lines if m == member), None)
+
+    for member, _, values in sorted(sizes.lines, key=lambda line: sizes.names.get(line[0], "")):
+        first, last = np.flatnonzero(~np.isnan(values))[[0, -1]]
+        yield DatabaseGrowth(
+            sizes.names.get(member) or member,
+            float(values[first]),
+            float(values[last]),
+            float(sizes.at[last] - sizes.at[first]),
+            latest(in_use, member),
+            latest(quota, member),
+        )

@@ -1,0 +1,94 @@
+"""The JSON of ``report``."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from msgspec import Struct
+
+from etcdscope.model.contract import IncidentLine, latest_line
+from etcdscope.model.json_schemas import schema_of
+from etcdscope.model.reshaping import Moment, moment
+from etcdscope.surfaces.report.availability import ServiceState
+from etcdscope.surfaces.report.history import ClusterHistory
+from etcdscope.surfaces.report.postmortem import Postmortem
+
+
+class StatePeriodObject(Struct, frozen=True):
+    """``state``: "available", "unavailable" or "not observed"."""
+
+    since: Moment
+    until: Moment
+    state: str
+
+
+class DatabaseGrowthObject(Struct, frozen=True):
+    """The first and the last observed size of a member's database file."""
+
+    member: str
+    first_bytes: int
+    last_bytes: int
+    seconds: float
+
+
+class TimelineEntryObject(Struct, frozen=True):
+    at: Moment
+    say: str
+
+
+class ClusterHistoryObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """``availability``: the available share of the observed time; left out if there is none."""
+
+    name: str
+    availability: float | None = None
+    available_seconds: float
+    unavailable_seconds: float
+    not_observed_seconds: float
+    periods: tuple[StatePeriodObject, ...]
+    incidents: tuple[IncidentLine, ...]
+    databases: tuple[DatabaseGrowthObject, ...]
+
+
+class HistoryReportObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """Only the report of one incident has ``incident`` and a timeline."""
+
+    since: Moment
+    until: Moment
+    clusters: tuple[ClusterHistoryObject, ...]
+    incident: IncidentLine | None = None
+    timeline: tuple[TimelineEntryObject, ...]
+
+
+def report_object(found: Postmortem | Sequence[ClusterHistory]) -> HistoryReportObject:
+    one, clusters = (found, [found.cluster]) if isinstance(found, Postmortem) else (None, found)
+    timeline = one.timeline if one else ()
+    return HistoryReportObject(
+        since=moment(clusters[0].span[0]),
+        until=moment(clusters[0].span[1]),
+        clusters=tuple(map(_cluster, clusters)),
+        incident=latest_line(one.incident) if one else None,
+        timeline=tuple(TimelineEntryObject(moment(at), say) for at, say in timeline),
+    )
+
+
+def _cluster(cluster: ClusterHistory) -> ClusterHistoryObject:
+    availability = cluster.availability
+    return ClusterHistoryObject(
+        name=cluster.name,
+        availability=availability.ratio,
+        available_seconds=round(availability.seconds(ServiceState.AVAILABLE), 3),
+        unavailable_seconds=round(availability.seconds(ServiceState.UNAVAILABLE), 3),
+        not_observed_seconds=round(availability.seconds(ServiceState.NOT_OBSERVED), 3),
+        periods=tuple(
+            StatePeriodObject(moment(one.begin), moment(one.end), one.state.label)
+            for one in availability.periods
+        ),
+        incidents=tuple(map(latest_line, cluster.incidents)),
+        databases=tuple(
+            DatabaseGrowthObject(one.member, int(one.first), int(one.last), one.seconds)
+            for one in cluster.growth
+        ),
+    )
+
+
+def schema() -> dict[str, Any]:
+    return schema_of("report", "What etcdscope report --json prints", HistoryReportObject)

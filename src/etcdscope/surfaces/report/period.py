@@ -1,0 +1,150 @@
+"""The report of a period: availability, incidents by cause, database growth and open risks."""
+
+from collections.abc import Iterator, Sequence
+from datetime import tzinfo
+from math import floor
+from typing import Final
+
+from etcdscope.model.finding import Severity
+from etcdscope.model.formatting import elapsed, mib, moment, share
+from etcdscope.model.incident import Incident, Step, serious
+from etcdscope.surfaces.report.availability import Availability, ServiceState
+from etcdscope.surfaces.report.blocks import Block, ChartBlock, HeadingBlock, ListBlock, TableBlock
+from etcdscope.surfaces.report.history import ClusterHistory, DatabaseGrowth
+
+CHARTS: Final = ("db-size", "db-in-use", "wal-fsync-p99", "linearizable-read")
+MOST_ROWS: Final = 20
+DAY: Final = 86_400.0
+
+
+def timestamp(at: float, zone: tzinfo) -> str:
+    return f"{moment(at, zone):%Y-%m-%d %H:%M:%S}"
+
+
+def percent(ratio: float | None) -> str:
+    """Round down, so that an outage never reads as 100 %."""
+    return "unknown" if ratio is None else f"{floor(round(ratio * 1e5, 6)) / 1e3:g} %"
+
+
+def period_report(clusters: Sequence[ClusterHistory], zone: tzinfo) -> Iterator[Block]:
+    begin, end = clusters[0].span
+    yield HeadingBlock(1, "etcd report")
+    yield f"From {timestamp(begin, zone)} to {timestamp(end, zone)}. Time zone: {zone}."
+    if len(clusters) > 1:
+        columns = ("Cluster", "Availability", "Observed", "Incidents", "Still open")
+        yield TableBlock(columns, [_overview(one) for one in clusters])
+    for cluster in clusters:
+        yield HeadingBlock(2, f"Cluster {cluster.name}")
+        yield HeadingBlock(3, "Availability")
+        yield from availability_blocks(cluster.availability, zone)
+        yield from _incidents(cluster, zone)
+        yield from _risks(cluster, zone)
+        if cluster.growth:
+            yield HeadingBlock(3, "Database growth")
+            sizes = ("Member", "First size", "Last size", "Change", "Per day", "In use", "Of quota")
+            yield TableBlock(sizes, [_growth(one) for one in cluster.growth])
+        yield from (ChartBlock(chart, cluster.span) for chart in cluster.charts)
+
+
+def _overview(cluster: ClusterHistory) -> tuple[str, ...]:
+    observed = cluster.availability.observed_seconds / (cluster.span[1] - cluster.span[0])
+    counts = (str(len(serious(found))) for found in (cluster.incidents, cluster.still_open))
+    return cluster.name, percent(cluster.availability.ratio), percent(observed), *counts
+
+
+def availability_blocks(availability: Availability, zone: tzinfo) -> Iterator[Block]:
+    if availability.ratio is None:
+        yield "The cluster was not observed in this time, so its availability is unknown."
+        return
+    yield (
+        f"Available for {percent(availability.ratio)} of the"
+        f" {elapsed(availability.observed_seconds)} observed."
+        f" Unavailable: {elapsed(availability.seconds(ServiceState.UNAVAILABLE))}."
+        f" Not observed: {elapsed(availability.seconds(ServiceState.NOT_OBSERVED))}."
+    )
+    yield availability
+    periods = [one for one in availability.periods if one.state is not ServiceState.AVAILABLE]
+    longest = sorted(periods, key=lambda one: (-one.state, one.begin - one.end))[:MOST_ROWS]
+    rows = [
+        (timestamp(p.begin, zone), timestamp(p.end, zone), elapsed(p.end - p.begin), p.state.label)
+        for p in sorted(longest, key=lambda one: one.begin)
+    ]
+    if rows:
+        yield TableBlock(("From", "To", "Duration", "State"), rows)
+    yield from _omitted(len(periods))
+
+
+def _incidents(cluster: ClusterHistory, zone: tzinfo) -> Iterator[Block]:
+    yield HeadingBlock(3, "Incidents by cause")
+    if incidents := serious(cluster.incidents):
+        yield _by_cause(cluster, incidents)
+        yield HeadingBlock(3, "Incidents")
+        yield from incident_table(cluster, incidents, zone)
+    else:
+        yield "No warning or critical incident was recorded."
+    if notes := [i for i in cluster.incidents if i.severity is Severity.INFO and not i.open]:
+        yield HeadingBlock(3, "Planned work and notes")
+        yield _by_cause(cluster, notes)
+
+
+def _by_cause(cluster: ClusterHistory, incidents: Sequence[Incident]) -> TableBlock:
+    causes: dict[str, list[Incident]] = {}
+    for incident in sorted(incidents, key=lambda one: -one.severity):
+        causes.setdefault(incident.cause, []).append(incident)
+    rows = []
+    for cause, found in causes.items():
+        seconds = [cluster.seconds_of(one) for one in found]
+        times = elapsed(sum(seconds)), elapsed(max(seconds))
+        rows.append((cause, str(found[0].severity), str(len(found)), *times))
+    return TableBlock(("Cause", "Highest severity", "Count", "Total time", "Longest"), rows)
+
+
+def incident_table(
+    cluster: ClusterHistory, incidents: Sequence[Incident], zone: tzinfo
+) -> Iterator[Block]:
+    gravest = sorted(incidents, key=lambda one: (-one.severity, -cluster.seconds_of(one)))
+    rows = [
+        (
+            timestamp(one.since, zone),
+            "open" if one.closed_at is None else elapsed(one.closed_at - one.since),
+            str(one.severity),
+            one.summary,
+            one.id,
+        )
+        for one in sorted(gravest[:MOST_ROWS], key=lambda one: one.since)
+    ]
+    yield TableBlock(("Start", "Duration", "Severity", "Summary", "Id"), rows)
+    yield from _omitted(len(incidents))
+
+
+def _omitted(total: int) -> Iterator[str]:
+    if total > MOST_ROWS:
+        yield f"The table has the worst {MOST_ROWS} of {total}; --json lists all."
+
+
+def _risks(cluster: ClusterHistory, zone: tzinfo) -> Iterator[Block]:
+    yield HeadingBlock(3, "Open risks")
+    last = cluster.availability.last_observed
+    if last is None:
+        yield "The state at the end of the period is unknown."
+    else:
+        what = "These were" if cluster.still_open else "Nothing was"
+        yield f"{what} open at the last observation, {timestamp(last, zone)}."
+    if risks := sorted(cluster.still_open, key=lambda one: -one.severity):
+        yield ListBlock([Step(f"{i.cause} ({i.severity}): {i.summary}. {i.impact}") for i in risks])
+
+
+def _growth(one: DatabaseGrowth) -> tuple[str, ...]:
+    def signed(octets: float) -> str:
+        return f"{'-' if octets < 0 else '+'}{mib(abs(octets))}"
+
+    change = one.last - one.first
+    return (
+        one.member,
+        mib(one.first),
+        mib(one.last),
+        signed(change),
+        signed(change * DAY / one.seconds) if one.seconds >= DAY / 2 else "n/a",
+        "unknown" if one.in_use is None else mib(one.in_use),
+        "unknown" if one.quota_ratio is None else share(one.quota_ratio, 1),
+    )

@@ -1,0 +1,109 @@
+"""The report of one incident: its timeline, evidence and runbook."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import tzinfo
+from typing import Final
+
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.model.formatting import about, certainty, duration, elapsed, measured
+from etcdscope.model.incident import Incident, Step, serious
+from etcdscope.store.archive import Archive
+from etcdscope.surfaces.report.availability import ServiceState
+from etcdscope.surfaces.report.blocks import Block, ChartBlock, HeadingBlock, ListBlock, TableBlock
+from etcdscope.surfaces.report.history import (
+    ClusterHistory,
+    StoredCluster,
+    events_of,
+    incidents_of,
+    read_history,
+)
+from etcdscope.surfaces.report.period import availability_blocks, incident_table, timestamp
+from etcdscope.surfaces.view.charts import of_incident
+from etcdscope.surfaces.view.story import moments
+
+LATEST: Final = "last"
+# Seconds before and after the incident that the report covers.
+CONTEXT: Final = 120.0
+
+
+@dataclass(frozen=True)
+class Postmortem:
+    incident: Incident
+    cluster: ClusterHistory
+    timeline: tuple[tuple[float, str], ...]
+
+
+async def read_postmortem(
+    archive: Archive, clusters: Sequence[StoredCluster], name: str, now: float
+) -> Postmortem:
+    """``name``: an incident's id, a cause for its latest one, or "last". Errors: SettingsError."""
+    found = [
+        (one, cluster)
+        for cluster in clusters
+        for one in await incidents_of(archive, cluster, (0.0, now))
+        if name in (one.id, one.cause) or (name == LATEST and serious([one]))
+    ]
+    if not found:
+        raise SettingsError(f"the history has no incident {name!r}. Leave it out to list them.")
+    incident, cluster = max(found, key=lambda pair: pair[0].since)
+    end = incident.closed_at or now
+    span = (incident.since - CONTEXT, min(end + CONTEXT, now))
+    history = await read_history(archive, cluster, span, of_incident(incident))
+    verdicts = [event for key in cluster.keys for event in await archive.events(key, *span)]
+    events = await events_of(archive, cluster, incident)
+    timeline = [(one.at, one.say) for one in moments(incident, events, verdicts)]
+    timeline += [
+        (gap.begin, f"The cluster was not observed for {elapsed(gap.end - gap.begin)}.")
+        for gap in history.availability.periods
+        if gap.state is ServiceState.NOT_OBSERVED and incident.since <= gap.begin < end
+    ]
+    worst = next(one for one in history.incidents if one.id == incident.id)
+    return Postmortem(worst, history, tuple(sorted(timeline, key=lambda entry: entry[0])))
+
+
+def postmortem_report(postmortem: Postmortem, zone: tzinfo) -> Iterator[Block]:
+    incident, cluster = postmortem.incident, postmortem.cluster
+    yield HeadingBlock(1, f"Incident report: {incident.cause} in cluster {cluster.name}")
+    yield f"{incident.summary}."
+    yield ListBlock([Step(fact) for fact in _facts(incident, zone)])
+    yield HeadingBlock(2, "Impact")
+    yield f"{incident.impact} The figures include {elapsed(CONTEXT)} before and after.".strip()
+    yield from availability_blocks(cluster.availability, zone)
+    yield HeadingBlock(2, "Timeline")
+    rows = [
+        (timestamp(at, zone), duration(max(at - incident.since, 0.0)), text)
+        for at, text in postmortem.timeline
+    ]
+    yield TableBlock(("Time", "After", "Event"), rows)
+    yield HeadingBlock(2, "Evidence")
+    yield ListBlock([Step(text) for text in _evidence(incident)])
+    marked = (incident.since, incident.closed_at or cluster.span[1])
+    yield from (ChartBlock(chart, cluster.span, marked) for chart in cluster.charts)
+    if others := [one for one in cluster.incidents if one.id != incident.id]:
+        yield HeadingBlock(2, "Other incidents and planned work at that time")
+        yield from incident_table(cluster, others, zone)
+    if incident.runbook:
+        yield HeadingBlock(2, "Steps recommended at that time")
+        yield ListBlock(incident.runbook, numbered=True)
+
+
+def _facts(incident: Incident, zone: tzinfo) -> Iterator[str]:
+    subject = about(incident.subject, incident.names)
+    yield f"Cause: {incident.cause} on {subject} ({certainty(incident.confidence)})"
+    yield f"Highest severity: {incident.severity}"
+    yield f"First symptom: {timestamp(incident.since, zone)} ({zone})"
+    yield f"Reported after: {duration(max(incident.opened_at - incident.since, 0.0))}"
+    if incident.closed_at is None:
+        yield "End: none recorded"
+    else:
+        lasted = elapsed(incident.closed_at - incident.since)
+        yield f"End: {timestamp(incident.closed_at, zone)}, after {lasted}"
+    yield f"Id: {incident.id}"
+
+
+def _evidence(incident: Incident) -> Iterator[str]:
+    for one in incident.evidence:
+        yield f"{'' if one.for_ else 'Against: '}{measured(one, incident.names)}"
+    yield from (f"Ruled out {one.cause}: {one.by}" for one in incident.ruled_out)
+    yield from (f"Not ruled out: {one.cause}, {one.why}" for one in incident.alternatives)
