@@ -44,6 +44,7 @@ for _order, (_function, _group, _help) in enumerate(
         ("rules:rules", WATCHING, "Prints alerting rules for Prometheus, or audits yours."),
         ("grafana:dashboard", WATCHING, "Prints dashboards for Grafana."),
         ("registry:registry", LEARNING, "Shows what fills the database, live or in a snapshot."),
+        ("reporting:report", LEARNING, "Writes a post-mortem or an availability report."),
         ("reading:logs", LEARNING, "Summarizes log files: elections, slow disks and requests."),
         (
             "learning:explain",
