@@ -134,10 +134,11 @@ class LabCluster:
             "client", (), self._lasting, common_name=not self.spec.auth
         )
 
-    def renew_certificate(self, name: str) -> None:
+    def renew_certificate(self, name: str, lasts: timedelta | None = None) -> None:
         """Replace the member's certificate and key in their files."""
         assert self._authority
-        self._authority.issue(name, (self.member(name).address, "127.0.0.1"), self._lasting)
+        addresses = (self.member(name).address, "127.0.0.1")
+        self._authority.issue(name, addresses, lasts or self._lasting)
 
     @property
     def _lasting(self) -> timedelta:

@@ -5,6 +5,7 @@ deletes its keys and revokes its leases.
 """
 
 import asyncio
+import contextlib
 import json
 import sys
 from asyncio.subprocess import Process
@@ -19,6 +20,7 @@ from etcdscope_lab.spec import KIB, LabError
 
 PREFIX: Final = "/lab/clients/"
 START_S: Final = 60.0
+REWATCH_S: Final = 1.0
 # More do not fit into a request of 1.5 MiB.
 MOST_OPERATIONS: Final = 5_000
 
@@ -135,7 +137,23 @@ async def _revoke_all(on: Injection) -> None:
     await end(await _start(on, "revoke"))
 
 
+@fault("gateway-watches", target="all")
+async def gateway_watches(on: Injection) -> None:
+    """Hold a watch on each target through the JSON gateway; it delays a graceful shutdown."""
+    for member in on.targets:
+        on.background(_hold_watch(on, member.client_url))
+    await asyncio.sleep(REWATCH_S)
+
+
+async def _hold_watch(on: Injection, url: str) -> None:
+    while True:
+        with contextlib.suppress(LabError):
+            await on.lab.gateway.call(url, "watch", create_request={"key": encoded(b"/lab/quiet")})
+        await asyncio.sleep(REWATCH_S)
+
+
 KINDS = (
+    gateway_watches,
     requests_too_large,
     requests_wrong,
     transactions_huge,

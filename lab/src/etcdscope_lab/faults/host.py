@@ -171,6 +171,33 @@ async def disk_full(on: Injection) -> None:
         await _write_until_exit(on)
 
 
+@fault(
+    "disk-filling",
+    target="follower",
+    needs="namespaces",
+    bytes=4_096 * MIB,
+    left=2_400 * MIB,
+    bytes_per_s=9 * MIB,
+)
+async def disk_filling(on: Injection) -> None:
+    """Like disk-full, then use up the `left` bytes at bytes_per_s. The disk is held in memory."""
+    for member in on.targets:
+        await _move_to_small_disk(on, member)
+    await on.lab.ready()
+    for member in on.targets:
+        filler = member.data_dir / "filler"
+        await asyncio.to_thread(_fill, filler, int(on.number("left")))
+        on.background(_grow(filler, int(on.number("bytes_per_s"))))
+    on.begins()
+
+
+async def _grow(filler: Path, bytes_per_s: int) -> None:
+    with filler.open("ab") as file, contextlib.suppress(OSError):  # until the disk is full
+        while True:
+            os.posix_fallocate(file.fileno(), file.seek(0, os.SEEK_END), bytes_per_s)
+            await asyncio.sleep(1.0)
+
+
 async def _write_until_exit(on: Injection) -> None:
     """Fill the present WAL segment and the next, which etcd has preallocated (64 MiB each)."""
     for key in range(SEGMENTS_BYTES // VALUE_BYTES):
@@ -246,4 +273,4 @@ async def disk_neighbour(on: Injection) -> None:
     on.begins()
 
 
-KINDS = (descriptors, memory_limit, disk_full, disk_neighbour)
+KINDS = (descriptors, memory_limit, disk_full, disk_filling, disk_neighbour)

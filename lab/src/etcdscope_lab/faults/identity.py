@@ -58,6 +58,19 @@ async def other_authority(on: Injection) -> None:
         await _restart_with(member, replace(flags, certificates=own))
 
 
+@fault("short-certificate", target="follower", hours=20.0)
+async def short_certificate(on: Injection) -> None:
+    """Replace each target's certificate by one that expires soon; needs a lab with TLS.
+
+    etcd reads the files at each handshake, so it needs no restart.
+    """
+    if on.lab.certificates is None:
+        raise LabError("short-certificate: this lab has no TLS: start it with --tls")
+    for member in on.targets:
+        on.undo.callback(on.lab.renew_certificate, member.name)
+        on.lab.renew_certificate(member.name, timedelta(hours=on.number("hours")))
+
+
 @fault("clone", target="follower", needs="namespaces")
 async def clone(on: Injection) -> None:
     """Start a second member with a copy of the target's data, at another address."""
@@ -112,4 +125,4 @@ async def _replace(on: Injection, member: LabMember) -> None:
     await on.lab.add_member()
 
 
-KINDS = (removed_running, peer_name, other_authority, clone)
+KINDS = (removed_running, peer_name, other_authority, short_certificate, clone)

@@ -5,9 +5,11 @@ those that it sends, in INPUT those that it receives.
 """
 
 import asyncio
+import contextlib
 from collections.abc import Iterable
 from typing import Final
 
+from etcdscope_lab.gateway import encoded
 from etcdscope_lab.injection import Injection, fault
 from etcdscope_lab.member import LabMember
 from etcdscope_lab.network import CLIENT_PORT, METRICS_PORT, PEER_PORT, Rule
@@ -150,6 +152,31 @@ async def loss(on: Injection) -> None:
     )
 
 
+@fault("peer-reject", target="follower", needs="namespaces")
+async def peer_reject(on: Injection) -> None:
+    """Reset all connections to the target's peer port; it can still connect to the others."""
+    port = ("-p", "tcp", "--dport", str(PEER_PORT))
+    reject = ("INPUT", *port, "-j", "REJECT", "--reject-with", "tcp-reset")
+    await _block(on, [(member, reject) for member in on.targets])
+
+
+@fault("mtu", target="follower", needs="namespaces", bytes=1_200)
+async def mtu(on: Injection) -> None:
+    """Drop peer packets of more than `bytes` bytes, like a tunnel with too small an MTU."""
+    large = ("-m", "length", "--length", f"{int(on.number('bytes')) + 1}:65535", "-j", "DROP")
+    rules: list[tuple[LabMember, Rule]] = [
+        (here, ("INPUT", "-s", there.address, *large))
+        for member in on.targets
+        for other in on.others
+        for here, there in ((member, other), (other, member))
+    ]
+    await _block(on, rules)
+    # Small writes fit into a packet: nothing shows until the first large one.
+    value = encoded(bytes(2 * int(on.number("bytes"))))
+    with contextlib.suppress(LabError):
+        await on.lab.call("kv/put", key=encoded(b"/lab/mtu"), value=value)
+
+
 @fault("client-cut", target="leader", needs="namespaces", how="drop")
 async def client_cut(on: Injection) -> None:
     """Block the client port of the target; the other members still reach it.
@@ -181,4 +208,15 @@ def _pair(on: Injection) -> tuple[LabMember, LabMember]:
     return on.targets[0], on.targets[1]
 
 
-KINDS = (isolate, partition, forced_alone, cut_pair, one_way, loss, client_cut, host_cut)
+KINDS = (
+    isolate,
+    partition,
+    forced_alone,
+    cut_pair,
+    one_way,
+    loss,
+    peer_reject,
+    mtu,
+    client_cut,
+    host_cut,
+)
