@@ -36,7 +36,8 @@ from bench.faults.facts import Trial, to_json
 from bench.faults.peer import PeerBroken, Programs
 from bench.faults.plan import Wanted, jobs, known
 from bench.faults.precision import Precision, calm, load, measured, save, worse
-from bench.faults.report import page, results, scored
+from bench.faults.report import OURS, page, results, scored
+from bench.faults.score import broken_promise
 from bench.faults.specs import SERIES, VARIANTS
 from bench.faults.table import FAULTS
 from bench.faults.trial import ALONE, WITH_PEER, Company
@@ -64,6 +65,7 @@ def arguments(words: Sequence[str] | None = None) -> argparse.Namespace:
     add("--etcd", default=SERIES, metavar="SERIES", help="of the clusters, as 3.7")
     add("--seed", type=int, help="draws members, moments, load and clusters; 0: as written")
     add("--variant", nargs="+", default=[], choices=VARIANTS, help="of every cluster")
+    add("--remote", action="store_true", help="hide the members' processes and logs")
     add("--record", action="store_true", help="record each trial; check that a replay agrees")
     add("--budget", type=float, metavar="SECONDS", help="begin no trial that would end later")
     add("--out", type=Path, default=Path("build/bench-faults"), help="folder of the results")
@@ -148,7 +150,7 @@ async def campaign(asked: argparse.Namespace, book: Book) -> bool:
     if recordings:
         recordings.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="etcdscope-bench-") as folder:
-        company = Company(Path(folder), peer, recordings=recordings)
+        company = Company(Path(folder), peer, recordings=recordings, remote=asked.remote)
         only, skip = tuple(asked.only), tuple(asked.skip)
         seed = seed_of(asked.seed, book)
         wanted = Wanted(only, skip, asked.repeats, asked.soak, seed, tuple(asked.variant))
@@ -167,6 +169,17 @@ async def campaign(asked: argparse.Namespace, book: Book) -> bool:
 
 def precision(trials: Sequence[Trial]) -> dict[str, Precision]:
     return measured(results(FAULTS, trials), trials)
+
+
+def broken_promises(trials: Sequence[Trial]) -> list[str]:
+    """Return the rows that keep their promise in fewer than four of five trials."""
+    found = []
+    for row in FAULTS:
+        outcomes = [broken_promise(row, one, OURS) for one in trials if one.id == row.id]
+        broken = [why for why in outcomes if why]
+        if 5 * len(broken) > len(outcomes):
+            found.append(f"{row.id}, {len(broken)} of {len(outcomes)} trials: {broken[0]}")
+    return found
 
 
 def main() -> int:
@@ -209,6 +222,7 @@ def conclude(asked: argparse.Namespace, book: Book, *, whole: bool) -> int:
         if not whole:
             print(f"Not all was run: the same command goes on from {asked.out}.")
     got_worse = [] if asked.accept else worse(precision(book.trials), load())
+    got_worse += broken_promises(book.valid)
     for sentence in got_worse:
         print(f"Worse than committed: {sentence}")
     if asked.accept:

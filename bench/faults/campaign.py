@@ -9,7 +9,7 @@ from bench.faults.facts import Trial
 from bench.faults.plan import Job
 from bench.faults.report import OURS
 from bench.faults.rows import Row
-from bench.faults.score import Score, false_incidents, score
+from bench.faults.score import Score, broken_promise, false_incidents, score
 from bench.faults.specs import SERIES, cluster
 from bench.faults.table import FAULTS
 from etcdscope_lab.cluster import Lab
@@ -92,6 +92,9 @@ def brief(trial: Trial) -> str:
         return f"{trial.id}: no result: {trial.error}"
     row = next((row for row in FAULTS if row.id == trial.id), None)
     parts = [_brief(row, trial, name) for name in trial.observers]
+    if row and row.promise and OURS in trial.observers:
+        why = broken_promise(row, trial, OURS)
+        parts.append(f"PROMISE BROKEN: {why}" if why else "promise kept")
     if trial.replay is not None:
         parts.append("replay agrees" if trial.replay else "REPLAY DIFFERS")
     return f"{trial.id}: {'; '.join(parts)}"

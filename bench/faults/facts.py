@@ -23,6 +23,7 @@ class Notice:
     severity: str
     about: tuple[str, ...] = ()
     says: str = ""
+    steps: str = ""
 
     @property
     def pages(self) -> bool:

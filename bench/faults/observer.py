@@ -1,14 +1,16 @@
 """Who looks on: the protocol, what it costs, and etcdscope itself."""
 
+import json
 import time
 from collections.abc import AsyncIterator, Iterable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Protocol
 
-from bench.books import cpu_seconds, resident_mb
+from bench.books import WITHOUT_PROC, cpu_seconds, resident_mb
 from bench.faults.facts import Cost, Notice, Seen, Sighting
+from bench.faults.node_exporter import exporting
 from bench.watcher import Line, Watcher, watching
 from etcdscope import __version__
 from etcdscope_lab.cluster import Lab
@@ -84,17 +86,31 @@ class Etcdscope:
 
 @asynccontextmanager
 async def etcdscope_beside(
-    lab: Lab, recording: Path | None = None, data_dir: Path | None = None
+    lab: Lab,
+    recording: Path | None = None,
+    data_dir: Path | None = None,
+    *,
+    remote: bool = False,
+    disks: bool = False,
 ) -> AsyncIterator[Etcdscope]:
-    """Run it for the length of the block, from its first verdict on."""
+    """Run it for the length of the block, from its first verdict on.
+
+    ``remote``: as on another host. With ``disks``, a node_exporter then shows the file systems.
+    """
     flags = ["--data-dir", str(data_dir)] if data_dir else []
     if files := lab.certificates:
         flags += ["--cacert", str(files.ca), "--cert", str(files.cert), "--key", str(files.key)]
     if recording:
         flags += ["--record", str(recording)]
-    for member in lab.members:
+    for member in () if remote else lab.members:
         flags += ["--log", f"{member.name}={member.log_path}"]
-    async with watching("--endpoints", ",".join(lab.endpoints), *flags) as watcher:
+    flags += ["--endpoints", ",".join(lab.endpoints)]
+    async with AsyncExitStack() as stack:
+        if remote and disks:
+            url = await stack.enter_async_context(exporting(lab))
+            flags += [f"--node-exporter={m.name}={url}#{m.data_dir}" for m in lab.members]
+        inside = WITHOUT_PROC if remote else ()
+        watcher = await stack.enter_async_context(watching(*flags, inside=inside))
         first = {"verdict", "opened"}
         await watcher.until(lambda: any(line.event in first for line in watcher.lines), VERDICT_S)
         yield Etcdscope(watcher)
@@ -110,6 +126,7 @@ def notice(line: Line) -> Notice:
         severity=body["severity"],
         about=tuple(_about(body["subject"])),
         says=body["summary"],
+        steps=json.dumps(body.get("runbook", ())),
     )
 
 

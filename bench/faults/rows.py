@@ -75,13 +75,24 @@ class Start(Enum):
 
 
 @dataclass(frozen=True, slots=True)
+class Promise:
+    """What a trial must show: one incident for each harm, which keeps a right cause once named.
+
+    ``within``: seconds until the cause is named. ``mentions``: text in a summary or a step.
+    """
+
+    within: float = float("inf")
+    mentions: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class Row:
     """A fault, or two at once; ``window`` is for how many seconds it lasts.
 
     Rows of one ``pair`` look alike: telling them apart is a feat of its own. ``spec`` is a name in
     ``specs.SPECS``. ``whole``: it lasts all its window, although it was named. ``rhythm``: it
     comes and goes, for so many seconds each, during all its window. ``after``: planned work that
-    ends a moment before the harm.
+    ends a moment before the harm. ``gap``: seconds between two harms.
     """
 
     id: str
@@ -94,6 +105,8 @@ class Row:
     whole: bool = False
     rhythm: tuple[float, float] | None = None
     after: Doing | None = None
+    gap: float = 0.0
+    promise: Promise | None = None
 
     @property
     def double(self) -> bool:
@@ -111,9 +124,12 @@ def row(
     whole: bool = False,
     rhythm: tuple[float, float] | None = None,
     after: Doing | None = None,
+    gap: float = 0.0,
+    promise: Promise | None = None,
 ) -> Row:
     """Return a row; so that one fault is one line of the table."""
-    return Row(id, haste, harms, window, spec, pair, start, whole or bool(rhythm), rhythm, after)
+    whole = whole or bool(rhythm)
+    return Row(id, haste, harms, window, spec, pair, start, whole, rhythm, after, gap, promise)
 
 
 def harm(fault: str, target: str, truth: Truth, **options: Any) -> Harm:  # noqa: ANN401

@@ -68,6 +68,25 @@ def score(row: Row, trial: Trial, observer: str) -> Score:
     )
 
 
+def broken_promise(row: Row, trial: Trial, observer: str) -> str:
+    """Return how the trial differs from the row's promise; empty if it does not."""
+    if row.promise is None:
+        return ""
+    result = score(row, trial, observer)
+    pages = [n for n in _ours(trial.observers[observer].notices, trial) if n.pages]
+    if result.pages != len(row.harms):
+        return f"{result.pages} incidents"
+    if result.named_s is None or result.named_s > row.promise.within:
+        return "not named in time"
+    for harm in row.harms:
+        first = next(n for n in pages if n.name in harm.truth.names)
+        later = {n.name for n in pages if n.key == first.key and n.at > first.at}
+        if others := later - harm.truth.names:
+            return f"{first.name} was replaced by {', '.join(sorted(others))}"
+    mentioned = any(row.promise.mentions in n.says + n.steps for n in pages)
+    return "" if mentioned else f"no mention of {row.promise.mentions!r}"
+
+
 def first_pages(notices: Sequence[Notice]) -> list[Notice]:
     """Return the first page of each incident."""
     first: dict[str, Notice] = {}

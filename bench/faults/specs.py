@@ -17,6 +17,9 @@ SPECS: Final = {
     "only-three": LabSpec(version=SERIES, load=LOAD, extra_flags=FLAGS),
     "three-3.4": LabSpec(version="3.4", load=LOAD, extra_flags=FLAGS),
     "five": LabSpec(version=SERIES, members=5, load=LOAD, extra_flags=FLAGS),
+    "no-grpc-watches": LabSpec(
+        version=SERIES, load=replace(LOAD, watches=0, leases=0), extra_flags=FLAGS
+    ),
     "idle": LabSpec(version=SERIES, load=None, extra_flags=FLAGS),
     "one": LabSpec(version=SERIES, members=1, load=LOAD, extra_flags=FLAGS),
     "two": LabSpec(version=SERIES, members=2, load=LOAD, extra_flags=FLAGS),

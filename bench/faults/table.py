@@ -6,7 +6,18 @@ against it.
 
 from typing import Final
 
-from bench.faults.rows import NEWEST, SPARE, TWO_FOLLOWERS, Harm, Haste, Row, Start, harm, row
+from bench.faults.rows import (
+    NEWEST,
+    SPARE,
+    TWO_FOLLOWERS,
+    Harm,
+    Haste,
+    Promise,
+    Row,
+    Start,
+    harm,
+    row,
+)
 from bench.faults.truths import (
     ALL_HUNG,
     APART,
@@ -45,6 +56,7 @@ from bench.faults.truths import (
     NO_ROOM,
     ONLY_ONE,
     OVERSIZED,
+    PEER_PORT,
     QUORUM,
     QUOTA,
     QUOTA_NEAR,
@@ -93,7 +105,7 @@ FAULTS: Final[tuple[Row, ...]] = (
     row("leader-restart-loop", SOFT, harm("restart-loop", "leader", RESTARTING), window=60),
     row("leader-flapping", SOFT, harm("flap", "", FLAPPING), window=60),
     row("leader-freezes-repeatedly", SOFT, harm("flap", "", FLAPPING, stop_s=2.5, run_s=7.5),
-        whole=True),
+        whole=True, promise=Promise(mentions="Leadership keeps changing")),
     row("exits-without-its-data", SOFT, harm("crash-loop", "follower", EMPTY), window=90),
     row("exits-at-a-flag", SOFT, harm("crash-loop", "follower", EXITING, why="flag"), window=90),
     # the observers start, or start again, when it is too late
@@ -137,7 +149,16 @@ FAULTS: Final[tuple[Row, ...]] = (
     row("follower-loss-15", SOFT, harm("loss", "follower", LOSSY, p=0.15)),
     row("follower-loss-out", SOFT, harm("loss", "follower", LOSSY, p=0.3, direction="out")),
     row("follower-loss-in", SOFT, harm("loss", "follower", LOSSY, p=0.3, direction="in")),
-    row("follower-loss-25", SOFT, harm("loss", "follower", LOSSY, p=0.25), whole=True),
+    row("follower-loss-25", SOFT, harm("loss", "follower", LOSSY, p=0.25), whole=True,
+        window=120, promise=Promise()),
+    row("leader-loss-25", SOFT, harm("loss", "leader", LOSSY, p=0.25), whole=True,
+        window=120, promise=Promise()),
+    row("peer-port-rejected", SOFT, harm("peer-reject", "follower", PEER_PORT), whole=True,
+        promise=Promise()),
+    row("large-packets-vanish", SOFT, harm("mtu", "follower", LOSSY), whole=True, window=90,
+        promise=Promise(mentions="MTU")),
+    row("leader-isolated-for-long", HARD, harm("isolate", "leader", ISOLATED), whole=True,
+        window=150, promise=Promise()),
     row("follower-far", SOFT, harm("latency", "follower", SLOW_LINK), pair="link"),
     row("leader-far", SOFT, harm("latency", "leader", SLOW_LINK, delay_s=0.075), pair="link"),
     row("follower-line-thin", SOFT, harm("bandwidth", "follower", FULL_LINE, bytes_per_s=150_000),
@@ -194,6 +215,8 @@ FAULTS: Final[tuple[Row, ...]] = (
     row("db-fragmented", SOFT, harm("fragment", "", FRAGMENTED), spec="small-quota", pair="space"),
     row("certificate-of-a-stranger", SOFT, harm("other-authority", "follower", STRANGER),
         spec="tls", pair="gone"),
+    row("certificate-replaced", PATIENT, harm("short-certificate", "follower", CERTIFICATES),
+        spec="tls", window=75, promise=Promise(within=60)),
     # so from the start
     row("certificates-end", SOFT, harm("", "", CERTIFICATES), spec="certificates-end"),
     row("two-voters", SOFT, harm("", "", TWO_VOTERS), spec="two"),
@@ -317,6 +340,8 @@ FAULTS: Final[tuple[Row, ...]] = (
         harm("kill", "follower", DOWN), spec="five", window=90),
     row("unseen-and-kill", SOFT, harm("client-cut", "follower", UNREACHABLE),
         harm("kill", SPARE, DOWN), spec="five"),
+    row("disk-fills-and-link-cut", PATIENT, harm("disk-filling", "m3", NO_ROOM),
+        harm("cut-pair", "m2,m3", LINK), gap=40, window=40, whole=True, promise=Promise()),
     row("quota-and-kill", HARD, harm("quota", "", QUOTA), harm("kill", "follower", DOWN),
         spec="small-quota"),
 )  # fmt: skip

@@ -56,13 +56,15 @@ ALONE: Final = Schedule()
 class Company:
     """Who looks on besides etcdscope: the peer, each tempo with a data directory in ``folder``.
 
-    ``recordings``: where `watch --record` writes.
+    ``recordings``: where `watch --record` writes. ``remote``: etcdscope sees neither the members'
+    processes nor their logs.
     """
 
     folder: Path
     peer: Programs | None = None
     tempos: tuple[Tempo, ...] = (FAST, STOCK)
     recordings: Path | None = None
+    remote: bool = False
 
 
 @dataclass
@@ -85,7 +87,12 @@ class Stand:
 
 @asynccontextmanager
 async def beside(
-    lab: Lab, company: Company, *, data_dir: Path | None = None, well: bool = True
+    lab: Lab,
+    company: Company,
+    *,
+    data_dir: Path | None = None,
+    well: bool = True,
+    disks: bool = False,
 ) -> AsyncIterator[Stand]:
     """Put observers beside a lab, which is `well` unless the row says otherwise.
 
@@ -97,9 +104,8 @@ async def beside(
         recording = company.recordings
         if recording:
             recording /= f"{lab.lab_id}-{time.time_ns()}.recording"
-        observers: list[Observer] = [
-            await stack.enter_async_context(etcdscope_beside(lab, recording, data_dir))
-        ]
+        ours = etcdscope_beside(lab, recording, data_dir, remote=company.remote, disks=disks)
+        observers: list[Observer] = [await stack.enter_async_context(ours)]
         if company.peer:
             for tempo in company.tempos:
                 peer = peer_beside(lab, company.peer, tempo, company.folder)
@@ -126,7 +132,8 @@ async def take_fault(
     if row.start is not Start.WELL:
         return await _take_late(row, number, lab, company, pace)
     started = time.time()
-    async with beside(lab, company) as stand:
+    disks = any(harm.fault in {"disk-full", "disk-filling"} for harm in row.harms)
+    async with beside(lab, company, disks=disks) as stand:
         if any(harm.fault for harm in row.harms):
             await warm_up(stand, pace, drawn)
             if row.after:
@@ -178,6 +185,8 @@ async def take_before(
 async def _hurt(row: Row, trial: Trial, lab: Lab, drawn: Draw | None = None) -> Trial:
     trial = replace(trial, identities=_identities(lab))
     for harm in row.harms:
+        if trial.began:
+            await asyncio.sleep(row.gap)
         hit = frozenset[str]().union(*trial.hit)
         fault = await _inject(lab, harm, hit, drawn.follower if drawn else 0)
         trial = replace(

@@ -79,6 +79,7 @@ LINK: Final = Truth(
     ("etcdMemberCommunicationSlow", "etcdMembersDown", "etcdNoLeader"),
     MISSED,
 )
+PEER_PORT: Final = replace(LINK, causes=(*LINK.causes, "advertised-url-unreachable"))
 LOSSY: Final = Truth(("link-lossy",), ("etcdMemberCommunicationSlow",), MISSED)
 WAL: Final = Truth(
     ("wal-fsync-slow",),

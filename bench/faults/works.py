@@ -50,6 +50,13 @@ async def rolling_restart(lab: Lab) -> None:
         await asyncio.sleep(LOOK_S)
 
 
+async def restart_with_gateway_watches(lab: Lab) -> None:
+    """Restart every member while clients watch through the JSON gateway, as Patroni does."""
+    await lab.fault("gateway-watches")
+    await rolling_restart(lab)
+    await lab.heal()
+
+
 async def restart_newest(lab: Lab) -> None:
     """Restart one member, and wait until it has answered for a few seconds."""
     await lab.restart_member(lab.members[-1].name)
@@ -249,6 +256,7 @@ LARGE: Final = 400
 
 WORKS: Final = (
     Work("rolling-restart", rolling_restart, 60),
+    Work("restart-with-gateway-watches", restart_with_gateway_watches, 60, "no-grpc-watches"),
     Work("slow-shutdown", slow_shutdown, 15),
     Work("upgrade-3.4-to-3.5", upgrade, 65, "three-3.4"),
     Work("defragmentation", defragment, 15),

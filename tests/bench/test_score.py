@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 import pytest
 from bench.faults.facts import Notice, Seen, Sighting, Trial
-from bench.faults.rows import About, Haste, Row, Truth, harm, row
-from bench.faults.score import all_named, false_incidents, left_over, score
+from bench.faults.rows import About, Haste, Promise, Row, Truth, harm, row
+from bench.faults.score import all_named, broken_promise, false_incidents, left_over, score
 
 DOWN = Truth(("member-down",), ("etcdMembersDown",), frozenset({"leader-changed"}))
 SLOW = Truth(("wal-fsync-slow",), ("etcdHighFsyncDurations",))
@@ -201,3 +201,23 @@ def test_every_page_is_false_where_nothing_is_wrong() -> None:
 
     assert false_incidents(trial(reported), "one") == ("etcdNoLeader", "member-down")
     assert left_over(trial(reported), "one") == ("quota-near",)
+
+
+NAMED = Notice(101, "opened", "k1", "member-down", "warning", ("m1",), steps="Start it.")
+
+
+@pytest.mark.parametrize(
+    ("notices", "why"),
+    [
+        ([NAMED], ""),
+        ([], "0 incidents"),
+        ([NAMED, page(160, "link-one-way", key="k2")], "2 incidents"),
+        ([NAMED, page(110, "apply-lag")], "member-down was replaced by apply-lag"),
+        ([page(120, "member-down", "m1")], "not named in time"),
+        ([page(101, "member-down", "m1")], "no mention of 'Start'"),
+    ],
+)
+def test_a_promise_is_one_incident_that_keeps_its_cause(notices, why):
+    promised = row("x", Haste.HARD, *KILLED.harms, promise=Promise(within=10, mentions="Start"))
+
+    assert broken_promise(promised, trial(notices), "one") == why
