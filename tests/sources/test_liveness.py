@@ -164,3 +164,18 @@ async def test_a_look_that_is_given_up_keeps_the_conversation() -> None:
 
 def test_its_patience_covers_all_its_waits() -> None:
     assert LivenessSource.schedule.timeout > 5.0 + 2.0 + LONG_PAUSE_SECONDS
+
+
+async def test_goaway_from_a_proxy_that_accepts_a_new_connection_is_no_shutdown() -> None:
+    world = World(FakeStay(Disconnect(True, "open", "open")), FakeStay())
+
+    reading = await world.source.read(ENDPOINT, 100.0)
+
+    assert reading.failure is None
+    assert [o.value for o in reading.observations] == ["present"]
+
+
+async def test_goaway_is_a_shutdown_if_reconnecting_fails() -> None:
+    world = World(FakeStay(Disconnect(True, "open", "open")), EtcdError(Failure.CLOSED, "closed"))
+
+    assert value(await world.source.read(ENDPOINT, 100.0), s.DISCONNECT) == 1.0

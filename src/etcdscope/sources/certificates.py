@@ -29,9 +29,9 @@ class CertificatesSource:
     Errors:  none leave; UNSUPPORTED if no port uses TLS.
     """
 
-    # A new certificate is seen within minutes; a handshake costs a member a millisecond.
+    # A new certificate is seen within a minute; a handshake costs a member a millisecond.
     name = SourceName.CERTIFICATE
-    schedule = Schedule(interval=300.0, timeout=4.0, fast_interval=5.0)
+    schedule = Schedule(interval=45.0, timeout=4.0, fast_interval=5.0)
 
     def __init__(
         self,

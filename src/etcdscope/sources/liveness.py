@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Protocol
 
 from etcdscope.etcd.endpoint import Endpoint, parse_endpoint
@@ -93,6 +94,11 @@ class LivenessSource:
             return poll.failed(error)
         self._connections.pop(endpoint).close()
         self._pauses[endpoint] = PAUSE_SECONDS
+        # GOAWAY ends only a connection (RFC 9113, 6.8): proxies send it to idle ones.
+        if left.goaway and left.client_port != "refused":
+            with suppress(EtcdError):
+                await self._connected(endpoint)
+                return poll.result([Observation(LIVENESS, "present")])
         how = "shut down gracefully" if left.orderly else "closed the connection"
         return poll.failure(Failure.CLOSED, f"{endpoint} {how}.", parse(left))
 
