@@ -41,6 +41,7 @@ class PresentedCertificate(Struct, frozen=True):
     serial: str = ""
     authority: str = ""
     self_signed: bool = False
+    der: bytes = b""
 
 
 async def presented_certificate(host: str, port: int, security: Security) -> PresentedCertificate:
@@ -116,7 +117,7 @@ def _in_the_clear(transcript: bytes) -> bytes | None:
 def read_certificate(certificate: bytes) -> PresentedCertificate:
     """Parse a certificate in DER, or the first one of a PEM file. Errors: ValueError."""
     from cryptography import x509  # noqa: PLC0415  # takes 0.03 s; not needed without TLS
-    from cryptography.hazmat.primitives import hashes  # noqa: PLC0415
+    from cryptography.hazmat.primitives import hashes, serialization  # noqa: PLC0415
 
     load = x509.load_pem_x509_certificate if b"-----BEGIN" in certificate else None
     try:
@@ -131,6 +132,7 @@ def read_certificate(certificate: bytes) -> PresentedCertificate:
             serial=f"{it.serial_number:x}",
             authority=_authority(it),
             self_signed=it.issuer == it.subject,
+            der=it.public_bytes(serialization.Encoding.DER),
         )
     except (x509.InvalidVersion, TypeError) as error:  # TypeError: a name of an impossible type
         raise ValueError(str(error)) from None

@@ -61,6 +61,18 @@ def keyspace(
         )
 
 
+def stored_key(file: BoltFile, entry: LeafEntry) -> Stored:
+    """Parse an entry of the bucket ``key``. Errors: GarbledError."""
+    if entry.end <= len(entry.data):
+        return mvcc.stored(entry.data, entry.begin, entry.end)
+    begin, size = entry.offset + entry.begin, entry.end - entry.begin
+
+    def rest(at: int) -> bytes:
+        return file.read(begin + at, min(size - at, _TAIL))
+
+    return mvcc.stored(file.read(begin, min(size, _HEAD)), 0, size, rest)
+
+
 def _notes(file: BoltFile, intact: bool | None) -> tuple[str, ...]:
     notes = []
     if intact is False:
@@ -94,7 +106,7 @@ class _Reading:
         for entry in self.file.bucket(b"key"):
             try:
                 revision, tombstone = mvcc.revision(entry.key)
-                key = self._stored(entry)
+                key = stored_key(self.file, entry)
             except GarbledError as error:
                 self.file.note(f"an entry at byte {entry.offset + entry.begin} is {error}")
                 continue
@@ -118,16 +130,6 @@ class _Reading:
         self._batch.clear()
         if self._progress:
             self._progress(self._read, self.file.bytes)
-
-    def _stored(self, entry: LeafEntry) -> Stored:
-        if entry.end <= len(entry.data):
-            return mvcc.stored(entry.data, entry.begin, entry.end)
-        begin, size = entry.offset + entry.begin, entry.end - entry.begin
-
-        def rest(at: int) -> bytes:
-            return self.file.read(begin + at, min(size - at, _TAIL))
-
-        return mvcc.stored(self.file.read(begin, min(size, _HEAD)), 0, size, rest)
 
     def compacted(self) -> int:
         """Return the revision of the last compaction, 0 if there was none."""

@@ -1,10 +1,14 @@
 """A cluster's state and history for the surfaces, without access to the engine."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from etcdscope.diagnose.step import State
 from etcdscope.store.reader import HistoryReader
+
+if TYPE_CHECKING:
+    from etcdscope.audit.report import AuditReport
 
 # (member, lines of its log) → number of accepted lines, None if the log cannot be accepted.
 Take = Callable[[str, bytes], int | None]
@@ -27,3 +31,4 @@ class ClusterHandle:
     stored_as: Callable[[], tuple[str, ...]] = tuple
     trouble: Callable[[], str] = str
     take: Take | None = None
+    audit: "Callable[[], Awaitable[AuditReport]] | None" = None

@@ -49,7 +49,7 @@ export function View({ params, query }) {
     <${Incidents} incidents=${incidents} above=${worst} cluster=${key} at=${at} blind=${cluster.blind_spots} />
     <section class="raft" aria-label="Raft now">
       <div class="raft-ring"><${Ring} cluster=${cluster} at=${at} /></div>
-      <div class="raft-rows"><${Members} cluster=${cluster} at=${at} /><${Promises} promises=${cluster.promises} /></div>
+      <div class="raft-rows"><${Members} cluster=${cluster} at=${at} /><${Promises} promises=${cluster.promises} cluster=${key} /></div>
     </section>
     <section class="when" aria-labelledby="h-roles"><h2 id="h-roles">Roles</h2>
       <${Lanes} cluster=${key} members=${useMembers(cluster)} data=${lanes} from=${shown.from} to=${shown.to} at=${at} />

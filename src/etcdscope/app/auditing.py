@@ -1,0 +1,160 @@
+"""`audit`: of a cluster that is observed once, of one that the agent monitors, or of a file."""
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Callable, Sequence
+from contextlib import AsyncExitStack
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
+from etcdscope.app.checking import check
+from etcdscope.app.settings import Settings
+from etcdscope.audit.authorities import bundle_of
+from etcdscope.audit.encryption import Progress, count_file, count_live, secret_checks
+from etcdscope.audit.member import MemberAuditor
+from etcdscope.audit.policy import AuditPolicy
+from etcdscope.audit.probes import PortProber
+from etcdscope.audit.report import AuditReport, SecretCount, check_of, report_of, unknown
+from etcdscope.audit.targets import targets_of, with_local_pids
+from etcdscope.clock import SystemClock
+from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.security import certificate_expiring
+from etcdscope.diagnose.step import State
+from etcdscope.etcd.errors import EtcdError
+from etcdscope.kubernetes.errors import KubernetesError
+from etcdscope.model.records import replace
+from etcdscope.model.window import Window
+from etcdscope.sources.kubernetes.own_node import authorities_here
+from etcdscope.threads import in_thread
+
+SECRET_CHECKS: Final = frozenset({"secrets-encrypted", "encryption-provider"})
+_TLS_BEFORE: Final = {"1.2": "1.1", "1.3": "1.2"}
+_NOT_KUBERNETES: Final = (
+    "No Kubernetes keys were found, so Secrets were not checked. If the API servers use another"
+    " prefix, name it with --etcd-prefix."
+)
+
+
+def _no_progress(_done: int, _total: int) -> None:
+    pass
+
+
+async def audit(
+    settings: Settings, policy: AuditPolicy, progress: Progress = _no_progress
+) -> AuditReport:
+    """Find the members as `check` does, and audit them."""
+    latest = deque[State](maxlen=1)
+    checked = await check(settings, watched=latest.append)
+    async with AsyncExitStack() as stack:
+        route = await route_to(settings, SystemClock(), stack)
+        report = await _audit(settings, route, latest[0], policy, progress)
+    why = () if report.complete else (checked.verdict.sentence,)
+    return replace(report, notes=(*why, *checked.notices, *report.notes))
+
+
+async def audit_monitored(
+    settings: Settings, state: Callable[[], State], *, reads_keys: bool
+) -> AuditReport:
+    """Audit a cluster of the agent; one that it only knows from Prometheus is not contacted."""
+    policy = AuditPolicy(skip=frozenset() if reads_keys else SECRET_CHECKS)
+    try:
+        if settings.direct:
+            return await audit(settings.direct, policy)
+        async with AsyncExitStack() as stack:
+            route = None if settings.scraped else await route_to(settings, SystemClock(), stack)
+            return await _audit(settings, route, state(), policy, _no_progress)
+    except (KubernetesError, EtcdError) as error:
+        report = await _audit(settings, None, state(), policy, _no_progress)
+        return replace(report, notes=(str(error), *report.notes))
+
+
+def audit_snapshot(
+    path: Path, policy: AuditPolicy, progress: Progress = _no_progress
+) -> AuditReport:
+    """Audit the Secrets in a file. Blocks. Errors: FileError, OSError."""
+    count = count_file(path, policy.prefixes, progress)
+    checks = secret_checks(count)
+    return report_of(
+        str(path), checks, time.time(), complete=count.complete, skip=policy.skip, secrets=count
+    )
+
+
+async def _audit(
+    settings: Settings,
+    route: EtcdRoute | None,
+    state: State,
+    policy: AuditPolicy,
+    progress: Progress,
+) -> AuditReport:
+    window = state.window
+    endpoints = await endpoints_of(route.access) if route else ()
+    targets = targets_of(window, endpoints)
+    if route:
+        targets = await in_thread(partial(with_local_pids, targets))
+    if route and not policy.kubernetes_ca:
+        pem = await _kubernetes_ca(route, local=any(target.pid for target in targets))
+        policy = replace(policy, kubernetes_ca=bundle_of(pem.encode()))
+    secrets = await _secrets(route, endpoints, window, policy, progress)
+    thresholds = settings.limits.get(certificate_expiring.id, certificate_expiring.limits)
+    auditor = MemberAuditor(
+        _prober(route, policy),
+        policy,
+        now=time.time(),
+        expiry_days=thresholds["warning_days"],
+        kubernetes=secrets is not None or bool(policy.kubernetes_ca),
+    )
+    checks = [one for own in await asyncio.gather(*map(auditor.checks, targets)) for one in own]
+    if isinstance(secrets, SecretCount):
+        checks += secret_checks(secrets)
+    elif auditor.kubernetes:
+        checks.append(check_of("secrets-encrypted", "", unknown(secrets or _NOT_KUBERNETES)))
+    return report_of(
+        (state.verdict.cluster if state.verdict else "") or ",".join(endpoints),
+        checks,
+        auditor.now,
+        complete=all(target.answers for target in targets),
+        skip=policy.skip,
+        notes=() if auditor.kubernetes else (_NOT_KUBERNETES,),
+        secrets=secrets if isinstance(secrets, SecretCount) else None,
+    )
+
+
+def _prober(route: EtcdRoute | None, policy: AuditPolicy) -> PortProber | None:
+    """Ports are probed even if etcd is asked through pods: most probes need no credentials."""
+    if route is None:
+        return None
+    access = route.access
+    return PortProber(access.security, access.command_timeout, _TLS_BEFORE[policy.min_tls])
+
+
+async def _kubernetes_ca(route: EtcdRoute, *, local: bool) -> str:
+    of_node = await in_thread(authorities_here) if local else ""
+    return f"{of_node}\n{route.kubernetes.authority if route.kubernetes else ''}"
+
+
+async def _secrets(
+    route: EtcdRoute | None,
+    endpoints: Sequence[str],
+    window: Window,
+    policy: AuditPolicy,
+    progress: Progress,
+) -> SecretCount | str | None:
+    """Return the count, or why there is none; None if Kubernetes does not use this cluster."""
+    if policy.skip >= SECRET_CHECKS:
+        return "skipped"
+    if route is None or route.through:  # their values would pass through a kubelet
+        return "Secrets are read only over a direct connection; use --snapshot"
+    lead = leader(window)
+    if not lead:  # another member's data may be stale
+        return "no leader answers; use --snapshot"
+    members = [member.id for member in window.members]
+    clients = route.clients(endpoints, members=members)
+    try:
+        async with clients.separate(window.dialled(lead), route.access.command_timeout) as client:
+            await client.status()  # an endpoint gets the password once it has identified itself
+            return await count_live(client, policy.prefixes, progress)
+    except EtcdError as error:
+        return f"the Secrets could not be read: {error}"

@@ -1,0 +1,77 @@
+"""The members to audit, as the monitor knows them."""
+
+import socket
+import time
+from collections.abc import Mapping, Sequence
+from ipaddress import ip_address
+from typing import Final
+
+from msgspec import Struct
+
+from etcdscope.detect.facts.nodes import pods
+from etcdscope.model.cluster import Member
+from etcdscope.model.kubernetes import ETCD
+from etcdscope.model.records import replace
+from etcdscope.model.signal import VERSION
+from etcdscope.model.window import Window
+from etcdscope.sources.procfs.files import Files
+from etcdscope.sources.procfs.matches import ProcessMatcher
+from etcdscope.sources.procfs.sockets import plain
+from etcdscope.sources.tcp_probe import advertised_port
+
+# A member that answered within so many seconds can be audited, even if it is slow.
+RECENT: Final = 30.0
+
+
+class AuditTarget(Struct, frozen=True):
+    """A member, or an endpoint whose member is not known.
+
+    ``endpoint``: where etcdscope reaches it. ``pid``: 0 if it runs on another host. ``pod_flags``:
+    None unless it is known to be a static pod.
+    """
+
+    name: str
+    endpoint: str
+    client_urls: tuple[str, ...] = ()
+    peer_urls: tuple[str, ...] = ()
+    version: str = ""
+    answers: bool = False
+    pid: int = 0
+    pod_flags: Mapping[str, str] | None = None
+
+
+def targets_of(window: Window, endpoints: Sequence[str]) -> list[AuditTarget]:
+    """Without a member list, the ports of the given endpoints can still be audited."""
+    members = [_of_member(window, member) for member in window.members]
+    return members or [AuditTarget(url, url) for url in endpoints] or [AuditTarget("", "")]
+
+
+def _of_member(window: Window, member: Member) -> AuditTarget:
+    own = (pod for pod in pods(window, ETCD) if (pod.flag("name") or pod.node) == member.name)
+    return AuditTarget(
+        member.label,
+        window.dialled(member.id),
+        member.client_urls,
+        member.peer_urls,
+        window.word(member.id, VERSION, within=RECENT) or "",
+        window.reachable(member.id, within=RECENT),
+        pod_flags=next((dict(pod.flags) for pod in own), None),
+    )
+
+
+def with_local_pids(targets: Sequence[AuditTarget]) -> list[AuditTarget]:
+    """Find the processes of the members on this host. Blocks."""
+    matcher = ProcessMatcher()
+    return [replace(target, pid=_pid(matcher, target.endpoint)) for target in targets]
+
+
+def _pid(matcher: ProcessMatcher, url: str) -> int:
+    if (port := advertised_port(url)) is None:
+        return 0
+    try:
+        resolved = socket.getaddrinfo(port.host, None, type=socket.SOCK_STREAM)
+    except (OSError, UnicodeError):
+        return 0
+    addresses = (plain(ip_address(to[0])) for *_, to in resolved)
+    matches = (matcher.find(Files(), one, port.port, time.time()) for one in addresses)
+    return next((match.pid for match in matches if match), 0)

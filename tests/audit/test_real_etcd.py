@@ -1,0 +1,206 @@
+"""Each check fails on a real etcd that is misconfigured in that way, and no other check does."""
+
+import gzip
+import json
+import os
+
+import jsonschema
+import pytest
+from cryptography.hazmat.primitives.asymmetric import rsa
+from tests.audit.hardened import HardenedMember, free_address, issue
+
+from etcdscope.audit import host
+from etcdscope.audit.advisories import ADVISORIES
+from etcdscope.audit.rules import RULES
+from etcdscope.cli import main
+from etcdscope.surfaces.audit import schema
+
+pytestmark = [pytest.mark.etcd, pytest.mark.skipif(os.getuid() != 0, reason="changes file owners")]
+
+SECRET = "/registry/secrets/shop/database"
+ENCRYPTED, PLAIN = "k8s:enc:kms:v2:vault:0123", "hunter2"
+# Distributions lag behind etcd's releases.
+ACCEPTED = "--skip=" + ",".join(advisory.id for advisory in ADVISORIES)
+VERIFIES = ("trusted-ca-file", "client-cert-auth")
+TLS_FLAGS = ("cert-file", "key-file", *VERIFIES)
+
+
+@pytest.fixture
+def member(tmp_path, monkeypatch):
+    monkeypatch.setattr(host, "MANIFESTS", (str(tmp_path / "etcd.yaml"),))
+    return HardenedMember(tmp_path)
+
+
+@pytest.fixture
+def audit(member, capsys):
+    def run(*flags):
+        ca = f"--kubernetes-ca={member.folder}/kubernetes.crt"
+        code = main(["audit", "--json", "--min-tls=1.3", ca, *flags])
+        output = capsys.readouterr()
+        for private in (PLAIN, "shop"):
+            assert private not in output.out + output.err
+        assert output.out, output.err
+        report = json.loads(output.out)
+        jsonschema.validate(report, schema())
+        return code, report
+
+    return run
+
+
+def ids(report, status):
+    return {check["id"] for check in report["checks"] if check["status"] == status}
+
+
+def test_a_hardened_member_passes_every_check(member, audit):
+    with member.running():
+        member.etcdctl("put", SECRET, ENCRYPTED)
+        code, report = audit(*member.access, ACCEPTED, "--strict")
+
+    assert [check for check in report["checks"] if check["status"] != "pass"] == []
+    assert (code, ids(report, "pass")) == (0, set(RULES))
+
+
+def auto_tls(member, prefix):
+    member.without(*(prefix + name for name in TLS_FLAGS))
+    member.flags[f"{prefix}auto-tls"] = True
+
+
+def plain_peers(member):
+    member.without(*(f"peer-{name}" for name in TLS_FLAGS))
+    member.listen(peer="http")
+
+
+def hidden_listener(member):
+    member.flags["listen-client-urls"] += f",http://{free_address()}"
+
+
+def trust_kubernetes(member):
+    with (member.folder / "trusted.crt").open("a") as bundle:
+        bundle.write((member.folder / "kubernetes.crt").read_text())
+
+
+def weak_key(member):
+    issue(member.folder / "peer", member.ca, key=rsa.generate_private_key(65537, 1024))
+
+
+MISTAKES = [
+    ("client-tls client-cert-auth authentication", lambda m: m.listen(client="http")),
+    ("client-tls client-cert-auth authentication", hidden_listener),
+    ("client-cert-auth authentication", lambda m: m.without(*VERIFIES)),
+    ("client-auto-tls client-cert-auth authentication", lambda m: auto_tls(m, "")),
+    ("peer-tls peer-cert-auth", plain_peers),
+    ("peer-cert-auth", lambda m: m.without(*(f"peer-{name}" for name in VERIFIES))),
+    ("peer-auto-tls peer-cert-auth", lambda m: auto_tls(m, "peer-")),
+    ("separate-ca", trust_kubernetes),
+    ("separate-ca", lambda m: issue(m.folder / "peer", m.kubernetes_ca)),
+    ("tls-version", lambda m: m.without("tls-min-version")),
+    ("key-strength", weak_key),
+    ("certificate-expiry", lambda m: issue(m.folder / "server", m.ca, days=5)),
+    ("pprof", lambda m: m.flags.update({"enable-pprof": True})),
+    ("pprof", lambda m: m.flags.update({"log-level": "debug"})),
+    ("manifest-permissions", lambda m: (m.folder / "etcd.yaml").chmod(0o644)),
+    ("manifest-owner", lambda m: os.chown(m.folder / "etcd.yaml", 1234, 0)),
+    ("data-dir-permissions", lambda m: (m.folder / "data").chmod(0o755)),
+    ("data-dir-owner", lambda m: os.chown(m.folder / "data", 0, 0)),
+    ("pki-owner", lambda m: os.chown(m.folder / "peer.key", 1234, 0)),
+    ("certificate-permissions", lambda m: (m.folder / "trusted.crt").chmod(0o666)),
+    ("key-permissions", lambda m: (m.folder / "server.key").chmod(0o640)),
+]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("failing", "weaken"), MISTAKES, ids=[row[0] for row in MISTAKES])
+def test_a_mistake_fails_only_its_checks(member, audit, failing, weaken):
+    weaken(member)
+    with member.running():
+        code, report = audit(*member.access, ACCEPTED)
+
+    assert (code, ids(report, "fail")) == (2, set(failing.split())), report["notes"]
+
+
+@pytest.mark.slow
+def test_an_old_release_fails_with_its_advisories(member, capsys):
+    member.without("tls-min-version")
+    with member.running(version="3.4"):
+        assert main(["audit", "--json", *member.access]) == 2
+    report = json.loads(capsys.readouterr().out)
+
+    assert (ids(report, "fail"), ids(report, "unknown")) == ({"known-vulnerabilities"}, set())
+    assert "CVE-2026-73500" in report["checks"][0]["evidence"]
+
+
+@pytest.mark.slow
+def test_files_are_found_through_a_configuration_file(member, audit):
+    for side, prefix in (("client", ""), ("peer", "peer-")):
+        section = {name: member.flags.pop(prefix + name) for name in TLS_FLAGS}
+        member.flags[f"{side}-transport-security"] = section
+    lines = (f"{name}: {json.dumps(value)}\n" for name, value in member.flags.items())
+    (member.folder / "config").write_text("".join(lines))
+    (member.folder / "peer.key").chmod(0o644)
+    with member.running(arguments=["--config-file=config"]):
+        _, report = audit(*member.access, ACCEPTED)
+
+    assert (ids(report, "fail"), ids(report, "unknown")) == (
+        {"key-permissions"},
+        {"secrets-encrypted"},
+    )
+
+
+@pytest.mark.slow
+def test_passwords_count_as_authentication_and_unreadable_secrets_are_unknown(member, audit):
+    member.without(*VERIFIES)
+    with member.running():
+        member.etcdctl("put", SECRET, ENCRYPTED)
+        for user in ("root", "guest"):
+            member.etcdctl("user", "add", f"{user}:{PLAIN}")
+        member.etcdctl("auth", "enable")
+        _, of_root = audit(*member.access, ACCEPTED, f"--user=root:{PLAIN}")
+        _, of_guest = audit(*member.access, ACCEPTED, f"--user=guest:{PLAIN}")
+
+    assert (ids(of_root, "fail"), ids(of_root, "unknown")) == ({"client-cert-auth"}, set())
+    assert "secrets-encrypted" in ids(of_guest, "unknown")
+
+
+@pytest.mark.slow
+def test_secrets_are_counted_live_and_in_a_snapshot(member, audit):
+    snapshot = member.folder / "snapshot.db"
+    with member.running():
+        puts = "".join(f"put {SECRET}{number} {PLAIN}\n" for number in range(100))
+        member.etcdctl("txn", text=f"\n{puts}put /registry/configmaps/a/b c\n\n\n")
+        member.etcdctl("put", f"{SECRET}0", text=ENCRYPTED + "x" * 900_000)
+        member.etcdctl("put", f"{SECRET}1", "k8s:enc:aesgcm:v1:key1:0123")
+        member.etcdctl("del", f"{SECRET}2")
+        member.etcdctl("snapshot", "save", snapshot)
+        _, live = audit(*member.access, ACCEPTED)
+    packed = member.folder / "snapshot.db.gz"
+    packed.write_bytes(gzip.compress(snapshot.read_bytes()))
+    expected = {"total": 99, "unencrypted": 97, "providers": {"aesgcm": 1, "kms": 1}}
+
+    assert ids(live, "fail") == {"secrets-encrypted", "encryption-provider"}
+    assert live["secrets"].items() >= expected.items()
+    for file in (snapshot, packed):
+        code, saved = audit(f"--snapshot={file}")
+        assert (code, saved["secrets"]) == (2, live["secrets"] | {"unencrypted_revisions": 3})
+
+
+@pytest.mark.slow
+def test_a_damaged_snapshot_does_not_pass(member, audit):
+    snapshot = member.folder / "snapshot.db"
+    with member.running():
+        member.etcdctl("put", SECRET, ENCRYPTED)
+        member.etcdctl("snapshot", "save", snapshot)
+    assert audit(f"--snapshot={snapshot}")[0] == 0
+
+    snapshot.write_bytes(snapshot.read_bytes()[:-32] + bytes(32))
+    code, report = audit(f"--snapshot={snapshot}")
+
+    assert (code, ids(report, "pass")) == (3, set())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_everything_is_unknown_about_a_member_that_is_down(member, audit, scheme):
+    member.listen(client=scheme)
+    code, report = audit(*member.access)
+
+    assert (code, {check["status"] for check in report["checks"]}) == (3, {"unknown"})
