@@ -21,7 +21,7 @@ PROGRAM = "kubectl etcdscope" if "kubectl-" in "".join(sys.argv[:1]) else "etcds
 FAILED = 1
 OPERATIONS = ("fix", "defrag", "move-leader", "ok-to-stop")
 # `check` serves as a probe, and a probe that could not be made is neither fine nor trouble.
-CHECKS = ("check", "upgrade", *OPERATIONS)
+CHECKS = ("check", "upgrade", "audit", *OPERATIONS)
 NOT_CHECKED = 3
 MISUSED = 64  # EX_USAGE of sysexits.h
 INTERRUPTED = 130
@@ -31,7 +31,17 @@ VERSION = ("--version", "-V")
 
 
 # Commands that reach a cluster, and so can find it through Kubernetes.
-CLUSTER_COMMANDS = ("check", "watch", "top", "serve", "registry", "logs", "upgrade", *OPERATIONS)
+CLUSTER_COMMANDS = (
+    "check",
+    "watch",
+    "top",
+    "serve",
+    "registry",
+    "logs",
+    "upgrade",
+    "audit",
+    *OPERATIONS,
+)
 # With kubectl these may stand before the command.
 KUBECTL_FLAGS = ("--context", "--kubeconfig", "--namespace", "-n")
 TARGET_FLAGS = ("--endpoints", "--config", "--prometheus", "--agent", "--agents", "--discovery-srv")

@@ -40,6 +40,7 @@ for _order, (_function, _group, _help) in enumerate(
         ("top:top", WATCHING, "Shows clusters, members and incidents on one screen."),
         ("serving:serve", WATCHING, "Runs the agent: history, notifications, web page, API."),
         ("upgrading:upgrade", WATCHING, "Checks whether a cluster is ready for another version."),
+        ("auditing:audit", WATCHING, "Audits security: TLS, access, files, CVEs, Secrets."),
         ("watching:replay", WATCHING, "Explains the past: of a Prometheus, or a recording."),
         ("rules:rules", WATCHING, "Prints alerting rules for Prometheus, or audits yours."),
         ("grafana:dashboard", WATCHING, "Prints dashboards for Grafana."),
