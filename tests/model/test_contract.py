@@ -44,6 +44,7 @@ from etcdscope.surfaces.logs import objects
 from etcdscope.surfaces.operation import objects as operation
 from etcdscope.surfaces.registry import objects as registry
 from etcdscope.surfaces.replay import objects as replay
+from etcdscope.surfaces.report import objects as report
 
 SCHEMAS = Path(__file__).parents[2] / "schemas"
 AT = 1795330152.25
@@ -118,6 +119,7 @@ def schemas() -> dict[str, str]:
         | {"upgrade.schema.json": upgrade.schema(), "explain.schema.json": explain.schema()}
         | {"replay.schema.json": replay.schema()}
         | {"operation.schema.json": operation.schema()}
+        | {"report.schema.json": report.schema()}
         | registry.schema()
     )
     return {name: written(schema) for name, schema in known.items()}
