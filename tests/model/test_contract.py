@@ -38,7 +38,7 @@ from etcdscope.model.printable import json_bytes
 from etcdscope.model.records import replace
 from etcdscope.model.reshaping import moment, unix
 from etcdscope.sinks.receivers import webhook
-from etcdscope.surfaces import upgrade
+from etcdscope.surfaces import audit, upgrade
 from etcdscope.surfaces.explain import objects as explain
 from etcdscope.surfaces.logs import objects
 from etcdscope.surfaces.operation import objects as operation
@@ -121,6 +121,7 @@ def schemas() -> dict[str, str]:
         | {"operation.schema.json": operation.schema()}
         | {"report.schema.json": report.schema()}
         | registry.schema()
+        | {"audit.schema.json": audit.schema()}
     )
     return {name: written(schema) for name, schema in known.items()}
 
