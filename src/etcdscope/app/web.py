@@ -12,6 +12,7 @@ from etcdscope.clock import SystemClock
 from etcdscope.fleet import ClusterWatcher, SharedParts
 
 if TYPE_CHECKING:
+    from etcdscope.audit.report import AuditReport
     from etcdscope.sources.logs.opened import Logs
     from etcdscope.surfaces.web.server import Served
 
@@ -40,6 +41,7 @@ async def serve_http(
             stored_as=lambda: watcher.stored_as,
             trouble=lambda: watcher.trouble,
             take=logs.take if logs else None,
+            audit=partial(_audit, one, watcher, reads_keys=settings.registry),
         )
 
     shown = [
@@ -67,6 +69,12 @@ async def serve_http(
             connect(handle.key, watcher)
         log.info("listening on %s", page.url)
         yield show
+
+
+async def _audit(one: Settings, watcher: ClusterWatcher, *, reads_keys: bool) -> "AuditReport":
+    from etcdscope.app.auditing import audit_monitored
+
+    return await audit_monitored(one, lambda: watcher.state, reads_keys=reads_keys)
 
 
 async def show_agents(settings: Settings, ready: Ready | None) -> None:

@@ -7,7 +7,7 @@ import msgspec
 
 from etcdscope.model.contract import CheckObject
 from etcdscope.surfaces.view.incident_history import IncidentHistory
-from etcdscope.surfaces.web import clusters, history, learning, pasting, registry
+from etcdscope.surfaces.web import audit, clusters, history, learning, pasting, registry
 from etcdscope.surfaces.web.answers import Refusal
 from etcdscope.surfaces.web.events import Hub
 from etcdscope.surfaces.web.openapi import document
@@ -34,6 +34,7 @@ class Api:
             *clusters.routes(presenters, now),
             *history.routes(presenters, histories, now),
             *registry.routes(presenters),
+            *audit.routes(presenters),
             *learning.routes(),
             pasting.route(),
         )  # fmt: skip
