@@ -117,8 +117,7 @@ async def receiving(**how: Any) -> AsyncIterator[FakeReceiver]:
     await runner.setup()
     site = web.TCPSite(runner, "127.0.0.1", 0, ssl_context=receiver.tls)
     await site.start()
-    assert site._server is not None
-    port = site._server.sockets[0].getsockname()[1]  # type: ignore[attr-defined]
+    port = runner.addresses[0][1]
     receiver.url = f"http{'s' if receiver.tls else ''}://127.0.0.1:{port}"
     try:
         yield receiver

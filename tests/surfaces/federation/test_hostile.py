@@ -5,12 +5,12 @@ from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager, suppress
 from itertools import repeat
 
+import aiohttp
 import pytest
 from tests.deadline import HANG_S
 
 from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent, parsed, whole
 from etcdscope.surfaces.federation.metrics import merged
-from etcdscope.surfaces.federation.parsing import CostlyAnswersError
 
 CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
 
@@ -45,7 +45,7 @@ async def test_an_answer_in_chunks_of_one_byte_is_given_up(monkeypatch: pytest.M
         answering(CHUNKED, repeat(b"1\r\nx\r\n" * 5_000)) as agent,
         await agent.request("GET", "/api/v1/clusters") as answer,
     ):
-        with pytest.raises(CostlyAnswersError):
+        with pytest.raises(aiohttp.ClientPayloadError, match="CostlyAnswersError"):
             await whole(answer)
 
 

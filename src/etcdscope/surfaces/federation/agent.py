@@ -12,7 +12,7 @@ from yarl import URL
 
 from etcdscope.etcd.failures import failure_of
 from etcdscope.model.formatting import size
-from etcdscope.surfaces.federation.parsing import measured
+from etcdscope.surfaces.federation.parsing import MeteredConnector
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -134,15 +134,13 @@ class RemoteAgent:
             self._session = aiohttp.ClientSession(
                 connector=aiohttp.UnixConnector(socket, limit=0)
                 if socket
-                else aiohttp.TCPConnector(limit=0),
+                else MeteredConnector(MOST_SHARE),
                 cookie_jar=aiohttp.DummyCookieJar(),
                 timeout=aiohttp.ClientTimeout(total=None, sock_connect=SILENT_SECONDS),
                 auto_decompress=False,
                 read_bufsize=READ_BYTES,
                 headers={"User-Agent": "etcdscope", "Accept-Encoding": "identity"},
             )
-            if not socket:  # workers are our own
-                measured(self._session, MOST_SHARE)
         return self._session
 
     async def _soon(self, work: Awaitable[T]) -> T:

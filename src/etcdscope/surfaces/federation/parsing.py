@@ -6,12 +6,10 @@ in chunks of one byte, would take a core until the timeout, and again at the nex
 
 import asyncio
 import time
-from collections.abc import Callable
-from functools import lru_cache, partial
 from typing import Any, cast
 
 import aiohttp
-from aiohttp.client_proto import ResponseHandler
+from aiohttp.connector import Connection
 
 from etcdscope.budget import CpuBudget
 
@@ -23,31 +21,46 @@ class CostlyAnswersError(aiohttp.ClientError):
     """The server's answers take too much time to parse."""
 
 
-class _Connection(ResponseHandler):
-    """Fails the request if its server has taken too much time."""
+class _MeteredProtocol(asyncio.Protocol):
+    """Sits between a transport and aiohttp, and aborts the connection when the budget is spent."""
 
-    def __init__(
-        self, budgets: Callable[[object], CpuBudget], loop: asyncio.AbstractEventLoop
-    ) -> None:
-        super().__init__(loop)
-        self._budget_of = budgets
+    def __init__(self, transport: asyncio.Transport, budget: CpuBudget) -> None:
+        self._transport = transport
+        self._parser = cast("asyncio.Protocol", transport.get_protocol())
+        self._budget = budget
+        self._error: CostlyAnswersError | None = None
 
     def data_received(self, data: bytes) -> None:
-        server = self.transport and self.transport.get_extra_info("peername")
-        budget, now = self._budget_of(server), time.monotonic()
-        with budget.spending(now):
-            super().data_received(data)
-        if budget.rest(now):
-            error = CostlyAnswersError()
-            self.set_exception(error)  # then aiohttp closes the connection
-            if self._payload:
-                self._payload.set_exception(error)
+        now = time.monotonic()
+        with self._budget.spending(now):
+            self._parser.data_received(data)
+        if self._budget.rest(now):
+            self._error = CostlyAnswersError()
+            self._transport.abort()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._parser.connection_lost(self._error or exc)
+
+    def eof_received(self) -> bool | None:
+        return self._parser.eof_received()
+
+    def pause_writing(self) -> None:
+        self._parser.pause_writing()
+
+    def resume_writing(self) -> None:
+        self._parser.resume_writing()
 
 
-def measured(session: aiohttp.ClientSession, share: float) -> None:
-    """Limit what each server costs in this session, which is new, to a share of a core."""
-    connector = session.connector
-    assert connector
-    budgets = lru_cache(maxsize=256)(lambda _: CpuBudget(share, MOST_SECONDS))
-    # aiohttp has no parameter for it.
-    connector._factory = cast("Any", partial(_Connection, budgets, connector._loop))
+class MeteredConnector(aiohttp.TCPConnector):
+    """Connects to one server, and limits the parsing of its answers to ``share`` of a core."""
+
+    def __init__(self, share: float) -> None:
+        super().__init__(limit=0)
+        self.budget = CpuBudget(share, MOST_SECONDS)
+
+    async def connect(self, *args: Any, **kwargs: Any) -> Connection:  # noqa: ANN401  # passed on
+        connection = await super().connect(*args, **kwargs)
+        transport = connection.transport
+        if transport and not isinstance(transport.get_protocol(), _MeteredProtocol):
+            transport.set_protocol(_MeteredProtocol(transport, self.budget))
+        return connection
