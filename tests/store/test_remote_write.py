@@ -1,12 +1,16 @@
 """The history as remote write requests."""
 
+from math import isnan
 from typing import Any
 
 from tests.store.evaluations import Cluster
 
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Incident
-from etcdscope.model.reading import Histogram
+from etcdscope.model.protocols import Evaluation
+from etcdscope.model.reading import Histogram, Observation, Reading
+from etcdscope.model.signal import TABLE
+from etcdscope.model.source import SourceName
 from etcdscope.store.remote_write import HistoryExporter, _message, write_request
 from etcdscope.store.sampler import SampleStep, SeriesKey
 
@@ -93,3 +97,53 @@ def test_each_step_of_each_cluster_is_one_request() -> None:
     assert {labels["cluster"] for labels, _ in found} == {"one", "two"}
     seen = [(tuple(labels.items()), at) for labels, samples in found for at, _ in samples]
     assert len(seen) == len(set(seen)), "no sample is sent twice"
+
+
+def exported(roles, incidents=lambda step: (), labels=None):
+    """Export one step for each ``{member: role}``, then remove the cluster."""
+    requests = []
+    exporter = HistoryExporter(requests.append)
+    for step, members in enumerate([*roles, {}]):
+        at = 1_000.0 + 5 * step
+        readings = tuple(
+            Reading(
+                SourceName.STATUS, name, at, observations=(Observation(TABLE["raft_state"], role),)
+            )
+            for name, role in members.items()
+        )
+        exporter.append("prod", Evaluation(at, readings), incidents(step), labels)
+    exporter.remove("prod")
+    return requests
+
+
+def ended(request):
+    stale = (labels for labels, ((_, value),) in series(request) if isnan(value))
+    return {one.get("incident") or f"{one['member']} {one['value']}" for one in stale}
+
+
+def test_a_new_role_ends_the_series_of_the_old_one_with_a_stale_marker():
+    requests = exported([{"m1": "leader"}, {"m1": "follower"}, {"m1": "follower"}])
+
+    assert [*map(ended, requests)] == [set(), {"m1 leader"}, set(), {"m1 follower"}]
+    assert (0x7FF0000000000002).to_bytes(8, "little") in requests[1]
+
+
+def test_a_closed_incident_ends_in_the_next_step():
+    requests = exported([{"m1": "leader"}] * 3, lambda step: [INCIDENT] if step < 2 else [])
+
+    assert [*map(ended, requests[:3])] == [set(), {"i1"}, set()]
+
+
+def test_a_series_ends_after_three_of_its_own_intervals():
+    both, one = {"m1": "leader", "m2": "follower"}, {"m1": "leader"}
+
+    requests = exported([both, one, both, *[one] * 8])
+
+    assert [step for step, request in enumerate(requests) if "m2 follower" in ended(request)] == [8]
+
+
+def test_the_labels_of_a_cluster_are_an_info_series():
+    first, _ = exported([{"m1": "leader"}], labels={"on-call": "db", "cluster": "other"})
+
+    info = {"__name__": "etcdscope_history_cluster_info", "cluster": "prod", "on_call": "db"}
+    assert info in [labels for labels, _ in series(first)]

@@ -6,22 +6,44 @@ Open incidents are ``etcdscope_history_incident``; they keep their first summary
 it would begin a new series.
 """
 
+import struct
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
 from functools import cache, lru_cache
 from typing import Any, Final
 
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
 from etcdscope.model.incident import Incident
+from etcdscope.model.labels import prometheus_labels
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.records import replace
 from etcdscope.store.sampler import SLOT, Sampler, SampleStep, SeriesKey
+from etcdscope.store.staleness import StalenessTracker
 
 PREFIX: Final = "etcdscope_history_"
 INCIDENT: Final = f"{PREFIX}incident"
 # Labels of the series that are open at the same time: some hundred clusters.
 _CACHED_SERIES: Final = 200_000
+CLUSTER_INFO: Final = f"{PREFIX}cluster_info"
+# The NaN by which remote write marks the end of a series.
+STALE: Final[float] = struct.unpack(">d", bytes.fromhex("7ff0000000000002"))[0]
+
+
+@dataclass(slots=True)
+class _Exported:
+    """What was last sent of one cluster.
+
+    ``summaries``: the first one of each incident. ``constant``: the series of its incidents and
+    labels, which are in every step until they end.
+    """
+
+    sampler: Sampler = field(default_factory=Sampler)
+    staleness: StalenessTracker = field(default_factory=StalenessTracker)
+    summaries: dict[str, str] = field(default_factory=dict)
+    constant: dict[bytes, float] = field(default_factory=dict)
+    step: int = 0
 
 
 class HistoryExporter:
@@ -32,32 +54,57 @@ class HistoryExporter:
 
     def __init__(self, send: Callable[[bytes], None]) -> None:
         self._send = send
-        self._samplers: defaultdict[str, Sampler] = defaultdict(Sampler)
-        self._summaries: dict[str, dict[str, str]] = {}  # cluster → incident → its first summary
+        self._clusters: defaultdict[str, _Exported] = defaultdict(_Exported)
 
-    def append(self, cluster: str, evaluation: Evaluation, incidents: Iterable[Incident]) -> None:
-        """Add one evaluation. ``incidents``: those that are open."""
-        if step := self._samplers[cluster].add(evaluation):
-            first = self._summaries.get(cluster, {})
-            shown = [replace(one, summary=first.get(one.id, one.summary)) for one in incidents]
-            self._summaries[cluster] = {one.id: one.summary for one in shown}
-            self._send(write_request(cluster, step, shown))
+    def append(
+        self,
+        cluster: str,
+        evaluation: Evaluation,
+        incidents: Iterable[Incident],
+        labels: Mapping[str, str] | None = None,
+    ) -> None:
+        """Add one evaluation. ``incidents``: those that are open. ``labels``: of the cluster."""
+        last = self._clusters[cluster]
+        if (step := last.sampler.add(evaluation)) is None:
+            return
+        shown = [replace(one, summary=last.summaries.get(one.id, one.summary)) for one in incidents]
+        constant = dict(_incidents(cluster, shown))
+        if labels:
+            constant[_encoded(CLUSTER_INFO, prometheus_labels(labels) | {"cluster": cluster})] = 1.0
+        samples = dict(_samples(cluster, step))
+        states = {_labels(cluster, key, ("value", word)): key for key, word in step.words.items()}
+        ended = last.staleness.advance(step.number, ((states.get(s, s), s) for s in samples))
+        markers = dict.fromkeys((*ended, *last.constant), STALE)
+        self._send(_request(step.number, markers | samples | constant))
+        last.summaries = {one.id: one.summary for one in shown}
+        last.constant, last.step = constant, step.number
+
+    def remove(self, cluster: str) -> None:
+        """End all series of a cluster that is no longer monitored."""
+        last = self._clusters.pop(cluster, None)
+        if last and last.step:
+            markers = dict.fromkeys((*last.staleness.active(), *last.constant), STALE)
+            self._send(_request(last.step + 1, markers))
 
     def flush(self) -> None:
-        """Send the unfinished steps."""
-        for cluster, sampler in self._samplers.items():
-            if step := sampler.rest():
+        """Send the unfinished steps. No series ends, because the next run continues them."""
+        for cluster, last in self._clusters.items():
+            if step := last.sampler.rest():
                 self._send(write_request(cluster, step, ()))
 
 
 def write_request(cluster: str, step: SampleStep, incidents: Iterable[Incident]) -> bytes:
     """Return a serialised ``WriteRequest``. Requests can be joined by concatenating them."""
+    return _request(step.number, dict((*_samples(cluster, step), *_incidents(cluster, incidents))))
+
+
+def _request(step: int, values: Mapping[bytes, float]) -> bytes:
     # A sample step covers the time until its end, as the points of a chart do.
-    at = round((step.number + 1) * SLOT * 1000)
+    at = round((step + 1) * SLOT * 1000)
     series = _message("TimeSeries")
     sample = _message("Sample")
     request = _message("WriteRequest")()
-    for labels, value in (*_samples(cluster, step), *_incidents(cluster, incidents)):
+    for labels, value in values.items():
         one = series.FromString(labels)
         one.samples.append(sample(value=value, timestamp=at))
         request.timeseries.append(one)
