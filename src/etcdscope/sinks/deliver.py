@@ -55,6 +55,7 @@ class ReceiverQueue:
     history: bool = False
     decode: Callable[[bytes], Any] = _event.decode
     pages: bool = False
+    max_bytes: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,7 +128,9 @@ class Delivery:
         except RefusedError as error:
             self._failed(error)
             self.failures = 0  # try the next message at once
-            self.queue.remove(self.name, entries, dropped=True)
+            self.delivered += error.accepted
+            self.queue.remove(self.name, entries[: error.accepted])
+            self.queue.remove(self.name, entries[error.accepted :], dropped=True)
         except DeliveryError as error:
             self._failed(error)
             self.retry_after = error.seconds if isinstance(error, BusyError) else 0.0

@@ -4,6 +4,7 @@ import os
 import re
 import ssl
 from base64 import b64encode
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC
@@ -13,10 +14,14 @@ from typing import TYPE_CHECKING, Final
 from urllib.parse import quote, unquote
 
 from etcdscope.etcd.errors import SettingsError
+from etcdscope.inputs.errors import reason_of
+from etcdscope.inputs.text import read_secret
 from etcdscope.model.addresses import split_url
 from etcdscope.model.numbers import whole
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.model.records import replace
+from etcdscope.model.redact import without_secrets
+from etcdscope.net.proxies import proxy_for
 
 if TYPE_CHECKING:
     import aiohttp
@@ -32,11 +37,19 @@ _COMMON: Final = frozenset(
     {"alert", "alerts", "event", "events", "hook", "hooks", "services", "webhook", "webhooks"}
 )
 # The receiver rejects the message itself, so that a retry is useless.
-_INVALID_MESSAGE: Final = frozenset({400, 413, 415, 422})
+INVALID_MESSAGE: Final = frozenset({400, 413, 415, 422})
 
 
 class RefusedError(DeliveryError):
-    """The receiver rejects these messages; a retry is useless."""
+    """The receiver rejects these messages; a retry is useless.
+
+    ``status``: of the HTTP response. ``accepted``: how many of the messages it took all the same.
+    """
+
+    def __init__(self, message: str, *, status: int = 0, accepted: int = 0) -> None:
+        super().__init__(message)
+        self.status = status
+        self.accepted = accepted
 
 
 class BusyError(DeliveryError):
@@ -65,15 +78,30 @@ class Secret:
         """Return the secret. Errors: ``DeliveryError`` if it is missing."""
         if self.file:
             try:
-                return self.file.read_text(encoding="utf-8").strip()
-            except (OSError, UnicodeDecodeError) as error:
-                raise DeliveryError(f"cannot read the secret in {self.file}: {error}") from error
+                return read_secret(self.file)
+            except OSError as error:
+                raise DeliveryError(
+                    f"cannot read the secret in {self.file}: {reason_of(error)}"
+                ) from error
         if self.env and self.env not in os.environ:
             raise DeliveryError(f"the environment variable {self.env} is not set")
         return os.environ[self.env] if self.env else self.text
 
 
 NO_SECRET: Final = Secret()
+
+
+def checked_secret(option: str, file: Path | None, text: str | None = None) -> Secret:
+    """Return the secret in ``file``, or else ``text``. Errors: ``SettingsError``."""
+    if file is None:
+        return Secret(text=(text or "").strip())
+    try:
+        read_secret(file)
+    except FileNotFoundError:
+        raise SettingsError(f"{option} {file}: there is no such file.") from None
+    except OSError as error:
+        raise SettingsError(f"{option} {file}: {reason_of(error)}.") from None
+    return Secret(file)
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,10 +141,24 @@ def receivers_at(option: str, urls: Iterable[str]) -> tuple[Receiver, ...]:
         raise SettingsError(f"{option}: {error}.") from None
 
 
-class Post:
-    """Posts to one receiver, over a session that the first request opens."""
+def named_by_host(kind: str, receivers: Iterable[Receiver]) -> Iterator[tuple[str, Receiver]]:
+    """Yield each receiver with the name of its queue. Receivers on one host are numbered."""
+    seen: Counter[str] = Counter()
+    for one in receivers:
+        seen[one.origin] += 1
+        number = f" ({seen[one.origin]})" if seen[one.origin] > 1 else ""
+        yield f"{kind} {one.origin}{number}", one
 
-    def __init__(self, receiver: Receiver) -> None:
+
+class Post:
+    """Posts to one receiver, over a session that the first request opens.
+
+    ``final``: the statuses after which a retry is useless.
+    """
+
+    def __init__(self, receiver: Receiver, final: frozenset[int] = INVALID_MESSAGE) -> None:
+        self._final = final
+        self._proxy = proxy_for(receiver.url)
         self.receiver = receiver.without_userinfo()
         self.who = self.receiver.origin
         # Seconds by which the receiver's clock is ahead of ours, from its last Date header.
@@ -131,6 +173,11 @@ class Post:
         sent = {"Content-Type": "application/json", **self.receiver.headers, **headers}
         if secrets.authorization:
             sent["Authorization"] = secrets.authorization
+        if self._proxy and split_url(self._proxy).scheme not in {"http", "https"}:
+            raise DeliveryError(
+                f"{self.who} cannot be reached: receivers need an http:// or https:// proxy;"
+                " correct HTTPS_PROXY and HTTP_PROXY, or add the host to NO_PROXY"
+            )
         try:
             if self._session is None:
                 https = self.receiver.url.startswith("https:")
@@ -142,6 +189,7 @@ class Post:
                 self.receiver.url,
                 data=body,
                 headers=sent,
+                proxy=self._proxy or None,
                 allow_redirects=False,  # another host must not get the credentials
             ) as answer:
                 text = "" if answer.status < 300 else await _start(answer)
@@ -151,12 +199,13 @@ class Post:
         except (aiohttp.ClientError, OSError, ValueError) as error:
             # str() of a ClientResponseError contains the whole URL, its message does not.
             reason = _short(secrets.hide(getattr(error, "message", str(error))))
+            via = f" through the proxy {Receiver(self._proxy).origin}" if self._proxy else ""
             raise DeliveryError(
-                f"{self.who} cannot be reached: {reason or type(error).__name__}"
+                f"{self.who} cannot be reached{via}: {reason or type(error).__name__}"
             ) from None
         self.ahead = _ahead(answer.headers.get("Date", ""), now)
         if answer.status >= 300:
-            raise _error(answer, self.who, secrets.hide(text))
+            raise _error(answer, self.who, secrets.hide(text), self._final)
 
     async def close(self) -> None:
         """Close the connections; the next request opens new ones."""
@@ -168,7 +217,8 @@ class Post:
         receiver = self.receiver
         words = (w for value in receiver.headers.values() for w in (value, *value.split()[1:]))
         headers = (word for word in words if len(word) >= _SECRET_LENGTH)
-        private = (receiver.url, *_private_parts(receiver.url), *headers)
+        proxy_password = split_url(self._proxy).password or ""
+        private = (proxy_password, receiver.url, *_private_parts(receiver.url), *headers)
         if receiver.token:
             token = receiver.token.read()
             return _Credentials(f"Bearer {token}", (token, *private))
@@ -186,8 +236,7 @@ class _Credentials:
 
     def hide(self, text: str) -> str:
         """Remove secrets that the receiver or a library repeated in an error."""
-        secrets = sorted(filter(None, self.never_shown), key=len, reverse=True)
-        return re.sub("|".join(map(re.escape, secrets)), "***", text, flags=re.IGNORECASE)
+        return without_secrets(text, self.never_shown)
 
 
 def _private_parts(url: str) -> Iterator[str]:
@@ -210,12 +259,14 @@ def _short(text: str) -> str:
     return " ".join(text.split())[:_ANSWER_SHOWN]
 
 
-def _error(answer: "aiohttp.ClientResponse", who: str, text: str) -> DeliveryError:
+def _error(
+    answer: "aiohttp.ClientResponse", who: str, text: str, final: frozenset[int]
+) -> DeliveryError:
     status = answer.status
     reason = _short(text)
     sentence = f"{who} answered {status}" + (f": {reason}" if reason else "")
-    if status in _INVALID_MESSAGE:
-        return RefusedError(f"{sentence}; the message is invalid and was dropped")
+    if status in final:
+        return RefusedError(f"{sentence}; the message is invalid and was dropped", status=status)
     if status in {401, 403}:
         return DeliveryError(f"{sentence}; check the user, password or token")
     if status < 400:

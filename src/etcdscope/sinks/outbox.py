@@ -8,6 +8,7 @@ from typing import Final
 
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.protocols import Clock
+from etcdscope.sinks.compression import compressed
 from etcdscope.sinks.deliver import Delivery, ReceiverQueue, SinkHealth, encoded
 from etcdscope.sinks.paging import PagingFilter
 from etcdscope.sinks.queue import Bounds, Queue
@@ -35,7 +36,9 @@ class Outbox:
         path: Path | None = None,
         bounds: Bounds | None = None,
     ) -> None:
-        self.queue = Queue(clock, bounds, QueueFile(path) if path else None)
+        receivers = tuple(receivers)
+        max_bytes = {one.sink.name: one.max_bytes for one in receivers if one.max_bytes}
+        self.queue = Queue(clock, bounds, QueueFile(path) if path else None, max_bytes)
         self.durable = path is not None
         self.deliveries = tuple(Delivery(receiver, self.queue, clock) for receiver in receivers)
         self._paging = PagingFilter()
@@ -72,7 +75,7 @@ class Outbox:
         """Queue a part of the history, for the receivers that want it."""
         for delivery in self.deliveries:
             if delivery.receiver.history:
-                self.queue.put(delivery.name, request)
+                self.queue.put(delivery.name, compressed(request))
 
     async def run(self) -> None:
         """Deliver until cancelled. Undelivered messages are then on disk."""

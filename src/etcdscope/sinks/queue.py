@@ -7,7 +7,7 @@ report, delays none. The disk copy follows within milliseconds and survives a re
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import islice
@@ -47,8 +47,13 @@ class Queue:
     """A backlog for each receiver, all in one event loop. Only ``keep`` touches the disk."""
 
     def __init__(
-        self, clock: Clock, bounds: Bounds | None = None, file: QueueFile | None = None
+        self,
+        clock: Clock,
+        bounds: Bounds | None = None,
+        file: QueueFile | None = None,
+        max_bytes: Mapping[str, int] | None = None,
     ) -> None:
+        self.max_bytes = max_bytes or {}  # of the receivers that have their own limit
         self.clock = clock
         self.bounds = bounds or Bounds()
         self.file = file
@@ -94,9 +99,8 @@ class Queue:
 
     def trim(self, sink: str) -> None:
         backlog, oldest = self[sink], self.clock.now() - self.bounds.seconds
-        while backlog.entries and (
-            backlog.bytes > self.bounds.bytes or backlog.entries[0].at < oldest
-        ):
+        max_bytes = self.max_bytes.get(sink, self.bounds.bytes)
+        while backlog.entries and (backlog.bytes > max_bytes or backlog.entries[0].at < oldest):
             self._remove_first(backlog, dropped=True)
             self._changed()
         if backlog.dropped > 2 * backlog.dropped_logged:  # logged at once, then at every doubling

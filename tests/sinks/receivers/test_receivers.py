@@ -9,7 +9,9 @@ from tests.sinks.fakes import FakeClock
 
 from etcdscope.cli.serving import Agent
 from etcdscope.etcd.errors import SettingsError
+from etcdscope.sinks.http import checked_secret
 from etcdscope.sinks.receivers import ReceiverOptions, receivers
+from etcdscope.sinks.receivers.alertmanager import AlertmanagerOptions
 from etcdscope.sinks.receivers.webhook import WebhookOptions, WebhookSink
 
 MANUAL = Path(__file__).parents[3] / "docs" / "receivers.md"
@@ -58,3 +60,17 @@ def test_the_signing_secret_comes_from_a_file_or_a_variable(
     missing = WebhookOptions(webhook=url, webhook_secret_file=tmp_path / "nowhere")
     with pytest.raises(SettingsError, match="nowhere: there is no such file"):
         secrets(missing)
+
+
+def test_alertmanagers_on_one_host_have_different_names():
+    options = AlertmanagerOptions(alertmanager=("http://am/a", "http://am/b"))
+
+    names = [queue.sink.name for queue in options.queues(FakeClock())]
+    assert names == ["alertmanager http://am", "alertmanager http://am (2)"]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le"])
+def test_a_secret_saved_on_windows_is_the_same_secret(tmp_path, encoding):
+    (tmp_path / "token").write_bytes("s3cret\r\n".encode(encoding))
+
+    assert checked_secret("--token-file", tmp_path / "token").read() == "s3cret"

@@ -1,5 +1,6 @@
 """Remote write: joined requests, and samples that the receiver already has."""
 
+import os
 from pathlib import Path
 
 import cramjam
@@ -9,6 +10,7 @@ from tests.sinks.fakes import FakeClock, receiving
 
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.sinks.http import Receiver, RefusedError
+from etcdscope.sinks.outbox import Outbox
 from etcdscope.sinks.receivers.remote_write import RemoteWriteOptions, RemoteWriteSink
 
 
@@ -58,3 +60,56 @@ def test_a_header_needs_name_and_value(header: str) -> None:
     options = RemoteWriteOptions(remote_write=("http://tsdb",), remote_write_header=(header,))
     with pytest.raises(SettingsError, match="write 'NAME: VALUE'"):
         options.queues(FakeClock())
+
+
+async def delivered(there, requests, uncompressed=()):
+    clock = FakeClock()
+    outbox = Outbox(RemoteWriteOptions(remote_write=(there.url,)).queues(clock), clock)
+    (delivery,) = outbox.deliveries
+    for request in uncompressed:
+        outbox.queue.put(delivery.name, request)
+    for request in requests:
+        outbox.put_history(request)
+    await delivery.deliver_once()
+    await delivery.receiver.close()
+    return delivery.health()
+
+
+async def test_a_conflict_is_neither_retried_nor_a_failure():
+    async with receiving(usual=409) as there:
+        health = await delivered(there, [b"late"])
+
+    assert (health.pending, health.failing_since, len(there.requests)) == (0, None, 1)
+
+
+@pytest.mark.parametrize(("status", "pending"), [(410, 0), (401, 1), (429, 1), (503, 1)])
+async def test_samples_wait_only_if_a_retry_can_succeed(status, pending):
+    async with receiving(usual=status) as there:
+        assert (await delivered(there, [b"samples"])).pending == pending
+
+
+async def test_samples_out_of_bounds_do_not_cost_the_fresh_ones():
+    refusals = [web.Response(status=400, text="out of bounds") for _ in range(2)]
+    async with receiving(answers=refusals) as there:
+        health = await delivered(there, [b"old", b"new", b"newer"])
+
+    assert [unpacked(one.body) for one in there.requests[1:]] == [b"old", b"new", b"newer"]
+    assert (health.delivered, health.dropped, health.pending) == (2, 1, 0)
+
+
+async def test_uncompressed_requests_of_an_earlier_version_are_delivered():
+    async with receiving() as there:
+        await delivered(there, [b"\nnew"], uncompressed=[b"\nold"])
+
+    assert unpacked(there.requests[0].body) == b"\nold\nnew"
+
+
+@pytest.mark.parametrize(("mib", "pending"), [(1, 10), (2, 20)])
+def test_the_queue_size_counts_compressed_bytes(mib, pending):
+    options = RemoteWriteOptions(remote_write=("http://127.0.0.1:1",), remote_write_queue_mib=mib)
+    outbox = Outbox(options.queues(FakeClock()), FakeClock())
+
+    for _ in range(30):
+        outbox.put_history(os.urandom(100_000) + bytes(900_000))
+
+    assert outbox.health()[0].pending == pending

@@ -27,7 +27,7 @@ from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.model.reshaping import moment
 from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.http import Post, Receiver, RefusedError, receivers_at
+from etcdscope.sinks.http import Post, Receiver, RefusedError, named_by_host, receivers_at
 from etcdscope.sinks.receivers import receiver
 
 API: Final = "/api/v2/alerts"
@@ -73,7 +73,10 @@ class Alert(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, renam
 
 
 def queues_for(settings: AlertmanagerSettings, clock: Clock) -> tuple[ReceiverQueue, ...]:
-    return tuple(_queue(AlertmanagerSink(r, settings, clock), settings) for r in settings.receivers)
+    return tuple(
+        _queue(AlertmanagerSink(one, settings, clock, name), settings)
+        for name, one in named_by_host("alertmanager", settings.receivers)
+    )
 
 
 def _queue(sink: "AlertmanagerSink", settings: AlertmanagerSettings) -> ReceiverQueue:
@@ -94,11 +97,13 @@ class AlertmanagerSink:
     is harmless, and after an outage Alertmanager gets the current state instead of every event.
     """
 
-    def __init__(self, receiver: Receiver, settings: AlertmanagerSettings, clock: Clock) -> None:
+    def __init__(
+        self, receiver: Receiver, settings: AlertmanagerSettings, clock: Clock, name: str = ""
+    ) -> None:
         receiver = receiver.without_userinfo()
         url = receiver.url.rstrip("/").removesuffix(API) + API
         self.post = Post(replace(receiver, url=url))
-        self.name = f"alertmanager {self.post.who}"
+        self.name = name or f"alertmanager {self.post.who}"
         self.settings = settings
         self.clock = clock
         self._open: dict[str, Incident] = {}

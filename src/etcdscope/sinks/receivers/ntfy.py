@@ -17,7 +17,7 @@ from etcdscope.model.printable import one_line
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.http import Post, Receiver, Secret, receivers_at
+from etcdscope.sinks.http import Post, Receiver, checked_secret, receivers_at
 from etcdscope.sinks.receivers import receiver
 from etcdscope.sinks.wording import reasons
 
@@ -44,14 +44,12 @@ class NtfyOptions:
 
     def queues(self, clock: Clock) -> Iterator[ReceiverQueue]:
         """Yield a queue for each topic. Many share a host, so they are numbered."""
-        file = self.ntfy_token_file
-        if file and not file.is_file():
-            raise SettingsError(f"--ntfy-token-file {file}: there is no such file.")
+        token = checked_secret("--ntfy-token-file", self.ntfy_token_file)
         for number, topic in enumerate(receivers_at("--ntfy", self.ntfy), 1):
             if not split_url(topic.url).path.strip("/"):
                 raise SettingsError(f"--ntfy: write the topic, too: {topic.origin}/TOPIC.")
             name = f"ntfy {number}" if number > 1 else "ntfy"
-            sink = NtfySink(replace(topic, token=Secret(file)), name, clock)
+            sink = NtfySink(replace(topic, token=token), name, clock)
             yield ReceiverQueue(sink, close=sink.post.close, pages=True)
 
 

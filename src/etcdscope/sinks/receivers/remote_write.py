@@ -3,14 +3,23 @@
 import logging
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from http import HTTPStatus
 from pathlib import Path
 from typing import Final
 
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
+from etcdscope.sinks.compression import decompressed
 from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.http import Post, Receiver, RefusedError, Secret, receivers_at
+from etcdscope.sinks.http import (
+    Post,
+    Receiver,
+    RefusedError,
+    checked_secret,
+    named_by_host,
+    receivers_at,
+)
 from etcdscope.sinks.receivers import receiver
 
 log = logging.getLogger(__name__)
@@ -26,6 +35,10 @@ _BATCH: Final = 200
 _TIMEOUT_SECONDS: Final = 30.0
 # How Prometheus and others reject a sample that they already have.
 _ALREADY_STORED: Final = ("out of order", "duplicate sample", "out-of-order")
+# The specification forbids retrying a 4xx other than 429. The further exceptions are not about the
+# samples, which wait until somebody has corrected the credentials, the URL or the proxy.
+_FINAL: Final = frozenset(range(400, 500)) - {401, 403, 404, 405, 407, 408, 429}
+QUEUE_MIB: Final = 64
 
 
 @receiver
@@ -44,6 +57,12 @@ class RemoteWriteOptions:
         default=(),
         metadata={"help": "Header for remote write, such as 'X-Scope-OrgID: etcd'; repeatable."},
     )
+    remote_write_queue_mib: int | None = field(
+        default=None,
+        metadata={
+            "help": f"MiB of compressed samples to queue for each URL. Default: {QUEUE_MIB}."
+        },
+    )
 
     @property
     def tenant(self) -> str:
@@ -52,19 +71,15 @@ class RemoteWriteOptions:
         return headers.get("x-scope-orgid", "")
 
     def queues(self, clock: Clock) -> tuple[ReceiverQueue, ...]:
-        file = self.remote_write_token_file
-        if file and not file.is_file():
-            raise SettingsError(f"--remote-write-token-file {file}: there is no such file.")
+        token = checked_secret("--remote-write-token-file", self.remote_write_token_file)
         headers = dict(map(_header, self.remote_write_header))
+        mib = QUEUE_MIB if self.remote_write_queue_mib is None else self.remote_write_queue_mib
+        if mib < 1:
+            raise SettingsError(f"--remote-write-queue-mib {mib}: use a number from 1.")
         urls = receivers_at("--remote-write", self.remote_write)
-        hosts = [one.origin for one in urls]
         return tuple(
-            queue_for(
-                replace(one, token=Secret(file), headers=headers),
-                clock,
-                hosts[:n].count(one.origin),
-            )
-            for n, one in enumerate(urls, 1)
+            _queue(RemoteWriteSink(replace(one, token=token, headers=headers), clock, name), mib)
+            for name, one in named_by_host("remote write", urls)
         )
 
 
@@ -75,10 +90,7 @@ def _header(text: str) -> tuple[str, str]:
     return name.strip(), value.strip()
 
 
-def queue_for(receiver: Receiver, clock: Clock, number: int = 1) -> ReceiverQueue:
-    """Return the queue of serialised requests to one receiver. ``number``: among its host's."""
-    sink = RemoteWriteSink(receiver, clock)
-    sink.name += f" ({number})" if number > 1 else ""
+def _queue(sink: "RemoteWriteSink", mib: int) -> ReceiverQueue:
     return ReceiverQueue(
         sink,
         batch=_BATCH,
@@ -86,17 +98,18 @@ def queue_for(receiver: Receiver, clock: Clock, number: int = 1) -> ReceiverQueu
         wants=frozenset(),
         history=True,
         close=sink.post.close,
-        decode=bytes,
+        decode=decompressed,
+        max_bytes=mib << 20,
     )
 
 
 class RemoteWriteSink:
     """Joins queued requests and posts them."""
 
-    def __init__(self, receiver: Receiver, clock: Clock) -> None:
-        self.post = Post(receiver)
+    def __init__(self, receiver: Receiver, clock: Clock, name: str = "") -> None:
+        self.post = Post(receiver, _FINAL)
         self.clock = clock
-        self.name = f"remote write {self.post.who}"
+        self.name = name or f"remote write {self.post.who}"
 
     async def deliver(self, messages: Sequence[bytes]) -> None:
         """Post the requests as one. Errors: ``DeliveryError``.
@@ -106,20 +119,30 @@ class RemoteWriteSink:
         """
         try:
             await self._post(b"".join(messages))
-        except RefusedError:
-            for message in messages:
-                await self._post_new(message)
-
-    async def _post_new(self, request: bytes) -> None:
-        try:
-            await self._post(request)
         except RefusedError as error:
-            if not any(text in str(error).lower() for text in _ALREADY_STORED):
-                raise
-            log.info("%s already has some samples: %s", self.name, error)
+            errors = [error] if len(messages) == 1 else await self._post_each(messages)
+            if lost := [one for one in errors if not _is_stored(one)]:
+                raise RefusedError(str(lost[0]), accepted=len(messages) - len(lost)) from None
+            if errors:
+                log.info("%s already has some samples: %s", self.name, errors[0])
+
+    async def _post_each(self, requests: Sequence[bytes]) -> list[RefusedError]:
+        errors = []
+        for request in requests:
+            try:
+                await self._post(request)
+            except RefusedError as error:
+                errors.append(error)
+        return errors
 
     async def _post(self, request: bytes) -> None:
         import cramjam  # noqa: PLC0415  # only loaded if remote write is used
 
         body = bytes(cramjam.snappy.compress_raw(request))
         await self.post.send(body, HEADERS, self.clock.now())
+
+
+def _is_stored(error: RefusedError) -> bool:
+    """Return whether the receiver has the samples already, which Thanos reports with 409."""
+    text = str(error).lower()
+    return error.status == HTTPStatus.CONFLICT or any(one in text for one in _ALREADY_STORED)

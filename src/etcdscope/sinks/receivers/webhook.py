@@ -4,7 +4,6 @@ import hashlib
 import hmac
 import os
 import socket
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -12,14 +11,21 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from etcdscope.etcd.errors import SettingsError
 from etcdscope.model import contract
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.json_schemas import schema_of
 from etcdscope.model.protocols import Clock
 from etcdscope.model.reshaping import Moment, moment
 from etcdscope.sinks.deliver import INCIDENTS, ReceiverQueue
-from etcdscope.sinks.http import NO_SECRET, Post, Receiver, Secret, receivers_at
+from etcdscope.sinks.http import (
+    NO_SECRET,
+    Post,
+    Receiver,
+    Secret,
+    checked_secret,
+    named_by_host,
+    receivers_at,
+)
 from etcdscope.sinks.receivers import receiver
 
 VERSION: Final = 1
@@ -57,16 +63,11 @@ class WebhookOptions:
 
     def queues(self, clock: Clock) -> Iterator[ReceiverQueue]:
         """Yield a queue for each URL. Webhooks on one host are numbered."""
-        file = self.webhook_secret_file
-        if file and not file.is_file():
-            raise SettingsError(f"--webhook-secret-file {file}: there is no such file.")
-        variable = "" if file or not os.environ.get(SECRET_VARIABLE) else SECRET_VARIABLE
-        hosts: Counter[str] = Counter()
-        for url in receivers_at("--webhook", self.webhook):
-            hosts[url.origin] += 1
-            number = hosts[url.origin]
-            name = f"webhook {url.origin} ({number})" if number > 1 else ""
-            yield queue_for(WebhookSettings(url, name=name, secret=Secret(file, variable)), clock)
+        secret = checked_secret("--webhook-secret-file", self.webhook_secret_file)
+        if not secret and os.environ.get(SECRET_VARIABLE):
+            secret = Secret(env=SECRET_VARIABLE)
+        for name, url in named_by_host("webhook", receivers_at("--webhook", self.webhook)):
+            yield queue_for(WebhookSettings(url, name=name, secret=secret), clock)
 
 
 class Envelope(msgspec.Struct, frozen=True, kw_only=True):
