@@ -14,14 +14,14 @@ from tests.sinks.fakes import FakeSink
 from tests.surfaces.states import LEADER_DOWN
 from tests.surfaces.watching import BEGAN, readings
 
-from etcdscope.app.live import WatcherFactory
 from etcdscope.app.settings import Settings
+from etcdscope.app.watcher_factory import WatcherFactory
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State, step
 from etcdscope.engine import Deliver, Engine
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.settings import Access
-from etcdscope.fleet import FIRST_PAUSE, LONGEST_PAUSE, ClusterWatcher, SharedParts, watch_all
+from etcdscope.fleet import FIRST_PAUSE, LONGEST_PAUSE, ClusterWatcher, SharedParts
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.persisted import HighWaterMark, PersistedState
 from etcdscope.model.protocols import Evaluation
@@ -114,6 +114,12 @@ async def until(holds: Callable[[], object]) -> None:
             return
         await asyncio.sleep(0)
     raise AssertionError("it never came")
+
+
+async def watch_all(watchers):
+    async with asyncio.TaskGroup() as group:
+        for watcher in watchers:
+            group.create_task(watcher.run())
 
 
 @asynccontextmanager

@@ -2,14 +2,14 @@
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, Protocol
 
 from etcdscope.diagnose.step import State
 from etcdscope.engine import Deliver
-from etcdscope.model.incident import Event, Incident
+from etcdscope.model.incident import Event, Incident, serious
 from etcdscope.model.protocols import Evaluation, LoopClock
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
@@ -35,6 +35,8 @@ FIRST_PAUSE: Final = 2.0
 LONGEST_PAUSE: Final = 60.0
 # Seconds from the start of one cluster to that of the next: two naps at least, and at most.
 NAP, LONGEST_TURN = 0.02, 0.2
+# Seconds between two reports to the outbox that a cluster is still evaluated.
+REPORT_EVERY: Final = 5.0
 
 
 class RunningEngine(Protocol):
@@ -71,10 +73,11 @@ class ClusterWatcher:
     """Monitors one cluster and restarts its engine after a failure.
 
     ``called``: its name in the history until its id is known. ``opened``: creates the engine.
-    ``alone``: it is the only cluster, so that its failure ends the agent. ``troubled``: receives
-    the reason of a failure, and empty text once the cluster is monitored again. ``switches``:
-    returns whether another engine is to go on from this state. ``shown``: returns whether somebody
-    looks at its numbers. ``key``: its name in the history for good, if it is one of several.
+    ``alone``: it is the only cluster, so that its failure ends the agent, unless a reload has
+    cleared ``essential``. ``troubled``: receives the reason of a failure, and empty text once the
+    cluster is monitored again. ``switches``: returns whether another engine is to go on from this
+    state. ``shown``: returns whether somebody looks at its numbers. ``key``: its name in the
+    history for good, if it is one of several.
     """
 
     def __init__(
@@ -92,6 +95,10 @@ class ClusterWatcher:
         switches: Callable[[State], bool] | None = None,
     ) -> None:
         self.trouble = ""
+        self.essential = alone
+        self.labels: dict[str, str] = {}
+        self._reported_at = float("-inf")
+        self._configured: State | None = None
         self.shown: Callable[[], bool] = lambda: False
         self.incidents: tuple[Incident, ...] = ()
         self.name, self._called = name, called
@@ -128,6 +135,40 @@ class ClusterWatcher:
     def also_publish(self, publish: Publish) -> None:
         self._publishers.append(publish)
 
+    def configure(self, start: State, labels: Mapping[str, str]) -> None:
+        """Use these labels, and the detectors and thresholds of ``start``, without a restart."""
+        self._configured = start
+        self.labels.clear()  # the page shares this dictionary
+        self.labels.update(labels)
+        if self._engine:
+            self._engine.state = self._as_configured(self._engine.state)
+
+    def _as_configured(self, state: State) -> State:
+        new = self._configured or state
+        return replace(
+            state, detectors=new.detectors, limits=new.limits, idle_interval=new.idle_interval
+        )
+
+    def adopt(self, incidents: Iterable[Incident]) -> None:
+        """Also continue these incidents, which the history may lack; call before ``run``."""
+        by_id = {one.id: self._named(one) for one in (*self.incidents, *incidents)}
+        self.incidents = tuple(by_id.values())
+
+    def retire(self) -> None:
+        """End the incidents and series of a cluster that was removed; call after ``run``."""
+        from etcdscope.sinks.notification import closing_event
+
+        shared, now = self._shared, self._shared.clock.now()
+        events = [closing_event(self._named(incident), now) for incident in self.incidents]
+        for publish in self._publishers:
+            publish(events, self.state)
+        if shared.outbox:
+            shared.outbox.put(events)
+        if shared.history:
+            shared.history.append(self.stored_as[0], Evaluation(now, ()), events)
+        if shared.exporter:
+            shared.exporter.remove(self.name or self._cluster() or self._called)
+
     async def recall(self, clusters: Sequence[str]) -> None:
         """Restore the state saved by the previous run. ``clusters``: all names in the history."""
         reader = self._shared.reader
@@ -153,7 +194,7 @@ class ClusterWatcher:
         try:
             return await self._given()
         except Exception:
-            if self._alone:
+            if self.essential:
                 raise
             return ()  # ``run`` reports the error
 
@@ -170,7 +211,7 @@ class ClusterWatcher:
                     self._switched.clear()
                     continue
             except Exception as error:  # a failure of one cluster must not affect the others
-                if self._alone and not _is_bug(error):
+                if self.essential and not _is_bug(error):
                     raise
                 self._report(error)
             if clock.now() - began > LONGEST_PAUSE:
@@ -195,7 +236,7 @@ class ClusterWatcher:
             )
             self._engine = engine
             resumed = engine.state.resumed(self.incidents, self._shared.clock.now())
-            engine.state = replace(resumed, blind=self._state.blind)
+            engine.state = replace(self._as_configured(resumed), blind=self._state.blind)
             engine.restore(self._before)
             if self._persisted:
                 engine.receive(Observation(PERSISTED, self._persisted))
@@ -232,21 +273,28 @@ class ClusterWatcher:
         events = tuple(map(self._with_cluster_name, events))
         if shared.outbox:
             with bugs_logged():
-                shared.outbox.put(events)
+                self._notify(shared.outbox, events)
         if shared.history:
             with bugs_logged():
                 self._persisted_states.keep(engine.state.window)
                 key = self.key or self._cluster() or self._called
                 shared.history.append(key, evaluation, events)
-        if shared.exporter:
+        if shared.exporter and shared.outbox and shared.outbox.wants_history:
             with bugs_logged():
                 name = self.name or self._cluster() or self._called
-                shared.exporter.append(name, evaluation, engine.state.incidents)
+                shared.exporter.append(name, evaluation, engine.state.incidents, self.labels)
         if shared.recorder:
             with bugs_logged():
                 self._record(shared.recorder, evaluation)
         if self._switches and self._switches(engine.state):
             self._switched.set()
+
+    def _notify(self, outbox: "Outbox | Relay", events: Sequence[Event]) -> None:
+        outbox.put(events)
+        now = self._shared.clock.now()
+        if now - self._reported_at >= REPORT_EVERY:
+            self._reported_at = now
+            outbox.evaluated([*map(self._named, serious(self.state.incidents))])
 
     def _named(self, incident: Incident) -> Incident:
         """Add the cluster's configured name, if there are several clusters."""
@@ -302,22 +350,11 @@ def bugs_logged() -> Iterator[None]:
         log.exception("an evaluation was not delivered everywhere")
 
 
-async def watch_all(watches: Sequence[ClusterWatcher], *, in_turn: bool = False) -> None:
-    """Monitor until cancelled, also if another shard has all clusters.
+async def loop_on_time() -> None:
+    """Wait until two short sleeps in a row end on time, but not for long.
 
-    ``in_turn``: a cluster starts once the event loop is on time again. Its first polls take a tenth
-    of a second, and those of many at once would time out.
+    The first polls of a cluster take a tenth of a second, and those of many at once would time out.
     """
-    async with asyncio.TaskGroup() as group:
-        group.create_task(asyncio.Event().wait())
-        for one in watches:
-            group.create_task(one.run())
-            if in_turn:
-                await _on_time()
-
-
-async def _on_time() -> None:
-    """Wait until two short sleeps in a row end on time, but not for long."""
     loop, punctual = asyncio.get_running_loop(), 0
     until = loop.time() + LONGEST_TURN
     while punctual < 2 and (began := loop.time()) < until:

@@ -11,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from jsonschema import Draft202012Validator
 
+from etcdscope.cli.config_schema import config_schema
 from etcdscope.model import contract
 from etcdscope.model.cluster import Role
 from etcdscope.model.finding import (
@@ -120,6 +121,7 @@ def schemas() -> dict[str, str]:
         | {"replay.schema.json": replay.schema()}
         | {"operation.schema.json": operation.schema()}
         | {"report.schema.json": report.schema()}
+        | {"config.schema.json": config_schema()}
         | registry.schema()
         | {"audit.schema.json": audit.schema()}
     )

@@ -14,6 +14,7 @@ from aiohttp import web
 from etcdscope.model.finding import Evidence, Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident, Step
 from etcdscope.model.records import replace
+from etcdscope.sinks.notification import Notification
 
 AT = 1_795_330_152.25
 M1 = "8e9e05c52164694d"
@@ -166,14 +167,14 @@ def incident(number: int = 0, **changes: Any) -> Incident:
     return replace(INCIDENT, **other, **changes)
 
 
-def opened(incident: Incident, at: float = AT) -> Event:
-    return Event(EventKind.OPENED, at, incident.cluster, incident)
+def opened(incident: Incident, at: float = AT) -> Notification:
+    return Notification(EventKind.OPENED, at, incident.cluster, incident)
 
 
-def changed(incident: Incident, at: float = AT) -> Event:
-    return Event(EventKind.CHANGED, at, incident.cluster, incident)
+def changed(incident: Incident, at: float = AT) -> Notification:
+    return Notification(EventKind.CHANGED, at, incident.cluster, incident)
 
 
-def closed(incident: Incident, at: float = AT) -> Event:
+def closed(incident: Incident, at: float = AT) -> Notification:
     ended = replace(incident, closed_at=at)
-    return Event(EventKind.CLOSED, at, incident.cluster, ended)
+    return Notification(EventKind.CLOSED, at, incident.cluster, ended)

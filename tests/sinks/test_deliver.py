@@ -5,10 +5,11 @@ import pytest
 from tests.deadline import until
 from tests.sinks.fakes import AT, FakeClock, FakeSink, incident, opened
 
-from etcdscope.model.incident import Event, EventKind
+from etcdscope.model.incident import EventKind
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.sinks.deliver import Delivery, ReceiverQueue, SinkHealth, encoded
 from etcdscope.sinks.http import BusyError, RefusedError
+from etcdscope.sinks.notification import Notification
 from etcdscope.sinks.queue import Queue
 
 
@@ -157,7 +158,7 @@ async def test_a_sink_may_be_called_without_new_messages() -> None:
 
 def test_every_kind_of_event_can_be_queued() -> None:
     delivery = make(FakeSink(), batch=9)
-    events = [Event(kind, AT, "c1") for kind in EventKind]
+    events = [Notification(kind, AT, "c1") for kind in EventKind]
     for event in events:
         delivery.queue.put("fake", encoded(event))
 

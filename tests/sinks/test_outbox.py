@@ -33,8 +33,8 @@ async def test_each_receiver_gets_only_the_events_it_wants() -> None:
         outbox.put([opened(incident()), verdict])
         assert await outbox.flush()
 
-    assert one.received == [(opened(incident()),)]
-    assert two.received == [(verdict,)]
+    assert one.ids == [incident().id]
+    assert [event.kind for (event,) in two.received] == [EventKind.VERDICT]
 
 
 async def test_a_receiver_that_hangs_does_not_delay_others() -> None:
@@ -124,4 +124,4 @@ async def test_receivers_resume_open_incidents_and_are_closed_at_the_end() -> No
     async with running(outbox):
         pass
 
-    assert (resumed, closed) == ([[incident()]], [True])
+    assert ([last.incident for (last,) in resumed], closed) == ([incident()], [True])

@@ -61,7 +61,7 @@ async def test_a_note_that_becomes_a_page_says_what_to_do(options: Options) -> N
     requests = await sent(options, [opened(NOTE), changed(PAGE), changed(WORSE), closed(WORSE)])
 
     assert [title(one).split(":")[0] for one in requests] == ["warning", "critical", "over"]
-    assert [b"move-leader" in one.body for one in requests] == [True, False, False]
+    assert [b"move-leader" in one.body for one in requests] == [True, True, False]
 
 
 @pytest.mark.parametrize(

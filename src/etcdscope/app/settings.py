@@ -1,7 +1,7 @@
 """What the user asked for, as the parts are given it."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -20,6 +20,13 @@ if TYPE_CHECKING:
     from etcdscope.sources.prometheus.clusters import ScrapedCluster
     from etcdscope.sources.prometheus.history import Scope
     from etcdscope.surfaces.federation.agent import AgentAddress
+
+# The settings of the whole agent, and those of a cluster that apply while it is monitored.
+_NOT_OF_POLLING = frozenset({
+    "data_dir", "history_from", "record", "listen", "token", "write_token", "receivers",
+    "external_url", "registry", "also", "prometheus", "shares", "own_health", "workers", "agents",
+    "limits", "labels",
+})  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +72,7 @@ class Settings:
     token: str = field(default="", repr=False)
     write_token: str = field(default="", repr=False)
     receivers: tuple["ReceiverOptions", ...] = ()
+    external_url: str = ""
     logs: tuple["LogSettings", ...] = ()
     node_exporters: Mapping[str, str] = field(default_factory=dict)
     name: str = ""
@@ -86,6 +94,13 @@ class Settings:
         """Return the settings of each cluster that this process monitors."""
         return tuple(one for one in (self, *self.also) if self.monitors(one.name))
 
+    def polls_like(self, other: "Settings") -> bool:
+        """Return whether a running cluster can take the other settings without a restart."""
+        names = {one.name for one in fields(self)} - _NOT_OF_POLLING
+        if self.direct and other.direct and self.direct.polls_like(other.direct):
+            names.remove("direct")
+        return all(getattr(self, name) == getattr(other, name) for name in names)
+
     def monitors(self, name: str) -> bool:
         """Return whether this process monitors the cluster of that name, also if it is new."""
         return all(share.has(name) for share in self.shares)
@@ -97,9 +112,10 @@ class Assignment:
 
     ``settings``: with its clusters, its socket, and no receivers. ``open_incidents``: by cluster
     name, if another worker had these clusters before. ``exports``: whether a receiver wants the
-    history.
+    history. ``notified``: the incidents that receivers know from the previous run.
     """
 
     settings: Settings
     open_incidents: Mapping[str, tuple["Incident", ...]] | None = None
     exports: bool = False
+    notified: Mapping[str, tuple["Incident", ...]] = field(default_factory=dict)

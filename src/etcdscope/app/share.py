@@ -1,6 +1,7 @@
 """Which of several processes monitors a cluster."""
 
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from hashlib import blake2b
 
@@ -21,6 +22,17 @@ class Share:
         if name in self.places:
             return self.places[name] % self.of == self.number
         return max(range(self.of), key=lambda one: _weight(one, name)) == self.number
+
+
+def balanced(names: Sequence[str], count: int, before: Mapping[str, int]) -> dict[str, int]:
+    """Return the share of each cluster. Known ones stay, new ones go to the smallest share."""
+    places = {name: before[name] for name in names if name in before}
+    sizes = Counter(places.values())
+    for name in names:
+        if name not in places:
+            places[name] = min(range(count), key=sizes.__getitem__)
+            sizes[places[name]] += 1
+    return places
 
 
 def _weight(number: int, name: str) -> bytes:

@@ -4,7 +4,6 @@ import logging
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from etcdscope.app.settings import Settings
@@ -94,20 +93,33 @@ def open_recorder(settings: Settings, stack: AsyncExitStack) -> "Recorder | None
     return stack.enter_context(Recorder(settings.record, UNKNOWN))
 
 
-def make_outbox(
-    queues: "Sequence[ReceiverQueue]", clock: Clock, data_dir: Path | None
-) -> "Outbox | None":
-    """Return the outbox that notifies the receivers, None without any."""
-    if not queues:
-        return None
+def receiver_queues(settings: Settings, clock: Clock) -> "list[ReceiverQueue]":
+    return [queue for one in settings.receivers for queue in one.queues(clock)]
+
+
+def reconfigure_outbox(outbox: "Outbox", settings: Settings) -> None:
+    """Change receivers and labels together, so that new matchers never see old labels."""
+    from etcdscope.sinks.tracking import ClusterLabels
+
+    outbox.reconfigure(receiver_queues(settings, outbox.queue.clock))
+    for one in settings.clusters:
+        outbox.describe(ClusterLabels(one.name, one.labels))
+    outbox.router.external_url = settings.external_url
+
+
+def make_outbox(settings: Settings, clock: Clock) -> "Outbox":
+    """Return the outbox, which notifies the receivers and keeps the silences."""
     from etcdscope.sinks.outbox import Outbox
     from etcdscope.sinks.queue_file import QueueFileError
 
+    queues, data_dir = receiver_queues(settings, clock), settings.data_dir
     try:
-        return Outbox(queues, clock, data_dir / "queue.db" if data_dir else None)
+        outbox = Outbox(queues, clock, data_dir / "queue.db" if data_dir else None)
     except QueueFileError as error:
         log.error("%s. Notifications wait in memory until the next start.", error)  # noqa: TRY400
-        return Outbox(queues, clock)
+        outbox = Outbox(queues, clock)
+    outbox.router.external_url = settings.external_url
+    return outbox
 
 
 def make_exporter(outbox: "Outbox | Relay | None") -> "HistoryExporter | None":
@@ -124,16 +136,20 @@ async def resume(
     reader: "HistoryReader | None",
     outbox: "Outbox | Relay | None",
     incidents: "Mapping[str, tuple[Incident, ...]] | None" = None,
+    notified: "Mapping[str, tuple[Incident, ...]] | None" = None,
 ) -> None:
     """Restore the incidents that were open when the previous run ended.
 
-    ``incidents``: those by cluster name, if they are known without the history.
+    ``incidents``: those by cluster name, if they are known without the history. ``notified``:
+    those that receivers know; after a crash, the history may lack one.
     """
     clusters = await _known(reader) if reader else ()
     for one in watchers:
         await one.recall(clusters)
         if incidents is not None:
             one.incidents = incidents.get(one.name, ())
+        elif notified:
+            one.adopt(notified.get(one.name, ()))
     if outbox:
         outbox.resume([incident for one in watchers for incident in one.incidents])
 

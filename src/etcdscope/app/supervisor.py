@@ -8,9 +8,10 @@ died or hangs continues with them.
 import asyncio
 import logging
 import pickle
+import time
 from asyncio.subprocess import PIPE, Process
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -20,18 +21,22 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from etcdscope.app.settings import Assignment, Settings, Workers
-from etcdscope.app.share import Share
-from etcdscope.app.storage import make_outbox, own_data_dir
+from etcdscope.app.share import Share, balanced
+from etcdscope.app.storage import make_outbox, own_data_dir, reconfigure_outbox
+from etcdscope.app.web import control_of
 from etcdscope.clock import SystemClock
 from etcdscope.diagnose.step import State
 from etcdscope.fleet import Named, bugs_logged
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.records import replace
-from etcdscope.sinks.relay import framed, relayed
+from etcdscope.sinks.notification import closing_event
+from etcdscope.sinks.relay import ASSIGNMENT, HEALTH, Relayed, StillOpen, framed, relayed
+from etcdscope.sinks.tracking import ClusterLabels
 from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
 from etcdscope.surfaces.federation.server import serving_agents
 
 if TYPE_CHECKING:
+    from etcdscope.app.reloading import ConfigReloader
     from etcdscope.app.web import Ready
     from etcdscope.sinks.outbox import Outbox
 
@@ -45,6 +50,8 @@ STOP_SECONDS: Final = 2.5  # the agent must stop within 5 s, and receivers take 
 REPORT_SECONDS: Final = 5.0
 # How long notifications wait for workers to say which incidents the previous run left open.
 RESUME_SECONDS: Final = 20.0
+# Heartbeats stop when a worker has evaluated none of its clusters for this long.
+STALLED_SECONDS: Final = 120.0
 
 
 @dataclass(slots=True, eq=False)
@@ -58,15 +65,20 @@ class WorkerProcess:
     assignment: Assignment
     agent: RemoteAgent
     command: Sequence[str]
-    take: Callable[[Event | bytes], None]
+    take: Callable[[Relayed], None]
     incidents: defaultdict[str, dict[str, Incident]] | None = None
     resumed: asyncio.Event = field(default_factory=asyncio.Event)
     process: Process | None = None
+    evaluated_at: float = field(default_factory=time.monotonic)
+
+    @property
+    def stalled(self) -> bool:
+        silent = time.monotonic() - self.evaluated_at > STALLED_SECONDS
+        return silent and bool(self.assignment.settings.clusters)
 
     async def run(self) -> None:
         """Keep a process running until cancelled."""
         loop, pause = asyncio.get_running_loop(), FIRST_PAUSE
-        count = len(self.assignment.settings.clusters)
         while True:
             began = loop.time()
             try:
@@ -77,7 +89,7 @@ class WorkerProcess:
                 pause = FIRST_PAUSE
             log.error(
                 "%s %s; restarting it. Until then %d clusters are not monitored.",
-                self.agent.address.name, end, count,
+                self.agent.address.name, end, len(self.assignment.settings.clusters),
             )  # fmt: skip
             await asyncio.sleep(pause)
             pause = min(2 * pause, LONGEST_PAUSE)
@@ -116,6 +128,8 @@ class WorkerProcess:
             else:
                 if isinstance(one, Event) and one.incident:
                     self._remember(one.incident)
+                elif isinstance(one, StillOpen):
+                    self.evaluated_at = time.monotonic()
                 with bugs_logged():
                     self.take(one)
 
@@ -124,6 +138,11 @@ class WorkerProcess:
             self.incidents = defaultdict(dict)
             for incident in incidents:
                 self._remember(incident)
+        # A reload may have removed clusters while no process ran. Scraped ones are found again.
+        removed = self.incidents.keys() - {one.cluster_name for one in incidents}
+        for name in () if self.assignment.settings.prometheus else removed:
+            for incident in self.incidents.pop(name).values():
+                self.take(closing_event(incident, time.time()))
         self.resumed.set()
 
     def _remember(self, incident: Incident) -> None:
@@ -133,8 +152,11 @@ class WorkerProcess:
         if incident.open:
             of_cluster[incident.id] = incident
 
-    def report(self, data: bytes) -> None:
-        """Send the worker the health of the receivers."""
+    def reassign(self, assignment: Assignment) -> None:
+        self.assignment = replace(assignment, notified=self.assignment.notified)
+        self.send(ASSIGNMENT + pickle.dumps(assignment))
+
+    def send(self, data: bytes) -> None:
         if self.process and self.process.stdin and self.process.returncode is None:
             self.process.stdin.write(framed(data))
 
@@ -154,65 +176,100 @@ async def _ended(process: Process, reading: "asyncio.Task[None]", patience: floa
 
 
 async def supervise(
-    settings: Settings, split: Workers, named: Named, ready: "Ready | None" = None
+    settings: Settings,
+    split: Workers,
+    named: Named,
+    ready: "Ready | None" = None,
+    reloader: "ConfigReloader | None" = None,
 ) -> None:
     """Run the agent with several workers until cancelled."""
-    clock, nothing = SystemClock(), State(())
-    queues = [queue for one in settings.receivers for queue in one.queues(clock)]
-    exports = any(queue.history for queue in queues)
-
-    def take(one: Event | bytes) -> None:
-        if isinstance(one, Event):
-            named(one.cluster_name)([one], nothing)
-            if outbox:
-                outbox.put([one])
-        elif outbox:
-            outbox.put_history(one)
-
+    clock = SystemClock()
     async with AsyncExitStack() as stack:
         await stack.enter_async_context(own_data_dir(settings))
-        outbox = make_outbox(queues, clock, settings.data_dir)
+        outbox = make_outbox(settings, clock)
         folder = Path(stack.enter_context(TemporaryDirectory(prefix="etcdscope-")))
-        workers = [
-            WorkerProcess(one, _agent(one, number), split.command, take)
-            for number, one in enumerate(
-                assignments(settings, split.count, folder, exports=exports)
-            )
-        ]
-        agents = [worker.agent for worker in workers]
-        url = await stack.enter_async_context(
-            serving_agents(
-                settings.listen,
-                settings.token,
-                agents,
-                clock.now,
-                ready,
-                write_token=settings.write_token,
-            )
+        pool = _Pool(settings, split, folder, outbox, named)
+        agents = [worker.agent for worker in pool.workers]
+        control = control_of(settings, outbox, reloader)
+        served = await stack.enter_async_context(
+            serving_agents(settings.listen, settings.token, agents, clock.now, ready, control)
         )
-        log.info("listening on %s with %d workers", url, len(workers))
-        await _run_workers(workers, outbox)
+        log.info("listening on %s with %d workers", served.url, split.count)
+        async with asyncio.TaskGroup() as group:
+            if reloader:
+                group.create_task(reloader.run(pool.reload))
+            await _run_workers(pool.workers, outbox)
 
 
-async def _run_workers(workers: Sequence[WorkerProcess], outbox: "Outbox | None") -> None:
+class _Pool:
+    """The workers of an agent, connected to its outbox and its standard output."""
+
+    def __init__(
+        self, settings: Settings, split: Workers, folder: Path, outbox: "Outbox", named: Named
+    ) -> None:
+        self._folder, self._outbox, self._named = folder, outbox, named
+        shares = assignments(settings, split.count, folder, exports=outbox.wants_history)
+        notified = outbox.router.open_incidents()
+        self.workers = [
+            WorkerProcess(
+                replace(one, notified=notified), _agent(one, n), split.command, self._take
+            )
+            for n, one in enumerate(shares)
+        ]
+
+    async def reload(self, settings: Settings) -> None:
+        reconfigure_outbox(self._outbox, settings)
+        shares = assignments(
+            settings,
+            len(self.workers),
+            self._folder,
+            exports=self._outbox.wants_history,
+            places=self.workers[0].assignment.settings.shares[-1].places,
+        )
+        for worker, share in zip(self.workers, shares, strict=True):
+            worker.reassign(share)
+
+    def _take(self, one: Relayed) -> None:
+        if isinstance(one, Event):
+            self._named(one.cluster_name)([one], State(()))
+            self._outbox.put([one])
+        elif isinstance(one, bytes):
+            self._outbox.put_history(one)
+        elif isinstance(one, ClusterLabels):
+            self._outbox.describe(one)
+        elif any(worker.stalled for worker in self.workers):
+            self._outbox.router.refresh(one.incidents)
+        else:
+            self._outbox.evaluated(one.incidents)
+
+
+async def _run_workers(workers: Sequence[WorkerProcess], outbox: "Outbox") -> None:
     """Run the workers until cancelled; the receivers still get their last events."""
     async with asyncio.TaskGroup() as group:
-        sending = group.create_task(_deliver(outbox, workers)) if outbox else None
+        sending = group.create_task(_deliver(outbox, workers))
         try:
             async with asyncio.TaskGroup() as running:
                 for worker in workers:
                     running.create_task(worker.run())
         finally:
-            if outbox and sending:
-                await outbox.flush()
-                sending.cancel()
+            await outbox.flush()
+            sending.cancel()
 
 
 def assignments(
-    settings: Settings, count: int, folder: Path, *, exports: bool = False
+    settings: Settings,
+    count: int,
+    folder: Path,
+    *,
+    exports: bool = False,
+    places: Mapping[str, int] | None = None,
 ) -> list[Assignment]:
-    """Split the clusters evenly. ``folder``: for the workers' sockets."""
-    places = {one.name: place for place, one in enumerate(settings.clusters)}
+    """Split the clusters evenly. ``folder``: for the workers' sockets.
+
+    ``places``: the worker of each cluster before a reload, where it stays.
+    """
+    places = balanced([one.name for one in settings.clusters], count, places or {})
+    first = min(places.values(), default=0)
     return [
         Assignment(
             settings=replace(
@@ -222,7 +279,7 @@ def assignments(
                 token="",
                 write_token="",
                 receivers=(),
-                own_health=number == 0,
+                own_health=number == first,
             ),
             exports=exports,
         )
@@ -249,9 +306,14 @@ async def _deliver(outbox: "Outbox", workers: Sequence[WorkerProcess]) -> None:
             for worker in workers:
                 await worker.resumed.wait()
     known = [worker.incidents.values() for worker in workers if worker.incidents]
-    outbox.resume([one for clusters in known for open_ in clusters for one in open_.values()])
+    outbox.resume(
+        [one for clusters in known for open_ in clusters for one in open_.values()],
+        complete=all(worker.resumed.is_set() for worker in workers),
+    )
     async with asyncio.TaskGroup() as group:
         group.create_task(outbox.run())
         while True:
-            workers[0].report(msgspec.msgpack.encode(outbox.health()))
+            for worker in workers:
+                if worker.assignment.settings.own_health:
+                    worker.send(HEALTH + msgspec.msgpack.encode(outbox.health()))
             await asyncio.sleep(REPORT_SECONDS)

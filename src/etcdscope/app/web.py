@@ -12,63 +12,47 @@ from etcdscope.clock import SystemClock
 from etcdscope.fleet import ClusterWatcher, SharedParts
 
 if TYPE_CHECKING:
+    from etcdscope.app.reloading import ConfigReloader
     from etcdscope.audit.report import AuditReport
+    from etcdscope.sinks.outbox import Outbox
     from etcdscope.sources.logs.opened import Logs
-    from etcdscope.surfaces.web.server import Served
+    from etcdscope.surfaces.web.control import AgentControl
+    from etcdscope.surfaces.web.server import Served, Server
 
 Ready = Callable[["Served"], None]
 log = logging.getLogger(__name__)
 
 
-@asynccontextmanager
-async def serve_http(
-    settings: Settings,
-    watchers: "Sequence[tuple[ClusterWatcher, Logs | None]]",
-    shared: SharedParts,
-    ready: Ready | None,
-) -> AsyncIterator[Callable[[Settings, ClusterWatcher], None]]:
-    """Serve HTTP, and call ``ready`` with the address. Yields a function that adds a cluster."""
-    from etcdscope.surfaces.view.handle import ONLY, ClusterHandle
-    from etcdscope.surfaces.web.server import serving
+class ClusterPages:
+    """Adds clusters to a running server, and removes them."""
 
-    def handle_of(one: Settings, watcher: ClusterWatcher, logs: "Logs | None") -> ClusterHandle:
-        return ClusterHandle(
-            key=one.name or ONLY,
-            name=one.name,
-            labels=one.labels,
+    def __init__(self, server: "Server", shared: SharedParts, *, reads_keys: bool) -> None:
+        self._reads_keys = reads_keys
+        self._server = server
+        self._shared = shared
+
+    def add(self, one: Settings, watcher: ClusterWatcher, logs: "Logs | None") -> None:
+        from etcdscope.surfaces.view.handle import ONLY, ClusterHandle
+
+        handle = ClusterHandle(
+            key=watcher.name or ONLY,
+            name=watcher.name,
+            labels=watcher.labels,
             state=lambda: watcher.state,
-            archive=shared.reader,
+            archive=self._shared.reader,
             stored_as=lambda: watcher.stored_as,
             trouble=lambda: watcher.trouble,
             take=logs.take if logs else None,
-            audit=partial(_audit, one, watcher, reads_keys=settings.registry),
+            audit=partial(_audit, one, watcher, reads_keys=self._reads_keys),
         )
+        self._server.add(handle)
+        watcher.also_publish(lambda events, _: self._server.publish(handle.key, events))
+        watcher.shown = partial(self._server.shows, handle.key)
 
-    shown = [
-        handle_of(one, watcher, logs)
-        for one, (watcher, logs) in zip(settings.clusters, watchers, strict=True)
-    ]
-    async with serving(
-        settings.listen,
-        settings.token,
-        shown,
-        shared.clock.now,
-        ready,
-        write_token=settings.write_token,
-    ) as page:
+    def remove(self, names: Sequence[str]) -> None:
+        from etcdscope.surfaces.view.handle import ONLY
 
-        def connect(key: str, watcher: ClusterWatcher) -> None:
-            watcher.also_publish(lambda events, _: page.publish(key, events))
-            watcher.shown = partial(page.shows, key)
-
-        def show(one: Settings, watcher: ClusterWatcher) -> None:
-            page.add(handle_of(one, watcher, None))
-            connect(one.name, watcher)
-
-        for handle, (watcher, _) in zip(shown, watchers, strict=True):
-            connect(handle.key, watcher)
-        log.info("listening on %s", page.url)
-        yield show
+        self._server.remove([name or ONLY for name in names])
 
 
 async def _audit(one: Settings, watcher: ClusterWatcher, *, reads_keys: bool) -> "AuditReport":
@@ -77,15 +61,46 @@ async def _audit(one: Settings, watcher: ClusterWatcher, *, reads_keys: bool) ->
     return await audit_monitored(one, lambda: watcher.state, reads_keys=reads_keys)
 
 
-async def show_agents(settings: Settings, ready: Ready | None) -> None:
+def control_of(
+    settings: Settings, outbox: "Outbox | None", reloader: "ConfigReloader | None"
+) -> "AgentControl":
+    from etcdscope.surfaces.web.control import AgentControl
+
+    return AgentControl(settings.write_token, outbox, reloader.status if reloader else None)
+
+
+@asynccontextmanager
+async def serve_http(
+    settings: Settings,
+    shared: SharedParts,
+    show: Callable[[ClusterPages], None],
+    ready: Ready | None,
+    outbox: "Outbox | None",
+    reloader: "ConfigReloader | None",
+) -> AsyncIterator[None]:
+    """Serve HTTP. ``ready`` gets the address; ``show`` adds clusters before the first request."""
+    from etcdscope.surfaces.web.server import serving
+
+    control, now = control_of(settings, outbox, reloader), shared.clock.now
+    async with serving(settings.listen, settings.token, (), now, ready, control) as server:
+        show(ClusterPages(server, shared, reads_keys=settings.registry))
+        log.info("listening on %s", server.url)
+        yield
+
+
+async def show_agents(
+    settings: Settings, ready: Ready | None, reloader: "ConfigReloader | None"
+) -> None:
     """Show the clusters of other agents until cancelled."""
     from etcdscope.surfaces.federation.agent import RemoteAgent
     from etcdscope.surfaces.federation.server import serving_agents
 
     agents = [RemoteAgent(address) for address in settings.agents]
-    now = SystemClock().now
+    control, now = control_of(settings, None, reloader), SystemClock().now
     async with serving_agents(
-        settings.listen, settings.token, agents, now, ready, write_token=settings.write_token
-    ) as url:
-        log.info("listening on %s", url)
+        settings.listen, settings.token, agents, now, ready, control
+    ) as served:
+        log.info("listening on %s", served.url)
+        if reloader:
+            await reloader.run(lambda new: served.follow(new.agents))
         await asyncio.Event().wait()

@@ -9,9 +9,13 @@ from typing import Any, Final
 
 import msgspec
 
-from etcdscope.model.incident import Event, EventKind, Incident
+from etcdscope.model.finding import Severity
+from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.protocols import Clock, DeliveryError, Sink
-from etcdscope.sinks.http import BusyError, RefusedError
+from etcdscope.model.records import replace
+from etcdscope.sinks.http import BusyError, Post, RefusedError
+from etcdscope.sinks.matchers import LabelMatcher
+from etcdscope.sinks.notification import Notification
 from etcdscope.sinks.queue import Queue
 from etcdscope.sinks.queue_file import QueueEntry
 
@@ -21,7 +25,7 @@ FIRST_RETRY_SECONDS: Final = 0.5
 LAST_RETRY_SECONDS: Final = 60.0
 INCIDENTS: Final = frozenset({EventKind.OPENED, EventKind.CHANGED, EventKind.CLOSED})
 
-_event: Final = msgspec.msgpack.Decoder(Event)
+_event: Final = msgspec.msgpack.Decoder(Notification)
 
 
 def encoded(event: Event) -> bytes:
@@ -37,12 +41,17 @@ async def _nothing() -> None:
 class ReceiverQueue:
     """A receiver and how messages are delivered to it.
 
-    ``batch``: the most messages in one delivery, which succeeds or fails as a whole. ``timeout``:
-    seconds for one delivery. ``again``: seconds after which ``deliver`` is called without new
-    messages. ``wants``: the kinds of events that are queued. ``resume``: receives, at the start,
-    the incidents that are still open. ``history``: it also receives the sampled history.
-    ``decode``: reads a queued message; errors: ``ValueError``. ``pages``: people read it, so it
-    receives the events as ``PagingFilter`` returns them.
+    - ``batch``: the most messages in one delivery. ``timeout``: seconds for one delivery.
+    - ``again``: seconds after which ``deliver`` is called without new messages.
+    - ``wants``, ``lowest``, ``matchers``: the kinds of events, and the incidents, that it gets.
+    - ``pages``: people read it, so that an incident ends for it when only a note is left.
+    - ``history``: it gets the sampled history. ``max_bytes``: the size of its queue.
+    - ``decode``: reads a queued message, or raises ``ValueError``.
+    - ``resume``: takes the incidents that the receiver knows from before a restart or reload.
+    - ``evaluated``: is called for as long as the agent evaluates clusters.
+    - ``group``: its name in ``[receivers.NAME]``. ``destination``: identifies it under any name.
+    - ``reply``: returns the response to the last delivery.
+    - ``retired``: it was removed from the configuration, and only gets the ends that it is owed.
     """
 
     sink: Sink
@@ -50,12 +59,32 @@ class ReceiverQueue:
     timeout: float = 10.0
     again: float | None = None
     wants: frozenset[EventKind] = INCIDENTS
-    resume: Callable[[Sequence[Incident]], None] | None = None
+    resume: Callable[[Sequence[Notification]], None] | None = None
     close: Callable[[], Awaitable[None]] = _nothing
     history: bool = False
     decode: Callable[[bytes], Any] = _event.decode
     pages: bool = False
     max_bytes: int | None = None
+    lowest: Severity = Severity.INFO
+    matchers: tuple[LabelMatcher, ...] = ()
+    group: str = ""
+    destination: str = field(default="", repr=False)
+    reply: Callable[[], str] = str
+    evaluated: Callable[[], None] | None = None
+    retired: bool = False
+
+    @property
+    def name(self) -> str:
+        return f"{self.group}: {self.sink.name}" if self.group else self.sink.name
+
+    @property
+    def lowest_severity(self) -> Severity:
+        return Severity.WARNING if self.pages else self.lowest
+
+    def through(self, post: Post) -> "ReceiverQueue":
+        """Return the queue of a sink that sends its messages with ``post``."""
+        destination = post.receiver.url + self.destination
+        return replace(self, close=post.close, reply=lambda: post.reply, destination=destination)
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +99,7 @@ class SinkHealth:
     dropped: int = 0
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class Delivery:
     """Empties the queue of one receiver."""
 
@@ -84,10 +113,22 @@ class Delivery:
     last_error: str = ""
     retry_after: float = 0.0
     busy: bool = False
+    name: str = ""
+    _replaced: list[ReceiverQueue] = field(default_factory=list)
+    _reconfigured: asyncio.Event = field(default_factory=asyncio.Event)
 
-    @property
-    def name(self) -> str:
-        return self.receiver.sink.name
+    def __post_init__(self) -> None:
+        self.name = self.name or self.receiver.name
+
+    def continue_with(self, receiver: ReceiverQueue) -> None:
+        """Use new settings from the next delivery on. One that is under way is not interrupted."""
+        self._replaced.append(self.receiver)
+        self.receiver, self.name = receiver, receiver.name
+        self._reconfigured.set()
+
+    async def close(self) -> None:
+        for receiver in (*self._replaced, self.receiver):
+            await receiver.close()
 
     @property
     def idle(self) -> bool:
@@ -101,7 +142,7 @@ class Delivery:
             self.name,
             self.delivered,
             len(backlog.entries),
-            self.failing_since,
+            None if self.receiver.retired else self.failing_since,
             self.last_error,
             backlog.dropped,
         )
@@ -109,9 +150,12 @@ class Delivery:
     async def run(self) -> None:
         """Deliver until cancelled."""
         while True:
+            self._reconfigured.clear()
+            while self._replaced:
+                await self._replaced.pop().close()
             await self.deliver_once()
             if self.failures:
-                await self.clock.sleep(self.pause())
+                await _first_of(self.clock.sleep(self.pause()), self._reconfigured.wait())
             else:
                 await self._wait_for_messages()
 
@@ -188,12 +232,13 @@ class Delivery:
         if self.receiver.again is None:
             await arrived.wait()
             return
-        waits = [
-            asyncio.ensure_future(arrived.wait()),
-            asyncio.ensure_future(self.clock.sleep(self.receiver.again)),
-        ]
-        try:
-            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            for wait in waits:
-                wait.cancel()
+        await _first_of(arrived.wait(), self.clock.sleep(self.receiver.again))
+
+
+async def _first_of(*awaitables: Awaitable[object]) -> None:
+    waits = [asyncio.ensure_future(one) for one in awaitables]
+    try:
+        await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for wait in waits:
+            wait.cancel()

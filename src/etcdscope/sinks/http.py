@@ -133,12 +133,29 @@ class Receiver:
         return replace(self, url=bare, user=user, password=password)
 
 
-def receivers_at(option: str, urls: Iterable[str]) -> tuple[Receiver, ...]:
-    """Return the receivers for the URLs given with ``option``. Errors: ``SettingsError``."""
+def urls_in(option: str, file: Path | None) -> list[str]:
+    """Return the URLs in a file, one per line. Errors: ``SettingsError``."""
+    lines = map(str.strip, checked_secret(option, file).read().splitlines())
+    urls = [line for line in lines if line and not line.startswith("#")]
+    if file and not urls:
+        raise SettingsError(f"{option} {file} contains no URL.")
+    return urls
+
+
+def receivers_at(
+    option: str, urls: Iterable[str], file: Path | None = None
+) -> tuple[Receiver, ...]:
+    """Return the receivers for the URLs of an option and its file. Errors: ``SettingsError``."""
+    urls = (*urls, *urls_in(f"{option}-file", file))
     try:
         return tuple(Receiver(url).without_userinfo() for url in urls)
     except ValueError as error:
         raise SettingsError(f"{option}: {error}.") from None
+
+
+def numbered(kind: str, number: int) -> str:
+    """Return the queue name of a receiver whose host would not tell it from others."""
+    return f"{kind} {number}" if number > 1 else kind
 
 
 def named_by_host(kind: str, receivers: Iterable[Receiver]) -> Iterator[tuple[str, Receiver]]:
@@ -163,13 +180,19 @@ class Post:
         self.who = self.receiver.origin
         # Seconds by which the receiver's clock is ahead of ours, from its last Date header.
         self.ahead = 0.0
+        self.reply = ""
         self._session: aiohttp.ClientSession | None = None
 
-    async def send(self, body: bytes, headers: Mapping[str, str], now: float) -> None:
-        """Post. Errors: ``RefusedError`` if a retry is useless, else ``DeliveryError``."""
+    async def send(
+        self, body: bytes, headers: Mapping[str, str], now: float, *, secret: str = ""
+    ) -> None:
+        """Post. ``secret``: a part of the body that no error may repeat.
+
+        Errors: ``RefusedError`` if a retry is useless, else ``DeliveryError``.
+        """
         import aiohttp  # noqa: PLC0415  # takes 0.1 s, which `check` saves
 
-        secrets = self._secrets()
+        secrets = self._secrets(secret)
         sent = {"Content-Type": "application/json", **self.receiver.headers, **headers}
         if secrets.authorization:
             sent["Authorization"] = secrets.authorization
@@ -204,6 +227,7 @@ class Post:
                 f"{self.who} cannot be reached{via}: {reason or type(error).__name__}"
             ) from None
         self.ahead = _ahead(answer.headers.get("Date", ""), now)
+        self.reply = _short(secrets.hide(f"{answer.status} {answer.reason}"))
         if answer.status >= 300:
             raise _error(answer, self.who, secrets.hide(text), self._final)
 
@@ -213,12 +237,12 @@ class Post:
             await self._session.close()
             self._session = None
 
-    def _secrets(self) -> "_Credentials":
+    def _secrets(self, in_body: str) -> "_Credentials":
         receiver = self.receiver
         words = (w for value in receiver.headers.values() for w in (value, *value.split()[1:]))
         headers = (word for word in words if len(word) >= _SECRET_LENGTH)
         proxy_password = split_url(self._proxy).password or ""
-        private = (proxy_password, receiver.url, *_private_parts(receiver.url), *headers)
+        private = (in_body, proxy_password, receiver.url, *_private_parts(receiver.url), *headers)
         if receiver.token:
             token = receiver.token.read()
             return _Credentials(f"Bearer {token}", (token, *private))

@@ -2,22 +2,31 @@
 
 import asyncio
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import count
 from pathlib import Path
 from typing import Final
 
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.protocols import Clock
+from etcdscope.model.records import replace
 from etcdscope.sinks.compression import compressed
-from etcdscope.sinks.deliver import Delivery, ReceiverQueue, SinkHealth, encoded
-from etcdscope.sinks.paging import PagingFilter
+from etcdscope.sinks.deliver import Delivery, ReceiverQueue, SinkHealth
 from etcdscope.sinks.queue import Bounds, Queue
 from etcdscope.sinks.queue_file import QueueFile
+from etcdscope.sinks.routing import Router
+from etcdscope.sinks.succession import fingerprint, successors
+from etcdscope.sinks.tracking import ClusterLabels
 
 log = logging.getLogger(__name__)
 
 # How long a clean stop waits for receivers.
 FLUSH_SECONDS: Final = 2.0
+# An incident is sent within this time after its silence has ended.
+TICK_SECONDS: Final = 0.5
+# A removed receiver that fails for this long does not get the ends that it is owed.
+RETIRED_FAILING_SECONDS: Final = 3600.0
+_RECORD: Final = "receivers"
 _POLL_SECONDS: Final = 0.02
 
 
@@ -36,57 +45,126 @@ class Outbox:
         path: Path | None = None,
         bounds: Bounds | None = None,
     ) -> None:
-        receivers = tuple(receivers)
-        max_bytes = {one.sink.name: one.max_bytes for one in receivers if one.max_bytes}
-        self.queue = Queue(clock, bounds, QueueFile(path) if path else None, max_bytes)
+        named = _by_name(receivers)
+        self.queue = Queue(clock, bounds, QueueFile(path) if path else None, _sizes(named))
         self.durable = path is not None
-        self.deliveries = tuple(Delivery(receiver, self.queue, clock) for receiver in receivers)
-        self._paging = PagingFilter()
-        names = [delivery.name for delivery in self.deliveries]
-        if twice := next((n for n in names if names.count(n) > 1), None):
-            raise ValueError(f"two receivers are called {twice!r}: rename one of them")
+        self.router = Router(self.queue)
+        self.deliveries = [Delivery(receiver, self.queue, clock) for receiver in named.values()]
+        self._failed_names: set[str] = set()
+        before = self.queue.recall(_RECORD, dict[str, str]).get("", {})
+        now = {name: fingerprint(receiver) for name, receiver in named.items()}
+        self._route(successors(before, now, before), gone=before)
 
-    def resume(self, incidents: Sequence[Incident]) -> None:
+    def reconfigure(self, receivers: Iterable[ReceiverQueue]) -> None:
+        """Change the receivers while ``run`` runs. Queues and open incidents are kept."""
+        named = _by_name(receivers)
+        failing = {one.name for one in self.deliveries if one.failing_since is not None}
+        self._failed_names |= failing
+        renamed = successors(
+            {delivery.name: fingerprint(delivery.receiver) for delivery in self.deliveries},
+            {name: fingerprint(receiver) for name, receiver in named.items()},
+            failing,
+        )
+        self.queue.max_bytes = _sizes(named)
+        for delivery in self.deliveries:
+            if delivery.name in renamed:
+                delivery.continue_with(named.pop(renamed[delivery.name]))
+            elif not delivery.receiver.retired:
+                before = delivery.name
+                self._retire(delivery)
+                renamed[before] = delivery.name
+        self.deliveries += [Delivery(one, self.queue, self.queue.clock) for one in named.values()]
+        self._route(renamed)
+        self._resume_receivers()
+
+    def _retire(self, delivery: Delivery) -> None:
+        taken = {other.name for other in self.deliveries}
+        names = (f"{delivery.name} (removed {number})" for number in count(1))
+        delivery.name = next(name for name in names if name not in taken)
+        delivery.receiver = replace(delivery.receiver, retired=True, history=False, evaluated=None)
+
+    def _route(self, renamed: Mapping[str, str], gone: Iterable[str] = ()) -> None:
+        """Apply new queue names. Of the names in ``gone``, those without a successor are freed."""
+        moves = {name: f"{name} (gone)" for name in gone if name in renamed.values()}
+        moves = {old: new for old, new in {**moves, **renamed}.items() if old != new}
+        receivers = {delivery.name: delivery.receiver for delivery in self.deliveries}
+        self.queue.rename(moves)
+        self.queue.remember(_RECORD, "", {name: fingerprint(r) for name, r in receivers.items()})
+        self.router.configure(receivers, moves)
+
+    def resume(self, incidents: Sequence[Incident], *, complete: bool = True) -> None:
         """Pass on the incidents that are still open since the previous run; call before ``run``.
 
-        Receivers that repeat open incidents then end the others of that run.
+        If the list is ``complete``, the other incidents of that run are ended.
         """
-        self._paging.resume(incidents)
+        self.router.resume(incidents, complete=complete)
+        self._resume_receivers()
+
+    def _resume_receivers(self) -> None:
         for delivery in self.deliveries:
             if delivery.receiver.resume:
-                delivery.receiver.resume(incidents)
+                delivery.receiver.resume(self.router.sent_to(delivery.name))
+
+    def describe(self, cluster: ClusterLabels) -> None:
+        self.router.describe(cluster)
 
     def put(self, events: Iterable[Event]) -> None:
         """Queue events without waiting."""
         for event in events:
-            self._put(event, pages=False)
-            # Before the queue: after a restart nobody knows what its earlier messages were.
-            if page := self._paging.follow(event):
-                self._put(page, pages=True)
+            self.router.follow(event)
 
-    def _put(self, event: Event, *, pages: bool) -> None:
-        body: bytes | None = None
+    def evaluated(self, incidents: Sequence[Incident]) -> None:
+        """Take the open incidents of a cluster, which also proves that evaluation works."""
+        self.router.refresh(incidents)
         for delivery in self.deliveries:
-            if delivery.receiver.pages is pages and event.kind in delivery.receiver.wants:
-                body = body or encoded(event)
-                self.queue.put(delivery.name, body)
+            if delivery.receiver.evaluated:
+                delivery.receiver.evaluated()
+
+    @property
+    def wants_history(self) -> bool:
+        return any(delivery.receiver.history for delivery in self.deliveries)
 
     def put_history(self, request: bytes) -> None:
         """Queue a part of the history, for the receivers that want it."""
+        body = compressed(request)
         for delivery in self.deliveries:
             if delivery.receiver.history:
-                self.queue.put(delivery.name, compressed(request))
+                self.queue.put(delivery.name, body)
 
     async def run(self) -> None:
         """Deliver until cancelled. Undelivered messages are then on disk."""
+        tasks: dict[Delivery, asyncio.Task[None]] = {}
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self.queue.keep())
-                for delivery in self.deliveries:
-                    group.create_task(delivery.run())
+                while True:
+                    for delivery in self.deliveries:
+                        if delivery not in tasks:
+                            tasks[delivery] = group.create_task(delivery.run())
+                    if finished := next(filter(self._is_finished, self.deliveries), None):
+                        tasks.pop(finished).cancel()
+                        await self._remove(finished)
+                    await asyncio.sleep(TICK_SECONDS)
+                    self.router.catch_up()
         finally:
             for delivery in self.deliveries:
-                await delivery.receiver.close()
+                await delivery.close()
+
+    def _is_finished(self, delivery: Delivery) -> bool:
+        if not delivery.receiver.retired:
+            return False
+        since = delivery.failing_since
+        if since is not None and self.queue.clock.now() - since > RETIRED_FAILING_SECONDS:
+            return True
+        return not (self.queue[delivery.name].entries or self.router.sent_to(delivery.name))
+
+    async def _remove(self, delivery: Delivery) -> None:
+        self.deliveries.remove(delivery)
+        if lost := [*self.queue[delivery.name].entries]:
+            log.warning("%s: %d undelivered messages were dropped", delivery.name, len(lost))
+            self.queue.remove(delivery.name, lost)
+        self._route({})
+        await delivery.close()
 
     async def flush(self, seconds: float = FLUSH_SECONDS) -> bool:
         """Wait until everything is delivered while ``run`` still runs; return whether it was.
@@ -110,4 +188,19 @@ class Outbox:
         return not left
 
     def health(self) -> tuple[SinkHealth, ...]:
-        return tuple(delivery.health() for delivery in self.deliveries)
+        """Return the state of each receiver. A name that a reload has freed no longer fails."""
+        present = {one.name: one.health() for one in self.deliveries}
+        return (*present.values(), *map(SinkHealth, self._failed_names - present.keys()))
+
+
+def _by_name(receivers: Iterable[ReceiverQueue]) -> dict[str, ReceiverQueue]:
+    named = {}
+    for receiver in receivers:
+        if receiver.name in named:
+            raise ValueError(f"two receivers are called {receiver.name!r}: rename one of them")
+        named[receiver.name] = receiver
+    return named
+
+
+def _sizes(receivers: Mapping[str, ReceiverQueue]) -> dict[str, int]:
+    return {name: one.max_bytes for name, one in receivers.items() if one.max_bytes}

@@ -11,12 +11,18 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import islice
+from typing import TypeVar
+
+import msgspec
 
 from etcdscope.model.protocols import Clock
+from etcdscope.model.records import replace
 from etcdscope.sinks.queue_file import QueueEntry, QueueFile, QueueFileError
 from etcdscope.threads import in_thread
 
 log = logging.getLogger(__name__)
+
+Stored = TypeVar("Stored")
 
 RETRY_DISK_SECONDS = 1.0
 # A hung disk must not keep the agent from stopping.
@@ -62,6 +68,9 @@ class Queue:
         self._added: dict[tuple[str, int], QueueEntry] = {}
         self._removed: set[tuple[str, int]] = set()
         self._dropped: set[str] = set()
+        self._recalled = file.records() if file else {}
+        self._records: dict[tuple[str, str], bytes | None] = {}  # not yet written
+        self.has_records = bool(self._recalled)
         self._dirty = asyncio.Event()
         self._writing: asyncio.Future[None] | None = None
         self._saved = asyncio.Event()
@@ -107,6 +116,36 @@ class Queue:
             log.warning("%s: %d undelivered messages were dropped", sink, backlog.dropped)
             backlog.dropped_logged = backlog.dropped
 
+    def rename(self, names: Mapping[str, str]) -> None:
+        """Move backlogs from old names to new ones, which replace any backlog that was there."""
+        moved = {new: self[old] for old, new in names.items()}
+        for name in {*names, *moved}:
+            self._dropped.add(name)
+            for entry in self._backlogs.pop(name, Backlog()).entries:
+                self._added.pop((name, entry.seq), None)
+                self._removed.add((name, entry.seq))
+        for name, backlog in moved.items():
+            backlog.entries = deque(replace(entry, sink=name) for entry in backlog.entries)
+            self._backlogs[name] = backlog
+            self._added |= {(name, entry.seq): entry for entry in backlog.entries}
+            self._changed()
+
+    def recall(self, kind: str, shape: type[Stored]) -> dict[str, Stored]:
+        """Return the records of one kind that the previous run has left, by key."""
+        found = {}
+        for key in [key for of, key in self._recalled if of == kind]:
+            try:
+                found[key] = msgspec.msgpack.decode(self._recalled.pop((kind, key)), type=shape)
+            except ValueError as error:
+                log.warning("the saved %s %s cannot be read: %s", kind, key, error)
+        return found
+
+    def remember(self, kind: str, key: str, value: object) -> None:
+        """Save a record together with the messages queued so far. None deletes it."""
+        if self.file is not None:
+            self._records[kind, key] = None if value is None else msgspec.msgpack.encode(value)
+            self._changed()
+
     async def saved(self) -> None:
         """Wait until all messages so far are on disk; return at once if there is no file."""
         await self._saved.wait()
@@ -126,9 +165,10 @@ class Queue:
     async def _write(self, file: QueueFile) -> bool:
         added, removed, dropped = self._added, self._removed, self._dropped
         self._added, self._removed, self._dropped = {}, set(), set()
+        records, self._records = self._records, {}
         self._dirty.clear()
         counts = [(sink, self[sink].dropped) for sink in dropped]
-        rows = list(added.values()), list(removed), counts
+        rows = list(added.values()), list(removed), counts, list(records.items())
         self._writing = in_thread(lambda: file.write(*rows))
         try:
             await asyncio.shield(self._writing)
@@ -140,6 +180,7 @@ class Queue:
             self._added = {k: e for k, e in added.items() if k not in self._removed} | self._added
             self._removed |= removed
             self._dropped |= dropped
+            self._records = records | self._records
             self._dirty.set()
             return False
         self.disk_error = file.damage

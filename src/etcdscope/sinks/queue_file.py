@@ -17,7 +17,12 @@ CREATE TABLE IF NOT EXISTS queue (
   PRIMARY KEY (sink, seq)
 ) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS dropped (sink TEXT PRIMARY KEY, count INTEGER NOT NULL) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS record (
+  kind TEXT NOT NULL, key TEXT NOT NULL, body BLOB NOT NULL, PRIMARY KEY (kind, key)
+) WITHOUT ROWID;
 """
+# Format 1 has no number. Format 2 adds the records, and compresses remote write requests.
+FORMAT: Final = 2
 # Another process that reads the file may lock it for this long.
 _BUSY_MS: Final = 2_000
 
@@ -57,21 +62,34 @@ class QueueFile:
         """Return the number of dropped messages by receiver."""
         return dict(self._connection.execute("SELECT sink, count FROM dropped"))
 
+    def records(self) -> dict[tuple[str, str], bytes]:
+        """Return the records of incidents, silences and receivers, by kind and key."""
+        rows = self._connection.execute("SELECT kind, key, body FROM record")
+        return {(kind, key): body for kind, key, body in rows}
+
     def write(
         self,
         added: Iterable[QueueEntry],
         removed: Iterable[tuple[str, int]],
         dropped: Iterable[tuple[str, int]] = (),
+        records: Iterable[tuple[tuple[str, str], bytes | None]] = (),
     ) -> None:
-        """Apply all changes in one transaction."""
+        """Apply all changes in one transaction. A record without a body is deleted."""
         try:
             with self._connection:
+                for key, body in records:
+                    self._connection.execute("DELETE FROM record WHERE kind = ? AND key = ?", key)
+                    if body is not None:
+                        self._connection.execute(
+                            "INSERT INTO record VALUES (?, ?, ?)", (*key, body)
+                        )
+                # First, because a renamed queue may take the keys of another.
+                self._connection.executemany(
+                    "DELETE FROM queue WHERE sink = ? AND seq = ?", removed
+                )
                 self._connection.executemany(
                     "INSERT OR REPLACE INTO queue VALUES (?, ?, ?, ?)",
                     ((e.sink, e.seq, e.at, e.body) for e in added),
-                )
-                self._connection.executemany(
-                    "DELETE FROM queue WHERE sink = ? AND seq = ?", removed
                 )
                 self._connection.executemany(
                     "INSERT OR REPLACE INTO dropped VALUES (?, ?)", dropped
@@ -103,7 +121,11 @@ def _opened(path: Path) -> apsw.Connection:
     connection.set_busy_timeout(_BUSY_MS)
     try:
         connection.execute("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL").fetchall()
-        connection.execute(_SCHEMA)
+        version = connection.pragma("user_version")
+        if version > FORMAT:
+            raise apsw.CantOpenError(f"a newer etcdscope wrote it in format {version}")
+        if version < FORMAT:
+            connection.execute(f"{_SCHEMA} PRAGMA user_version = {FORMAT}")
         checked = connection.execute("PRAGMA quick_check(1)").fetchall()
         if checked != [("ok",)]:
             raise apsw.CorruptError(str(checked))

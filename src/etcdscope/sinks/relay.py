@@ -12,11 +12,24 @@ import msgspec
 from etcdscope.model.incident import Event, Incident
 from etcdscope.sinks.deliver import SinkHealth, encoded
 from etcdscope.sinks.outbox import FLUSH_SECONDS
+from etcdscope.sinks.tracking import ClusterLabels
 
-_EVENT, _HISTORY, _RESUMED = b"e", b"h", b"r"
+
+class StillOpen(msgspec.Struct, frozen=True):
+    """The open incidents of a cluster that a worker has just evaluated."""
+
+    incidents: tuple[Incident, ...]
+
+
+Relayed = Event | bytes | StillOpen | ClusterLabels
+# The first byte of a frame from the agent, and of one from a worker.
+HEALTH, ASSIGNMENT = b"h", b"a"
+_EVENT, _HISTORY, _RESUMED, _EVALUATED, _CLUSTER = b"e", b"h", b"r", b"o", b"c"
 _DECODE: Final[Mapping[bytes, Callable[[bytes], Any]]] = {
     _EVENT: msgspec.msgpack.Decoder(Event).decode,
     _HISTORY: bytes,
+    _EVALUATED: msgspec.msgpack.Decoder(StillOpen).decode,
+    _CLUSTER: msgspec.msgpack.Decoder(ClusterLabels).decode,
     _RESUMED: msgspec.msgpack.Decoder(tuple[Incident, ...]).decode,
 }
 _health: Final = msgspec.msgpack.Decoder(tuple[SinkHealth, ...])
@@ -28,9 +41,14 @@ class AgentGone(Exception):
 
 
 class Relay:
-    """The outbox of a worker. ``reports``: the agent sends the health of its receivers."""
+    """The outbox of a worker.
+
+    ``reports``: the agent sends the health of its receivers, and ``assignments`` after a reload.
+    """
 
     def __init__(self, pipe: asyncio.WriteTransport, reports: asyncio.StreamReader) -> None:
+        self.wants_history = False
+        self.assignments: asyncio.Queue[bytes] = asyncio.Queue()
         self._pipe = pipe
         self._reports = reports
         self._receivers: tuple[SinkHealth, ...] = ()
@@ -43,6 +61,12 @@ class Relay:
         for event in events:
             self._send(_EVENT, encoded(event))
 
+    def describe(self, cluster: ClusterLabels) -> None:
+        self._send(_CLUSTER, msgspec.msgpack.encode(cluster))
+
+    def evaluated(self, incidents: Sequence[Incident]) -> None:
+        self._send(_EVALUATED, msgspec.msgpack.encode(StillOpen(tuple(incidents))))
+
     def put_history(self, request: bytes) -> None:
         self._send(_HISTORY, request)
 
@@ -52,7 +76,10 @@ class Relay:
     async def run(self) -> None:
         """Take reports until cancelled. Errors: ``AgentGone``."""
         while report := await frame(self._reports):
-            self._receivers = _health.decode(report)
+            if report.startswith(ASSIGNMENT):
+                self.assignments.put_nowait(report[1:])
+            else:
+                self._receivers = _health.decode(report[1:])
         raise AgentGone("The agent that started this worker has ended.")
 
     async def flush(self, seconds: float = FLUSH_SECONDS) -> bool:
@@ -81,7 +108,7 @@ async def frame(pipe: asyncio.StreamReader) -> bytes:
 
 async def relayed(
     pipe: asyncio.StreamReader,
-) -> AsyncIterator[Event | bytes | tuple[Incident, ...]]:
-    """Yield what a worker has passed on, until it ends: events, history, resumed incidents."""
+) -> AsyncIterator[Relayed | tuple[Incident, ...]]:
+    """Yield what a worker has passed on, until it ends. A tuple has the resumed incidents."""
     while data := await frame(pipe):
         yield _DECODE[data[:1]](data[1:])

@@ -280,7 +280,7 @@ async def test_rejected_alerts_are_not_retried(alertmanager: FakeAlertmanager) -
 async def test_after_a_restart_open_alerts_continue_and_others_are_resolved(
     alertmanager: FakeAlertmanager,
 ) -> None:
-    alertmanager.sink.resume([incident(1)])
+    alertmanager.sink.resume([opened(incident(1))])
     old = AT - 100
 
     alerts = await alertmanager.publish(opened(incident(1), old), opened(incident(2), old))
@@ -297,7 +297,7 @@ async def test_after_a_restart_open_alerts_continue_and_others_are_resolved(
 async def test_an_alert_of_the_previous_run_is_resolved_by_its_own_labels(
     alertmanager: FakeAlertmanager,
 ) -> None:
-    alertmanager.sink.resume([incident()])
+    alertmanager.sink.resume([opened(incident())])
 
     alerts = await alertmanager.publish(changed(incident(severity=Severity.INFO)))
 

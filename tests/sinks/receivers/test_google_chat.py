@@ -4,7 +4,6 @@ import pytest
 from tests.sinks.fakes import FakeClock, changed, closed, incident, opened, receiving
 
 from etcdscope.model.finding import Severity
-from etcdscope.model.incident import EventKind
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.sinks.http import Receiver
 from etcdscope.sinks.receivers.google_chat import (
@@ -18,8 +17,9 @@ SPACE = "https://chat.googleapis.com/v1/spaces/AAAA/messages?key=k-123&token=t-4
 
 
 def test_first_message_says_what_why_and_what_to_do() -> None:
-    assert text(EventKind.OPENED, incident(cluster_name="prod")).splitlines() == [
+    assert text(opened(incident(cluster_name="prod"))).splitlines() == [
         "*warning: m1's disk is slow* (cluster prod)",
+        "cause=wal-fsync-slow",
         "writes wait",
         "• m1: WAL fsync p99 412 ms (limit 100 ms)",
         "1. Move the leader.",
@@ -28,8 +28,9 @@ def test_first_message_says_what_why_and_what_to_do() -> None:
 
 
 def test_last_message_says_how_it_ended() -> None:
-    assert text(EventKind.CLOSED, incident(note="Over after 8 s.")).splitlines() == [
+    assert text(closed(incident(note="Over after 8 s."))).splitlines() == [
         "*over: m1's disk is slow* (cluster c1)",
+        "cause=wal-fsync-slow",
         "Over after 8 s.",
     ]
 
@@ -58,13 +59,13 @@ async def test_a_space_that_is_busy_is_tried_again_and_its_key_is_not_shown() ->
 
 
 def test_member_cannot_call_everybody_by_its_name() -> None:
-    shown = text(EventKind.OPENED, incident(summary="<users/all> is slow"))
+    shown = text(opened(incident(summary="<users/all> is slow")))
 
     assert "<users/all>" not in shown
 
 
 def test_a_long_message_is_shortened() -> None:
-    assert len(text(EventKind.OPENED, incident(impact="x" * 4000, summary="y" * 4000))) == LONGEST
+    assert len(text(opened(incident(impact="x" * 4000, summary="y" * 4000)))) == LONGEST
 
 
 def test_spaces_have_queues_of_their_own() -> None:

@@ -7,6 +7,7 @@ from etcdscope.etcd.errors import SettingsError
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import EventKind
 from etcdscope.model.protocols import DeliveryError
+from etcdscope.model.records import replace
 from etcdscope.sinks.http import Receiver
 from etcdscope.sinks.receivers.ntfy import MOST_BYTES, NtfyOptions, NtfySink, headers_for, text
 
@@ -14,8 +15,9 @@ TOPIC = "https://ntfy.sh/etcd-s3cr3t"
 
 
 def test_first_message_says_what_why_and_what_to_do() -> None:
-    assert text(EventKind.OPENED, incident(cluster_name="prod")).splitlines() == [
+    assert text(opened(incident(cluster_name="prod"))).splitlines() == [
         "cluster prod",
+        "cause=wal-fsync-slow",
         "writes wait",
         "• m1: WAL fsync p99 412 ms (limit 100 ms)",
         "1. Move the leader.",
@@ -26,7 +28,11 @@ def test_first_message_says_what_why_and_what_to_do() -> None:
 def test_last_message_says_how_it_ended() -> None:
     ended = incident(note="Over after 8 s.")
 
-    assert text(EventKind.CLOSED, ended).splitlines() == ["cluster c1", "Over after 8 s."]
+    assert text(closed(ended)).splitlines() == [
+        "cluster c1",
+        "cause=wal-fsync-slow",
+        "Over after 8 s.",
+    ]
 
 
 @pytest.mark.parametrize(
@@ -46,7 +52,7 @@ def test_last_message_says_how_it_ended() -> None:
 def test_phone_rings_while_something_is_wrong(
     kind: EventKind, severity: Severity, title: str, priority: str
 ) -> None:
-    headers = headers_for(kind, incident(severity=severity))
+    headers = headers_for(replace(opened(incident(severity=severity)), kind=kind))
 
     assert (headers["Title"], headers["Priority"]) == (title, priority)
 

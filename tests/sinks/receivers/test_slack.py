@@ -4,7 +4,6 @@ import pytest
 from tests.sinks.fakes import FakeClock, changed, closed, incident, opened, receiving
 
 from etcdscope.model.finding import Severity
-from etcdscope.model.incident import EventKind
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.sinks.http import Receiver
 from etcdscope.sinks.receivers.slack import SlackOptions, SlackSink, message
@@ -13,12 +12,13 @@ HOOK = "/services/T000/B000/XXXsecretXXX"
 
 
 def test_first_message_says_what_why_and_what_to_do() -> None:
-    shown = message(EventKind.OPENED, incident(cluster_name="prod"))
+    shown = message(opened(incident(cluster_name="prod")))
 
     assert shown["text"] == "*warning: m1's disk is slow* (cluster prod)"
     (details,) = shown["attachments"]
     assert details["color"] == "warning"
     assert details["text"].splitlines() == [
+        "cause=wal-fsync-slow",
         "writes wait",
         "• m1: WAL fsync p99 412 ms (limit 100 ms)",
         "1. Move the leader.",
@@ -27,11 +27,11 @@ def test_first_message_says_what_why_and_what_to_do() -> None:
 
 
 def test_last_message_says_how_it_ended() -> None:
-    shown = message(EventKind.CLOSED, incident(note="Over after 8 s."))
+    shown = message(closed(incident(note="Over after 8 s.")))
 
     assert shown["text"] == "*over: m1's disk is slow* (cluster c1)"
     assert [(one["color"], one["text"]) for one in shown["attachments"]] == [
-        ("good", "Over after 8 s.")
+        ("good", "cause=wal-fsync-slow\nOver after 8 s.")
     ]
 
 
@@ -57,7 +57,7 @@ async def test_a_channel_that_is_busy_is_tried_again_and_its_url_is_not_shown() 
 
 
 def test_a_member_cannot_call_everybody_by_its_name() -> None:
-    shown = message(EventKind.OPENED, incident(summary="<!channel> is slow", impact="<!here>"))
+    shown = message(opened(incident(summary="<!channel> is slow", impact="<!here>")))
 
     assert "<!" not in json.dumps(shown)
 

@@ -15,6 +15,7 @@ from etcdscope.model.protocols import DeliveryError
 from etcdscope.model.records import replace
 from etcdscope.sinks.deliver import Delivery, encoded
 from etcdscope.sinks.http import Receiver, Secret
+from etcdscope.sinks.notification import Notification
 from etcdscope.sinks.queue import Queue
 from etcdscope.sinks.receivers.webhook import (
     WebhookSettings,
@@ -28,8 +29,10 @@ SETTINGS = WebhookSettings(Receiver("http://there"), agent="agent-1")
 EFFECTS = [
     opened(incident()),
     closed(incident(), AT + 60),
-    Event(EventKind.BLIND_SPOT, AT, "c1", blind_spot=BlindSpot("metrics", CLUSTER, "refused")),
-    Event(EventKind.VERDICT, AT, "c1", verdict=Verdict(Level.OK, "fine")),
+    Notification(
+        EventKind.BLIND_SPOT, AT, "c1", blind_spot=BlindSpot("metrics", CLUSTER, "refused")
+    ),
+    Notification(EventKind.VERDICT, AT, "c1", verdict=Verdict(Level.OK, "fine")),
 ]
 
 
@@ -59,9 +62,9 @@ def test_an_event_names_its_cluster_if_there_are_several(event: Event) -> None:
 def test_events_queued_by_an_earlier_version_are_delivered() -> None:
     """It knew no names of clusters."""
     kept = msgspec.msgpack.decode(encoded(EFFECTS[0]))
-    del kept["cluster_name"], kept["incident"]["cluster_name"]
+    del kept["thread"], kept["cluster_name"], kept["incident"]["cluster_name"]
 
-    assert msgspec.msgpack.decode(msgspec.msgpack.encode(kept), type=Event) == EFFECTS[0]
+    assert msgspec.msgpack.decode(msgspec.msgpack.encode(kept), type=Notification) == EFFECTS[0]
 
 
 def test_a_retry_has_the_same_event_id() -> None:

@@ -53,8 +53,10 @@ async def front(tmp_path: Path) -> AsyncIterator[Front]:
     shown = {"a:1": ("north", "south"), "b:1": ("default",), "gone:1": ()}
     agents = [RemoteAgent(AgentAddress(name, socket=str(tmp_path / name))) for name in shown]
     async with AsyncExitStack() as stack:
-        url = await stack.enter_async_context(serving_agents("127.0.0.1:0", "", agents, lambda: AT))
-        found = Front(url)
+        served = await stack.enter_async_context(
+            serving_agents("127.0.0.1:0", "", agents, lambda: AT)
+        )
+        found = Front(served.url)
         for name, keys in list(shown.items())[:2]:
             handles = [ClusterHandle(key, lambda: CALM) for key in keys]
             one = await stack.enter_async_context(AsyncExitStack())

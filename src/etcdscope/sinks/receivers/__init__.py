@@ -2,7 +2,10 @@
 
 The options are the fields of a frozen dataclass. ``webhook`` is the flag ``--webhook`` of `serve`,
 the key ``webhook`` under ``[agent]`` of its file, and the variable ``ETCDSCOPE_WEBHOOK``. The text
-in ``metadata["help"]`` describes all three.
+in ``metadata["help"]`` describes all three. An option with ``metadata["secret"]`` has no flag.
+
+A ``[receivers.NAME]`` table has the same keys. It takes those with ``metadata["inherited"]`` from
+``[agent]``, unless it sets the first of them, which is the address of the server.
 """
 
 from collections.abc import Iterable

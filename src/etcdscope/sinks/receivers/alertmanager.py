@@ -21,13 +21,15 @@ import msgspec
 from etcdscope.model.contract import subject_object
 from etcdscope.model.finding import Severity
 from etcdscope.model.formatting import measured, numbered_steps, share
-from etcdscope.model.incident import Event, EventKind, Incident
+from etcdscope.model.incident import EventKind, Incident
+from etcdscope.model.labels import prometheus_labels
 from etcdscope.model.printable import one_line
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.model.reshaping import moment
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import Post, Receiver, RefusedError, named_by_host, receivers_at
+from etcdscope.sinks.notification import Notification, NotificationThread
 from etcdscope.sinks.receivers import receiver
 
 API: Final = "/api/v2/alerts"
@@ -70,6 +72,7 @@ class Alert(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, renam
     annotations: dict[str, str]
     starts_at: str
     ends_at: str
+    generator_url: str = msgspec.field(default="", name="generatorURL")
 
 
 def queues_for(settings: AlertmanagerSettings, clock: Clock) -> tuple[ReceiverQueue, ...]:
@@ -86,8 +89,8 @@ def _queue(sink: "AlertmanagerSink", settings: AlertmanagerSettings) -> Receiver
         timeout=settings.timeout_seconds,
         again=settings.resend_seconds,
         resume=sink.resume,
-        close=sink.post.close,
-    )
+        lowest=settings.lowest,
+    ).through(sink.post)
 
 
 class AlertmanagerSink:
@@ -108,17 +111,20 @@ class AlertmanagerSink:
         self.clock = clock
         self._open: dict[str, Incident] = {}
         self._ended: dict[str, Incident] = {}
+        self._threads: dict[str, NotificationThread] = {}
         self._was: dict[str, str] = {}
         self._sent: dict[Labels, Incident] = {}
         self._resumed: tuple[float, frozenset[str]] | None = None
 
-    def resume(self, incidents: Sequence[Incident]) -> None:
+    def resume(self, sent: Sequence[Notification]) -> None:
         """Continue with these incidents. Queued events of other incidents resolve their alerts."""
+        incidents = [last.about for last in sent]
+        self._threads |= {last.about.id: last.thread for last in sent}
         self._resumed = (self.clock.now(), frozenset(i.id for i in incidents))
         self._open |= {i.id: i for i in incidents if i.severity >= self.settings.lowest}
         self._sent |= {self._labels(i): i for i in self._open.values()}
 
-    async def deliver(self, messages: Sequence[Event]) -> None:
+    async def deliver(self, messages: Sequence[Notification]) -> None:
         """Send open and resolved alerts. Errors: ``DeliveryError``."""
         for event in messages:
             if event.incident is not None:
@@ -134,7 +140,8 @@ class AlertmanagerSink:
             raise
         self._settle(wanted)
 
-    def _update(self, event: Event, incident: Incident) -> None:
+    def _update(self, event: Notification, incident: Incident) -> None:
+        self._threads[incident.id] = event.thread
         over = event.kind is EventKind.CLOSED or self._is_from_previous_run(event, incident)
         if over or incident.severity < self.settings.lowest:
             self._open.pop(incident.id, None)
@@ -142,8 +149,9 @@ class AlertmanagerSink:
         else:
             self._open[incident.id] = incident
 
-    def _is_from_previous_run(self, event: Event, incident: Incident) -> bool:
-        if self._resumed is None:
+    def _is_from_previous_run(self, event: Notification, incident: Incident) -> bool:
+        """Return whether version 0.1 queued it and nothing will end it, as the router would."""
+        if self._resumed is None or event.thread.key:
             return False
         began, going_on = self._resumed
         return event.at < began and incident.id not in going_on
@@ -175,12 +183,14 @@ class AlertmanagerSink:
         """Remember which alerts Alertmanager has now."""
         self._sent = dict(wanted)
         self._was = {k: v for k, v in self._was.items() if k in self._open}
+        self._threads = {k: v for k, v in self._threads.items() if k in self._open}
         self._ended.clear()
 
     def _labels(self, incident: Incident) -> Labels:
         """Return the labels. All agents use the same ones for the same fault."""
         about = msgspec.to_builtins(subject_object(incident.subject, incident.names))
         labels = {
+            **prometheus_labels(self._threads[incident.id].labels),
             "alertname": incident.cause,
             "job": "etcdscope",
             "severity": str(incident.severity),
@@ -203,6 +213,7 @@ class AlertmanagerSink:
             annotations=annotations(incident, was=was, became=became),
             starts_at=moment(min(incident.since, ends)),
             ends_at=moment(ends),
+            generator_url=self._threads[incident.id].url,
         )
 
 

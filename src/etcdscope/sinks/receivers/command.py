@@ -9,12 +9,15 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
+import msgspec
+
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.model import contract
-from etcdscope.model.incident import Event
+from etcdscope.model.printable import json_bytes
 from etcdscope.model.protocols import Clock, DeliveryError
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import RefusedError
+from etcdscope.sinks.notification import Notification
 from etcdscope.sinks.receivers import receiver
 
 TIMEOUT_SECONDS: Final = 30.0
@@ -36,13 +39,15 @@ class CommandOptions:
 
     def queues(self, clock: Clock) -> Iterator[ReceiverQueue]:  # noqa: ARG002
         """Yield a queue for each program."""
-        for program in self.notify_command:
+        for program in dict.fromkeys(self.notify_command):
             if not (program.is_absolute() and program.is_file() and os.access(program, os.X_OK)):
                 raise SettingsError(
                     f"--notify-command {program}: give the absolute path of a program that this"
                     " user may execute."
                 )
-            yield ReceiverQueue(CommandSink(program), timeout=TIMEOUT_SECONDS)
+            yield ReceiverQueue(
+                CommandSink(program), timeout=TIMEOUT_SECONDS, destination=str(program)
+            )
 
 
 class CommandSink:
@@ -52,10 +57,10 @@ class CommandSink:
         self.program = program
         self.name = f"command {program}"
 
-    async def deliver(self, messages: Sequence[Event]) -> None:
+    async def deliver(self, messages: Sequence[Notification]) -> None:
         """Run the program. Errors: ``DeliveryError`` unless it exits with 0."""
         for event in messages:
-            code = await self._run(contract.line(event, event.cluster_name) + b"\n")
+            code = await self._run(_line(event) + b"\n")
             if code == REFUSED:
                 raise RefusedError(f"{self.name} refused an incident with exit code {code}")
             if code:
@@ -82,3 +87,10 @@ class CommandSink:
                 with suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGKILL)
                 await process.wait()
+
+
+def _line(event: Notification) -> bytes:
+    """Return the line of ``watch --json``, with ``labels`` and ``url`` if there are any."""
+    line = msgspec.json.decode(contract.line(event, event.cluster_name))
+    extra = {"labels": event.thread.labels, "url": event.thread.url}
+    return json_bytes(msgspec.json.encode(line | {k: v for k, v in extra.items() if v}))

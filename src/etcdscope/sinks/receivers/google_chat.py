@@ -6,21 +6,21 @@ https://developers.google.com/workspace/chat/quickstart/webhooks
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Final
 
 import msgspec
 
 from etcdscope.model.addresses import split_url
 from etcdscope.model.finding import Severity
-from etcdscope.model.formatting import numbered_steps
-from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.printable import one_line, shortened
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.http import Post, Receiver, receivers_at
+from etcdscope.sinks.http import Post, Receiver, numbered, receivers_at
+from etcdscope.sinks.notification import Notification
 from etcdscope.sinks.receivers import receiver
-from etcdscope.sinks.wording import reasons
+from etcdscope.sinks.wording import details, title
 
 # Google Chat refuses a text of more than 4096 characters.
 LONGEST: Final = 4_000
@@ -37,15 +37,20 @@ class GoogleChatOptions:
 
     google_chat: tuple[str, ...] = field(
         default=(),
-        metadata={"help": "Webhook URL of a space in Google Chat; may be given again."},
+        metadata={"help": "Webhook URL of a space in Google Chat; repeatable."},
+    )
+    google_chat_file: Path | None = field(
+        default=None, metadata={"help": "File with URLs for --google-chat, one per line."}
     )
 
     def queues(self, clock: Clock) -> Iterator[ReceiverQueue]:
         """Yield a queue for each space. All have one host, so they are numbered."""
-        for number, space in enumerate(receivers_at("--google-chat", self.google_chat), 1):
-            name = f"google-chat {number}" if number > 1 else "google-chat"
+        for number, space in enumerate(
+            receivers_at("--google-chat", self.google_chat, self.google_chat_file), 1
+        ):
+            name = numbered("google-chat", number)
             sink = GoogleChatSink(space, name, clock)
-            yield ReceiverQueue(sink, close=sink.post.close, pages=True)
+            yield ReceiverQueue(sink, pages=True).through(sink.post)
 
 
 class GoogleChatSink:
@@ -58,31 +63,19 @@ class GoogleChatSink:
         self.name = name
         self.clock = clock
 
-    async def deliver(self, messages: Sequence[Event]) -> None:
+    async def deliver(self, messages: Sequence[Notification]) -> None:
         """Post a message for each event. Errors: ``DeliveryError``."""
         for event in messages:
             if event.incident and event.incident.severity >= Severity.WARNING:
                 message = {
-                    "text": text(event.kind, event.incident),
+                    "text": text(event),
                     "thread": {"threadKey": event.incident.id},
                 }
                 await self.post.send(msgspec.json.encode(message), {}, self.clock.now())
 
 
-def text(kind: EventKind, incident: Incident) -> str:
-    """Return the message; only the first one of an incident has all that is known."""
-    cluster = incident.cluster_name or incident.cluster
-    title = f"*{incident.severity}: {incident.summary}* (cluster {cluster})"
-    if kind is EventKind.CLOSED:
-        lines = [f"*over: {incident.summary}* (cluster {cluster})", incident.note]
-    elif kind is EventKind.CHANGED:
-        lines = [title]
-    else:
-        lines = [
-            title,
-            incident.impact,
-            *reasons(incident),
-            *numbered_steps(incident.runbook, "`{}`"),
-        ]
+def text(event: Notification) -> str:
+    heading = f"*{title(event)}* (cluster {event.cluster_title})"
+    lines = [heading, *details(event, "`{}`"), event.thread.url]
     shown = (_MARKUP.sub("< ", one_line(line)) for line in lines if line)
     return shortened("\n".join(shown), LONGEST)

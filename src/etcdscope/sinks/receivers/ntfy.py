@@ -11,15 +11,15 @@ from typing import Final
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.model.addresses import split_url
 from etcdscope.model.finding import Severity
-from etcdscope.model.formatting import numbered_steps
-from etcdscope.model.incident import Event, EventKind, Incident
+from etcdscope.model.incident import EventKind
 from etcdscope.model.printable import one_line
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.http import Post, Receiver, checked_secret, receivers_at
+from etcdscope.sinks.http import Post, Receiver, checked_secret, numbered, receivers_at
+from etcdscope.sinks.notification import Notification
 from etcdscope.sinks.receivers import receiver
-from etcdscope.sinks.wording import reasons
+from etcdscope.sinks.wording import details, header_text, title
 
 # ntfy turns a message of more than 4096 bytes into an attachment.
 MOST_BYTES: Final = 4_000
@@ -48,9 +48,9 @@ class NtfyOptions:
         for number, topic in enumerate(receivers_at("--ntfy", self.ntfy), 1):
             if not split_url(topic.url).path.strip("/"):
                 raise SettingsError(f"--ntfy: write the topic, too: {topic.origin}/TOPIC.")
-            name = f"ntfy {number}" if number > 1 else "ntfy"
+            name = numbered("ntfy", number)
             sink = NtfySink(replace(topic, token=token), name, clock)
-            yield ReceiverQueue(sink, close=sink.post.close, pages=True)
+            yield ReceiverQueue(sink, pages=True).through(sink.post)
 
 
 class NtfySink:
@@ -61,34 +61,27 @@ class NtfySink:
         self.name = name
         self.clock = clock
 
-    async def deliver(self, messages: Sequence[Event]) -> None:
+    async def deliver(self, messages: Sequence[Notification]) -> None:
         """Publish a notification for each event. Errors: ``DeliveryError``."""
         for event in messages:
             if event.incident and event.incident.severity >= Severity.WARNING:
-                body = text(event.kind, event.incident).encode()[:MOST_BYTES]
-                headers = headers_for(event.kind, event.incident)
+                body = text(event).encode()[:MOST_BYTES]
+                headers = headers_for(event)
                 # The end may be half a character.
                 whole = body.decode(errors="ignore").encode()
                 await self.post.send(whole, headers, self.clock.now())
 
 
-def headers_for(kind: EventKind, incident: Incident) -> dict[str, str]:
-    """Return the title, the priority and the emoji."""
-    over = kind is EventKind.CLOSED
-    title = f"{'over' if over else incident.severity}: {incident.summary}"
-    loud = {"Priority": _PRIORITIES[incident.severity], "Tags": "warning"}
+def headers_for(event: Notification) -> dict[str, str]:
+    """Return the title, the priority, the emoji and the link."""
+    loud = {"Priority": _PRIORITIES[event.about.severity], "Tags": "warning"}
     return {
         "Content-Type": "text/plain; charset=utf-8",
-        "Title": one_line(title, TITLE),
-        **(_OVER if over else loud),
+        "Title": header_text(title(event), TITLE),
+        **(_OVER if event.kind is EventKind.CLOSED else loud),
+        **({"Click": event.thread.url} if event.thread.url else {}),
     }
 
 
-def text(kind: EventKind, incident: Incident) -> str:
-    """Return the message; only the first one of an incident has all that is known."""
-    lines = [f"cluster {incident.cluster_name or incident.cluster}"]
-    if kind is EventKind.CLOSED:
-        lines.append(incident.note)
-    elif kind is EventKind.OPENED:
-        lines += [incident.impact, *reasons(incident), *numbered_steps(incident.runbook, "{}")]
-    return "\n".join(one_line(line) for line in lines if line)
+def text(event: Notification) -> str:
+    return "\n".join((one_line(f"cluster {event.cluster_title}"), *details(event)))

@@ -97,10 +97,9 @@ def _queue(sink: "RemoteWriteSink", mib: int) -> ReceiverQueue:
         timeout=_TIMEOUT_SECONDS,
         wants=frozenset(),
         history=True,
-        close=sink.post.close,
         decode=decompressed,
         max_bytes=mib << 20,
-    )
+    ).through(sink.post)
 
 
 class RemoteWriteSink:

@@ -5,19 +5,20 @@ https://docs.slack.dev/messaging/sending-messages-using-incoming-webhooks
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any, Final
 
 import msgspec
 
 from etcdscope.model.finding import Severity
-from etcdscope.model.formatting import numbered_steps
-from etcdscope.model.incident import Event, EventKind, Incident
+from etcdscope.model.incident import EventKind
 from etcdscope.model.printable import one_line, shortened
 from etcdscope.model.protocols import Clock
 from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.http import Post, Receiver, receivers_at
+from etcdscope.sinks.http import Post, Receiver, numbered, receivers_at
+from etcdscope.sinks.notification import Notification
 from etcdscope.sinks.receivers import receiver
-from etcdscope.sinks.wording import reasons
+from etcdscope.sinks.wording import details, title
 
 # Slack advises texts of at most 4,000 characters. Each escaped one takes up to five.
 LONGEST: Final = 3_000
@@ -35,12 +36,15 @@ class SlackOptions:
         default=(),
         metadata={"help": "Incoming webhook URL of a channel in Slack; repeatable."},
     )
+    slack_file: Path | None = field(
+        default=None, metadata={"help": "File with URLs for --slack, one per line."}
+    )
 
     def queues(self, clock: Clock) -> Iterator[ReceiverQueue]:
         """Yield a queue for each channel. All have one host, so they are numbered."""
-        for number, channel in enumerate(receivers_at("--slack", self.slack), 1):
-            sink = SlackSink(channel, f"slack {number}" if number > 1 else "slack", clock)
-            yield ReceiverQueue(sink, close=sink.post.close, pages=True)
+        for number, channel in enumerate(receivers_at("--slack", self.slack, self.slack_file), 1):
+            sink = SlackSink(channel, numbered("slack", number), clock)
+            yield ReceiverQueue(sink, pages=True).through(sink.post)
 
 
 class SlackSink:
@@ -51,32 +55,21 @@ class SlackSink:
         self.name = name
         self.clock = clock
 
-    async def deliver(self, messages: Sequence[Event]) -> None:
+    async def deliver(self, messages: Sequence[Notification]) -> None:
         """Post a message for each event. Errors: ``DeliveryError``."""
         for event in messages:
             if event.incident and event.incident.severity >= Severity.WARNING:
-                body = msgspec.json.encode(message(event.kind, event.incident))
+                body = msgspec.json.encode(message(event))
                 await self.post.send(body, {}, self.clock.now())
 
 
-def message(kind: EventKind, incident: Incident) -> dict[str, Any]:
-    """Return the message: a title, which phones show, and below it a coloured bar with details.
-
-    Only the first message of an incident has all that is known.
-    """
-    over = kind is EventKind.CLOSED
-    cluster = incident.cluster_name or incident.cluster
-    title = f"{'over' if over else incident.severity}: {incident.summary}"
-    details: list[str] = []
-    if over:
-        details = [incident.note]
-    elif kind is EventKind.OPENED:
-        details = [incident.impact, *reasons(incident), *numbered_steps(incident.runbook, "`{}`")]
-    colour = "good" if over else _COLOURS[incident.severity]
-    shown = {"color": colour, "text": _text(details), "mrkdwn_in": ["text"]}
+def message(event: Notification) -> dict[str, Any]:
+    """Return the message: a title, which phones show, and below it a coloured bar with details."""
+    colour = "good" if event.kind is EventKind.CLOSED else _COLOURS[event.about.severity]
+    text = _text([*details(event, "`{}`"), event.thread.url])
     return {
-        "text": f"*{_text([title])}* (cluster {_text([cluster])})",
-        "attachments": [shown] if shown["text"] else [],
+        "text": f"*{_text([title(event)])}* (cluster {_text([event.cluster_title])})",
+        "attachments": [{"color": colour, "text": text, "mrkdwn_in": ["text"]}],
     }
 
 

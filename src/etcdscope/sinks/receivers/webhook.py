@@ -26,6 +26,7 @@ from etcdscope.sinks.http import (
     named_by_host,
     receivers_at,
 )
+from etcdscope.sinks.notification import Notification
 from etcdscope.sinks.receivers import receiver
 
 VERSION: Final = 1
@@ -70,7 +71,7 @@ class WebhookOptions:
             yield queue_for(WebhookSettings(url, name=name, secret=secret), clock)
 
 
-class Envelope(msgspec.Struct, frozen=True, kw_only=True):
+class Envelope(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The body of a request. A retry sends exactly the same bytes."""
 
     version: Literal[1]
@@ -78,6 +79,8 @@ class Envelope(msgspec.Struct, frozen=True, kw_only=True):
     at: Moment
     agent: str
     event: msgspec.Raw
+    labels: dict[str, str] | None = None
+    url: str | None = None
 
 
 def queue_for(settings: WebhookSettings, clock: Clock) -> ReceiverQueue:
@@ -88,8 +91,7 @@ def queue_for(settings: WebhookSettings, clock: Clock) -> ReceiverQueue:
         batch=1,
         timeout=settings.timeout_seconds,
         wants=settings.events,
-        close=sink.post.close,
-    )
+    ).through(sink.post)
 
 
 class WebhookSink:
@@ -101,14 +103,14 @@ class WebhookSink:
         self.post = Post(settings.receiver)
         self.name = settings.name or f"webhook {self.post.who}"
 
-    async def deliver(self, messages: Sequence[Event]) -> None:
+    async def deliver(self, messages: Sequence[Notification]) -> None:
         """Post the events in order. Errors: ``DeliveryError``."""
         for event in messages:
             body, headers = request(event, self.settings)
             await self.post.send(body, headers, self.clock.now())
 
 
-def request(event: Event, settings: WebhookSettings) -> tuple[bytes, dict[str, str]]:
+def request(event: Notification, settings: WebhookSettings) -> tuple[bytes, dict[str, str]]:
     """Return body and headers. Errors: ``DeliveryError`` if the secret cannot be read."""
     event_id = identity(event, settings.agent)
     body = msgspec.json.encode(
@@ -118,6 +120,8 @@ def request(event: Event, settings: WebhookSettings) -> tuple[bytes, dict[str, s
             at=moment(event.at),
             agent=settings.agent,
             event=msgspec.Raw(contract.line(event, event.cluster_name)),
+            labels=dict(event.thread.labels) or None,
+            url=event.thread.url or None,
         )
     )
     headers = {ID_HEADER: event_id}

@@ -8,11 +8,13 @@ from http import HTTPStatus
 from typing import Final, TypeVar
 
 import aiohttp
+import msgspec
 from yarl import URL
 
 from etcdscope.etcd.failures import failure_of
 from etcdscope.model.formatting import size
 from etcdscope.surfaces.federation.parsing import MeteredConnector
+from etcdscope.surfaces.web.answers import Refusal
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -51,6 +53,7 @@ class AgentAddress:
     socket: str = ""
     clusters: tuple[str, ...] = ()
     absent: str = ""
+    option: str = "--agents-token-file"  # where the token is from, for error messages
 
 
 class RemoteAgent:
@@ -60,7 +63,8 @@ class RemoteAgent:
     ``SILENT_SECONDS``. A busy agent may be silent for a while.
     """
 
-    def __init__(self, address: AgentAddress) -> None:
+    def __init__(self, address: AgentAddress, call_seconds: float = SILENT_SECONDS) -> None:
+        self.call_seconds = call_seconds
         self.address = address
         self.trouble = address.absent or f"Connecting to the agent at {address.name}."
         self.patience = 3
@@ -87,8 +91,7 @@ class RemoteAgent:
             await asyncio.sleep(RETRY_SECONDS)
 
     async def _listen(self, take: Callable[[str, bytes], None]) -> None:
-        async with await self._soon(self.request("GET", "/api/v1/clusters")) as answer:
-            listed = await self._soon(whole(answer))
+        listed = await self._clusters()
         last = {"Last-Event-ID": self._last} if self._last else {}
         async with await self._soon(self.request("GET", "/api/v1/events", last)) as answer:
             self.trouble = ""
@@ -97,7 +100,34 @@ class RemoteAgent:
                 name, data, number = parsed(block)
                 if name:
                     take(name, data)
+                if name == "reset":  # a reload may have removed clusters
+                    take(CLUSTERS, await self._clusters())
+                    await asyncio.sleep(RETRY_SECONDS)
                 self._last = number or self._last
+
+    async def _clusters(self) -> bytes:
+        async with await self._soon(self.request("GET", "/api/v1/clusters")) as answer:
+            return await self._soon(whole(answer))
+
+    async def call(self, method: str, path: str, body: object, shape: type[T]) -> T:
+        """Send ``body`` as JSON to a path below /api/v1 and parse the response.
+
+        Errors: ``Refusal``, with the agent's status and message, or with 503 if it has none.
+        """
+        data = b"" if body is None else msgspec.json.encode(body)
+        headers = {"Content-Type": "application/json"}
+        try:
+            async with (
+                asyncio.timeout(self.call_seconds),
+                await self.request(method, f"/api/v1{path}", headers, data) as answer,
+            ):
+                text = await whole(answer)
+            if answer.ok:
+                return msgspec.json.decode(text, type=shape)
+            reason = msgspec.json.decode(text, type=dict[str, str]).get("error", answer.reason)
+        except (*MALFORMED, RemoteAgentError, aiohttp.ClientError, OSError) as error:
+            raise Refusal(503, f"Cannot use the agent: {self.reason(error)}.") from None
+        raise Refusal(answer.status, str(reason))
 
     async def request(
         self, verb: str, path: str, headers: Mapping[str, str] | None = None, body: bytes = b""
@@ -113,7 +143,7 @@ class RemoteAgent:
         )
         if answer.status == HTTPStatus.UNAUTHORIZED:
             answer.release()
-            raise RemoteAgentError("rejects the token that --agents-token-file has")
+            raise RemoteAgentError(f"rejects the token that {self.address.option} has")
         return answer
 
     def reason(self, error: Exception) -> str:

@@ -82,6 +82,10 @@ class Federation:
             if key in self.clusters and self._shows(agent, key):
                 self.hub.relay(key, name, renamed(data, own, key))
 
+    def drop(self, agent: RemoteAgent) -> None:
+        """Remove the clusters of an agent that is no longer followed."""
+        self._list(agent, ())
+
     def key(self, agent: RemoteAgent, own: str) -> str:
         """Return the key of an agent's cluster among all."""
         return agent.address.name if own == ONLY else own
@@ -100,7 +104,7 @@ class Federation:
             self._show(agent, one)
             self.hub.hang_up(self.key(agent, one.key))  # its agent streams the details again
         if gone:
-            self.hub.relay("", "reset", b'{"why":"The list of clusters has changed."}')
+            self.hub.forget(gone)
 
     def _show(self, agent: RemoteAgent, summary: SummaryObject) -> None:
         key = self.key(agent, summary.key)

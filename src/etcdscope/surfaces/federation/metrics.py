@@ -21,23 +21,24 @@ _WHOLE: Final = re.compile(
 _NAME: Final = re.compile(r"([\w:]+)(\{?)")
 
 
-def merged(texts: Mapping[str, bytes]) -> str:
+def merged(texts: Mapping[str, bytes], own: str = "") -> str:
     """Return one exposition of all. ``texts``: by the agent's name; empty if it did not respond.
 
     Each series comes once: those about an agent get the label ``agent``, and a pair of agents has
     the same ones about a cluster. Prometheus rejects a scrape for one malformed line, so an agent
-    that sends any is left out.
+    that sends any is left out. ``own``: the metrics of this process, which get no label.
     """
     valid = {name: _valid(text) for name, text in texts.items()}
     up = {f"{_UP}{{agent={_quoted(name)}}}": f"{bool(text):d}" for name, text in valid.items()}
     families = {_UP: (f"{_UP} 1 if the agent responds.\n# TYPE {_UP} gauge\n", up)}
-    for name, text in valid.items():
+    for name, text in (("", own), *valid.items()):
         for family in _FAMILY.split(text)[1:]:
             about, kind, *lines = family.strip("\n").split("\n")
             head = f"{about}\n{kind}\n"
             _, series = families.setdefault(about.partition(" ")[0], (head, {}))
             for line in lines:
-                labels, _, value = _labelled(line, _quoted(name)).rpartition(" ")
+                labelled = _labelled(line, _quoted(name)) if name else line
+                labels, _, value = labelled.rpartition(" ")
                 series.setdefault(labels, value)
     return "".join(
         f"# HELP {head}" + "".join(f"{labels} {value}\n" for labels, value in series.items())

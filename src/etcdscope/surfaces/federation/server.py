@@ -11,14 +11,23 @@ import aiohttp
 from aiohttp import web
 from aiohttp.typedefs import Handler
 
-from etcdscope.surfaces.federation.agent import RemoteAgent, RemoteAgentError, blocks, whole
+from etcdscope.surfaces.federation.agent import (
+    AgentAddress,
+    RemoteAgent,
+    RemoteAgentError,
+    blocks,
+    whole,
+)
 from etcdscope.surfaces.federation.clusters import Federation, RemoteCluster, renamed
 from etcdscope.surfaces.federation.metrics import merged
+from etcdscope.surfaces.federation.silences import FederatedSilences
 from etcdscope.surfaces.web.answers import EVENT_STREAM, Refusal, error
 from etcdscope.surfaces.web.api import Api
 from etcdscope.surfaces.web.clusters import WRITE_SECONDS, EventsQuery, fleet, listened
+from etcdscope.surfaces.web.control import NO_CONTROL, AgentControl
 from etcdscope.surfaces.web.routes import BASE, asked, one_of
 from etcdscope.surfaces.web.server import Served, answering, page
+from etcdscope.surfaces.web.silences import LocalSilences
 from etcdscope.surfaces.web.write_access import require_write_access
 
 # A chart or a past state takes its agent about a second, and others may wait for theirs.
@@ -28,6 +37,30 @@ _ASKED: Final = ("Accept", "Accept-Encoding", "Content-Type", "If-None-Match", "
 _ANSWERED: Final = ("Cache-Control", "Content-Encoding", "ETag", "Vary")
 
 
+class FederationServer:
+    """A running server at ``url``, and the agents whose event streams it follows."""
+
+    def __init__(self, url: str, federation: Federation) -> None:
+        self.url = url
+        self._federation = federation
+        self._following: dict[RemoteAgent, asyncio.Task[None]] = {}
+
+    async def follow(self, addresses: Sequence[AgentAddress]) -> None:
+        """Follow exactly these agents. The streams of known ones are not interrupted."""
+        federation = self._federation
+        known = {agent.address: agent for agent in federation.agents}
+        federation.agents = [known.get(one) or RemoteAgent(one) for one in addresses]
+        for agent in self._following.keys() - set(federation.agents):
+            self._following[agent].cancel()
+            await asyncio.wait([self._following.pop(agent)])
+            federation.drop(agent)
+            await agent.close()
+        for agent in federation.agents:
+            if agent not in self._following:
+                stream = agent.follow(partial(federation.take, agent))
+                self._following[agent] = asyncio.create_task(stream)
+
+
 @asynccontextmanager
 async def serving_agents(
     listen: str,
@@ -35,37 +68,32 @@ async def serving_agents(
     agents: Sequence[RemoteAgent],
     now: Callable[[], float],
     ready: Callable[[Served], None] | None = None,
-    *,
-    write_token: str = "",
-) -> AsyncIterator[str]:
-    """Show the clusters of these agents until the block ends; yields the URL.
-
-    Errors: ListenError.
-    """
+    control: AgentControl = NO_CONTROL,
+) -> AsyncIterator[FederationServer]:
+    """Show the clusters of these agents until the block ends. Errors: ListenError."""
     all_ = Federation(agents, now)
+    routes = [*_routes(all_, now, control)]
     async with answering(
-        listen, token, [*_routes(all_, now)], all_.hub, ready, write_token=write_token
+        listen, token, routes, all_.hub, ready, write_token=control.write_token
     ) as url:
-        following = [
-            asyncio.create_task(agent.follow(partial(all_.take, agent))) for agent in agents
-        ]
+        server = FederationServer(url, all_)
         try:
-            yield url
+            await server.follow([agent.address for agent in agents])
+            yield server
         finally:
-            for one in following:
-                one.cancel()
-            await asyncio.wait(following)
-            for agent in agents:
-                await agent.close()
+            await server.follow(())
 
 
-def _routes(all_: Federation, now: Callable[[], float]) -> Iterator[web.RouteDef]:
+def _routes(
+    all_: Federation, now: Callable[[], float], control: AgentControl
+) -> Iterator[web.RouteDef]:
     yield from page()
     yield web.get("/healthz", _healthz(all_))
-    yield web.get("/metrics", _metrics(all_))
+    yield web.get("/metrics", _metrics(all_, control))
     yield web.get(f"{BASE}/events", _events(all_))
     own = {route.path: route for route in fleet(all_.clusters, all_.hub, now)}
-    for route in Api({}, {}, all_.hub, now).routes:
+    silences = LocalSilences(control.outbox) if control.outbox else FederatedSilences(all_)
+    for route in Api({}, {}, all_.hub, now, silences).routes:
         about_one = "{cluster}" in route.path or route.path == "/check"
         if about_one:
             handler = _forward(all_, writes=route.writes)
@@ -168,7 +196,7 @@ async def _streamed(request: web.Request, cluster: RemoteCluster, key: str) -> w
     return response
 
 
-def _metrics(all_: Federation) -> Handler:
+def _metrics(all_: Federation, control: AgentControl) -> Handler:
     async def scraped(agent: RemoteAgent) -> bytes:
         try:
             async with asyncio.timeout(METRICS_SECONDS):
@@ -178,9 +206,11 @@ def _metrics(all_: Federation) -> Handler:
             return b""
 
     async def metrics(_: web.Request) -> web.Response:
-        found = await asyncio.gather(*map(scraped, all_.agents))
         names = [agent.address.name for agent in all_.agents]
-        text = await asyncio.to_thread(merged, dict(zip(names, found, strict=True)))
+        found = await asyncio.gather(*map(scraped, all_.agents))
+        text = await asyncio.to_thread(
+            merged, dict(zip(names, found, strict=True)), control.metrics()
+        )
         return web.Response(body=text, headers={"Content-Type": "text/plain; version=0.0.4"})
 
     return metrics

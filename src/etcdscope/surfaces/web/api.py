@@ -7,7 +7,7 @@ import msgspec
 
 from etcdscope.model.contract import CheckObject
 from etcdscope.surfaces.view.incident_history import IncidentHistory
-from etcdscope.surfaces.web import audit, clusters, history, learning, pasting, registry
+from etcdscope.surfaces.web import audit, clusters, history, learning, pasting, registry, silences
 from etcdscope.surfaces.web.answers import Refusal
 from etcdscope.surfaces.web.events import Hub
 from etcdscope.surfaces.web.openapi import document
@@ -23,6 +23,7 @@ class Api:
         histories: Mapping[str, IncidentHistory],
         hub: Hub,
         now: Callable[[], float],
+        silence_backend: silences.SilenceBackend | None = None,
     ) -> None:
         self._presenters = presenters
         self._now = now
@@ -35,6 +36,7 @@ class Api:
             *history.routes(presenters, histories, now),
             *registry.routes(presenters),
             *audit.routes(presenters),
+            *silences.routes(silence_backend or silences.LocalSilences(None)),
             *learning.routes(),
             pasting.route(),
         )  # fmt: skip

@@ -7,7 +7,7 @@ disconnected, and reconnect.
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
 from typing import Final, Protocol
@@ -154,6 +154,15 @@ class Hub:
                 listener.gone = True
                 listener.news.set()
 
+    def forget(self, keys: Iterable[str]) -> None:
+        """End the streams of clusters that were removed, and make all clients reload the list."""
+        for key in keys:
+            self._sent.pop(key, None)
+            self.hang_up(key)
+            for listener in self._listeners:
+                listener.states.pop(key, None)
+        self.relay("", "reset", b'{"why":"The list of clusters has changed."}')
+
     # --- input -----------------------------------------------------------------------------------
 
     def publish(self, key: str, events: Sequence[Event]) -> None:
@@ -198,7 +207,7 @@ class Hub:
                 self._wake.clear()
                 await self._wake.wait()
             for key, presenter in tuple(self._presenters.items()):
-                if self._due(key, presenter):
+                if key in self._presenters and self._due(key, presenter):
                     self._send_state(key, presenter)
                     await asyncio.sleep(0)  # evaluation has priority
             await asyncio.sleep(self._at_once)

@@ -20,9 +20,11 @@ from etcdscope.surfaces.web import assets
 from etcdscope.surfaces.web.answers import NOTHING, SAFE, Refusal, error
 from etcdscope.surfaces.web.api import Api
 from etcdscope.surfaces.web.connections import IDLE_SECONDS, Connections, most_connections
+from etcdscope.surfaces.web.control import NO_CONTROL, AgentControl
 from etcdscope.surfaces.web.events import Hub
 from etcdscope.surfaces.web.exposition import exposition
 from etcdscope.surfaces.web.routes import BASE, Presenters
+from etcdscope.surfaces.web.silences import LocalSilences
 from etcdscope.surfaces.web.write_access import TOKENS, AgentTokens, bears
 from etcdscope.threads import in_thread
 
@@ -66,6 +68,7 @@ class Server(NamedTuple):
     publish: Publish
     add: Callable[[ClusterHandle], None]
     shows: Callable[[str], bool]
+    remove: Callable[[Sequence[str]], None]
 
 
 class ListenError(Exception):
@@ -79,8 +82,7 @@ async def serving(
     watched: Sequence[ClusterHandle],
     now: Callable[[], float],
     ready: Callable[[Served], None] | None = None,
-    *,
-    write_token: str = "",
+    control: AgentControl = NO_CONTROL,
 ) -> AsyncIterator[Server]:
     """Serve until the block ends. Errors: ListenError."""
     presenters: dict[str, ClusterPresenter] = {}
@@ -98,9 +100,14 @@ async def serving(
             histories[key].publish(events)
             hub.publish(key, events)
 
-    routes = _routes(presenters, histories, hub, now)
-    async with answering(listen, token, routes, hub, ready, write_token=write_token) as url:
-        yield Server(url, publish, add, hub.shows)
+    def remove(keys: Sequence[str]) -> None:
+        for key in keys:
+            del presenters[key], histories[key]
+        hub.forget(keys)
+
+    routes = _routes(presenters, histories, hub, now, control)
+    async with answering(listen, token, routes, hub, ready, write_token=control.write_token) as url:
+        yield Server(url, publish, add, hub.shows, remove)
 
 
 @asynccontextmanager
@@ -118,14 +125,7 @@ async def answering(
     ``listen``: host:port, or ``unix:PATH``. Addresses other than loopback require a token. Errors:
     ListenError.
     """
-    socket = listen.partition("unix:")[2]
-    host, port = (socket, 0) if socket else _address(listen)
-    if not (token or socket or is_loopback(host)):
-        raise ListenError(
-            f"--listen {listen} is reachable from other machines and needs a token. Set"
-            " --token-file or ETCDSCOPE_TOKEN; clients send it as 'Authorization: Bearer …'. Or"
-            " listen on 127.0.0.1."
-        )
+    host, port = listen_address(listen, token)
     connections = Connections(most_connections())
     guard = _guard(token, connections.allow)
     app = web.Application(middlewares=[guard], client_max_size=MOST_BYTES)
@@ -139,7 +139,7 @@ async def answering(
             why = (failure.strerror or str(failure)).rpartition(": ")[2].lower()
             raise ListenError(f"Cannot listen on {listen}: {why}.") from failure
         await stack.enter_async_context(hub.running())
-        url = listen if socket else _url(*address)
+        url = listen if listen.startswith("unix:") else _url(*address)
         if ready:
             ready(Served(url, hub.caption))
         yield url
@@ -169,12 +169,13 @@ def _routes(
     histories: Mapping[str, IncidentHistory],
     hub: Hub,
     now: Callable[[], float],
+    control: AgentControl,
 ) -> list[web.RouteDef]:
-    api = Api(presenters, histories, hub, now)
+    api = Api(presenters, histories, hub, now, LocalSilences(control.outbox))
     return [
         *page(),
         web.get("/healthz", _healthz(presenters, now)),
-        web.get("/metrics", _metrics(presenters)),
+        web.get("/metrics", _metrics(presenters, control)),
         *(web.route(one.method, BASE + one.pattern, one.handler()) for one in api.routes),
         web.post(f"{BASE}/logs/{{member}}", _logs(presenters)),
         web.post(f"{BASE}/clusters/{{cluster}}/logs/{{member}}", _logs(presenters)),
@@ -185,6 +186,19 @@ def page() -> Iterator[web.RouteDef]:
     files = assets.read()
     yield web.get("/", assets.shell(files))
     yield web.get("/assets/{path:.+}", assets.part(files))
+
+
+def listen_address(listen: str, token: str) -> tuple[str, int]:
+    """Return host and port, or the path of a socket and 0. Errors: ListenError."""
+    socket = listen.partition("unix:")[2]
+    host, port = (socket, 0) if socket else _address(listen)
+    if not (token or socket or is_loopback(host)):
+        raise ListenError(
+            f"--listen {listen} is reachable from other machines and needs a token. Set"
+            " --token-file or ETCDSCOPE_TOKEN; clients send it as 'Authorization: Bearer …'. Or"
+            " listen on 127.0.0.1."
+        )
+    return host, port
 
 
 def _address(listen: str) -> tuple[str, int]:
@@ -270,13 +284,14 @@ def _healthz(presenters: Presenters, now: Callable[[], float]) -> Handler:
     return healthz
 
 
-def _metrics(presenters: Presenters) -> Handler:
+def _metrics(presenters: Presenters, control: AgentControl) -> Handler:
     async def metrics(request: web.Request) -> web.Response:
         states = {key: presenter.watched.state() for key, presenter in presenters.items()}
         # Hundreds of clusters take longer than polls can wait.
         body, content_type = await in_thread(
             lambda: exposition(states, request.headers.get("Accept", ""))
         )
+        body = control.metrics().encode() + body
         return web.Response(body=body, headers={"Content-Type": content_type})
 
     return metrics

@@ -1,0 +1,74 @@
+"""Reloads the configuration on SIGHUP, and when the content of its file changes."""
+
+import asyncio
+import logging
+import signal
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from etcdscope.app.settings import Settings
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.inputs.text import read_text
+from etcdscope.surfaces.web.control import ReloadStatus
+from etcdscope.threads import in_thread
+
+log = logging.getLogger(__name__)
+
+# The content is polled, because Kubernetes updates a ConfigMap by swapping a symbolic link.
+POLL_SECONDS: Final = 1.0
+
+
+class ConfigReloader:
+    """``load`` blocks, and returns the new settings or raises ``SettingsError``.
+
+    ``content``: of the file, when the running settings were read from it.
+    """
+
+    def __init__(self, path: Path, content: str, load: Callable[[], Settings]) -> None:
+        self.status = ReloadStatus(succeeded_at=time.time())
+        self._path = path
+        self._load = load
+        self._content: str | None = content
+        self._requested = asyncio.Event()
+
+    def handle_sighup(self) -> None:
+        asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._requested.set)
+
+    async def run(self, apply: Callable[[Settings], Awaitable[None]]) -> None:
+        """Pass every valid new configuration to ``apply``, until cancelled."""
+        while True:
+            await self._wait_for_change()
+            try:
+                await apply(await in_thread(self._load))
+            except Exception as error:
+                bug = None if isinstance(error, SettingsError | OSError) else error
+                log.error(  # noqa: TRY400 - only a bug has a traceback
+                    "reload failed, the previous configuration stays: %s", error, exc_info=bug
+                )
+                self.status.successful = False
+            else:
+                log.info("reloaded %s", self._path)
+                self.status.successful, self.status.succeeded_at = True, time.time()
+
+    async def _wait_for_change(self) -> None:
+        """Wait for SIGHUP, or for new content that is the same in two polls, so fully written."""
+        previous = self._content
+        while True:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(POLL_SECONDS):
+                    await self._requested.wait()
+            content = await in_thread(self._read)
+            if self._requested.is_set() or content == previous != self._content:
+                self._requested.clear()
+                self._content = content
+                return
+            previous = content
+
+    def _read(self) -> str | None:
+        try:
+            return read_text(self._path)
+        except OSError:
+            return None

@@ -1,0 +1,152 @@
+"""Builds the watcher of a cluster from its settings."""
+
+import asyncio
+from collections.abc import Callable, Iterable
+from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass, field
+from functools import partial
+from typing import TYPE_CHECKING
+
+from etcdscope.app.access import endpoints_of
+from etcdscope.app.auxiliary import count_keys, read_logs
+from etcdscope.app.direct import ScrapedOpener
+from etcdscope.app.settings import Settings
+from etcdscope.app.storage import (
+    UNKNOWN,
+    own_health,
+)
+from etcdscope.app.watching import open_engine
+from etcdscope.detect.catalog import DETECTORS
+from etcdscope.diagnose.step import FLEET_IDLE_INTERVAL, IDLE_INTERVAL, State
+from etcdscope.engine import Deliver
+from etcdscope.fleet import (
+    ClusterWatcher,
+    Named,
+    Open,
+    RunningEngine,
+    SharedParts,
+)
+from etcdscope.model.reading import Observation
+from etcdscope.paste.runbooks import fit_to
+from etcdscope.store.keyspace_counts import KeyspaceCounts
+from etcdscope.store.locations import EtcdLocations
+
+if TYPE_CHECKING:
+    from etcdscope.model.persisted import PersistedState
+    from etcdscope.sources.logs.opened import Logs
+    from etcdscope.sources.prometheus.live import Poller
+
+# Gets a cluster's name and why it cannot be monitored; an empty reason once it can be again.
+Troubled = Callable[[str, str], None]
+
+# Detectors about the agent itself run with one cluster only.
+_OF_THE_AGENT = ("monitor-starved", "monitor-paused")
+_OF_CLUSTERS = tuple(d for d in DETECTORS if d.id not in _OF_THE_AGENT)
+FEW_CLUSTERS = 10
+# To count a cluster's keys takes several percent of a core, and all clusters are due together.
+COUNTS_AT_ONCE = 2
+
+
+@dataclass(slots=True)
+class WatcherFactory:
+    """Builds the watcher of each cluster. ``serves``: the process is an agent, not `watch`."""
+
+    settings: Settings
+    shared: SharedParts
+    named: Named
+    serves: bool
+    troubled: Troubled | None = None
+    poller: "Poller | None" = None
+    shown: bool = False
+    turns: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(COUNTS_AT_ONCE))
+    alone: bool = field(init=False, default=True)
+    _names: list[str] = field(init=False, default_factory=list)
+
+    def __post_init__(self) -> None:
+        self.use(self.settings)
+
+    def use(self, settings: Settings) -> None:
+        """Build from these settings. Once there were several clusters, events keep their names."""
+        self.settings = settings
+        self._names = [one.name for one in settings.clusters]
+        # Prometheus may find further clusters.
+        self.alone &= not (settings.also or settings.shares or settings.scraped)
+
+    def configure(self, watcher: ClusterWatcher, one: Settings) -> None:
+        """Apply the settings that need no new watcher: thresholds and labels."""
+        watcher.configure(self._start(one), one.labels)
+        if self.shared.outbox:
+            from etcdscope.sinks.tracking import ClusterLabels
+
+            self.shared.outbox.describe(ClusterLabels(one.name, one.labels, self.alone))
+
+    def build(self, one: Settings) -> "tuple[ClusterWatcher, Logs | None]":
+        """Return a cluster's watcher and its logs, which an agent also accepts over HTTP."""
+        shared = self.shared
+        start, own = self._start(one), partial(self._own_health, one)
+        has_logs = one.scraped is None and (self.serves or one.logs)
+        logs = read_logs(one, lambda: watcher.state.window) if has_logs else None
+        scraped = None
+        if self.poller:
+            scraped = ScrapedOpener(start.name, one.direct, self.poller, shared.clock, start, own)
+
+        def opened(
+            deliver: Deliver, persisted: "PersistedState | None"
+        ) -> AbstractAsyncContextManager[RunningEngine]:
+            counting = partial(count_keys, shared.clock, self.turns, keys, persisted)
+            return open_engine(
+                one,
+                shared.clock,
+                deliver,
+                own=own,
+                logs=logs,
+                start=start,
+                counting=counting if self.serves and self.settings.registry else None,
+                locations=EtcdLocations(shared.history),
+                members=[member.id for member in persisted.members] if persisted else (),
+                shown=lambda: watcher.shown(),  # noqa: PLW0108 - the page replaces it later
+            )
+
+        watcher = self._watcher(one, start, scraped.open if scraped else opened, scraped)
+        keys = KeyspaceCounts(shared.history, watcher.key)
+        watcher.also_publish(lambda _, state: keys.keep(state.window))
+        self.configure(watcher, one)
+        return watcher, logs
+
+    def _watcher(
+        self, one: Settings, start: State, opened: Open, scraped: ScrapedOpener | None
+    ) -> ClusterWatcher:
+        watcher = ClusterWatcher(
+            name=one.name,
+            called=start.name,
+            shared=self.shared,
+            opened=opened,
+            given=lambda: endpoints_of(one.access),
+            publish=self.named(one.name),
+            alone=self.alone,
+            start=start,
+            troubled=partial(self.troubled, one.name) if self.troubled else None,
+            switches=scraped.switches if scraped else None,
+        )
+        watcher.shown = lambda: self.shown
+        return watcher
+
+    def _start(self, one: Settings) -> State:
+        """Return the state before the first evaluation."""
+        return State(
+            DETECTORS if self._is_first(one) else _OF_CLUSTERS,
+            one.limits,
+            name=one.name or UNKNOWN,
+            idle_interval=FLEET_IDLE_INTERVAL if len(self._names) > FEW_CLUSTERS else IDLE_INTERVAL,
+            fit_to=fit_to,
+        )
+
+    def _is_first(self, one: Settings) -> bool:
+        """Return whether the agent's own health is reported with this cluster."""
+        return self.settings.own_health and self._names[:1] == [one.name]
+
+    def _own_health(self, one: Settings) -> Iterable[Observation]:
+        shared = self.shared
+        if not self._is_first(one):
+            return ()
+        return own_health(shared.history, shared.outbox, shared.clock)

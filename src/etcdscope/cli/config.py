@@ -1,0 +1,97 @@
+"""config check, config schema."""
+
+import os
+import sys
+from pathlib import Path
+from typing import Annotated
+
+import msgspec
+from cyclopts import App, Parameter
+
+from etcdscope.cli import FAILED
+from etcdscope.cli.access import Cluster, Output
+from etcdscope.cli.agent_settings import NO_FLAGS, agent_options, agent_settings
+from etcdscope.cli.agents import workers_for
+from etcdscope.cli.configuration import AGENT, read
+from etcdscope.cli.output import notice, write_json
+from etcdscope.cli.receiver_settings import NONE_GIVEN, receivers_of
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.model.printable import one_line
+
+config = App(name="config", help="Checks a configuration file, or prints its JSON Schema.")
+
+
+class ConfigCheck(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of ``config check``. ``receivers``: the named ones. ``limits``: their causes."""
+
+    valid: bool
+    error: str | None = None
+    warnings: tuple[str, ...] = ()
+    clusters: tuple[str, ...] = ()
+    receivers: tuple[str, ...] = ()
+    limits: tuple[str, ...] = ()
+
+
+@config.command
+def check(
+    file: Annotated[Path, Parameter(help="The TOML file.")],
+    /,
+    *,
+    syntax_only: Annotated[
+        bool,
+        Parameter(negative="", help="Check only keys, types and matchers; read no other file."),
+    ] = False,
+    json: Annotated[bool, Parameter(negative="", help="Print JSON.")] = False,
+) -> int:
+    """Check a file as `serve` would, without connecting to anything. Exit code 1 if invalid."""
+    try:
+        result = _checked(file, syntax_only=syntax_only)
+    except SettingsError as error:
+        result = ConfigCheck(valid=False, error=str(error).removeprefix("--config "))
+    if json:
+        write_json(result)
+    elif result.error:
+        notice(result.error)
+    else:
+        notice(*(f"warning: {warning}" for warning in result.warnings))
+        sys.stdout.write(
+            f"{one_line(str(file))} is valid. Clusters: {len(result.clusters)}, named receivers:"
+            f" {len(result.receivers)}, causes with own thresholds: {len(result.limits)}.\n"
+        )
+    return 0 if result.valid else FAILED
+
+
+def _checked(path: Path, *, syntax_only: bool) -> ConfigCheck:
+    from etcdscope.app.sharding import sharded
+    from etcdscope.surfaces.web.server import ListenError, listen_address
+
+    file = read(path)
+    agent = agent_options(NO_FLAGS, file, os.environ)
+    warnings: tuple[str, ...] = ()
+    if syntax_only:
+        receivers_of(NONE_GIVEN, file, os.environ)
+    else:
+        settings, warnings = agent_settings(Cluster(config=path), file=file)
+        with file.locating(AGENT):
+            workers_for(agent.workers, 1, Output())
+            if file.clusters:
+                sharded(settings, agent.shard, host="pod-0")
+            try:
+                listen_address(settings.listen, settings.token)
+            except ListenError as error:
+                raise SettingsError(str(error)) from None
+    return ConfigCheck(
+        valid=True,
+        warnings=warnings,
+        clusters=tuple(file.clusters),
+        receivers=tuple(file.receivers),
+        limits=tuple(file.limits),
+    )
+
+
+@config.command
+def schema() -> None:
+    """Print the JSON Schema of the file, for completion and validation in editors."""
+    from etcdscope.cli.config_schema import config_schema
+
+    sys.stdout.write(msgspec.json.format(msgspec.json.encode(config_schema()).decode()) + "\n")

@@ -1,0 +1,163 @@
+"""Receivers from flags, variables, ``[agent]`` and ``[receivers.NAME]``."""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from copy import copy
+from dataclasses import field, fields, make_dataclass
+from typing import TYPE_CHECKING, Annotated, Any, Final
+
+from cyclopts import Group, Parameter
+
+from etcdscope.cli.configuration import (
+    AGENT,
+    Configuration,
+    Options,
+    WrongKeyError,
+    completed,
+    converted,
+    key_of,
+    known,
+    options,
+    variables_of,
+)
+from etcdscope.clock import SystemClock
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.model.records import replace
+from etcdscope.sinks.matchers import (
+    BUILT_IN_LABELS,
+    CAUSE_LABELS,
+    all_match,
+    parse_matchers,
+)
+from etcdscope.sinks.named import NamedReceiver
+from etcdscope.sinks.receivers import ReceiverOptions, receivers
+from etcdscope.sinks.receivers.heartbeat import HeartbeatOptions
+from etcdscope.sinks.receivers.remote_write import RemoteWriteOptions
+
+if TYPE_CHECKING:
+    from etcdscope.app.settings import Settings
+
+RECEIVERS: Final = Group("Receivers", sort_key=5)
+# Each is a dataclass and a ``ReceiverOptions``, which no annotation can say.
+KINDS: Final[tuple[type[Any], ...]] = receivers()
+# These get no incidents, so that matchers have no meaning for them.
+_UNROUTED: Final = (HeartbeatOptions, RemoteWriteOptions)
+ROUTED_KINDS: Final = tuple(kind for kind in KINDS if kind not in _UNROUTED)
+
+
+def _flags_class(name: str, declared: Sequence[tuple[str, Any, Any]]) -> type:
+    namespace = {"__module__": __name__}
+    return make_dataclass(name, declared, namespace=namespace, frozen=True, kw_only=True)
+
+
+def _flags_of(kind: type[Any]) -> tuple[str, Any, Any]:
+    """Return a field with the options of one kind. Secrets get no flag: ``ps`` would show them."""
+    public = [
+        (one.name, one.type, copy(one)) for one in fields(kind) if not one.metadata.get("secret")
+    ]
+    flags = _flags_class(kind.__name__, public)
+    return kind.__name__, Annotated[flags, Parameter(name="*")], field(default=flags())
+
+
+Receivers: Any = Parameter(name="*", group=RECEIVERS, negative="", show_default=False)(
+    _flags_class("Receivers", [*map(_flags_of, KINDS)])
+)
+NONE_GIVEN: Final = Receivers()
+
+
+def receivers_of(
+    flags: object, file: Configuration, environ: Mapping[str, str]
+) -> tuple[ReceiverOptions, ...]:
+    """Return the receivers of every incident, and then the named ones. Errors: SettingsError."""
+    with file.locating(AGENT):
+        common = [
+            completed(
+                kind(**vars(getattr(flags, kind.__name__))),
+                options(file.agent, kind, AGENT),
+                variables_of(kind, environ),
+            )
+            for kind in KINDS
+        ]
+        return (*common, *(_named(name, file, common, environ) for name in file.receivers))
+
+
+def verify_receivers(configured: Sequence[ReceiverOptions], file: Configuration) -> None:
+    """Check URLs and read secret files, without connecting to anything. Errors: SettingsError."""
+    for one in configured:
+        table = ("receivers", one.name) if isinstance(one, NamedReceiver) else AGENT
+        with file.locating(table):
+            if not [*one.queues(SystemClock())] and isinstance(one, NamedReceiver):
+                raise SettingsError("it has no destination, such as slack or email.")
+
+
+def _named(
+    name: str, file: Configuration, common: Sequence[Any], environ: Mapping[str, str]
+) -> NamedReceiver:
+    table, where = file.receivers[name], ("receivers", name)
+    for key in table.keys() & {key_of(one.name) for kind in _UNROUTED for one in fields(kind)}:
+        raise WrongKeyError(f"in receivers.{name}: {key} belongs under [agent].", (*where, key))
+    known(table, *ROUTED_KINDS, where=where, also=("matchers",))
+    texts = table.get("matchers", [])
+    listed = converted(
+        [texts] if isinstance(texts, str) else texts, list[str], (*where, "matchers")
+    )
+    try:
+        matchers = parse_matchers(listed)
+    except SettingsError as error:
+        raise WrongKeyError(
+            f"in receivers.{name}.matchers: {error}", (*where, "matchers")
+        ) from None
+    prefix = f"ETCDSCOPE_RECEIVERS_{re.sub('[.-]', '_', name).upper()}_"
+    destinations = []
+    for defaults in common:
+        if (kind := type(defaults)) in ROUTED_KINDS:
+            own = completed(
+                kind(), options(table, kind, where), variables_of(kind, environ, prefix)
+            )
+            destinations.append(_inheriting(own, defaults))
+    return NamedReceiver(name, matchers, tuple(destinations))
+
+
+def _inheriting(own: Options, defaults: Options) -> Options:
+    """Complete the server's settings from ``[agent]``. Another server never gets its login."""
+    names = [one.name for one in fields(own) if one.metadata.get("inherited")]
+    if not names or getattr(own, names[0]):
+        return own
+    # A secret and its file are one setting.
+    set_here = {name.removesuffix("_file") for name in names if getattr(own, name) is not None}
+    missing = (name for name in names if name.removesuffix("_file") not in set_here)
+    return replace(own, **{name: getattr(defaults, name) for name in missing})
+
+
+def routing_warnings(settings: "Settings") -> Iterator[str]:
+    """Yield what is valid but probably a mistake, because it leaves somebody unnotified."""
+    from etcdscope.detect.catalog import DETECTORS
+
+    named = [one for one in settings.receivers if isinstance(one, NamedReceiver)]
+    labels = {*BUILT_IN_LABELS, *(label for one in settings.clusters for label in one.labels)}
+    causes = {detector.id for detector in DETECTORS}
+    for receiver in named:
+        for matcher in receiver.matchers:
+            is_cause = matcher.name in CAUSE_LABELS and "~" not in matcher.operator
+            if matcher.name not in labels:
+                yield f"receivers.{receiver.name}: no cluster has the label {matcher.name}."
+            elif is_cause and matcher.value not in causes:
+                yield f"receivers.{receiver.name}: there is no cause {matcher.value}."
+    if named and (unrouted := _unrouted(settings)):
+        yield f"no receiver gets the incidents of {', '.join(unrouted)}."
+
+
+def _unrouted(settings: "Settings") -> list[str]:
+    of_incidents = {*BUILT_IN_LABELS} - {"cluster"}
+    routes = [
+        [matcher for matcher in queue.matchers if matcher.name not in of_incidents]
+        for receiver in settings.receivers
+        for queue in receiver.queues(SystemClock())
+        if queue.wants
+    ]
+    return [
+        one.name
+        for one in settings.clusters
+        if one.name
+        and not any(all_match(route, {**one.labels, "cluster": one.name}) for route in routes)
+    ]

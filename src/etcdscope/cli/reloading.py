@@ -1,0 +1,76 @@
+"""Reads the settings of a running agent again, and refuses changes that need a restart."""
+
+import logging
+import os
+from dataclasses import dataclass
+from typing import Final
+
+from etcdscope.app.scraped import settings_of
+from etcdscope.app.settings import Settings
+from etcdscope.cli.access import Cluster
+from etcdscope.cli.agent_settings import Agent, agent_options, agent_settings
+from etcdscope.cli.configuration import Configuration, WrongKeyError, key_of, read
+from etcdscope.cli.settings import configured
+from etcdscope.cli.watching import several
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.model.records import replace
+
+log = logging.getLogger(__name__)
+
+NEED_RESTART: Final = (
+    "listen", "token", "token_file", "write_token", "write_token_file", "data_dir", "history_from",
+    "registry", "workers", "shard",
+)  # fmt: skip
+
+
+@dataclass(slots=True)
+class SettingsLoader:
+    """The flags of `serve`, with the file and the settings that are in use.
+
+    ``had_several``: there were several clusters at some time, so that printed events have names.
+    """
+
+    cluster: Cluster
+    agent: Agent
+    receivers: object
+    file: Configuration
+    running: Settings
+    had_several: bool
+
+    def load(self) -> Settings:
+        """Return the settings of the file as it is now. Errors: SettingsError."""
+        file, running = read(self.cluster.config), self.running
+        self._refuse_restart(file)
+        settings, notices = agent_settings(
+            self.cluster, self.agent, self.receivers, record=running.record, file=file
+        )
+        if running.prometheus:
+            with file.locating():
+                source = replace(
+                    running.prometheus, limits=settings.limits, direct=configured(file)
+                )
+            settings = replace(settings, prometheus=source)
+            scraped = (one.scraped for one in (running, *running.also) if one.scraped)
+            first, *others = (settings_of(one, settings) for one in scraped)
+            settings = replace(first, also=tuple(others))
+        for notice in notices:
+            log.warning("%s", notice)
+        self.had_several |= several(settings)
+        self.file = file
+        self.running = replace(settings, shares=running.shares, workers=running.workers)
+        return self.running
+
+    def _refuse_restart(self, file: Configuration) -> None:
+        # A truncated file is valid TOML, and would close every incident.
+        if self.file.text.strip() and not file.text.strip():
+            raise SettingsError(f"{file.path} is empty.")
+        if self.file.clusters and not (file.clusters or self.running.prometheus):
+            raise SettingsError(f"{file.path} has no clusters any more.")
+        old, new = (agent_options(self.agent, one, os.environ) for one in (self.file, file))
+        changed = [name for name in NEED_RESTART if getattr(old, name) != getattr(new, name)]
+        if bool(old.agents) != bool(new.agents):
+            changed.append("agents")
+        if changed:
+            key = key_of(changed[0])
+            with file.locating():
+                raise WrongKeyError(f"in agent.{key}: this change needs a restart.", ("agent", key))

@@ -1,0 +1,227 @@
+"""silence add, list, expire and run."""
+
+import getpass
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Annotated, Final
+from urllib.parse import quote
+
+from cyclopts import App, Parameter
+
+from etcdscope.cli import FAILED
+from etcdscope.cli.agent_client import AgentFlags
+from etcdscope.cli.output import notice, write_json
+from etcdscope.cli.running import run
+from etcdscope.inputs.durations import duration_or_none, parse_duration
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.inputs.moments import parse_moment
+from etcdscope.model.printable import one_line
+from etcdscope.model.records import replace
+from etcdscope.sinks.matchers import parse_matchers
+from etcdscope.surfaces.web.answers import Refusal
+from etcdscope.surfaces.web.silences import NewSilence, SilenceObject, SilencesObject
+
+silence = App(name="silence", help="Stops the notifications of matching incidents for a time.")
+
+LOCAL_AGENT: Final = AgentFlags()
+DURATION: Final = "1h"
+Matchers = Annotated[
+    str,
+    Parameter(help="Such as cluster=prod or 'cause=~\"member-.*\"'. A bare first word is a cause."),
+]
+Comment = Annotated[str, Parameter(name=("--comment", "-c"), help="Why the silence exists.")]
+Author = Annotated[
+    str | None, Parameter(name=("--author", "-a"), help="Who created it. Default: your user name.")
+]
+AsJson = Annotated[bool, Parameter(negative="", help="Print the API's response as JSON.")]
+_FOR: Final = ("--for", "--duration", "-d")
+
+
+@silence.command
+def add(
+    *matchers: Matchers,
+    comment: Comment,
+    duration: Annotated[
+        str | None, Parameter(name=_FOR, help=f"Its length. Default: {DURATION}.")
+    ] = None,
+    start: Annotated[str | None, Parameter(help="When it starts. Default: now.")] = None,
+    end: Annotated[str | None, Parameter(help="When it ends, such as 2026-01-31T06:00.")] = None,
+    author: Author = None,
+    json: AsJson = False,
+    agent: AgentFlags = LOCAL_AGENT,
+) -> int:
+    """Create a silence and print its id.
+
+    A lost quorum or corrupt data is sent all the same, unless a matcher names that cause.
+    """
+    if duration and end:
+        raise SettingsError("Give either --for or --end.")
+    new = _new(matchers, comment, author, duration or DURATION)
+    if start:
+        new = replace(new, starts_at=_moment(start, "--start"))
+    if end:
+        new = replace(new, seconds=None, ends_at=_moment(end, "--end"))
+    created = _create(agent, new)
+    if json:
+        write_json(created)
+    else:
+        _print([created.silences[0].id])
+    return _exit_code(created)
+
+
+@silence.command(name=("list", "query"))
+def list_silences(
+    *matchers: Annotated[str, Parameter(help="List only silences with such matchers.")],
+    expired: Annotated[bool, Parameter(negative="", help="List expired silences instead.")] = False,
+    quiet: Annotated[
+        bool, Parameter(name=("--quiet", "-q"), negative="", help="Print only ids.")
+    ] = False,
+    json: AsJson = False,
+    agent: AgentFlags = LOCAL_AGENT,
+) -> int:
+    """List the active and pending silences."""
+    wanted = {*_normalized(matchers)}
+    found = run(agent.request("GET", "/silences", None, SilencesObject))
+    shown = tuple(
+        one
+        for one in found.silences
+        if (one.state == "expired") == expired and wanted <= {*one.matchers}
+    )
+    if json:
+        write_json(replace(found, silences=shown))
+    elif quiet:
+        _print([one.id for one in shown])
+    else:
+        _print([*_table(shown)] if shown else ["No silences."])
+    return _exit_code(found)
+
+
+@silence.command
+def expire(
+    *ids: Annotated[str, Parameter(help="The ids that `silence list` prints.")],
+    agent: AgentFlags = LOCAL_AGENT,
+) -> int:
+    """End silences now. Their incidents are sent if they are still open."""
+    if not ids:
+        raise SettingsError("Give the id of a silence; `silence list` prints them.")
+    return max(_expire(agent, one) for one in ids)
+
+
+@silence.command(
+    name="run", usage="Usage: etcdscope silence run [OPTIONS] MATCHERS... -- COMMAND..."
+)
+def run_silenced(
+    *words: Annotated[str, Parameter(show=False)],
+    duration: Annotated[
+        str, Parameter(name=_FOR, help="The longest that it lasts, even if this process is killed.")
+    ] = DURATION,
+    comment: Comment = "",
+    author: Author = None,
+    agent: AgentFlags = LOCAL_AGENT,
+) -> int:
+    """Silence matching incidents while a command runs, and exit with its exit code.
+
+    The command does not start unless the silence was created.
+    """
+    # The parser drops the separator.
+    command = sys.argv[sys.argv.index("--") + 1 :] if "--" in sys.argv else []
+    if not command:
+        raise SettingsError("Give the command after --: silence run cluster=prod -- ./upgrade.sh")
+    if shutil.which(command[0]) is None:
+        raise SettingsError(f"{command[0]} is not a program that can be run.")
+    # Its arguments may contain passwords.
+    comment = comment or f"While {Path(command[0]).name} runs"
+    new = _new(words[: -len(command)], comment, author, duration)
+    created = _create(agent, new)
+    try:
+        return _exit_code(created) or _run_child(command, new.seconds)
+    finally:
+        _expire(agent, created.silences[0].id)
+
+
+def _run_child(command: Sequence[str], seconds: float | None) -> int:
+    with subprocess.Popen(command) as child:
+        interrupt = signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C reaches the child itself
+        for number in (signal.SIGTERM, signal.SIGHUP):
+            signal.signal(number, lambda received, _: child.send_signal(received))
+        try:
+            child.wait(seconds)
+        except subprocess.TimeoutExpired:
+            notice("the silence has reached the end of --for, but the command still runs.")
+        code = child.wait()
+        signal.signal(signal.SIGINT, interrupt)
+    return code if code >= 0 else 128 - code
+
+
+def _normalized(words: Sequence[str]) -> tuple[str, ...]:
+    if words and words[0].replace("-", "").isalnum():  # as amtool takes it for the alert's name
+        words = [f"cause={words[0]}", *words[1:]]
+    return tuple(map(str, parse_matchers(words)))
+
+
+def _new(words: Sequence[str], comment: str, author: str | None, duration: str) -> NewSilence:
+    if not (matchers := _normalized(words)):
+        raise SettingsError("Give at least one matcher, such as cluster=prod.")
+    with suppress(KeyError, OSError):  # a container's user may have no name
+        author = author or getpass.getuser()
+    seconds = parse_duration(duration, "--for")
+    return NewSilence(matchers=matchers, comment=comment, created_by=author or "", seconds=seconds)
+
+
+def _moment(text: str, flag: str) -> float:
+    """Parse a time. Unlike in the history, a bare duration counts forwards."""
+    ahead = duration_or_none(text)
+    return parse_moment(text, flag, time.time()) if ahead is None else time.time() + ahead
+
+
+def _create(agent: AgentFlags, new: NewSilence) -> SilencesObject:
+    created = run(agent.request("POST", "/silences", new, SilencesObject))
+    one = created.silences[0]
+    span = f"from {_local(one.starts_at)} to {_local(one.ends_at)}"
+    notice(f"{', '.join(one.matchers)} is silenced {span}.")
+    for incident in one.incidents:
+        state = (
+            f"still sent because of {', '.join(incident.passes)}" if incident.passes else "silenced"
+        )
+        notice(f"{state}: {incident.cluster}: {incident.summary}")
+    if not created.durable:
+        notice("the agent has no working data directory, so a restart loses this silence.")
+    return created
+
+
+def _expire(agent: AgentFlags, silence_id: str) -> int:
+    path = f"/silences/{quote(silence_id, safe='')}"
+    try:
+        return _exit_code(run(agent.request("DELETE", path, None, SilencesObject)))
+    except Refusal as refusal:
+        notice(f"silence {silence_id} was not expired. {refusal}")
+        return FAILED
+
+
+def _exit_code(response: SilencesObject) -> int:
+    notice(*response.failures)
+    return FAILED if response.failures else 0
+
+
+def _table(silences: Sequence[SilenceObject]) -> Iterator[str]:
+    rows = [("ID", "STATE", "MATCHERS", "ENDS", "CREATED BY", "COMMENT")]
+    for one in silences:
+        matchers = ", ".join(one.matchers)
+        rows.append((one.id, one.state, matchers, _local(one.ends_at), one.created_by, one.comment))
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    for row in rows:
+        yield "  ".join(map(str.ljust, row, widths)).rstrip()
+
+
+def _local(at: float) -> str:
+    return time.strftime("%Y-%m-%d %H:%M:%S %Z", time.localtime(at))
+
+
+def _print(lines: Sequence[str]) -> None:
+    sys.stdout.writelines(f"{one_line(line)}\n" for line in lines)

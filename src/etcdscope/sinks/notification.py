@@ -1,0 +1,55 @@
+"""What a receiver is sent: an event, with the labels of its cluster and a link."""
+
+from collections.abc import Mapping
+from urllib.parse import quote
+
+from msgspec import Struct, field
+
+from etcdscope.model.incident import Event, EventKind, Incident
+from etcdscope.model.records import replace
+
+
+class NotificationThread(Struct, frozen=True):
+    """What stays the same from the start of an incident to its end, at one receiver.
+
+    ``key``: the same for every agent that reports this fault. ``cluster``: the configured name, or
+    else the id. ``summary``, ``at``: of the first notification.
+    """
+
+    key: str = ""
+    cluster: str = ""
+    summary: str = ""
+    at: float = 0.0
+    labels: Mapping[str, str] = field(default_factory=dict)
+    url: str = ""
+
+
+class Notification(Event, frozen=True):
+    """A queued event. Those that version 0.1 queued have an empty ``thread``."""
+
+    thread: NotificationThread = NotificationThread()
+
+    @property
+    def about(self) -> Incident:
+        assert self.incident is not None, f"a {self.kind} event has no incident"
+        return self.incident
+
+    @property
+    def cluster_title(self) -> str:
+        return self.thread.cluster or self.about.cluster_name or self.about.cluster
+
+
+def incident_url(external_url: str, cluster_name: str, incident_id: str) -> str:
+    """Return the address of an incident on the agent's page; empty without ``--external-url``."""
+    if not external_url:
+        return ""
+    cluster, incident = quote(cluster_name or "default", safe=""), quote(incident_id, safe="")
+    return f"{external_url.rstrip('/')}/#/c/{cluster}/incident/{incident}"
+
+
+def closing_event(
+    incident: Incident, at: float, note: str = "The cluster is no longer monitored."
+) -> Event:
+    """Return the end of an incident that no evaluation has closed."""
+    ended = replace(incident, closed_at=at, note=note)
+    return Event(EventKind.CLOSED, at, incident.cluster, ended, cluster_name=incident.cluster_name)

@@ -1,0 +1,67 @@
+"""Heartbeats for a dead man's switch, which alerts when the agent has stopped working."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+
+from etcdscope.inputs.durations import parse_duration
+from etcdscope.model.protocols import Clock
+from etcdscope.sinks.deliver import ReceiverQueue
+from etcdscope.sinks.http import (
+    Post,
+    Receiver,
+    numbered,
+    receivers_at,
+)
+from etcdscope.sinks.receivers import receiver
+
+INTERVAL: Final = "1m"
+# An older evaluation does not prove that the agent still works.
+FRESH_SECONDS: Final = 60.0
+
+
+@receiver
+@dataclass(frozen=True, kw_only=True)
+class HeartbeatOptions:
+    """A regular request, for as long as the agent evaluates clusters."""
+
+    heartbeat: tuple[str, ...] = field(
+        default=(),
+        metadata={"help": "URL of a dead man's switch, called while evaluation works; repeatable."},
+    )
+    heartbeat_interval: str | None = field(
+        default=None, metadata={"help": f"Time between two heartbeats. Default: {INTERVAL}."}
+    )
+    heartbeat_file: Path | None = field(
+        default=None, metadata={"help": "File with URLs for --heartbeat, one per line."}
+    )
+
+    def queues(self, clock: Clock) -> Iterator[ReceiverQueue]:
+        interval = parse_duration(self.heartbeat_interval or INTERVAL, "--heartbeat-interval")
+        switches = receivers_at("--heartbeat", self.heartbeat, self.heartbeat_file)
+        for number, switch in enumerate(switches, 1):
+            sink = HeartbeatSink(switch, numbered("heartbeat", number), interval, clock)
+            queue = ReceiverQueue(sink, again=1.0, wants=frozenset(), evaluated=sink.evaluated)
+            yield queue.through(sink.post)
+
+
+class HeartbeatSink:
+    """Posts only after a new evaluation. Heartbeats are not queued: a late one would be false."""
+
+    def __init__(self, switch: Receiver, name: str, interval: float, clock: Clock) -> None:
+        self.post = Post(switch, final=frozenset())
+        self.name = name
+        self._interval = interval
+        self._clock = clock
+        self._evaluated_at = self._sent_at = float("-inf")
+
+    def evaluated(self) -> None:
+        self._evaluated_at = self._clock.now()
+
+    async def deliver(self, messages: Sequence[object]) -> None:  # noqa: ARG002
+        now = self._clock.now()
+        fresh = self._evaluated_at > max(self._sent_at, now - FRESH_SECONDS)
+        if fresh and now - self._sent_at >= self._interval:
+            await self.post.send(b"{}", {}, now)
+            self._sent_at = now

@@ -1,0 +1,189 @@
+"""E-mail: one thread for each incident, through an SMTP server."""
+
+import hashlib
+import re
+import socket
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from email.message import EmailMessage
+from email.utils import formatdate, getaddresses
+from pathlib import Path
+from typing import Final
+from urllib.parse import unquote
+
+import msgspec
+
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.model.addresses import split_url
+from etcdscope.model.incident import EventKind
+from etcdscope.model.printable import one_line
+from etcdscope.model.protocols import Clock, DeliveryError
+from etcdscope.model.redact import without_secrets
+from etcdscope.sinks.deliver import ReceiverQueue
+from etcdscope.sinks.http import (
+    RefusedError,
+    Secret,
+    checked_secret,
+)
+from etcdscope.sinks.notification import Notification
+from etcdscope.sinks.receivers import receiver
+from etcdscope.sinks.wording import details, header_text, title
+
+TIMEOUT_SECONDS: Final = 30.0
+_MAX_SUBJECT: Final = 200
+_PORTS: Final = {"smtp": 587, "smtps": 465}
+_ADDRESS: Final = re.compile(r"[\w.!#$%&'*+/=?^`{|}~-]+@[\w.-]+", re.ASCII)
+
+
+def _inherited(text: str, *, secret: bool = False) -> dict[str, object]:
+    return {"help": text, "inherited": True, "secret": secret}
+
+
+@dataclass(frozen=True, slots=True)
+class SmtpServer:
+    """``tls``: from the first byte. ``starttls``: required before anything else is sent."""
+
+    host: str
+    port: int
+    tls: bool
+    starttls: bool
+    user: str
+    password: Secret
+
+
+@receiver
+@dataclass(frozen=True, kw_only=True)
+class EmailOptions:
+    """Incidents as e-mail."""
+
+    email: tuple[str, ...] = field(
+        default=(), metadata={"help": "Address that receives incidents by e-mail; repeatable."}
+    )
+    smtp: str | None = field(
+        default=None,
+        metadata=_inherited("Mail server: smtp://HOST:587 (STARTTLS) or smtps://HOST:465 (TLS)."),
+    )
+    email_from: str | None = field(default=None, metadata=_inherited("Address of the sender."))
+    smtp_user: str | None = field(
+        default=None, metadata=_inherited("User name at the mail server.")
+    )
+    smtp_password_file: Path | None = field(
+        default=None, metadata=_inherited("File with the password of --smtp-user.")
+    )
+    smtp_password: str | None = field(
+        default=None, repr=False, metadata=_inherited("The password itself.", secret=True)
+    )
+    smtp_plaintext: bool | None = field(
+        default=None, metadata=_inherited("Do not use STARTTLS; for a local relay without a login.")
+    )
+
+    def queues(self, clock: Clock) -> Iterator[ReceiverQueue]:  # noqa: ARG002
+        if not self.email:
+            return
+        if not (self.smtp and self.email_from):
+            raise SettingsError("--email also needs --smtp URL and --email-from ADDRESS.")
+        recipients = [one for text in self.email for one in _addresses("--email", text)]
+        _addresses("--email-from", self.email_from)
+        sink = EmailSink(self._server(self.smtp), self.email_from, recipients)
+        yield ReceiverQueue(
+            sink,
+            timeout=TIMEOUT_SECONDS,
+            pages=True,
+            destination=" ".join(sorted(recipients)),
+            reply=lambda: sink.reply,
+        )
+
+    def _server(self, text: str) -> SmtpServer:
+        scheme = "smtps" if text.endswith(":465") else "smtp"
+        url = split_url(text if "://" in text else f"{scheme}://{text}")
+        if url.scheme not in _PORTS or not url.hostname:
+            raise SettingsError("--smtp: write smtp://HOST:587 or smtps://HOST:465.")
+        user, tls = self.smtp_user or unquote(url.username or ""), url.scheme == "smtps"
+        given = self.smtp_password or unquote(url.password or "")
+        password = checked_secret("--smtp-password-file", self.smtp_password_file, given)
+        if bool(user) != bool(password):
+            raise SettingsError("--smtp-user and --smtp-password-file need each other.")
+        if user and self.smtp_plaintext and not tls:
+            raise SettingsError("--smtp-plaintext would expose the password; leave it out.")
+        port, starttls = url.port or _PORTS[url.scheme], not (tls or self.smtp_plaintext)
+        return SmtpServer(url.hostname, port, tls, starttls, user, password)
+
+
+def _addresses(option: str, text: str) -> list[str]:
+    found = [address for _, address in getaddresses([text])]
+    if not (found and text.isprintable() and all(map(_ADDRESS.fullmatch, found))):
+        raise SettingsError(f"{option} {one_line(text, 100)} is not an e-mail address.")
+    return found
+
+
+class EmailSink:
+    """Sends one message to all recipients. A repeated message has the same Message-ID."""
+
+    name = "email"
+
+    def __init__(self, server: SmtpServer, sender: str, recipients: Sequence[str]) -> None:
+        self.reply = ""
+        self._server = server
+        self._sender = sender
+        self._recipients = recipients
+
+    async def deliver(self, messages: Sequence[Notification]) -> None:
+        import aiosmtplib  # noqa: PLC0415  # only loaded if e-mail is used
+
+        password, who = self._server.password.read(), f"the mail server {self._server.host}"
+        for message in messages:
+            try:
+                await self._send(self._mail(message), password)
+            except (aiosmtplib.SMTPException, OSError, ValueError) as error:
+                reason = one_line(without_secrets(str(error), [password]), 300)
+                if isinstance(error, aiosmtplib.SMTPDataError) and error.code >= 500:
+                    raise RefusedError(f"{who} refused a message: {reason}; dropped") from None
+                raise DeliveryError(f"{who} did not accept a message: {reason}") from None
+
+    async def _send(self, mail: EmailMessage, password: str) -> None:
+        import aiosmtplib  # noqa: PLC0415
+
+        server = self._server
+        client = aiosmtplib.SMTP(
+            hostname=server.host,
+            port=server.port,
+            use_tls=server.tls,
+            start_tls=server.starttls,
+            username=server.user or None,
+            password=password or None,
+            local_hostname=socket.gethostname(),
+        )
+        try:
+            await client.connect()
+            refused, reply = await client.send_message(mail)
+            with suppress(aiosmtplib.SMTPException):  # the server has the message already
+                await client.quit(timeout=1.0)
+        finally:
+            client.close()
+        self.reply = one_line(without_secrets(reply, [password]), 200)
+        if refused:  # a retry would repeat the message for the others
+            raise RefusedError(f"the mail server {server.host} refused {', '.join(refused)}")
+
+    def _mail(self, message: Notification) -> EmailMessage:
+        thread, mail = message.thread, EmailMessage()
+        first = _message_id(message, EventKind.OPENED, thread.at)
+        # Some mail clients begin a new thread when the subject changes.
+        subject = header_text(f"[etcd {message.cluster_title}] {thread.summary}", _MAX_SUBJECT)
+        if message.kind is not EventKind.OPENED:
+            mail["In-Reply-To"] = mail["References"] = first
+            subject = f"Re: {subject}"
+        mail["Subject"] = subject
+        mail["Message-ID"] = _message_id(message, message.kind, message.at)
+        mail["From"] = self._sender
+        mail["To"] = ", ".join(self._recipients)
+        mail["Date"] = formatdate(message.at, usegmt=True)
+        mail["Auto-Submitted"] = "auto-generated"
+        lines = (one_line(title(message)), "", *details(message, "   $ {}"), "", thread.url)
+        mail.set_content("\n".join(lines).strip(), cte="quoted-printable")
+        return mail
+
+
+def _message_id(message: Notification, kind: EventKind, at: float) -> str:
+    identity = msgspec.json.encode((message.thread.key, message.about.id, kind, at))
+    return f"<{hashlib.sha256(identity).hexdigest()[:32]}@etcdscope.invalid>"

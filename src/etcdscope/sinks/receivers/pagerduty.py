@@ -1,0 +1,128 @@
+"""PagerDuty: an alert for each incident, through the Events API v2.
+
+https://github.com/PagerDuty/api-schema/blob/main/reference/events-v2/openapiv3.json
+"""
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.model.formatting import numbered_steps
+from etcdscope.model.incident import EventKind
+from etcdscope.model.printable import one_line
+from etcdscope.model.protocols import Clock, DeliveryError
+from etcdscope.model.reshaping import moment
+from etcdscope.sinks.deliver import ReceiverQueue
+from etcdscope.sinks.http import (
+    Post,
+    Receiver,
+    RefusedError,
+    Secret,
+    checked_secret,
+    receivers_at,
+)
+from etcdscope.sinks.notification import Notification
+from etcdscope.sinks.receivers import receiver
+from etcdscope.sinks.wording import reasons
+
+EVENTS_URL: Final = "https://events.pagerduty.com/v2/enqueue"
+KEY_LENGTH: Final = 32
+MAX_SUMMARY: Final = 1_024
+# With these, an event stays below PagerDuty's 512 kB even at four bytes a character.
+_MAX_ITEMS: Final = 30
+_MAX_TEXT: Final = 1_000
+
+
+@receiver
+@dataclass(frozen=True, kw_only=True)
+class PagerDutyOptions:
+    """Incidents as alerts of a PagerDuty service."""
+
+    pagerduty_key_file: Path | None = field(
+        default=None,
+        metadata={"help": "File with the integration key of a PagerDuty service (Events API v2)."},
+    )
+    pagerduty_key: str | None = field(
+        default=None, repr=False, metadata={"help": "The integration key itself.", "secret": True}
+    )
+    pagerduty_url: str | None = field(
+        default=None,
+        metadata={"help": f"URL of the Events API. Default: {EVENTS_URL}.", "inherited": True},
+    )
+
+    def queues(self, clock: Clock) -> Iterator[ReceiverQueue]:
+        key = checked_secret("--pagerduty-key-file", self.pagerduty_key_file, self.pagerduty_key)
+        (api,) = receivers_at("--pagerduty-url", [self.pagerduty_url or EVENTS_URL])
+        if not key:
+            return
+        if (length := len(key.read())) != KEY_LENGTH:
+            option = f"--pagerduty-key-file {key.file}" if key.file else "pagerduty-key"
+            raise SettingsError(
+                f"{option}: an integration key has {KEY_LENGTH} characters, but this one has"
+                f" {length}. Copy it from the service's Events API v2 integration."
+            )
+        sink = PagerDutySink(api, key, clock)
+        destination = str(key.file or key.text)
+        yield ReceiverQueue(sink, pages=True, destination=destination).through(sink.post)
+
+
+class PagerDutySink:
+    """Triggers and resolves alerts. A repeated event has the same key, and opens no other alert."""
+
+    name = "pagerduty"
+
+    def __init__(self, api: Receiver, key: Secret, clock: Clock) -> None:
+        self.post = Post(api)
+        self._key = key
+        self._clock = clock
+
+    async def deliver(self, messages: Sequence[Notification]) -> None:
+        for message in messages:
+            key = self._key.read()
+            body = msgspec.json.encode({"routing_key": key, **_event(message)})
+            try:
+                await self.post.send(body, {}, self._clock.now(), secret=key)
+            except RefusedError as error:
+                # A wrong key is a 400 too, but the page must wait until it is corrected.
+                if re.search("routing.key", str(error), re.IGNORECASE):
+                    raise DeliveryError(f"{self.post.who} rejects the integration key") from None
+                raise
+
+
+def _event(message: Notification) -> dict[str, Any]:
+    incident, thread = message.about, message.thread
+    if message.kind is EventKind.CLOSED:
+        return {"event_action": "resolve", "dedup_key": thread.key}
+    labels = [*thread.labels.items()][:_MAX_ITEMS]
+    return {
+        "event_action": "trigger",
+        "dedup_key": thread.key,
+        "client": "etcdscope",
+        **({"client_url": thread.url} if thread.url else {}),
+        "links": [{"href": thread.url, "text": "Incident in etcdscope"}] if thread.url else [],
+        "payload": {
+            "summary": one_line(f"{message.cluster_title}: {incident.summary}", MAX_SUMMARY),
+            "source": one_line(message.cluster_title, 255),
+            "severity": str(incident.severity),
+            "timestamp": moment(incident.since),
+            "component": "etcd",
+            "class": incident.cause,
+            "custom_details": {
+                "cause": incident.cause,
+                "impact": one_line(incident.impact),
+                "evidence": _bounded(reasons(incident)),
+                "steps": _bounded(numbered_steps(incident.runbook, "$ {}")),
+                "labels": {one_line(k, 255): one_line(v, _MAX_TEXT) for k, v in labels},
+                "incident": one_line(incident.id, _MAX_TEXT),
+            },
+        },
+    }
+
+
+def _bounded(lines: Iterator[str]) -> list[str]:
+    return [one_line(line, _MAX_TEXT) for line in lines][:_MAX_ITEMS]

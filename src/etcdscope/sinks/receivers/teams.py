@@ -1,0 +1,94 @@
+"""Microsoft Teams: an Adaptive Card for each event, posted to a webhook of the Workflows app."""
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from etcdscope.model.finding import Severity
+from etcdscope.model.incident import EventKind
+from etcdscope.model.printable import one_line
+from etcdscope.model.protocols import Clock
+from etcdscope.sinks.deliver import ReceiverQueue
+from etcdscope.sinks.http import (
+    Post,
+    Receiver,
+    numbered,
+    receivers_at,
+)
+from etcdscope.sinks.notification import Notification
+from etcdscope.sinks.receivers import receiver
+from etcdscope.sinks.wording import details, title
+
+# Teams refuses messages of more than 28 KB, which it counts in UTF-16.
+MAX_BYTES: Final = 26_000
+_MAX_LINE: Final = 1_000
+_COLOURS: Final = {Severity.WARNING: "warning", Severity.CRITICAL: "attention"}
+# Text runs have no Markdown. That leaves <at>mentions</at> and {{DATE(…)}}.
+_MARKUP: Final = re.compile(r"<(?=/?at\b)|\{(?=\{(?:DATE|TIME))", re.IGNORECASE)
+
+
+@receiver
+@dataclass(frozen=True, kw_only=True)
+class TeamsOptions:
+    """Incidents as cards in channels of Microsoft Teams."""
+
+    teams: tuple[str, ...] = field(
+        default=(), metadata={"help": "Webhook URL of a Microsoft Teams workflow; repeatable."}
+    )
+    teams_file: Path | None = field(
+        default=None, metadata={"help": "File with URLs for --teams, one per line."}
+    )
+
+    def queues(self, clock: Clock) -> Iterator[ReceiverQueue]:
+        for number, workflow in enumerate(receivers_at("--teams", self.teams, self.teams_file), 1):
+            sink = TeamsSink(workflow, numbered("teams", number), clock)
+            yield ReceiverQueue(sink, pages=True).through(sink.post)
+
+
+class TeamsSink:
+    def __init__(self, workflow: Receiver, name: str, clock: Clock) -> None:
+        self.post = Post(workflow)
+        self.name = name
+        self._clock = clock
+
+    async def deliver(self, messages: Sequence[Notification]) -> None:
+        for message in messages:
+            await self.post.send(_fitting(message), {}, self._clock.now())
+
+
+def _fitting(message: Notification) -> bytes:
+    """Return the request, with as many lines as Teams accepts."""
+    lines = details(message, "$ {}")
+    while True:
+        body = msgspec.json.encode(_request(message, lines))
+        if not lines or max(len(body), len(body.decode().encode("utf-16"))) <= MAX_BYTES:
+            return body
+        lines.pop()
+
+
+def _request(message: Notification, lines: Sequence[str]) -> dict[str, Any]:
+    colour = "good" if message.kind is EventKind.CLOSED else _COLOURS[message.about.severity]
+    link = {"type": "Action.OpenUrl", "title": "Open in etcdscope", "url": message.thread.url}
+    card = {
+        "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
+        "type": "AdaptiveCard",
+        "version": "1.4",
+        "msteams": {"width": "Full"},
+        "body": [
+            _text(title(message), weight="bolder", size="medium", color=colour),
+            _text(f"cluster {message.cluster_title}", weight="bolder"),
+            *(_text(one, fontType="monospace" if one[0] == "$" else "default") for one in lines),
+        ],
+        "actions": [link] if message.thread.url else [],
+    }
+    attachment = {"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": None}
+    return {"type": "message", "attachments": [{**attachment, "content": card}]}
+
+
+def _text(text: str, **style: str) -> dict[str, Any]:
+    run = {"type": "TextRun", "text": _MARKUP.sub(r"\g<0> ", one_line(text, _MAX_LINE)), **style}
+    return {"type": "RichTextBlock", "spacing": "small", "inlines": [run]}

@@ -1,0 +1,251 @@
+"""Decides which receiver is notified of which incident, and when.
+
+Matchers and silences decide whether a receiver gets the start of an incident. A receiver that got
+the start gets the end, whatever has changed since. The record of that is written in the same
+transaction as the queued message, so that the two agree after a crash.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import asdict
+
+from etcdscope.model.finding import Severity
+from etcdscope.model.incident import Event, EventKind, Incident
+from etcdscope.model.printable import shortened
+from etcdscope.model.records import replace
+from etcdscope.sinks.deliver import ReceiverQueue, encoded
+from etcdscope.sinks.matchers import all_match
+from etcdscope.sinks.notification import (
+    Notification,
+    NotificationThread,
+    closing_event,
+    incident_url,
+)
+from etcdscope.sinks.queue import Queue
+from etcdscope.sinks.silences import Silence, SilenceStore
+from etcdscope.sinks.tracking import ClusterLabels, TrackedIncident
+
+# Clusters that are unobserved for one reason report it within this time of each other.
+GROUP_WAIT_SECONDS: Final = 5.0
+# An incident that may be over already closes within this time, and is then not worth a start.
+SETTLE_SECONDS: Final = 30.0
+_RECORD: Final = "incident"
+
+
+class Router:
+    """Queues the notifications of each receiver."""
+
+    def __init__(self, queue: Queue) -> None:
+        self.silences = SilenceStore(queue)
+        self.external_url = ""
+        self._queue = queue
+        self._receivers: Mapping[str, ReceiverQueue] = {}
+        self._open = queue.recall(_RECORD, TrackedIncident)
+        self._labels: dict[str, Mapping[str, str]] = {}
+        self._only_cluster = ""
+        self._without_quorum: set[str] = set()
+        self._applied_silences: list[Silence] = []
+        self._outdated = False
+        for tracked in self._open.values():
+            tracked.held_until = queue.clock.now() + SETTLE_SECONDS
+
+    def configure(self, receivers: Mapping[str, ReceiverQueue], renamed: Mapping[str, str]) -> None:
+        """Route to these receivers from now on. ``renamed``: new queue names by old ones."""
+        self._receivers, self._outdated = receivers, True
+        for tracked in self._open.values():
+            sent = {renamed.get(name, name): last for name, last in tracked.sent.items()}
+            tracked.sent = {name: last for name, last in sent.items() if name in receivers}
+            tracked.behind = {renamed.get(name, name) for name in tracked.behind}
+            self._save(tracked)
+
+    def describe(self, cluster: ClusterLabels) -> None:
+        self._labels[cluster.name], self._outdated = cluster.labels, True
+        if cluster.alone:
+            self._only_cluster = cluster.name
+
+    def open_incidents(self) -> dict[str, tuple[Incident, ...]]:
+        """Return the incidents that have not ended, by the configured name of their cluster."""
+        found: dict[str, tuple[Incident, ...]] = {}
+        for tracked in self._open.values():
+            found[tracked.cluster] = (*found.get(tracked.cluster, ()), tracked.incident)
+        return found
+
+    def sent_to(self, name: str) -> list[Notification]:
+        """Return the last notification of each incident whose end this receiver is owed."""
+        return [tracked.sent[name] for tracked in self._open.values() if name in tracked.sent]
+
+    def matched_by(self, silence: Silence) -> Iterator[tuple[TrackedIncident, set[str]]]:
+        """Yield the open incidents that match, each with the causes for which it passes."""
+        for tracked in self._open.values():
+            if all_match(silence.matchers, self._labels_of(tracked)):
+                yield tracked, silence.unnamed(self._protected(tracked))
+
+    def resume(self, incidents: Sequence[Incident], *, complete: bool) -> None:
+        """Continue with the incidents of the previous run. ``complete``: there are no others."""
+        known = set(self._open)
+        resumed = {one.record_key: one for one in map(self._refreshed, incidents)}
+        if not self._queue.has_records:  # nothing says who was notified, so assume everybody
+            for key in resumed.keys() - known:
+                self._assume_sent(resumed[key])
+        for key in known - resumed.keys() if complete else ():
+            tracked = self._open[key]
+            self._advance(tracked, closing_event(tracked.incident, self._queue.clock.now()))
+
+    def refresh(self, incidents: Iterable[Incident]) -> None:
+        """Take the present numbers and effects of open incidents, which no event announces."""
+        for incident in incidents:
+            self._refreshed(incident)
+
+    def follow(self, event: Event) -> None:
+        """Queue an event for the receivers that are to get it now."""
+        cluster = event.cluster_name or self._only_cluster
+        if event.incident:
+            new = TrackedIncident(cluster, event)
+            if new.group and len(self._labels) > 1:
+                new.held_until = self._queue.clock.now() + GROUP_WAIT_SECONDS
+            if event.kind is EventKind.CLOSED and new.record_key not in self._open:
+                self._assume_sent(new)
+            self._advance(self._open.setdefault(new.record_key, new), event)
+            return
+        if event.verdict and (event.verdict.margin or 0) < 0:
+            self._without_quorum.add(cluster)
+            self._outdated = True
+        elif event.verdict:
+            self._without_quorum.discard(cluster)
+        for name, receiver in self._receivers.items():
+            if event.kind in receiver.wants:
+                self._queue.put(name, encoded(event))
+
+    def catch_up(self) -> None:
+        """Send what a silence, a hold or the previous configuration has kept back."""
+        now, silences = self._queue.clock.now(), self.silences.active()
+        everything = self._outdated or silences != self._applied_silences
+        self._outdated, self._applied_silences = False, silences
+        for tracked in self._open.values():
+            released = 0 < tracked.held_until <= now
+            if released:
+                tracked.held_until = 0.0
+            if everything or released:
+                self._notify(tracked, now)
+
+    def _refreshed(self, incident: Incident) -> TrackedIncident:
+        now, name = self._queue.clock.now(), incident.cluster_name
+        event = Event(EventKind.CHANGED, now, incident.cluster, incident, cluster_name=name)
+        new = TrackedIncident(name or self._only_cluster, event, held_until=now + SETTLE_SECONDS)
+        tracked = self._open.setdefault(new.record_key, new)
+        before = tracked.incident
+        self._outdated |= (incident.cause, incident.effects) != (before.cause, before.effects)
+        tracked.event = replace(tracked.event, incident=incident, cluster_name=name)
+        return tracked
+
+    def _assume_sent(self, tracked: TrackedIncident) -> None:
+        for name, receiver in self._receivers.items():
+            if self._wants(receiver, tracked):
+                tracked.sent[name] = self._first(tracked, name, tracked.incident.opened_at)
+        self._save(tracked)
+
+    def _advance(self, tracked: TrackedIncident, event: Event) -> None:
+        tracked.event, closed = event, event.kind is EventKind.CLOSED
+        for name in [*tracked.sent]:
+            if closed or tracked.incident.severity < self._receivers[name].lowest_severity:
+                self._end(tracked, name)
+        if closed:
+            del self._open[tracked.record_key]
+            self._queue.remember(_RECORD, tracked.record_key, None)
+            return
+        if not tracked.group:
+            tracked.held_until = 0.0
+        tracked.behind = set(tracked.sent)
+        # A silence may begin and end between two calls of ``catch_up``.
+        self._outdated |= self.silences.active() != self._applied_silences
+        self._notify(tracked, event.at)
+        self._save(tracked)
+
+    def _notify(self, tracked: TrackedIncident, at: float) -> None:
+        """Send the start, or the latest change, to the receivers that lack it."""
+        if tracked.held_until or self._is_silenced(tracked):
+            return
+        for name, receiver in self._receivers.items():
+            if last := tracked.sent.get(name):
+                if name not in tracked.behind or receiver.retired:
+                    continue
+                message = _notification(tracked.event, last.thread)
+                message = replace(message, kind=EventKind.CHANGED, at=at)
+            elif self._wants(receiver, tracked) and not self._group_was_sent(tracked, name):
+                message = self._first(tracked, name, at)
+            else:
+                continue
+            self._queue.put(name, encoded(message))
+            tracked.sent[name] = message
+            tracked.behind.discard(name)
+            self._save(tracked)
+
+    def _first(self, tracked: TrackedIncident, name: str, at: float) -> Notification:
+        incident, key = self._with_group(tracked, self._receivers[name]), tracked.fault_key()
+        # Another open incident may have begun with this cause and subject.
+        if any(last.thread.key == key for last in self.sent_to(name)):
+            key += f"-{round(incident.opened_at * 1000)}"
+        thread = NotificationThread(
+            key=key,
+            cluster=tracked.cluster or incident.cluster,
+            summary=incident.summary,
+            at=at,
+            labels=self._labels.get(tracked.cluster, {}),
+            url=incident_url(self.external_url, tracked.cluster, incident.id),
+        )
+        event = replace(tracked.event, kind=EventKind.OPENED, at=at, incident=incident)
+        return _notification(event, thread)
+
+    def _end(self, tracked: TrackedIncident, name: str) -> None:
+        last, event, left = tracked.sent.pop(name), tracked.event, tracked.incident
+        # A note may stay for days, so for people the incident is over when only a note is left.
+        if self._receivers[name].pages and left.severity is Severity.INFO:
+            note = left.note or f"Only a note is left: {left.summary}."
+            event = closing_event(last.about, event.at, note)
+        self._queue.put(name, encoded(_notification(event, last.thread)))
+        for other in self._rest_of_group(tracked):
+            other.held_until = self._queue.clock.now() + SETTLE_SECONDS
+
+    def _wants(self, receiver: ReceiverQueue, tracked: TrackedIncident) -> bool:
+        return (
+            EventKind.OPENED in receiver.wants
+            and not receiver.retired
+            and tracked.incident.severity >= receiver.lowest_severity
+            and all_match(receiver.matchers, self._labels_of(tracked))
+        )
+
+    def _is_silenced(self, tracked: TrackedIncident) -> bool:
+        labels, protected = self._labels_of(tracked), self._protected(tracked)
+        return any(
+            all_match(silence.matchers, labels) and not silence.unnamed(protected)
+            for silence in self.silences.active()
+        )
+
+    def _labels_of(self, tracked: TrackedIncident) -> dict[str, str]:
+        return {**self._labels.get(tracked.cluster, {}), **tracked.built_in_labels()}
+
+    def _protected(self, tracked: TrackedIncident) -> frozenset[str]:
+        return tracked.protected_causes(quorum_lost=tracked.cluster in self._without_quorum)
+
+    def _rest_of_group(self, tracked: TrackedIncident) -> Iterator[TrackedIncident]:
+        if group := tracked.group:
+            yield from (o for o in self._open.values() if o.group == group and o is not tracked)
+
+    def _group_was_sent(self, tracked: TrackedIncident, name: str) -> bool:
+        return any(name in other.sent for other in self._rest_of_group(tracked))
+
+    def _with_group(self, tracked: TrackedIncident, receiver: ReceiverQueue) -> Incident:
+        """Return the incident; its summary lists the other clusters that it stands for."""
+        others = sorted(o.cluster for o in self._rest_of_group(tracked) if self._wants(receiver, o))
+        if not others:
+            return tracked.incident
+        also = f"{len(others) + 1} clusters in all, also {shortened(', '.join(others), 200)}"
+        return replace(tracked.incident, summary=f"{tracked.incident.summary} ({also})")
+
+    def _save(self, tracked: TrackedIncident) -> None:
+        self._queue.remember(_RECORD, tracked.record_key, tracked)
+
+
+def _notification(event: Event, thread: NotificationThread) -> Notification:
+    return Notification(**asdict(event) | {"thread": thread})

@@ -1,0 +1,110 @@
+"""Silences: for a limited time, matching incidents are not sent to receivers."""
+
+import logging
+import re
+from collections.abc import Iterable
+from typing import Final, Literal
+
+from msgspec import Struct
+
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.model.printable import one_line
+from etcdscope.model.records import replace
+from etcdscope.model.reshaping import moment
+from etcdscope.sinks.matchers import CAUSE_LABELS, LabelMatcher, all_match
+from etcdscope.sinks.queue import Queue
+
+log = logging.getLogger(__name__)
+
+QUORUM_LOST: Final = "quorum-lost"
+# A lost quorum and corrupt data pass every silence that does not name them.
+PROTECTED_CAUSES: Final = frozenset({
+    QUORUM_LOST, "cluster-unreachable", "split-brain",
+    "alarm-corrupt", "data-diverged", "auth-diverged", "wal-corrupt", "backend-corrupt",
+})  # fmt: skip
+MAX_SILENCES: Final = 1_000
+# Expired silences are listed for as long as in Alertmanager.
+RETENTION_SECONDS: Final = 120 * 3600.0
+_RECORD: Final = "silence"
+
+SilenceState = Literal["pending", "active", "expired"]
+
+
+class Silence(Struct, frozen=True, kw_only=True):
+    """One silence as it is stored. Times are unix seconds."""
+
+    id: str
+    matchers: tuple[LabelMatcher, ...]
+    starts_at: float
+    ends_at: float
+    comment: str
+    created_by: str = ""
+
+    def state(self, now: float) -> SilenceState:
+        if now >= self.ends_at:
+            return "expired"
+        return "active" if now >= self.starts_at else "pending"
+
+    def unnamed(self, causes: Iterable[str]) -> set[str]:
+        """Return the causes that no matcher spells out. A wildcard or a negation names none."""
+        return set(causes) - {
+            word
+            for matcher in self.matchers
+            if matcher.name in CAUSE_LABELS and matcher.operator.startswith("=")
+            for word in re.findall(r"[\w-]+", matcher.value)
+        }
+
+
+class SilenceStore:
+    """The silences of one agent, which are saved with its queue."""
+
+    def __init__(self, queue: Queue) -> None:
+        self._queue = queue
+        self._silences = queue.recall(_RECORD, Silence)
+
+    def all(self) -> list[Silence]:
+        """Return the silences, ordered by their end."""
+        oldest = self._queue.clock.now() - RETENTION_SECONDS
+        kept = (one for one in self._silences.values() if one.ends_at > oldest)
+        return sorted(kept, key=lambda one: (one.ends_at, one.id))
+
+    def active(self) -> list[Silence]:
+        now = self._queue.clock.now()
+        return [one for one in self._silences.values() if one.state(now) == "active"]
+
+    def add(self, silence: Silence) -> None:
+        """Add a silence, or replace the one with its id. Errors: ``SettingsError``."""
+        now = self._queue.clock.now()
+        if all_match(silence.matchers, {}):
+            raise SettingsError(
+                'At least one matcher must require a value. For all clusters, use cluster=~".+".'
+            )
+        if silence.ends_at <= max(now, silence.starts_at):
+            raise SettingsError("A silence must end in the future, and after its start.")
+        if not silence.comment.strip():
+            raise SettingsError("A silence needs a comment that says why it exists.")
+        if silence.id not in self._silences and len(self._silences) >= MAX_SILENCES:
+            self._evict(now)
+        self._save(silence)
+        about = f"{', '.join(map(str, silence.matchers))} by {silence.created_by or 'anonymous'}"
+        log.info("silence %s until %s: %s", silence.id, moment(silence.ends_at), one_line(about))
+
+    def expire(self, silence_id: str) -> Silence | None:
+        """End a silence now and return it; None if the id is unknown."""
+        silence, now = self._silences.get(silence_id), self._queue.clock.now()
+        if silence and silence.ends_at > now:
+            silence = replace(silence, starts_at=min(silence.starts_at, now), ends_at=now)
+            self._save(silence)
+            log.info("silence %s was expired", silence.id)
+        return silence
+
+    def _evict(self, now: float) -> None:
+        oldest = min(self._silences.values(), key=lambda one: one.ends_at)
+        if oldest.ends_at > now:
+            raise SettingsError(f"There are {MAX_SILENCES} silences already. Expire some of them.")
+        del self._silences[oldest.id]
+        self._queue.remember(_RECORD, oldest.id, None)
+
+    def _save(self, silence: Silence) -> None:
+        self._silences[silence.id] = silence
+        self._queue.remember(_RECORD, silence.id, silence)

@@ -1,0 +1,192 @@
+"""Routes that list, create and expire silences."""
+
+import asyncio
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Annotated, Final, Protocol
+from uuid import uuid4
+
+from msgspec import Meta, Struct
+
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.sinks.matchers import parse_matchers
+from etcdscope.sinks.outbox import Outbox
+from etcdscope.sinks.silences import Silence, SilenceState
+from etcdscope.surfaces.view.handle import ONLY
+from etcdscope.surfaces.web.answers import Refusal
+from etcdscope.surfaces.web.routes import Call, Moment, NoQuery, Route, json_body
+
+UNKNOWN_SILENCE: Final = "Unknown silence."
+MAX_MATCHERS: Final = 32
+# A hung disk must not keep anybody from silencing the alert about it.
+_SAVE_SECONDS: Final = 3.0
+
+
+class NewSilence(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A silence to create, with either ``seconds`` or ``ends_at``.
+
+    ``matchers``: in Alertmanager's syntax; all must match. ``starts_at``: now by default. ``id``:
+    random by default; a silence with the same id is replaced.
+    """
+
+    matchers: Annotated[tuple[str, ...], Meta(min_length=1, max_length=MAX_MATCHERS)]
+    comment: Annotated[str, Meta(max_length=2_000)]
+    seconds: Annotated[float, Meta(gt=0, le=10 * 365 * 86_400)] | None = None
+    starts_at: Moment | None = None
+    ends_at: Moment | None = None
+    created_by: Annotated[str, Meta(max_length=200)] = ""
+    id: Annotated[str, Meta(pattern=r"^[A-Za-z0-9][A-Za-z0-9-]{0,63}$")] | None = None
+
+
+class MatchedIncident(Struct, frozen=True, kw_only=True):
+    """An open incident that a silence matches. ``cluster``: its key.
+
+    ``passes``: the causes for which it is sent all the same; empty if it is silenced.
+    """
+
+    cluster: str
+    incident: str
+    summary: str
+    passes: tuple[str, ...]
+
+
+class SilenceObject(Struct, frozen=True, kw_only=True):
+    """A silence. Only an active one has ``incidents``."""
+
+    id: str
+    state: SilenceState
+    matchers: tuple[str, ...]
+    starts_at: float
+    ends_at: float
+    comment: str
+    created_by: str
+    incidents: tuple[MatchedIncident, ...]
+
+
+class SilencesObject(Struct, frozen=True, kw_only=True):
+    """Silences, ordered by their end.
+
+    ``durable``: they survive a restart. ``failures``: of agents behind this one.
+    """
+
+    silences: tuple[SilenceObject, ...]
+    durable: bool
+    failures: tuple[str, ...] = ()
+
+
+class SilenceBackend(Protocol):
+    """Where silences are kept: in this agent, or in the agents behind it. Errors: ``Refusal``."""
+
+    async def all(self) -> SilencesObject: ...
+    async def add(self, new: NewSilence) -> SilencesObject: ...
+    async def expire(self, silence_id: str) -> SilencesObject: ...
+
+
+def routes(backend: SilenceBackend) -> Iterator[Route]:
+    async def listed(_: Call[NoQuery]) -> SilencesObject:
+        return await backend.all()
+
+    async def add(call: Call[NoQuery]) -> SilencesObject:
+        return await backend.add(await json_body(call.request, NewSilence))
+
+    async def expire(call: Call[NoQuery]) -> SilencesObject:
+        return await backend.expire(call.names["silence"])
+
+    yield Route("/silences", "All silences, also recently expired ones.", listed, SilencesObject)
+    yield Route(
+        "/silences",
+        "Creates a silence and returns it.",
+        add,
+        SilencesObject,
+        body="application/json",
+        accepts=NewSilence,
+        writes=True,
+    )
+    yield Route(
+        "/silences/{silence}",
+        "Ends a silence now and returns it.",
+        expire,
+        SilencesObject,
+        missing=UNKNOWN_SILENCE,
+        writes=True,
+    )
+
+
+class LocalSilences:
+    """The silences of this agent. A process without an outbox, such as a worker, has none."""
+
+    def __init__(self, outbox: Outbox | None) -> None:
+        self._outbox = outbox
+
+    async def all(self) -> SilencesObject:
+        if self._outbox is None:
+            return SilencesObject(silences=(), durable=False)
+        shown = []
+        for silence in self._outbox.router.silences.all():
+            shown.append(_shown(silence, self._outbox))
+            await asyncio.sleep(0)  # with many silences and incidents, evaluation has priority
+        return SilencesObject(silences=tuple(shown), durable=self._outbox.durable)
+
+    async def add(self, new: NewSilence) -> SilencesObject:
+        if self._outbox is None:
+            raise Refusal(403, "This process sends no notifications, so it has no silences.")
+        try:
+            silence = _silence(new, self._outbox.queue.clock.now())
+            self._outbox.router.silences.add(silence)
+        except SettingsError as error:
+            raise Refusal(400, str(error)) from None
+        return await _saved(silence, self._outbox)
+
+    async def expire(self, silence_id: str) -> SilencesObject:
+        if self._outbox and (silence := self._outbox.router.silences.expire(silence_id)):
+            return await _saved(silence, self._outbox)
+        raise Refusal(404, UNKNOWN_SILENCE)
+
+
+def _silence(new: NewSilence, now: float) -> Silence:
+    if (new.seconds is None) == (new.ends_at is None):
+        raise SettingsError("Give either seconds or ends_at.")
+    matchers = parse_matchers(new.matchers)
+    if len(matchers) > MAX_MATCHERS:
+        raise SettingsError(f"A silence may have at most {MAX_MATCHERS} matchers.")
+    start = new.starts_at or now
+    return Silence(
+        id=new.id or str(uuid4()),
+        matchers=matchers,
+        starts_at=max(start, now),
+        ends_at=new.ends_at or start + (new.seconds or 0.0),
+        comment=new.comment,
+        created_by=new.created_by,
+    )
+
+
+async def _saved(silence: Silence, outbox: Outbox) -> SilencesObject:
+    durable = False
+    with suppress(TimeoutError):
+        async with asyncio.timeout(_SAVE_SECONDS):
+            await outbox.queue.saved()
+            durable = outbox.durable
+    return SilencesObject(silences=(_shown(silence, outbox),), durable=durable)
+
+
+def _shown(silence: Silence, outbox: Outbox) -> SilenceObject:
+    state = silence.state(outbox.queue.clock.now())
+    matched = outbox.router.matched_by(silence) if state == "active" else ()
+    return SilenceObject(
+        id=silence.id,
+        state=state,
+        matchers=tuple(map(str, silence.matchers)),
+        starts_at=silence.starts_at,
+        ends_at=silence.ends_at,
+        comment=silence.comment,
+        created_by=silence.created_by,
+        incidents=tuple(
+            MatchedIncident(
+                cluster=tracked.cluster or ONLY,
+                incident=tracked.incident.id,
+                summary=tracked.incident.summary,
+                passes=tuple(sorted(passes)),
+            )
+            for tracked, passes in matched
+        ),
+    )

@@ -1,0 +1,202 @@
+"""The configuration file: as people save it, with mistakes, and when it is reloaded."""
+
+import asyncio
+import json
+from pathlib import Path
+
+import pytest
+from tests.deadline import until
+from tests.sinks.fakes import FakeClock
+
+from etcdscope.app.reloading import ConfigReloader
+from etcdscope.app.share import balanced
+from etcdscope.cli.access import Cluster
+from etcdscope.cli.agent_settings import NO_FLAGS, agent_settings
+from etcdscope.cli.config import check
+from etcdscope.cli.configuration import read
+from etcdscope.cli.receiver_settings import NONE_GIVEN
+from etcdscope.cli.reloading import SettingsLoader
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.sinks.receivers.mail import EmailOptions
+
+TWO = """[clusters.a]
+endpoints = [
+  "127.0.0.1:1",
+]
+[clusters.b]
+endpoints = ["127.0.0.1:2"]
+"""
+HOOK = 'webhook = ["http://127.0.0.1:3"]\n'
+
+
+@pytest.fixture
+def path(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    return tmp_path / "etcdscope.toml"
+
+
+def loaded(path, text, encoding="utf-8", **environ):
+    path.write_bytes(text.encode(encoding))
+    return agent_settings(Cluster(config=path), environ=environ)[0]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-be"])
+def test_a_file_and_a_token_saved_on_windows_are_read(path, encoding):
+    path.with_name("token").write_bytes("s3cret\r\n".encode(encoding))
+    text = "[agent]\r\ntoken-file = '~/token'\r\n[clusters.a]\r\nlabels.site = 'Zürich'\r\n"
+
+    settings = loaded(path, text, encoding)
+
+    assert (settings.token, settings.labels) == ("s3cret", {"site": "Zürich"})
+
+
+def test_an_empty_string_is_not_set(path):
+    agent = "[agent]\ndata-dir = ''\ntoken-file = ''\nwebhook-secret-file = ''\nslack = ['']\n"
+    cluster = "[clusters.a]\npassword-file = ''\nkubeconfig = ''\ncert = ''\nbackups = ['']"
+
+    assert loaded(path, agent + cluster) == loaded(path, "[clusters.a]")
+
+
+def test_the_home_directory_is_expanded_in_paths(path):
+    text = "agent.data-dir = '~/data'\n[clusters.a]\nbackups = ['~/b']\nlogs.m1 = '~/m1.log'"
+
+    settings = loaded(path, text)
+
+    paths = [settings.data_dir, *settings.backups, Path(settings.logs[0].where)]
+    assert paths == [path.with_name(name) for name in ("data", "b", "m1.log")]
+
+
+@pytest.mark.parametrize(
+    ("text", "line", "complaint"),
+    [
+        ("usr = 'a'", 7, "in clusters.b: there is no setting usr; user may"),
+        ("backups = [\n1,\n]", 7, "in clusters.b.backups[0]: Expected str"),
+        ("labels = { tier = 1 }", 7, "in clusters.b.labels: Expected str"),
+        ("command-timeout = 'soon'", 7, "in clusters.b.command-timeout:"),
+        ("user = 'a'\npassword-file = '~/none'", 8, "in clusters.b.password-file:"),
+        ("cacert = '~/none.crt'", 7, "in clusters.b.cacert:"),
+        ("[clusters.c]\nendpoints = ['ftp://c']", 8, "in clusters.c.endpoints:"),
+        ("[clusters.c]", 7, "in clusters.c: give endpoints"),
+        ("[agent]\n\nslack = ['secret']", 9, "in agent.slack: --slack: this is not a URL"),
+        ("[agent]\ntoken-file = '~/none'", 8, "in agent.token-file:"),
+        ("[agent]\nlisten = 'nowhere'", 8, "in agent.listen:"),
+        ("[agent]\nexternal-url = 'javascript:x'", 8, "in agent.external-url:"),
+        ("[[receivers]]\nname = 'x'", 7, "in receivers: write one [receivers.NAME]"),
+        ("[receivers.x]", 7, "in receivers.x: it has no destination"),
+        ("[receivers.x]\nmatchers = ['a==b']", 8, "in receivers.x.matchers: a==b is not"),
+        ("[receivers.x]\npagerduty-key = 'secret'", 8, "in receivers.x.pagerduty-key:"),
+        ("[receivers.x]\nemail = ['a@example.com']", 8, "in receivers.x.email: --email also"),
+        ("[limits]\nwal-fsync-slow.warning = '1s'", 8, "in limits.wal-fsync-slow.warning:"),
+    ],
+)
+def test_a_mistake_is_reported_with_its_line_and_key(path, text, line, complaint, capsys):
+    path.write_text(TWO + text)
+
+    assert check(path) == 1
+    printed = capsys.readouterr().err
+    assert f"{path}, line {line}: {complaint}" in printed
+    assert "secret" not in printed
+
+
+def test_matchers_that_leave_somebody_unnotified_are_warnings(path, capsys):
+    matchers = "matchers = 'cluster=a, taem!=db, cause=member-dwon'"
+    path.write_text(f"{TWO}[receivers.x]\n{HOOK}{matchers}")
+
+    assert check(path, json=True) == 0
+    assert json.loads(capsys.readouterr().out)["warnings"] == [
+        "receivers.x: no cluster has the label taem.",
+        "receivers.x: there is no cause member-dwon.",
+        "no receiver gets the incidents of b.",
+    ]
+
+
+def test_a_named_receiver_has_variables_of_its_own(path):
+    settings = loaded(
+        path,
+        "agent.pagerduty-url = 'http://127.0.0.1:1'\n[receivers.db-team]",
+        ETCDSCOPE_RECEIVERS_DB_TEAM_PAGERDUTY_KEY="k" * 32,
+    )
+
+    (queue,) = (queue for one in settings.receivers for queue in one.queues(FakeClock()))
+    assert (queue.name, queue.sink.post.who) == ("db-team: pagerduty", "http://127.0.0.1:1")
+
+
+def test_the_mail_login_is_inherited_only_together_with_its_server(path):
+    mail = "email = ['a@example.com']\nemail-from = 'b@example.com'\n"
+    text = "[agent]\nsmtp = '127.0.0.1:1'\nsmtp-user = 'u'\nsmtp-password = 'p'\n"
+    text += f"[receivers.same]\n{mail}[receivers.other]\n{mail}smtp = '127.0.0.1:2'"
+
+    named = loaded(path, text).receivers[-2:]
+
+    mails = [one for receiver in named for one in receiver.options if isinstance(one, EmailOptions)]
+    assert [one.smtp_password for one in mails] == ["p", None]
+
+
+def test_the_write_token_must_not_be_the_one_that_reads(path):
+    with pytest.raises(SettingsError, match="must differ"):
+        loaded(path, "[agent]\ntoken = 'same'\nwrite-token = 'same'")
+
+
+def loader(path):
+    settings = loaded(path, TWO)
+    return SettingsLoader(Cluster(config=path), NO_FLAGS, NONE_GIVEN, read(path), settings, True)
+
+
+@pytest.mark.parametrize(
+    ("text", "complaint"),
+    [
+        ("", "is empty"),
+        ("[agent]\n", "has no clusters any more"),
+        (f"{TWO}[agent]\nworkers = 2", "line 8: in agent.workers: this change needs a restart"),
+    ],
+)
+def test_a_reload_refuses_what_it_cannot_apply(path, text, complaint):
+    running = loader(path)
+    path.write_text(text)
+
+    with pytest.raises(SettingsError, match=complaint):
+        running.load()
+
+
+def test_only_a_cluster_with_other_connection_settings_is_restarted(path):
+    before = loaded(path, TWO).clusters
+    text = "[clusters.first]\nendpoints = ['127.0.0.1:9']\n" + TWO.replace(":2", ":3")
+    text += f"[clusters.a.labels]\nx = 'y'\n[limits.wal-fsync-slow]\nwarning = 1\n[agent]\n{HOOK}"
+
+    _, *after = loaded(path, text).clusters
+
+    assert [old.polls_like(new) for old, new in zip(before, after, strict=True)] == [True, False]
+
+
+def test_clusters_stay_with_their_worker_and_new_ones_fill_the_gaps():
+    before = balanced("abcd", 2, {})
+
+    assert balanced("xbdy", 2, before) == {"b": 1, "d": 1, "x": 0, "y": 0}
+
+
+async def test_a_config_map_is_reloaded_and_a_wrong_one_is_refused(path, monkeypatch):
+    monkeypatch.setattr("etcdscope.app.reloading.POLL_SECONDS", 0.001)
+    applied = []
+
+    def publish(version, text):
+        """Swap the link to the directory, as the kubelet does."""
+        path.with_name(version).mkdir()
+        (path.with_name(version) / "config").write_text(text)
+        path.with_name("..data_tmp").symlink_to(version)
+        path.with_name("..data_tmp").replace(path.with_name("..data"))
+
+    async def apply(settings):
+        applied.append([one.name for one in settings.clusters])
+
+    publish("v1", TWO)
+    path.symlink_to("..data/config")
+    reloader = ConfigReloader(path, TWO, loader(path).load)
+    async with asyncio.TaskGroup() as group:
+        task = group.create_task(reloader.run(apply))
+        publish("v2", f"{TWO}oops = 1")
+        await until(lambda: not reloader.status.successful)
+        publish("v3", TWO.replace(".b]", ".c]"))
+        await until(lambda: reloader.status.successful)
+        task.cancel()
+
+    assert applied == [["a", "c"]]
