@@ -30,8 +30,7 @@ export function path(parts, query = {}) {
   return parts.map(encodeURIComponent).join("/") + (search ? `?${search}` : "");
 }
 
-export async function ask(where, { headers = {}, ...options } = {}) {
-  const secret = token.get();
+export async function ask(where, { headers = {}, secret = token.get(), ...options } = {}) {
   const authorization = secret ? { Authorization: `Bearer ${encoded(secret)}` } : {};
   let answer;
   try {

@@ -5,6 +5,7 @@ import { certainty, duration, share, unix, when } from "../lib/format.js";
 import { link } from "../lib/route.js";
 import { marginText, Pips } from "./pips.js";
 import { Level } from "./sign.js";
+import { SilenceButton } from "./silence.js";
 import { Num } from "./tip.js";
 
 /** The first sentence, and the rest. */
@@ -42,6 +43,7 @@ function About({ incident, cluster, at }) {
     <p class="headline-do">
       <a class="button is-main" href=${to("runbook")}>What to do</a>
       <a class="button" href=${to("evidence")}>Evidence</a>
+      ${!at && html`<${SilenceButton} cluster=${cluster} incident=${incident} />`}
     </p>
   </div>`;
 }

@@ -2,6 +2,7 @@
 import { html, memo } from "../lib/dom.js";
 import { duration, plural, subject, unix, when } from "../lib/format.js";
 import { link } from "../lib/route.js";
+import { silenceOf, useSilences } from "../lib/silences.js";
 import { Level } from "./sign.js";
 
 const RANK = { critical: 0, warning: 1, info: 2 };
@@ -15,7 +16,7 @@ export function ordered(incidents) {
 
 export const isOver = (incident) => Boolean(incident.until) || incident.event === "closed";
 
-const IncidentRow = memo(({ incident, cluster, at }) => {
+const IncidentRow = memo(({ incident, cluster, at, silenced }) => {
   const over = isOver(incident);
   const since = unix(incident.since);
   return html`<li class=${over ? "inc is-over" : `inc is-${incident.severity}`}>
@@ -24,11 +25,15 @@ const IncidentRow = memo(({ incident, cluster, at }) => {
       <span class="tnum inc-at">${when(since)}</span>
       <span class="inc-say">${incident.summary}</span>
       <span class="inc-cause">${incident.cause}<span class="faint"> · ${subject(incident.subject)}</span></span>
-      <span class="inc-state tnum">${over ? `over after ${duration(incident.seconds ?? unix(incident.until) - since)}` : "open"}${incident.effects?.length ? html`<span class="faint"> · ${plural(incident.effects.length, "effect")}</span>` : ""}</span>
+      <span class="inc-state tnum">${over ? `over after ${duration(incident.seconds ?? unix(incident.until) - since)}` : silenced ? "open, silenced" : "open"}${incident.effects?.length ? html`<span class="faint"> · ${plural(incident.effects.length, "effect")}</span>` : ""}</span>
     </a>
   </li>`;
 });
 
-export const IncidentList = memo(({ incidents, cluster, at, label }) => html`<ul class="incs" aria-label=${label}>
-  ${incidents.map((incident) => html`<${IncidentRow} key=${incident.incident} incident=${incident} cluster=${cluster} at=${at} />`)}
-</ul>`);
+export const IncidentList = memo(({ incidents, cluster, at, label }) => {
+  const { data } = useSilences(!at && !incidents.every(isOver));
+  const silenced = (incident) => !at && Boolean(silenceOf(data, cluster, incident.incident));
+  return html`<ul class="incs" aria-label=${label}>
+    ${incidents.map((incident) => html`<${IncidentRow} key=${incident.incident} incident=${incident} cluster=${cluster} at=${at} silenced=${silenced(incident)} />`)}
+  </ul>`;
+});

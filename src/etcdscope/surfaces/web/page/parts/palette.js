@@ -71,6 +71,7 @@ function everything(route, causes) {
   if (current) found.push({ kind: "view", name: "Registry", say: `key space of ${current}`, to: link(["c", current, "registry"]) });
   found.push({ kind: "view", name: "Fleet", say: "all clusters", to: "#/fleet" });
   found.push({ kind: "view", name: "Catalogue", say: "all causes", to: "#/catalogue" });
+  found.push({ kind: "view", name: "Silences", say: "hold notifications back", to: "#/silences" });
   found.push({ kind: "view", name: "Explain", say: "paste a log or an error", to: "#/explain" });
   found.push({ kind: "view", name: "Benchmarks", say: "benchmark results", to: "#/benchmarks" });
   for (const one of causes) found.push({ kind: "cause", name: one.id, say: one.summary, to: link(["catalogue", one.id]) });

@@ -25,6 +25,9 @@ export function Top({ route, found, onSearch, onHelp }) {
         <span>Search</span><kbd>/</kbd>
       </button>
       <${Live} past=${route.query.at} />
+      <a class="icon to-silences" href="#/silences" aria-label="Silences" title="Silences">
+        <svg width="15" height="15" viewBox="0 0 16 16" aria-hidden="true"><path d="M2.5 12h11L12 9.5V6a4 4 0 0 0-8 0v3.5ZM6.5 14.5h3M1.5 1.5l13 13" /></svg>
+      </a>
       <${Theme} />
       <button type="button" class="icon" onClick=${onHelp} aria-label="Help" title="Help (?)">?</button>
     </div>

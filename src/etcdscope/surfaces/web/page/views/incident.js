@@ -11,6 +11,7 @@ import { Command } from "../parts/copy.js";
 import { Cause, Evidence } from "../parts/evidence.js";
 import { isOver } from "../parts/incidents.js";
 import { Level } from "../parts/sign.js";
+import { SilenceButton } from "../parts/silence.js";
 import { Failed, Loading } from "../parts/states.js";
 import { Num } from "../parts/tip.js";
 
@@ -62,7 +63,8 @@ function Head({ incident, cluster, at }) {
         <${Num} text=${certainty(incident.confidence)} what="confidence" source=${`ranking of causes: ${share(incident.confidence)}`} />
         <span class="tnum">${over ? `${day(since)} ${clock(since)} to ${clock(incident.until)}, ${duration(incident.seconds ?? unix(incident.until) - since)}` : html`since ${when(since)} <${Since} since=${since} />`}</span>
       </p>
-      <p class="headline-do"><a class="button" href=${link(["c", cluster], { at: at ?? since.toFixed(1) })}>Show the cluster at that time</a></p>
+      <p class="headline-do"><a class="button" href=${link(["c", cluster], { at: at ?? since.toFixed(1) })}>Show the cluster at that time</a>
+        ${!over && html`<${SilenceButton} cluster=${cluster} incident=${incident} />`}</p>
     </div>
   </header>`;
 }

@@ -1,0 +1,33 @@
+// The agent's silences: loading, creating and expiring them.
+import { ask, path } from "./api.js";
+import { useEvery, useLoad } from "./load.js";
+
+const RELOAD_SECONDS = 5;
+
+/** `{data, error}` of all silences. A change of `version` loads them at once. */
+export function useSilences(wanted = true, version = 0) {
+  return useLoad(wanted ? "silences" : null, `${useEvery(RELOAD_SECONDS, wanted)} ${version}`);
+}
+
+/** The silence that holds an incident back for the longest time, if any does. */
+export function silenceOf(data, cluster, id) {
+  const holds = (one) => one.cluster === cluster && one.incident === id && !one.passes.length;
+  return data?.silences.findLast((silence) => silence.incidents.some(holds));
+}
+
+/** Matchers that select an incident. A cluster without a configured name is known by its id. */
+export function matchersOf(cluster, incident) {
+  const named = cluster !== "default" && /^[\w.-]+$/.test(cluster);
+  const labels = { ...(named ? { cluster } : { cluster_id: incident.cluster }), cause: incident.cause, member: incident.subject.member };
+  return Object.entries(labels).filter(([, value]) => value).map(([name, value]) => `${name}=${JSON.stringify(value)}`).join(", ");
+}
+
+/** `secret`: the write token, if it is not the token of the page. */
+export async function createSilence(silence, secret) {
+  const headers = { "Content-Type": "application/json" };
+  return (await ask("silences", { method: "POST", headers, body: JSON.stringify(silence), secret })).json();
+}
+
+export async function expireSilence(id, secret) {
+  return (await ask(path(["silences", id]), { method: "DELETE", secret })).json();
+}
