@@ -12,6 +12,7 @@ export const VIEWS = [
   { path: "c/:cluster/audit", title: "Security audit", load: () => import("./audit.js") },
   { path: "catalogue", title: "Catalogue", load: () => import("./catalogue.js") },
   { path: "catalogue/:entry", title: "Catalogue", load: () => import("./catalogue.js") },
+  { path: "silences", title: "Silences", load: () => import("./silences.js") },
   { path: "explain", title: "Explain", load: () => import("./explain.js") },
   { path: "benchmarks", title: "Benchmarks", load: () => import("./benchmarks.js") },
 ];
