@@ -72,6 +72,16 @@ serviceMonitor:
   interval: 15s
   labels: {}
 
+# A CronJob that runs `etcdscope defrag --yes` for one cluster. See docs/operations.md.
+defrag:
+  enabled: false
+  schedule: "0 3 * * 0"
+  timeZone: Etc/UTC
+  endpoints: [] # one is enough
+  clientSecret: etcdscope-etcd-client # with ca.crt, tls.crt and tls.key; "" without TLS
+  envSecret: "" # with ETCDCTL_USER and ETCDCTL_PASSWORD, if authentication is on
+  extraArgs: []
+
 extraArgs: [] # more flags of `etcdscope serve`
 nodeSelector: {}
 tolerations: []
