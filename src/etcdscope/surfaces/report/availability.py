@@ -48,6 +48,10 @@ class Availability(Struct, frozen=True):
 
     periods: tuple[StatePeriod, ...]
 
+    def within(self, begin: float, end: float) -> "Availability":
+        cut = (StatePeriod(max(p.begin, begin), min(p.end, end), p.state) for p in self.periods)
+        return Availability(tuple(one for one in cut if one.begin < one.end))
+
     def seconds(self, state: ServiceState) -> float:
         return sum(one.end - one.begin for one in self.periods if one.state is state)
 

@@ -1,5 +1,6 @@
 """The report of a period: availability, incidents by cause, database growth and open risks."""
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from datetime import tzinfo
 from math import floor
@@ -84,7 +85,8 @@ def _incidents(cluster: ClusterHistory, zone: tzinfo) -> Iterator[Block]:
         yield "No warning or critical incident was recorded."
     if notes := [i for i in cluster.incidents if i.severity is Severity.INFO and not i.open]:
         yield HeadingBlock(3, "Planned work and notes")
-        yield _by_cause(cluster, notes)
+        counts = Counter(note.cause for note in notes).most_common()
+        yield TableBlock(("Cause", "Count"), [(cause, str(times)) for cause, times in counts])
 
 
 def _by_cause(cluster: ClusterHistory, incidents: Sequence[Incident]) -> TableBlock:

@@ -68,8 +68,9 @@ def postmortem_report(postmortem: Postmortem, zone: tzinfo) -> Iterator[Block]:
     yield f"{incident.summary}."
     yield ListBlock([Step(fact) for fact in _facts(incident, zone)])
     yield HeadingBlock(2, "Impact")
-    yield f"{incident.impact} The figures include {elapsed(CONTEXT)} before and after.".strip()
-    yield from availability_blocks(cluster.availability, zone)
+    yield incident.impact
+    marked = (incident.since, incident.closed_at or cluster.span[1])
+    yield from availability_blocks(cluster.availability.within(*marked), zone)
     yield HeadingBlock(2, "Timeline")
     rows = [
         (timestamp(at, zone), duration(max(at - incident.since, 0.0)), text)
@@ -78,7 +79,6 @@ def postmortem_report(postmortem: Postmortem, zone: tzinfo) -> Iterator[Block]:
     yield TableBlock(("Time", "After", "Event"), rows)
     yield HeadingBlock(2, "Evidence")
     yield ListBlock([Step(text) for text in _evidence(incident)])
-    marked = (incident.since, incident.closed_at or cluster.span[1])
     yield from (ChartBlock(chart, cluster.span, marked) for chart in cluster.charts)
     if others := [one for one in cluster.incidents if one.id != incident.id]:
         yield HeadingBlock(2, "Other incidents and planned work at that time")
@@ -95,10 +95,10 @@ def _facts(incident: Incident, zone: tzinfo) -> Iterator[str]:
     yield f"First symptom: {timestamp(incident.since, zone)} ({zone})"
     yield f"Reported after: {duration(max(incident.opened_at - incident.since, 0.0))}"
     if incident.closed_at is None:
-        yield "End: none recorded"
+        yield "Closed: not yet"
     else:
         lasted = elapsed(incident.closed_at - incident.since)
-        yield f"End: {timestamp(incident.closed_at, zone)}, after {lasted}"
+        yield f"Closed: {timestamp(incident.closed_at, zone)}, after {lasted}"
     yield f"Id: {incident.id}"
 
 
