@@ -4,7 +4,6 @@ import sys
 import time
 from contextlib import contextmanager
 from dataclasses import dataclass
-from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -16,6 +15,8 @@ from etcdscope.cli.output import notice
 from etcdscope.cli.running import run
 from etcdscope.cli.settings import configured
 from etcdscope.etcd.errors import SettingsError
+from etcdscope.inputs.durations import parse_duration
+from etcdscope.inputs.moments import parse_moment
 from etcdscope.model.records import replace
 
 if TYPE_CHECKING:
@@ -125,30 +126,15 @@ def span(last: str | None, from_: str | None, to: str | None) -> tuple[float, fl
     """Return start and end in unix seconds; times without a zone are local."""
     if last and from_:
         raise SettingsError("Give either --last or --from.")
-    end = _moment("--to", to) if to else time.time()
-    start = _moment("--from", from_) if from_ else end - _seconds(last or LAST)
+    now = time.time()
+    end = parse_moment(to, "--to", now) if to else now
+    if from_:
+        start = parse_moment(from_, "--from", now)
+    else:
+        start = end - parse_duration(last or LAST, "--last")
     if start >= end:
         raise SettingsError("--from must be before --to.")
     return start, end
-
-
-def _moment(flag: str, text: str) -> float:
-    try:
-        return datetime.fromisoformat(text).astimezone().timestamp()
-    except ValueError:
-        raise SettingsError(
-            f"{flag} {text} is no time; write 2026-01-31T02:30 or 2026-01-31T02:30Z."
-        ) from None
-
-
-def _seconds(text: str) -> float:
-    from etcdscope.etcd.logs.quantities import duration
-
-    days = text.removesuffix("d")
-    seconds = float(days) * 86_400 if days != text and days.isdigit() else duration(text)
-    if not seconds or seconds < 0:
-        raise SettingsError(f"--last {text} is not a duration; use 12h, 90m or 2d.")
-    return seconds
 
 
 @contextmanager

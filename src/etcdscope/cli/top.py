@@ -15,8 +15,9 @@ from etcdscope.cli.output import notice
 from etcdscope.cli.prometheus import Prometheus, through
 from etcdscope.cli.running import run
 from etcdscope.cli.settings import settings_of
-from etcdscope.cli.watching import Data, Record
+from etcdscope.cli.storage_flags import Data, Record
 from etcdscope.etcd.errors import SettingsError
+from etcdscope.inputs.text import read_secret
 
 if TYPE_CHECKING:
     from etcdscope.app.settings import Settings
@@ -134,7 +135,7 @@ def _apply_colour_flag(output: Output) -> None:
 
 
 def _token(file: Path | None) -> str:
-    value = file.read_text() if file else os.environ.get("ETCDSCOPE_TOKEN", "")
+    value = read_secret(file) if file else os.environ.get("ETCDSCOPE_TOKEN", "")
     return value.strip()
 
 

@@ -22,7 +22,11 @@ from etcdscope.cli.prometheus import (
 )
 from etcdscope.cli.running import run
 from etcdscope.cli.settings import limits_of, settings_of
+from etcdscope.cli.storage_flags import Data as Data  # noqa: PLC0414
+from etcdscope.cli.storage_flags import Record as Record  # noqa: PLC0414
+from etcdscope.cli.top import top
 from etcdscope.etcd.errors import SettingsError
+from etcdscope.inputs.durations import parse_duration
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -35,16 +39,12 @@ if TYPE_CHECKING:
 
     Write = Callable[[Sequence[Event], str], None]
 
-Data = Annotated[
-    Path | None, Parameter(help="Directory for history and undelivered notifications.")
-]
 Shard = Annotated[
     str | None,
     Parameter(
         help="i/n: monitor only share i of n, from 0/n; auto/n: the pod's ordinal in a StatefulSet."
     ),
 ]
-Record = Annotated[Path | None, Parameter(help="Write a recording for `etcdscope replay`.")]
 
 
 def check(
@@ -70,7 +70,8 @@ def check(
 
         checked = run(check_scraped(settings))
     else:
-        checked = run(check_cluster(settings, observe=_seconds(for_)))
+        seconds = 0.0 if for_ is None else parse_duration(for_, "--for", allow_zero=True)
+        checked = run(check_cluster(settings, observe=seconds))
     return print_verdict(checked, notices, json=json, colour=output.color)
 
 
@@ -91,9 +92,19 @@ def watch(
     from etcdscope.app.sharding import sharded
     from etcdscope.model.formatting import host
 
-    output.open_log()
     if live:
-        raise SettingsError("--live is gone: etcdscope top shows the clusters on one screen.")
+        notice("watch --live is deprecated; use etcdscope top.")
+        if shard:
+            raise SettingsError("--shard cannot be combined with --live.")
+        return top(
+            data_dir=data_dir,
+            record=record,
+            prometheus=prometheus,
+            cluster=cluster,
+            debug_pod=debug_pod,
+            output=output,
+        )
+    output.open_log()
     settings, notices = settings_of(cluster, data_dir=data_dir, record=record, fleet=True)
     settings = sharded(through(prometheus, cluster, debug_pod.allowed(settings)), shard)
     notice(*notices)
@@ -115,16 +126,17 @@ def watch(
 
 def replay(
     file: Annotated[Path | None, Parameter(help="File that `watch --record` wrote.")] = None,
-    /,
     *,
     last: Annotated[
-        str | None, Parameter(group=PROMETHEUS, help=f"How far to look back; {LAST}.")
+        str | None, Parameter(group=PROMETHEUS, help=f"How far to look back. Default: {LAST}.")
     ] = None,
     from_: Annotated[
         str | None,
-        Parameter(name="--from", group=PROMETHEUS, help="Start, such as 2026-01-31T02:30."),
+        Parameter(
+            name="--from", group=PROMETHEUS, help="Start: 2026-01-31T02:30, Unix time or now-6h."
+        ),
     ] = None,
-    to: Annotated[str | None, Parameter(group=PROMETHEUS, help="End; now.")] = None,
+    to: Annotated[str | None, Parameter(group=PROMETHEUS, help="End. Default: now.")] = None,
     html: Annotated[
         Path | None, Parameter(group=PROMETHEUS, help="Also write a page to send to others.")
     ] = None,
@@ -134,7 +146,7 @@ def replay(
     config: Annotated[Path | None, Parameter(help="TOML file with limits.")] = None,
     output: Output = Output(),
 ) -> int:
-    """Explain the past: a recording as it was judged live, or what a Prometheus has scraped.
+    """Diagnose past incidents from a recording or from the metrics in a Prometheus.
 
     Exit code 1 if a recording is damaged.
     """
@@ -220,14 +232,3 @@ def _text_printer(output: Output) -> "Write":
 
     printer = EventPrinter()
     return lambda events, name: output.write(lambda width: printer.lines(events, width, name))
-
-
-def _seconds(text: str | None) -> float:
-    if text is None:
-        return 0.0
-    from etcdscope.etcd.logs.quantities import duration
-
-    seconds = duration(text)
-    if seconds is None or seconds < 0:
-        raise SettingsError(f"--for {text} is not a duration; use 10s or 1m30s.")
-    return seconds

@@ -26,8 +26,20 @@ class UnsupportedPackingError(FileContentError):
     """The file may be intact, but etcdscope cannot unpack or decrypt its format."""
 
 
+class TemporarySpaceError(OSError):
+    """The temporary directory is too small for an unpacked or downloaded copy of a file."""
+
+    def __init__(self, directory: str) -> None:
+        super().__init__(
+            errno.ENOSPC, f"{directory} has too little free space; set TMPDIR to a larger directory"
+        )
+
+    def __str__(self) -> str:
+        return f"{self.strerror}."
+
+
 def reason_of(error: OSError) -> str:
     """Return why a file cannot be used, as the part of a sentence that follows its name."""
-    if isinstance(error, FileContentError):
-        return error.reason
+    if isinstance(error, (FileContentError, TemporarySpaceError)):
+        return str(error.strerror)
     return (error.strerror or "it cannot be read").lower()

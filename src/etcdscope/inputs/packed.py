@@ -8,10 +8,11 @@ from functools import partial
 from io import BufferedIOBase, BufferedReader, RawIOBase
 from itertools import chain
 from os import PathLike, fspath
+from pathlib import Path
 from typing import IO, TYPE_CHECKING, Final, TypeAlias
 
-from etcdscope.inputs.errors import FileContentError, UnsupportedPackingError
-from etcdscope.inputs.paths import expand_path
+from etcdscope.inputs.errors import FileContentError, TemporarySpaceError, UnsupportedPackingError
+from etcdscope.inputs.paths import expand_path, usable_bytes
 
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
@@ -67,6 +68,39 @@ def open_unpacked(
         closing(unpacked_chunks(file, fspath(path), select)) as chunks,
     ):
         yield chunk_reader(chunks)
+
+
+@contextmanager
+def unpacked_path(path: Path, select: Selector) -> Iterator[Path]:
+    """Yield a path for random access: the file itself, or a temporary unpacked copy.
+
+    The copy is empty if ``select`` rejects the content. Errors: as ``unpacked_chunks``.
+    """
+    with path.open("rb") as file:
+        if file.seekable() and not packing_of(file.peek(HEAD_BYTES)):
+            yield path
+            return
+        with closing(unpacked_chunks(file, fspath(path), select)) as chunks:
+            head, content = _peek(chunks)
+            with temporary_copy(content if select(head) else ()) as copy:
+                yield copy
+
+
+@contextmanager
+def temporary_copy(chunks: Iterable[bytes]) -> Iterator[Path]:
+    """Write a file in $TMPDIR that has no name, so that not even SIGKILL leaves secrets behind.
+
+    Errors: OSError, also before the file system is full: etcd may use the same one.
+    """
+    from tempfile import TemporaryFile, gettempdir
+
+    with TemporaryFile() as file:
+        for chunk in chunks:
+            if usable_bytes(gettempdir()) < len(chunk):
+                raise TemporarySpaceError(gettempdir())
+            file.write(chunk)
+        file.seek(0)
+        yield Path(f"/dev/fd/{file.fileno()}")
 
 
 def unpacked_chunks(

@@ -1,9 +1,11 @@
 """Paths from flags, variables and configuration files, which no shell has expanded."""
 
-from os import PathLike, fspath
+from os import PathLike, fspath, statvfs
 from pathlib import Path
 
 from etcdscope.inputs.errors import SettingsError
+
+_KEEP_FREE_BYTES = 128 * 2**20  # two of etcd's WAL segments
 
 
 def expand_path(value: str | PathLike[str]) -> Path:
@@ -19,3 +21,12 @@ def expand_path(value: str | PathLike[str]) -> Path:
 def optional_path(value: str | PathLike[str] | None) -> Path | None:
     """Like ``expand_path``, but an empty string means "not set" and not the current directory."""
     return expand_path(value) if value else None
+
+
+def usable_bytes(directory: str | PathLike[str]) -> int:
+    """Return how much may be written there. A reserve stays free: etcd may use the same disk."""
+    disk = statvfs(directory)
+    if not disk.f_blocks:  # some FUSE file systems report no size
+        return 2**63
+    reserve = min(_KEEP_FREE_BYTES, disk.f_blocks * disk.f_frsize // 10)
+    return max(disk.f_bavail * disk.f_frsize - reserve, 0)

@@ -17,6 +17,7 @@ from etcdscope.store.codec import FrameTally
 from etcdscope.store.database import FILE, open_for_reading, translated
 from etcdscope.store.facts import Made, UnknownFact
 from etcdscope.store.series import Points, Run
+from etcdscope.store.unreadable import report_unreadable
 from etcdscope.store.worker import Worker
 
 T = TypeVar("T")
@@ -50,13 +51,16 @@ class Archive:
         self, cluster: str, begin: float, end: float, tally: FrameTally | None = None
     ) -> AsyncIterator[Evaluation]:
         """Yield the evaluations with ``begin <= now < end`` in their original order."""
-        source = self._flight(cluster, begin, end, tally or FrameTally())
+        tally = tally or FrameTally()
+        source = self._flight(cluster, begin, end, tally)
         try:
             while batch := await self._worker.do(lambda: list(islice(source, _AT_ONCE))):
                 for evaluation in batch:
                     yield evaluation
         finally:
             await self._worker.do(source.close)
+            if skipped := str(tally):
+                report_unreadable(str(self._path), "recorded readings", skipped)
 
     def _flight(
         self, cluster: str, begin: float, end: float, tally: FrameTally
@@ -108,12 +112,19 @@ class Archive:
 
     async def recall(self, cluster: str, key: str) -> Made:
         """Return the value that ``History.persist`` stored under ``key``, None without one."""
-        return _value(await self._of(ledger.recall, cluster, key))
+        return self._value(key, await self._of(ledger.recall, cluster, key))
 
     async def recall_all(self, key: str) -> dict[str, Made]:
         """Return the value of every cluster that has one."""
         found = await self._ask(lambda c: ledger.recall_all(c, key))
-        return {cluster: _value(data) for cluster, data in found.items()}
+        return {cluster: self._value(key, data) for cluster, data in found.items()}
+
+    def _value(self, key: str, data: bytes | None) -> Made:
+        try:
+            return None if data is None else ledger.unpacked(data)
+        except UnknownFact as error:
+            report_unreadable(str(self._path), f"the saved value {key!r}", str(error))
+            return None
 
     # --- connections -----------------------------------------------------------------------------
 
@@ -153,10 +164,3 @@ class Archive:
         return await self._ask(
             lambda c: question(c, ledger.known_cluster(c, cluster) or 0, *args, **named)
         )
-
-
-def _value(data: bytes | None) -> Made:
-    try:
-        return None if data is None else ledger.unpacked(data)
-    except UnknownFact:  # written by a newer version
-        return None

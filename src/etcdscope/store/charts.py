@@ -104,14 +104,12 @@ def _series(connection: apsw.Connection, cluster: int, wanted: Wanted) -> list[t
 def _fresh_rows(
     connection: apsw.Connection, cluster: int, first: int, last: int
 ) -> list[samples.FreshRow]:
-    return [
-        samples.fresh_row(slot, data)
-        for slot, data in connection.execute(
-            "SELECT slot, data FROM sample_fresh WHERE cluster = ? AND slot >= ? AND slot < ? "
-            "ORDER BY id",
-            (cluster, first - _LOOK_BACK, last),
-        )
-    ]
+    found = connection.execute(
+        "SELECT slot, data FROM sample_fresh WHERE cluster = ? AND slot >= ? AND slot < ? "
+        "ORDER BY id",
+        (cluster, first - _LOOK_BACK, last),
+    )
+    return [*samples.readable_rows(connection, found)]
 
 
 def lane(

@@ -31,7 +31,7 @@ _READ_BYTES: Final = 64 * 2**20
 _LATEST: Final = 2**37  # seconds, the year 6325; calendars end at 9999
 
 # Signals in recordings of earlier versions that no detector uses.
-_RETIRED: Final = frozenset(
+RETIRED_SIGNALS: Final = frozenset(
     [
         "read_indexes_failed",
         "proposals_applied",
@@ -334,7 +334,7 @@ def _observations(
     for (index, key), packed in zip(shape.slots, shape.columns[3:], strict=True):
         signal = TABLE.get(names[index])
         if signal is None:
-            if names[index] not in _RETIRED:
+            if names[index] not in RETIRED_SIGNALS:
                 tally.signals[names[index]] += shape.rows
             continue
         known.append((signal, key))

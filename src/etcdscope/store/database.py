@@ -7,7 +7,7 @@ minutes, since etcd may use the same disk.
 
 import fcntl
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
@@ -18,7 +18,11 @@ from etcdscope.model.protocols import StoreError
 
 FILE: Final = "history.db"
 _APPLICATION: Final = 0x45536370  # "EScp"
-_VERSION: Final = 1
+FORMAT: Final = 2
+# By format: the statements that convert it to the next one.
+_MIGRATIONS: Final[Mapping[int, tuple[str, ...]]] = {
+    1: (),  # format 2 has the same tables, and values that older versions would skip silently
+}
 
 _SCHEMA: Final = """
 CREATE TABLE cluster (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE);
@@ -167,16 +171,26 @@ def _prepare(connection: apsw.Connection, path: Path) -> None:
         with transaction(connection):
             connection.execute(_SCHEMA)
             connection.pragma("application_id", _APPLICATION)
-            connection.pragma("user_version", _VERSION)
+            connection.pragma("user_version", FORMAT)
+    elif connection.pragma("user_version") != FORMAT:
+        _migrate(connection)
+
+
+def _migrate(connection: apsw.Connection) -> None:
+    with transaction(connection):
+        for version in range(connection.pragma("user_version"), FORMAT):
+            for statement in _MIGRATIONS[version]:
+                connection.execute(statement)
+        connection.pragma("user_version", FORMAT)
 
 
 def _check(connection: apsw.Connection, path: Path) -> None:
     if connection.pragma("application_id") != _APPLICATION:
         raise StoreError(f"{path} belongs to another program: use another --data-dir")
     version = connection.pragma("user_version")
-    if version != _VERSION:
+    if version != FORMAT and version not in _MIGRATIONS:
         raise StoreError(
-            f"{path} has format {version}, this version reads {_VERSION}: "
+            f"{path} has format {version}, this version reads up to {FORMAT}: "
             "update etcdscope, or use another --data-dir"
         )
 

@@ -1,35 +1,20 @@
 """Converts any value of the model to msgpack's types and back, without loss.
 
-Objects become maps with their type: ``{"!": "cluster.Member", …fields}``. Only classes of
-``etcdscope.model`` are allowed, so a malicious file cannot create others.
+Objects become maps with their type: ``{"!": "cluster.Member", …fields}``. ``stored_types``
+lists the classes and their stored names.
 """
 
-import importlib
 from collections.abc import Callable, Mapping
 from enum import Enum
 from functools import cache
 from types import UnionType
 from typing import Any, Final, Literal, Union, get_args, get_type_hints
 
+from etcdscope.store.stored_types import FORMER_TYPES, STORED_FIELDS, STORED_TYPES
+
 _TAG: Final = "!"
-_MODEL: Final = "etcdscope.model."
-# Classes and fields keep their old names in files, since different versions read the same files.
-_STORED_AS: Final[Mapping[str, str]] = {
-    "keyspace.Cell": "census.Cell",
-    "keyspace.CountHistory": "census.Chronicle",
-    "keyspace.File": "census.File",
-    "keyspace.Helm": "census.Helm",
-    "keyspace.KeySize": "census.Key",
-    "keyspace.KeyspaceCount": "census.Census",
-    "keyspace.Orphan": "census.Orphan",
-    "kubernetes.BackupSnapshot": "kubernetes.Snapshot",
-    "persisted.HighWaterMark": "memory.Mark",
-    "persisted.IdentityChange": "memory.Change",
-    "persisted.KnownMember": "memory.Remembered",
-    "persisted.PersistedState": "memory.Memory",
-}
-_CLASS_OF: Final = {stored: current for current, stored in _STORED_AS.items()}
-_FIELDS_STORED_AS: Final[Mapping[str, str]] = {"keyspaces": "censuses"}
+_NAME_OF: Final = {kind: name for name, kind in STORED_TYPES.items()}
+_CLASS_OF: Final = {**FORMER_TYPES, **STORED_TYPES}
 _LEAST, _PAST = -(2**63), 2**64  # range of msgpack's integers
 
 
@@ -58,10 +43,9 @@ def plain(value: object) -> Plain:
 
 def _plain_of_the_model(value: object) -> Plain:
     kind: type = type(value)
-    if not kind.__module__.startswith(_MODEL):
+    tag = _NAME_OF.get(kind)
+    if tag is None:
         return _plain_number_or_word(value)
-    tag = f"{kind.__module__.removeprefix(_MODEL)}.{kind.__name__}"
-    tag = _STORED_AS.get(tag, tag)
     if isinstance(value, Enum):
         return {_TAG: tag, "=": plain(value.value)}
     try:
@@ -76,15 +60,16 @@ def _plain_number_or_word(value: object) -> Plain:
     if isinstance(value, (int, float, str)) and not isinstance(value, Enum):  # numpy's scalars
         base = next(kind for kind in (int, float, str) if isinstance(value, kind))
         return plain(base(value))
-    raise UnknownFact(f"{type(value).__qualname__} is not a class of the model")
+    raise UnknownFact(f"{type(value).__qualname__} is not listed in STORED_TYPES")
 
 
 @cache
 def _fields(kind: type[Any]) -> Mapping[str, str]:
     """Return the field names of a class, and their names in the file."""
+    renamed = STORED_FIELDS.get(kind, {})
     for listed in ("__struct_fields__", "_fields"):  # of msgspec, of a named tuple
         if hasattr(kind, listed):
-            return {name: _FIELDS_STORED_AS.get(name, name) for name in getattr(kind, listed)}
+            return {name: renamed.get(name, name) for name in getattr(kind, listed)}
     raise TypeError(f"{kind.__qualname__} is neither an enumeration nor a record")
 
 
@@ -110,13 +95,15 @@ def made(value: Plain) -> Made:
         tag = value[_TAG]
         if tag in _BUILTIN:
             return _BUILTIN[tag](value["="])
-        kind: Any = _class(tag)
+        if tag not in _CLASS_OF:
+            raise TypeError("unknown type")
+        kind: Any = _CLASS_OF[tag]
         if issubclass(kind, Enum):
             return kind(made(value["="]))
         fields = _fields(kind).items()  # some versions stored a field under its present name
         found = {name: at for name, stored in fields for at in (name, stored) if at in value}
         return _checked(kind, {name: made(value[at]) for name, at in found.items()})
-    except (TypeError, ValueError, KeyError, AttributeError, ImportError, NameError) as error:
+    except (TypeError, ValueError, KeyError, AttributeError, NameError) as error:
         raise UnknownFact(f"{value.get(_TAG)}: {error}") from error
 
 
@@ -148,14 +135,3 @@ def _fits(value: Made, hint: Made) -> bool:
     if kind is tuple and parts[-1] is not ...:
         return len(value) == len(parts) and all(map(_fits, value, parts))
     return all(_fits(item, parts[0]) for item in value)
-
-
-@cache
-def _class(tag: str) -> type[Any]:
-    module, _, name = _CLASS_OF.get(tag, tag).partition(".")
-    if not (module.isidentifier() and name.isidentifier()):
-        raise UnknownFact(f"{tag!r} names no class of the model")
-    kind = getattr(importlib.import_module(_MODEL + module), name)
-    if not (isinstance(kind, type) and kind.__module__ == _MODEL + module):
-        raise UnknownFact(f"{tag!r} is not a class of the model")
-    return kind

@@ -1,6 +1,6 @@
 """Tables of events, incidents and persisted values."""
 
-from contextlib import suppress
+from collections import Counter
 from typing import Final, TypeVar
 
 import apsw
@@ -9,6 +9,7 @@ import msgspec
 from etcdscope.model.incident import Event, Incident
 from etcdscope.store.database import rows, transaction
 from etcdscope.store.facts import Made, UnknownFact, made, plain
+from etcdscope.store.unreadable import report_unreadable
 
 T = TypeVar("T")
 _SLICE: Final = 256
@@ -96,12 +97,23 @@ def open_incidents(connection: apsw.Connection, cluster: int) -> list[Incident]:
 
 
 def _read(connection: apsw.Connection, kind: type[T], query: str, *values: object) -> list[T]:
-    """Decode the column ``data``; skip values that a newer version wrote."""
+    """Decode the column ``data``. Unreadable rows are reported and stay in the file."""
     found = []
+    skipped = Counter[str]()
     for (data,) in rows(connection, query, values):
-        with suppress(UnknownFact):
-            found.append(unpacked(data))
-    return [one for one in found if isinstance(one, kind)]
+        try:
+            value = unpacked(data)
+        except UnknownFact as error:
+            skipped[str(error)] += 1
+            continue
+        if isinstance(value, kind):
+            found.append(value)
+        else:
+            skipped["unexpected type"] += 1
+    for reason, count in skipped.items():
+        what = f"{count} stored {kind.__name__.lower()}{'s' if count > 1 else ''}"
+        report_unreadable(connection.filename, what, reason)
+    return found
 
 
 def persist(connection: apsw.Connection, cluster: int, key: str, data: bytes) -> None:

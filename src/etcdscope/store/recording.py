@@ -15,6 +15,7 @@ file is read to its end.
 import os
 import struct
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Final, Self
@@ -23,10 +24,11 @@ from zlib import crc32
 import msgspec
 
 from etcdscope import __version__
+from etcdscope.inputs.packed import unpacked_path
 from etcdscope.model.protocols import Evaluation, StoreError
 from etcdscope.store.codec import FrameError, FrameTally, decode, encode, frames
 
-FORMAT: Final = 1
+FORMAT: Final = 2
 _MAGIC: Final = b"\x89etcdscope\r\n"
 _MARK: Final = b"\xf5BLK"
 _HEAD: Final = struct.Struct("<4sBII")
@@ -49,8 +51,9 @@ class RecordingHeader(msgspec.Struct, omit_defaults=True):
     began: float = 0.0
 
 
-class _End(msgspec.Struct):
-    evaluations: int
+class _End(msgspec.Struct, omit_defaults=True):
+    evaluations: int | None = None
+    sweeps: int | None = None  # the same number, in some recordings of format 1
 
 
 class Recorder:
@@ -154,7 +157,7 @@ class Recording:
     def __init__(self, path: Path) -> None:
         self.path = path
         self.loss = Loss()
-        with path.open("rb") as file:
+        with _opened(path) as file:
             if file.read(len(_MAGIC)) != _MAGIC:
                 raise RecordingError(f"{path} is not a recording of etcdscope")
             self.header = _header(path, *next(self._blocks(file), (0, b"")))
@@ -163,7 +166,7 @@ class Recording:
         self.loss = Loss()
         read = 0
         ended: int | None = None
-        with self.path.open("rb") as file:
+        with _opened(self.path) as file:
             file.seek(len(_MAGIC))
             for kind, payload in self._blocks(file):
                 if kind == _FRAME:
@@ -198,6 +201,15 @@ class Recording:
             file.seek(after)
 
 
+@contextmanager
+def _opened(path: Path) -> Iterator[IO[bytes]]:
+    with (
+        unpacked_path(path, lambda head: head.startswith(_MAGIC)) as plain,
+        plain.open("rb") as file,
+    ):
+        yield file
+
+
 def _block(file: IO[bytes], head: bytes, size: int) -> tuple[int, bytes] | None:
     if len(head) < _HEAD.size:
         return None
@@ -228,19 +240,20 @@ def _header(path: Path, kind: int, payload: bytes) -> RecordingHeader:
         header = None
     if kind != _HEADER or header is None:
         raise RecordingError(f"the header of {path} is truncated or damaged")
-    if header.format != FORMAT:
+    if not 1 <= header.format <= FORMAT:
         raise RecordingError(
             f"etcdscope {header.written_by} wrote {path} in format {header.format}, "
-            f"this version reads {FORMAT}: update etcdscope"
+            f"this version reads up to {FORMAT}: update etcdscope"
         )
     return header
 
 
 def _total(payload: bytes) -> int | None:
     try:
-        return msgspec.msgpack.decode(payload, type=_End).evaluations
+        end = msgspec.msgpack.decode(payload, type=_End)
     except (ValueError, RecursionError):
         return None
+    return end.sweeps if end.evaluations is None else end.evaluations
 
 
 def open_recording(path: Path) -> Recording:

@@ -14,6 +14,7 @@ from etcdscope.model.signal import TABLE
 from etcdscope.store.chunks import LENGTH, Floats, pack, unpack
 from etcdscope.store.database import rows, transaction
 from etcdscope.store.sampler import SampleStep, SeriesKey, is_duration
+from etcdscope.store.unreadable import report_unreadable
 
 log = logging.getLogger(__name__)
 
@@ -129,6 +130,25 @@ def fresh_row(slot: int, data: bytes) -> FreshRow:
     )
 
 
+def readable_rows(
+    connection: apsw.Connection, found: Iterable[tuple[Any, ...]]
+) -> Iterator[FreshRow]:
+    """Decode rows of (slot, data); a damaged one is reported and skipped."""
+    for slot, data in found:
+        try:
+            yield fresh_row(slot, data)
+        except ValueError as error:
+            report_unreadable(connection.filename, "samples", str(error))
+
+
+def _readable_chunk(connection: apsw.Connection, data: bytes | None) -> Floats | None:
+    try:
+        return unpack(data) if data else None
+    except ValueError as error:
+        report_unreadable(connection.filename, "samples", str(error))
+        return None
+
+
 def compact(
     connection: apsw.Connection, cluster: int, pause: Callable[[], None], *, least: int = READY
 ) -> Iterator[None]:
@@ -140,7 +160,7 @@ def compact(
     )
     if len(found) < least:
         return
-    fresh = [fresh_row(slot, data) for _, slot, data in found]
+    fresh = [*readable_rows(connection, (row[1:] for row in found))]
     numbers = {series for row in fresh for series in row.ids.tolist()}
     histograms = {series for row in fresh for series in row.histograms}
     series = [*sorted(numbers), *sorted(histograms)]
@@ -184,8 +204,8 @@ def _merged(connection: apsw.Connection, series: int, chunk: int, values: _Value
     ).get
     places = list(values)
     new = np.array(list(values.values()))
-    whole = unpack(before) if before else np.full((LENGTH, *new.shape[1:]), np.nan)
-    if whole.shape[1:] != new.shape[1:]:  # an empty chunk of a histogram
+    whole = _readable_chunk(connection, before)
+    if whole is None or whole.shape[1:] != new.shape[1:]:  # an empty chunk of a histogram
         whole = np.full((LENGTH, *new.shape[1:]), np.nan)
     whole[places] = new
     signal = connection.execute("SELECT signal FROM series WHERE id = ?", (series,)).get
@@ -218,12 +238,12 @@ def load(
     """Return the samples of slots ``begin`` to ``end`` (exclusive), NaN without data."""
     first = begin // LENGTH
     chunks = [
-        (chunk, unpack(data))
+        (chunk, stored)
         for chunk, data in connection.execute(
             "SELECT chunk, data FROM sample WHERE series = ? AND chunk BETWEEN ? AND ?",
             (series, first, (end - 1) // LENGTH),
         )
-        if data
+        if (stored := _readable_chunk(connection, data)) is not None
     ]
     late = [(row.slot, value) for row in fresh if (value := row.of(series)) is not None]
     shape = np.shape(chunks[0][1])[1:] if chunks else np.shape(late[0][1]) if late else ()

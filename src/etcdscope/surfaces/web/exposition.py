@@ -10,6 +10,7 @@ from prometheus_client.metrics_core import (
     GaugeMetricFamily,
     InfoMetricFamily,
     Metric,
+    UnknownMetricFamily,
 )
 from prometheus_client.registry import Collector
 
@@ -28,7 +29,7 @@ def exposition(states: Mapping[str, State], accept: str = "") -> tuple[bytes, st
     ``states``: by the cluster's name.
     """
     encode, content_type = choose_encoder(accept)
-    return encode(_Agent(states)), content_type
+    return encode(_Agent(states, "openmetrics" in content_type)), content_type
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +37,7 @@ class _Agent(Collector):
     """All clusters at one moment."""
 
     states: Mapping[str, State]
+    openmetrics: bool
 
     def collect(self) -> Iterator[Metric]:
         yield InfoMetricFamily(
@@ -54,6 +56,7 @@ class _Agent(Collector):
             ),
         )
         yield from _own_health(self.states.values())
+        yield from _dropped(self.states.values(), openmetrics=self.openmetrics)
         yield from PROCESS_COLLECTOR.collect()
 
 
@@ -134,20 +137,24 @@ def _own_health(states: Iterable[State]) -> Iterator[Metric]:
         ("sink",),
         _worst(states, SINK_FAILING),
     )
-    yield _filled(
-        CounterMetricFamily(
-            "etcdscope_sink_dropped",
-            "Notifications that a receiver will never get.",
-            labels=("sink",),
-        ),
-        _worst(states, SINK_DROPPED),
-    )
     yield _gauge(
         "etcdscope_store_failing_seconds",
         "For how long the agent could not write its history; 0: it writes.",
         (),
         _worst(states, STORE_FAILING),
     )
+
+
+def _dropped(states: Iterable[State], *, openmetrics: bool) -> Iterator[Metric]:
+    """Yield the counter, and the same value under its deprecated name.
+
+    In OpenMetrics a counter ``x_total`` also reserves the name ``x``, so there it has no type.
+    """
+    rows, name = _worst(states, SINK_DROPPED), "etcdscope_sink_dropped_total"
+    family = UnknownMetricFamily if openmetrics else CounterMetricFamily
+    means = "Notifications that a receiver will never get."
+    yield _filled(family(name, means, labels=("sink",)), rows)
+    yield _gauge("etcdscope_sink_dropped", f"Deprecated: use {name}.", ("sink",), rows)
 
 
 def _worst(states: Iterable[State], signal: Signal) -> Rows:
@@ -166,7 +173,9 @@ def _gauge(name: str, means: str, labels: tuple[str, ...], rows: Rows) -> Metric
     return _filled(GaugeMetricFamily(name, means, labels=labels), rows)
 
 
-def _filled(family: GaugeMetricFamily | CounterMetricFamily, rows: Rows) -> Metric:
+def _filled(
+    family: GaugeMetricFamily | CounterMetricFamily | UnknownMetricFamily, rows: Rows
+) -> Metric:
     """Add each series once: Prometheus rejects a whole scrape because of one duplicate."""
     for labels, value in dict(rows).items():
         family.add_metric([visible(label) for label in labels], value)  # people read it with curl

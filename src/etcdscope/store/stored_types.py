@@ -1,0 +1,119 @@
+"""The names under which classes and fields are stored in the history and in recordings.
+
+These strings are part of the file formats. They look like Python names, but they never change:
+when a class moves or is renamed, change only the right-hand side. A class that is not listed cannot
+be stored, and a file cannot make etcdscope create one. A new field needs a default value.
+"""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from etcdscope.model.cluster import Alarm, Certificate, Hashed, Member, MemberList, Role
+from etcdscope.model.finding import (
+    Alternative,
+    BlindSpot,
+    Evidence,
+    Finding,
+    NextTest,
+    Outcome,
+    RuledOut,
+    Severity,
+    Subject,
+)
+from etcdscope.model.incident import Event, EventKind, Incident, Level, MemberState, Step, Verdict
+from etcdscope.model.keyspace import Cell, CountHistory, File, Helm, KeySize, KeyspaceCount, Orphan
+from etcdscope.model.kubernetes import (
+    Apis,
+    BackupJob,
+    BackupSnapshot,
+    Ending,
+    Health,
+    Leases,
+    Leaving,
+    LivenessProbe,
+    Namespaces,
+    Node,
+    NodeLease,
+    Nodes,
+    StaticPod,
+)
+from etcdscope.model.logs import LogEvent, TraceStep
+from etcdscope.model.persisted import (
+    EtcdLocation,
+    HighWaterMark,
+    IdentityChange,
+    KnownMember,
+    PersistedState,
+)
+from etcdscope.model.reading import Failure, Histogram
+from etcdscope.model.remedy import Procedure, Remedy
+from etcdscope.model.repair import Recover, Rejoin
+from etcdscope.model.source import SourceName
+
+STORED_TYPES: Final[Mapping[str, type[Any]]] = {
+    "census.Cell": Cell,
+    "census.Census": KeyspaceCount,
+    "census.Chronicle": CountHistory,
+    "census.File": File,
+    "census.Helm": Helm,
+    "census.Key": KeySize,
+    "census.Orphan": Orphan,
+    "cluster.Alarm": Alarm,
+    "cluster.Certificate": Certificate,
+    "cluster.Hashed": Hashed,
+    "cluster.Member": Member,
+    "cluster.MemberList": MemberList,
+    "cluster.Role": Role,
+    "finding.Alternative": Alternative,
+    "finding.BlindSpot": BlindSpot,
+    "finding.Evidence": Evidence,
+    "finding.Finding": Finding,
+    "finding.NextTest": NextTest,
+    "finding.Outcome": Outcome,
+    "finding.RuledOut": RuledOut,
+    "finding.Severity": Severity,
+    "finding.Subject": Subject,
+    "incident.Event": Event,
+    "incident.EventKind": EventKind,
+    "incident.Incident": Incident,
+    "incident.Level": Level,
+    "incident.MemberState": MemberState,
+    "incident.Step": Step,
+    "incident.Verdict": Verdict,
+    "kubernetes.Apis": Apis,
+    "kubernetes.BackupJob": BackupJob,
+    "kubernetes.Ending": Ending,
+    "kubernetes.Health": Health,
+    "kubernetes.Leases": Leases,
+    "kubernetes.Leaving": Leaving,
+    "kubernetes.LivenessProbe": LivenessProbe,
+    "kubernetes.Namespaces": Namespaces,
+    "kubernetes.Node": Node,
+    "kubernetes.NodeLease": NodeLease,
+    "kubernetes.Nodes": Nodes,
+    "kubernetes.Snapshot": BackupSnapshot,
+    "kubernetes.StaticPod": StaticPod,
+    "logs.LogEvent": LogEvent,
+    "logs.TraceStep": TraceStep,
+    "memory.Change": IdentityChange,
+    "memory.Mark": HighWaterMark,
+    "memory.Memory": PersistedState,
+    "memory.Remembered": KnownMember,
+    "persisted.EtcdLocation": EtcdLocation,
+    "reading.Failure": Failure,
+    "reading.Histogram": Histogram,
+    "remedy.Procedure": Procedure,
+    "remedy.Remedy": Remedy,
+    "repair.Recover": Recover,
+    "repair.Rejoin": Rejoin,
+    "source.SourceName": SourceName,
+}
+# Names that an earlier release wrote. They are only read.
+FORMER_TYPES: Final[Mapping[str, type[Any]]] = {
+    "incident.Effect": Event,
+    "incident.EffectKind": EventKind,
+}
+# Attributes that were renamed, with the name that they keep in files.
+STORED_FIELDS: Final[Mapping[type[Any], Mapping[str, str]]] = {
+    CountHistory: {"keyspaces": "censuses"},
+}
