@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 from cyclopts import Parameter
 
 from etcdscope.cli.access import Output
-from etcdscope.cli.output import write_json
+from etcdscope.cli.output import notice, write_json
 from etcdscope.etcd.errors import SettingsError
 
 if TYPE_CHECKING:
@@ -39,7 +39,7 @@ def rules(
     """Print alerting rules for Prometheus, or audit existing ones: etcdscope rules audit FILE.
 
     The rules keep clusters apart and need only the metrics that etcd exposes by default. An audit
-    ends with exit code 1 if it has remarks.
+    ends with exit code 1 if it has remarks or cannot read some rules.
     """
     if what:
         if what[0] != "audit" or len(what) == 1:
@@ -78,9 +78,13 @@ def _audit(files: list[Path], output: Output, *, json: bool) -> int:
     from etcdscope.surfaces.rules.foreign import read
     from etcdscope.surfaces.rules.review import audit_object, text
 
-    found = audit(rule for file in files for rule in read(file))
+    left_out: list[str] = []
+    try:
+        found = audit([rule for file in files for rule in read(file, left_out.append)])
+    finally:
+        notice(*left_out)
     if json:
         write_json(audit_object(found))
     else:
         output.write(lambda width: text(found, width))
-    return int(found.remarks > 0)
+    return int(found.remarks > 0 or bool(left_out))

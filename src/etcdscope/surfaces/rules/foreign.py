@@ -1,12 +1,19 @@
-"""Reads the user's rules: Prometheus rule files, or PrometheusRule objects."""
+"""Reads the user's rules: Prometheus rule files, PrometheusRule objects and ConfigMaps."""
 
-from collections.abc import Iterator
+import re
+from base64 import b64decode
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
-from typing import Any, NamedTuple
-
-import yaml
+from typing import NamedTuple
 
 from etcdscope.etcd.errors import SettingsError
+from etcdscope.inputs.text import read_text
+from etcdscope.surfaces.rules.documents import KeyValuePairs, parse_documents
+
+_EXPR_KEY = re.compile(r"""\bexpr["']?\s*:""")
+# The fields in which a ConfigMap or a Secret holds files.
+_FILE_FIELDS = ("data", "stringData", "binaryData")
 
 
 class ForeignRule(NamedTuple):
@@ -18,30 +25,66 @@ class ForeignRule(NamedTuple):
     alerts: bool = True
 
 
-def read(path: Path) -> list[ForeignRule]:
-    """Return all rules of a YAML file, which may hold several objects. Errors: SettingsError."""
+def read(path: Path, warn: Callable[[str], None] = lambda _: None) -> list[ForeignRule]:
+    """Return all rules of a YAML or JSON file, which may hold several objects.
+
+    ``warn`` receives a sentence for each part that is left out. Errors: SettingsError, OSError.
+    """
+    text = read_text(path)
     try:
-        documents = list(yaml.safe_load_all(path.read_text(encoding="utf-8")))
-    except (yaml.YAMLError, UnicodeDecodeError) as error:
-        why = " ".join(str(error).split())
-        raise SettingsError(
-            f"{path}: no YAML ({why}). Render a Helm template or a mixin first."
-        ) from None
-    found = [rule for document in documents for rule in _rules(document)]
+        documents = parse_documents(text)
+    except ValueError as error:
+        hint = " Render a Helm template or a mixin first." if _is_template(text) else ""
+        raise SettingsError(f"{path}: no YAML or JSON ({error}).{hint}") from None
+    found = [*_RuleFinder(lambda what: warn(f"{path}: left out {what}.")).rules(documents)]
     if not found:
-        raise SettingsError(f"{path}: has no rules; expected groups, or objects PrometheusRule.")
+        raise SettingsError(
+            f"{path}: has no rules; expected groups, a PrometheusRule or a ConfigMap."
+        )
     return found
 
 
-def _rules(value: Any) -> Iterator[ForeignRule]:  # noqa: ANN401  # whatever YAML holds
-    """Yield each object that looks like a rule, however deep it lies."""
-    if isinstance(value, list):
-        for one in value:
-            yield from _rules(one)
-    elif isinstance(value, dict):
-        name = value.get("alert") or value.get("record")
-        if name and "expr" in value:
-            hold = str(value.get("for") or "")
-            yield ForeignRule(str(name), str(value["expr"]), hold, "alert" in value)
-        else:
-            yield from _rules(list(value.values()))
+def _is_template(text: str) -> bool:
+    return bool(re.search(r"\{\{-|\{\{ *(\.Values|if|include)|^local |\+::", text, re.MULTILINE))
+
+
+class _RuleFinder:
+    def __init__(self, left_out: Callable[[str], None]) -> None:
+        self._left_out = left_out
+        self._visited: dict[int, object] = {}  # aliases can repeat a value exponentially often
+
+    def rules(self, value: object) -> Iterator[ForeignRule]:
+        """Yield each object that looks like a rule, however deep it lies."""
+        if id(value) in self._visited:
+            return
+        self._visited[id(value)] = value
+        if isinstance(value, list):
+            for item in value:
+                yield from self.rules(item)
+        elif isinstance(value, KeyValuePairs):
+            yield from self._in_mapping(value)
+
+    def _in_mapping(self, mapping: KeyValuePairs) -> Iterator[ForeignRule]:
+        name, expr = mapping.text("alert") or mapping.text("record"), mapping.text("expr")
+        if name and expr:
+            yield ForeignRule(name, expr, mapping.text("for"), bool(mapping.text("alert")))
+            return
+        if name:
+            self._left_out(f"the rule {name}, which has no expr")
+        for key, value in mapping.pairs:
+            if key in _FILE_FIELDS and isinstance(value, KeyValuePairs):
+                for file, content in value.pairs:
+                    if isinstance(file, str) and isinstance(content, str):
+                        yield from self._in_file(file, content)
+            yield from self.rules(value)
+
+    def _in_file(self, name: str, content: str) -> Iterator[ForeignRule]:
+        try:
+            if content.startswith("H4sI"):  # gzip in base64
+                raise ValueError("it is compressed")
+            with suppress(ValueError):
+                content = b64decode(content, validate=True).decode()
+            if _EXPR_KEY.search(content):
+                yield from self.rules(parse_documents(content))
+        except ValueError as error:
+            self._left_out(f"the embedded file {name} ({error})")
