@@ -10,6 +10,7 @@ import jsonschema
 import pytest
 from tests.etcd.bolt.test_file import SMALL
 from tests.etcd.bolt.written import Put, Written, history
+from tests.inputs.packings import PACKINGS, zipped
 from tests.sources.registry.recorded import HERE, expected, snapshot
 
 from etcdscope.cli import kubectl, main
@@ -183,3 +184,32 @@ def test_kubectl_etcdscope_means_the_cluster_of_kubectl(
 
     assert kubectl() == 0
     assert ran == meant
+
+
+def keys_of(capsys, path):
+    assert main(["registry", str(path), "--json"]) == 0
+    return json.loads(capsys.readouterr().out)["keys"]
+
+
+@pytest.mark.parametrize(
+    "pack", [*PACKINGS.values(), lambda data: zipped({"cluster.rkestate": b"{}", "backup": data})]
+)
+def test_a_packed_snapshot_is_counted(capsys, small, pack):
+    small.write_bytes(pack(SMALL))
+
+    assert keys_of(capsys, small) == 9
+
+
+def test_the_database_is_found_in_a_data_directory(capsys, tmp_path):
+    (tmp_path / "member/snap").mkdir(parents=True)
+    (tmp_path / "member/snap/db").write_bytes(SMALL)
+
+    assert keys_of(capsys, tmp_path) == 9
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_saved_json_is_read_in_any_encoding(capsys, small, encoding):
+    main(["registry", str(small), "--json"])
+    small.write_text("\r\n " + capsys.readouterr().out, encoding)
+
+    assert keys_of(capsys, small) == 9

@@ -6,6 +6,8 @@ import os
 from pathlib import Path
 
 import pytest
+from tests.etcd.bolt.test_file import SMALL
+from tests.inputs.packings import PACKINGS, tarred
 from tests.sources.fakes import value
 
 from etcdscope.model.kubernetes import BackupSnapshot
@@ -85,3 +87,51 @@ def test_a_backup_in_gzip_is_checked_as_well(tmp_path: Path, pages: bytes) -> No
 
     assert broken(put(tmp_path / "a.db.gz", packed)) == ""
     assert "cut off" in broken(put(tmp_path / "a.db.gz", packed[:-20]))
+
+
+async def newest(place):
+    return value(await BackupsSource([place]).read(BACKUPS, 1.0), BACKUP)
+
+
+@pytest.mark.parametrize(
+    ("name", "pack"),
+    [
+        ("etcd-snapshot-cp1.example.com-1769826600", bytes),
+        ("monday.bak", bytes),
+        *((f"monday.{ending}", pack) for ending, pack in PACKINGS.items()),
+    ],
+)
+async def test_a_snapshot_is_recognized_among_newer_companion_files(tmp_path, name, pack):
+    path = put(tmp_path / name, pack(SMALL))
+    for companion in ("SHA256SUMS", "etcd.db.sha256", "backup.log.10", "Thumbs.db", "_SUCCESS"):
+        put(tmp_path / companion, b"text", 2000.0)
+    put(tmp_path / "static_kuberesources_2026.tar.gz", tarred({"pod.yaml": b"a"}), 2000.0)
+    put(tmp_path / "next.db.part", SMALL[:5000], 2000.0)
+
+    expected = BackupSnapshot(str(path), 1000.0, len(SMALL), whole=True)
+    assert await newest(tmp_path) == await newest(path) == expected
+
+
+@pytest.mark.parametrize("name", ["a.db", "a.db.gz", "etcd-snapshot-cp1.example.com-1769826600"])
+async def test_an_empty_newest_backup_is_not_hidden_by_an_older_one(tmp_path, name):
+    put(tmp_path / "old.db", SMALL)
+    put(tmp_path / name, b"", 2000.0)
+
+    assert "is empty" in (await newest(tmp_path)).why
+
+
+async def test_damaged_pages_are_found_despite_a_correct_checksum(tmp_path):
+    pages = SMALL[: 4 * 4096] + bytes(4096) + SMALL[5 * 4096 : -32]
+
+    found = await newest(put(tmp_path / "a.db", pages + hashlib.sha256(pages).digest()))
+
+    assert (found.whole, found.why) == (False, "has damaged pages: page 4 has the number 0")
+
+
+async def test_of_an_encrypted_backup_only_the_age_is_checked(tmp_path, caplog):
+    put(tmp_path / "a.snap.age", b"age-encryption.org/v1\n")
+
+    found = await newest(tmp_path)
+
+    assert (found.whole, found.at) == (True, 1000.0)
+    assert "only the age" in caplog.text

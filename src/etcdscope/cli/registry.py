@@ -3,9 +3,9 @@
 import asyncio
 import signal
 import sys
-from contextlib import AsyncExitStack, aclosing, contextmanager
+import time
+from contextlib import AsyncExitStack, aclosing
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -14,12 +14,15 @@ from cyclopts import Parameter
 from etcdscope.cli import FAILED, INTERRUPTED
 from etcdscope.cli.access import Cluster, Json, Output
 from etcdscope.cli.output import notice, write_json
+from etcdscope.cli.progress_bar import bar
 from etcdscope.cli.running import run
 from etcdscope.etcd.errors import SettingsError
+from etcdscope.inputs.moments import moment_or_none
+from etcdscope.inputs.packed import HEAD_BYTES, open_unpacked
+from etcdscope.inputs.paths import expand_path
+from etcdscope.inputs.text import encoding_of, read_text
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from etcdscope.app.access import EtcdRoute
     from etcdscope.etcd.client import EtcdClient
     from etcdscope.model.keyspace import KeyspaceCount
@@ -28,13 +31,15 @@ if TYPE_CHECKING:
 LIVE = "live"
 # A page of large values over a slow line may take longer than other calls.
 PAGE_SECONDS = 30.0
+MAX_JSON_BYTES = 256 * 2**20
 
 
 def registry(
     *what: Annotated[
         str,
         Parameter(
-            help="Snapshot or member/snap/db; the live cluster by default. Or diff A B, each a"
+            help="Snapshot (also packed), etcd's data directory or its member/snap/db; the live"
+            " cluster by default. Or diff A B, each a"
             " file, earlier --json output, live, or with --data-dir a time: 24h (ago), now;"
             " of several clusters, 24h@NAME."
         ),
@@ -117,34 +122,42 @@ class RegistryQuery:
         """
         if where == LIVE:
             return run(self._live(since))
-        path = Path(where)
+        path = expand_path(where)
         if path.is_file():
             return self._printed(path) or self._file(path, since)
         moment, _, cluster = where.partition("@")
-        if self._data_dir and (at := _moment(moment)) is not None:
+        if self._data_dir and (at := moment_or_none(moment, time.time())) is not None:
             from etcdscope.store.keyspace_counts import nearest
 
             return run(nearest(self._data_dir, at, cluster))
+        if path.is_dir():
+            return self._file(_database_in(path), since)
         raise SettingsError(
             f"registry: {where} is no file"
-            + ("" if self._data_dir else "; times such as 24h need --data-dir as well")
+            + (
+                " and no time such as 7d or 2026-01-31T02:30"
+                if self._data_dir
+                else "; times such as 24h need --data-dir as well"
+            )
             + "."
         )
 
     def _printed(self, path: Path) -> "KeyspaceCount | None":
-        with path.open("rb") as file:
-            if file.read(1) != b"{":
+        from etcdscope.etcd.snapshot import has_snapshot_content
+
+        with path.open("rb") as raw, open_unpacked(path) as file:
+            if has_snapshot_content(raw) or not _is_json(file.peek(HEAD_BYTES)):
                 return None
-            import msgspec
+        import msgspec
 
-            from etcdscope.surfaces.registry.objects import count_of
+        from etcdscope.surfaces.registry.objects import count_of
 
-            try:
-                return count_of(b"{" + file.read(1 << 28))
-            except msgspec.DecodeError:
-                raise SettingsError(
-                    f"registry: {path} is neither a database nor --json output."
-                ) from None
+        try:
+            return count_of(read_text(path, MAX_JSON_BYTES).encode())
+        except msgspec.DecodeError as error:
+            raise SettingsError(
+                f"registry: {path} is neither a database nor --json output ({error})."
+            ) from None
 
     def _file(self, path: Path, since: int) -> "KeyspaceCount":
         from etcdscope.sources.registry.offline import keyspace
@@ -263,29 +276,6 @@ class RegistryOutput:
         self.output.write(lambda width: lines(found, rows=self.rows, width=width))
 
 
-@contextmanager
-def bar(what: str, unit: str) -> "Iterator[Callable[[int, int], None]]":
-    """Show how far it is and how long it will take, where standard error is a terminal."""
-    if not sys.stderr.isatty():
-        yield lambda _, __: None
-        return
-    from rich.console import Console
-    from rich.progress import (
-        BarColumn,
-        DownloadColumn,
-        MofNCompleteColumn,
-        Progress,
-        TextColumn,
-        TimeRemainingColumn,
-    )
-
-    amount = DownloadColumn() if unit == "bytes" else MofNCompleteColumn()
-    columns = (TextColumn("{task.description}"), BarColumn(), amount, TimeRemainingColumn())
-    with Progress(*columns, console=Console(stderr=True), transient=True) as progress:
-        task = progress.add_task(what, total=None)
-        yield lambda done, total: progress.update(task, completed=done, total=total or None)
-
-
 _UNITS = {"": 1, "B": 1, "KB": 1e3, "MB": 1e6, "GB": 1e9, "KIB": 2**10, "MIB": 2**20, "GIB": 2**30}
 
 
@@ -302,17 +292,14 @@ def _bytes_per_second(text: str) -> float:
     return rate
 
 
-def _moment(text: str) -> float | None:
-    """Return what "now", "24h" (ago) or an ISO time means, None if it is none of these."""
-    from etcdscope.etcd.logs.quantities import duration
+def _database_in(directory: Path) -> Path:
+    for name in ("member/snap/db", "snap/db", "db"):
+        if (directory / name).is_file():
+            return directory / name
+    raise SettingsError(
+        f"registry: the directory {directory} has no member/snap/db; name a snapshot file."
+    )
 
-    now = datetime.now(UTC)
-    if text == "now":
-        return now.timestamp()
-    if (seconds := duration(text.lstrip("-"))) is not None:
-        return now.timestamp() - seconds
-    try:
-        at = datetime.fromisoformat(text)
-    except ValueError:
-        return None
-    return (at if at.tzinfo else at.astimezone()).timestamp()
+
+def _is_json(head: bytes) -> bool:
+    return head[:HEAD_BYTES].decode(encoding_of(head), "ignore").lstrip().startswith("{")

@@ -90,7 +90,7 @@ def _unusable(
         )
     used = [window.number(m.id, DB_IN_USE_BYTES) or 0.0 for m in window.members]
     least = MIN_SHARE * min((u for u in used if u), default=0.0)
-    if least > MIN_BYTES and newest.bytes < least:
+    if least > MIN_BYTES and newest.bytes < least and not newest.why:  # else its size is unknown
         return (
             f"The newest backup is smaller than 10 % of the database: {newest.path}",
             (Evidence("backup_bytes", float(newest.bytes), "B", least, source, says=newest.path),),

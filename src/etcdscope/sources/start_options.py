@@ -15,6 +15,7 @@ from etcdscope.etcd.bolt.file import HASH_BYTES, FileError
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.stored_members import stored_members
 from etcdscope.etcd.v2data import v2_data
+from etcdscope.inputs.packed import HEAD_BYTES, packing_of
 from etcdscope.kubernetes import objects
 from etcdscope.model.records import replace
 from etcdscope.model.upgrade import StartOptions, StoredMembers, V2Data
@@ -109,8 +110,11 @@ class LocalMember:
 
 
 def is_snapshot(path: Path) -> bool:
-    """Return whether a file ends in a hash, as snapshots do, and no database in use."""
-    return path.is_file() and path.stat().st_size % 512 == HASH_BYTES
+    """Return whether a file is packed or ends in a hash, unlike a database in use."""
+    if not path.is_file():
+        return False
+    with path.open("rb") as file:
+        return bool(packing_of(file.read(HEAD_BYTES))) or path.stat().st_size % 512 == HASH_BYTES
 
 
 def read_files(path: Path) -> StoredFiles:

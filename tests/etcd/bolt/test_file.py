@@ -81,8 +81,8 @@ def test_of_a_page_with_a_huge_value_only_a_part_is_read_at_once(made: Made) -> 
         pytest.param(b"", "it is empty", id="empty"),
         pytest.param(b"\0" * 70_000, "no valid meta page", id="zeros"),
         pytest.param(b"not a database" * 900, "no valid meta page", id="text"),
-        pytest.param(zstandard.compress(b"db" * 5000), "run unzstd first", id="zstd"),
-        pytest.param(gzip.compress(b"db" * 5000), "run gunzip first", id="gzip"),
+        pytest.param(zstandard.compress(b"db" * 5000), "no valid meta page", id="zstd"),
+        pytest.param(gzip.compress(b"db" * 5000), "no valid meta page", id="gzip"),
     ],
 )
 def test_what_is_no_database_is_refused_in_a_sentence(made: Made, data: bytes, says: str) -> None:

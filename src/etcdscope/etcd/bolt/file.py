@@ -14,6 +14,7 @@ from typing import NamedTuple, Self
 
 from etcdscope.etcd.bolt import pages
 from etcdscope.etcd.bolt.pages import BUCKET, DamagedPageError, MetaPage
+from etcdscope.inputs.packed import unpacked_path
 
 # etcd appends a SHA-256 to snapshots. Page sizes are multiples of 512, unlike a hash.
 HASH_BYTES = 32
@@ -22,7 +23,6 @@ _PIECE = 1 << 20
 READ_AT_ONCE = 1 << 20
 # Damaged pages that are described one by one.
 MOST_DAMAGED = 20
-_COMPRESSED = {b"\x28\xb5\x2f\xfd": ("zstd", "unzstd"), b"\x1f\x8b": ("gzip", "gunzip")}
 
 
 class FileError(Exception):
@@ -43,14 +43,15 @@ class LeafEntry(NamedTuple):
 
 
 class BoltFile:
-    """Reads one file. Errors: FileError, if it is not an etcd database; OSError.
+    """Reads a plain or packed file. Errors: FileError, if it is not an etcd database; OSError.
 
     ``damaged``: the first unreadable pages, with reasons; ``lost``: the number of all.
     """
 
     def __init__(self, path: Path) -> None:
         self.path = path
-        self._file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+        with unpacked_path(path, pages.is_database) as plain:
+            self._file = os.open(plain, os.O_RDONLY | os.O_CLOEXEC)
         try:
             self.bytes = os.fstat(self._file).st_size
             self.meta = self._meta()
@@ -71,13 +72,9 @@ class BoltFile:
 
     def _meta(self) -> MetaPage:
         """Return the newer one of the two valid meta pages."""
-        start = self.read(0, pages.PAGE_SIZES[0])
-        for magic, (kind, tool) in _COMPRESSED.items():
-            if start.startswith(magic):
-                raise FileError(f"{self.path} is compressed with {kind}: run {tool} first.")
         found = self._metas()
         if not found:
-            why = "it is empty" if not self.bytes else "it has no valid meta page"
+            why = "it is empty" if not self.path.stat().st_size else "it has no valid meta page"
             raise FileError(
                 f"{self.path} is not an etcd database: {why}; use a snapshot, or member/snap/db."
             )
@@ -115,21 +112,47 @@ class BoltFile:
 
     def bucket(self, name: bytes) -> Iterator[LeafEntry]:
         """Yield the entries of a top-level bucket, last first, without damaged pages."""
-        for key, data, begin, end, offset, flags in self._tree(self.meta.root):
-            if key != name or not flags & pages.IS_BUCKET:
-                continue
-            if end - begin < BUCKET.size or end > len(data):
-                self.note(f"the bucket {name.decode()} has no root")
+        for entry in self._tree(self.meta.root):
+            if entry[0] == name and entry[5] & pages.IS_BUCKET:
+                yield from self._entries(LeafEntry(*entry[:5]))
                 return
-            root, _ = BUCKET.unpack_from(data, begin)
-            if root:
-                below = self._tree(root)
-            else:  # a small bucket is stored in its parent, as a page without an id
-                start = begin + BUCKET.size
-                below = self._noted(data[start:end], 0, end - start, offset + start)
-            for entry in below:
-                yield LeafEntry(*entry[:5])
+
+    def walk(self) -> Iterator[tuple[bytes, LeafEntry]]:
+        """Yield (bucket, entry) for the whole file, last first, and check its structure.
+
+        Besides damaged pages, this notes keys that are out of order, pages that two buckets share,
+        and a file that is shorter than its meta page says.
+        """
+        if self.meta.pages > self._limit:
+            self.note(f"the file has {self._limit} of {self.meta.pages} pages")
+        seen = bytearray(self._limit + 1)
+        for bucket in self._tree(self.meta.root, seen):
+            following = None
+            for entry in self._entries(LeafEntry(*bucket[:5]), seen):
+                if following is not None and entry.key >= following:
+                    self.note(f"page {entry.offset // self.meta.page_size} has keys out of order")
+                following = entry.key
+                yield bucket[0], entry
+
+    def value(self, entry: LeafEntry) -> bytes:
+        """Return the whole value, also of an entry that continues beyond its ``data``."""
+        if entry.end <= len(entry.data):
+            return entry.data[entry.begin : entry.end]
+        return self.read(entry.offset + entry.begin, entry.end - entry.begin)
+
+    def _entries(self, bucket: LeafEntry, seen: bytearray | None = None) -> Iterator[LeafEntry]:
+        name, data, begin, end, offset = bucket
+        if end - begin < BUCKET.size or end > len(data):
+            self.note(f"the bucket {name[:40].decode(errors='replace')} has no root")
             return
+        root, _ = BUCKET.unpack_from(data, begin)
+        if root:
+            below = self._tree(root, seen)
+        else:  # a small bucket is stored in its parent, as a page without an id
+            start = begin + BUCKET.size
+            below = self._noted(data[start:end], 0, end - start, offset + start)
+        for entry in below:
+            yield LeafEntry(*entry[:5])
 
     def reachable(self) -> Iterator[int]:
         """Yield the pages of the root bucket and its buckets."""
@@ -141,15 +164,19 @@ class BoltFile:
         for root in roots:
             yield from (number for number, *_ in self._pages(root))
 
-    def _tree(self, root: int) -> Iterator[tuple[bytes, bytes, int, int, int, int]]:
+    def _tree(
+        self, root: int, seen: bytearray | None = None
+    ) -> Iterator[tuple[bytes, bytes, int, int, int, int]]:
         """Yield the entries below a page, last first."""
-        for number, data, count, size, leaf in self._pages(root):
+        for number, data, count, size, leaf in self._pages(root, seen):
             if leaf:
                 yield from self._noted(data, number, size, number * self.meta.page_size, count)
 
-    def _pages(self, root: int) -> Iterator[tuple[int, bytes, int, int, bool]]:
+    def _pages(
+        self, root: int, seen: bytearray | None = None
+    ) -> Iterator[tuple[int, bytes, int, int, bool]]:
         """Yield the pages below a page; each one once, so that a loop in a damaged file ends."""
-        seen = bytearray(self._limit + 1)
+        seen = seen or bytearray(self._limit + 1)
         waiting = [root]
         while waiting:
             number = waiting.pop()

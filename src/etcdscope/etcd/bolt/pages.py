@@ -39,6 +39,11 @@ class MetaPage(Struct, frozen=True):
     transaction: int
 
 
+def is_database(head: bytes) -> bool:
+    """Return whether a file that begins with these bytes has bbolt's magic number."""
+    return head[HEADER.size : HEADER.size + 4] == MAGIC.to_bytes(4, "little")
+
+
 def meta(data: bytes) -> MetaPage | None:
     """Parse a meta page; None if it is invalid."""
     if len(data) < HEADER.size + META.size:
