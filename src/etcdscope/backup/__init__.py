@@ -1,0 +1,1 @@
+"""Saves and verifies snapshots, in a directory or in S3."""

@@ -1,0 +1,91 @@
+"""Reads a whole database file: its revision, its keys, and whether its pages are consistent."""
+
+from dataclasses import dataclass
+from typing import Final
+
+import numpy as np
+from google.protobuf.message import DecodeError
+
+from etcdscope.backup.results import Advance
+from etcdscope.etcd import mvcc
+from etcdscope.etcd.bolt.file import BoltFile, LeafEntry
+from etcdscope.etcd.proto import Message, message
+from etcdscope.sources.registry.key_set import KeySet
+
+_BATCH: Final = 4096
+_COMPACTION_KEYS: Final = (b"finishedCompactRev", b"scheduledCompactRev")
+
+
+@dataclass(slots=True)
+class SnapshotContents:
+    """``fingerprint``: the sum of ``fingerprint_of`` over the current keys, if it was requested."""
+
+    revision: int = 1  # of a cluster that nobody has written to
+    keys: int = 0
+    fingerprint: int = 0
+    alarms: int = 0
+
+
+def fingerprint_of(pair: Message) -> int:
+    """Hash a KeyValue. The result is comparable only within this process."""
+    return hash((pair.key, pair.value, pair.create_revision, pair.mod_revision, pair.version))
+
+
+def read_contents(file: BoltFile, advance: Advance, *, fingerprint: bool) -> SnapshotContents:
+    """Read every page in use. Damage is noted in ``file.damaged``."""
+    contents = SnapshotContents()
+    counter = _KeyCounter(file, contents, advance, fingerprint=fingerprint)
+    is_etcd = False
+    for bucket, entry in file.walk():
+        is_etcd = is_etcd or bucket in (b"key", b"members")
+        if bucket == b"key":
+            counter.add(entry)
+        elif bucket == b"alarm":
+            contents.alarms += 1
+        elif bucket == b"meta" and entry.key in _COMPACTION_KEYS:
+            # A compaction can remove the entry of the last revision, if that was a deletion.
+            contents.revision = max(contents.revision, int.from_bytes(file.value(entry)[:8]))
+    counter.flush()
+    if not is_etcd:
+        file.note("the file has neither keys nor members of etcd")
+    return contents
+
+
+class _KeyCounter:
+    """Takes revisions newest first, so that the first entry of a key is its current state."""
+
+    def __init__(
+        self, file: BoltFile, contents: SnapshotContents, advance: Advance, *, fingerprint: bool
+    ) -> None:
+        self._file = file
+        self._contents = contents
+        self._advance = advance
+        self._fingerprint = fingerprint
+        self._parse = type(message("PutResponse")().prev_kv).FromString  # mvccpb.KeyValue
+        self._seen = KeySet()
+        self._batch: list[tuple[int, bool, int]] = []  # hash of the key, deleted, fingerprint
+        self._bytes = 0
+
+    def add(self, entry: LeafEntry) -> None:
+        try:
+            revision, deleted = mvcc.revision(entry.key)
+            pair = self._parse(self._file.value(entry))
+        except (mvcc.GarbledError, DecodeError):
+            self._file.note(f"the key at byte {entry.offset + entry.begin} cannot be decoded")
+            return
+        self._contents.revision = max(self._contents.revision, revision)
+        self._bytes += entry.end - entry.begin
+        self._batch.append(
+            (hash(pair.key), deleted, fingerprint_of(pair) if self._fingerprint else 0)
+        )
+        if len(self._batch) >= _BATCH:
+            self.flush()
+
+    def flush(self) -> None:
+        newest = self._seen.new(np.fromiter((row[0] for row in self._batch), np.int64)).tolist()
+        for (_, deleted, fingerprint), is_newest in zip(self._batch, newest, strict=True):
+            if is_newest and not deleted:
+                self._contents.keys += 1
+                self._contents.fingerprint += fingerprint
+        self._batch.clear()
+        self._advance(self._bytes, self._file.bytes)

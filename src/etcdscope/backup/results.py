@@ -1,0 +1,69 @@
+"""What the backup commands report. These records are also their ``--json`` output."""
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from typing import Any, Literal
+
+from msgspec import Struct
+
+from etcdscope.model.json_schemas import schema_of
+
+BackupStatus = Literal["sound", "damaged", "unknown"]
+Advance = Callable[[int, int], None]  # bytes done, bytes in all
+Progress = Callable[[str], AbstractContextManager[Advance]]  # begins a phase with this name
+
+
+def no_progress(_phase: str) -> AbstractContextManager[Advance]:
+    return nullcontext(lambda _done, _total: None)
+
+
+class BackupError(Exception):
+    """A backup could not be saved or checked. The message says why."""
+
+
+class RestoreResult(Struct, frozen=True, kw_only=True):
+    """A test restore. ``seconds``: from the start of the restore until etcd served a read."""
+
+    etcd_version: str
+    seconds: float
+    keys: int
+    matches: bool
+
+
+class SnapshotReport(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """One file. ``bytes``: unpacked. ``keys``: without deleted keys and old revisions."""
+
+    path: str
+    status: BackupStatus
+    problems: tuple[str, ...]
+    notes: tuple[str, ...] = ()
+    bytes: int | None = None
+    revision: int | None = None
+    keys: int | None = None
+    restore: RestoreResult | None = None
+
+
+class VerifyReport(Struct, frozen=True, kw_only=True):
+    """The result of ``backup verify``. ``status``: the worst of all snapshots."""
+
+    status: BackupStatus
+    snapshots: tuple[SnapshotReport, ...]
+
+
+class SaveReport(Struct, frozen=True, kw_only=True):
+    """The result of ``backup save``. ``caught_up``: a quorum confirmed that it is current."""
+
+    path: str
+    bytes: int
+    revision: int
+    keys: int
+    endpoint: str
+    caught_up: bool
+    transfer_seconds: float
+    seconds: float
+    pruned: tuple[str, ...]
+    notes: tuple[str, ...]
+
+
+def schema() -> dict[str, Any]:
+    return schema_of("backup", "What etcdscope backup --json prints", VerifyReport, SaveReport)

@@ -1,0 +1,122 @@
+"""Verifies snapshots: checksum, page structure, and optionally a test restore."""
+
+from collections.abc import AsyncIterator, Sequence
+from contextlib import ExitStack
+from itertools import islice
+from pathlib import Path
+
+from etcdscope.backup.contents import SnapshotContents, read_contents
+from etcdscope.backup.directory import file_chunks
+from etcdscope.backup.location import BackupLocation
+from etcdscope.backup.restore import RestorePrograms, restore_and_compare
+from etcdscope.backup.results import (
+    BackupError,
+    BackupStatus,
+    Progress,
+    SnapshotReport,
+    VerifyReport,
+    no_progress,
+)
+from etcdscope.etcd.bolt.file import BoltFile, FileError
+from etcdscope.etcd.snapshot import check_trailer
+from etcdscope.inputs.errors import FileContentError, UnsupportedPackingError, reason_of
+from etcdscope.model.records import replace
+from etcdscope.threads import in_thread
+
+
+async def verify_location(
+    location: BackupLocation,
+    *,
+    latest: bool = False,
+    programs: RestorePrograms | None = None,
+    progress: Progress = no_progress,
+) -> AsyncIterator[SnapshotReport]:
+    """Yield at least one report, newest first. With ``programs``, each snapshot is restored."""
+    try:
+        names = await in_thread(lambda: [*islice(location.snapshots(), 1 if latest else None)])
+        if not names:
+            raise BackupError("No snapshot was found there.")
+    except (BackupError, OSError) as error:
+        yield _failed(location.address(), error)
+        return
+    for name in names:
+        yield await _verify(location, name, programs, progress)
+
+
+def summarize(reports: Sequence[SnapshotReport]) -> VerifyReport:
+    order: tuple[BackupStatus, ...] = ("sound", "unknown", "damaged")
+    worst = max(order.index(report.status) for report in reports)
+    return VerifyReport(status=order[worst], snapshots=tuple(reports))
+
+
+async def _verify(
+    location: BackupLocation, name: str, programs: RestorePrograms | None, progress: Progress
+) -> SnapshotReport:
+    address = location.address(name)
+    try:
+        with ExitStack() as stack:
+            path = await in_thread(lambda: stack.enter_context(location.fetched(name, progress)))
+            report, contents = await in_thread(
+                lambda: check_file(path, address, progress, fingerprint=programs is not None)
+            )
+            if programs is None or contents is None:
+                return report
+            with progress("restoring"):
+                return await _with_restore(report, path, contents, programs)
+    except (BackupError, OSError) as error:
+        return _failed(address, error)
+
+
+async def _with_restore(
+    report: SnapshotReport, path: Path, contents: SnapshotContents, programs: RestorePrograms
+) -> SnapshotReport:
+    try:
+        result = await restore_and_compare(path, contents, programs)
+    except BackupError as error:  # the installed version of etcd may be the reason
+        return replace(report, status="unknown", problems=(f"The test restore failed. {error}",))
+    if result.matches:
+        return replace(report, restore=result)
+    problem = "The restored etcd serves other keys or values than the file contains."
+    return replace(report, status="damaged", problems=(problem,), restore=result)
+
+
+def check_file(
+    path: Path, address: str, progress: Progress, *, fingerprint: bool = False
+) -> tuple[SnapshotReport, SnapshotContents | None]:
+    """Check an unpacked snapshot. A damaged one has no contents. Blocks. Errors: OSError."""
+    damaged = SnapshotReport(path=address, status="damaged", problems=(), bytes=path.stat().st_size)
+    with progress("checking SHA-256") as advance:
+        if problem := check_trailer(file_chunks(path, advance)).problem:
+            return replace(damaged, problems=(f"The file {problem}.",)), None
+    try:
+        with BoltFile(path) as file, progress("checking pages") as advance:
+            contents = read_contents(file, advance, fingerprint=fingerprint)
+    except FileError:
+        return replace(damaged, problems=("The file has no valid meta page.",)), None
+    if file.damaged:
+        return replace(damaged, problems=tuple(map(_sentence, file.damaged))), None
+    alarm = "The snapshot contains an active alarm. After a restore, run etcdctl alarm list."
+    sound = SnapshotReport(
+        path=address,
+        status="sound",
+        problems=(),
+        notes=(alarm,) if contents.alarms else (),
+        bytes=file.bytes,
+        revision=contents.revision,
+        keys=contents.keys,
+    )
+    return sound, contents
+
+
+def _failed(address: str, error: BackupError | OSError) -> SnapshotReport:
+    damaged = isinstance(error, FileContentError) and not isinstance(error, UnsupportedPackingError)
+    reason = _sentence(reason_of(error)) if isinstance(error, OSError) else str(error)
+    return SnapshotReport(
+        path=address,
+        status="damaged" if damaged else "unknown",
+        problems=(reason.removeprefix(f"{address}: "),),
+    )
+
+
+def _sentence(text: str) -> str:
+    return f"{text[:1].upper()}{text[1:]}."

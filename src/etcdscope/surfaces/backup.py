@@ -1,0 +1,50 @@
+"""The text that ``backup verify`` and ``backup save`` print."""
+
+from collections import Counter
+from collections.abc import Iterator
+
+from etcdscope.backup.results import SaveReport, SnapshotReport, VerifyReport
+from etcdscope.model.formatting import count, duration, size
+from etcdscope.surfaces.lines import EMPTY, WrappedLine, line
+
+_STATUS = {
+    "sound": ("✓ ", "Sound", "green"),
+    "damaged": ("✗ ", "Damaged", "bold red"),
+    "unknown": ("? ", "Not verified", "yellow"),
+}
+
+
+def snapshot_lines(report: SnapshotReport) -> Iterator[WrappedLine]:
+    mark, word, style = _STATUS[report.status]
+    yield line(mark, (word, style), f": {report.path}")
+    if report.revision is not None:
+        yield line("  ", _contents(report))
+    if report.restore and report.restore.matches:
+        took, version = duration(report.restore.seconds), report.restore.etcd_version
+        yield line("  ", f"Restored into etcd {version} in {took}. All keys and values match.")
+    yield from (line("  ", text) for text in (*report.problems, *report.notes))
+
+
+def summary_lines(report: VerifyReport) -> Iterator[WrappedLine]:
+    if len(report.snapshots) > 1:
+        counts = Counter(_STATUS[one.status][1].lower() for one in report.snapshots)
+        yield EMPTY
+        yield line("", ", ".join(f"{number} {word}" for word, number in counts.items()) + ".")
+    if report.status == "damaged":
+        yield line("", "Do not restore a damaged file. For a new one: etcdscope backup save DIR")
+
+
+def saved_lines(report: SaveReport) -> Iterator[WrappedLine]:
+    yield line("✓ ", ("Saved", "green"), f": {report.path}")
+    yield line("  ", _contents(report))
+    yield line("  ", f"Taken from {report.endpoint} in {duration(report.seconds)}.")
+    yield from (line("  ", f"Pruned {path}") for path in report.pruned)
+    yield from (line("  ", (note, "yellow")) for note in report.notes)
+
+
+def _contents(report: SnapshotReport | SaveReport) -> str:
+    keys = "1 key" if report.keys == 1 else f"{count(report.keys or 0)} keys"
+    return (
+        f"Revision {report.revision}, {keys}, {size(report.bytes or 0)}."
+        " Checksum and pages are intact."
+    )
