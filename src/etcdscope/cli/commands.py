@@ -56,6 +56,7 @@ for _order, (_function, _group, _help) in enumerate(
             "Explains what you paste: logs, errors, alerts, metrics.",
         ),
         ("learning:completion", LEARNING, "Prints the completion script of a shell."),
+        ("backup:backup", OPERATING, "Saves snapshots and verifies that they can be restored."),
         ("operations:fix", OPERATING, "Fixes NOSPACE, fragmentation or a slow leader."),
         ("operations:defrag", OPERATING, "Defragments members, one at a time."),
         ("operations:move_leader", OPERATING, "Transfers leadership to a healthy voter."),
