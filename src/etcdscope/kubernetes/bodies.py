@@ -10,36 +10,6 @@ if TYPE_CHECKING:
     import aiohttp
 
 
-def new_session(
-    idle_seconds: float, connect_seconds: float | None = None
-) -> "aiohttp.ClientSession":
-    """Return a session without proxies, cookies and a total timeout; bodies stay compressed."""
-    import aiohttp  # noqa: PLC0415
-
-    return aiohttp.ClientSession(
-        connector=aiohttp.TCPConnector(limit=0, keepalive_timeout=idle_seconds),
-        timeout=aiohttp.ClientTimeout(total=None, connect=None, sock_connect=connect_seconds),
-        auto_decompress=False,  # it would unpack a zip bomb before it can be measured
-        trust_env=False,
-        middlewares=(_without_redirect,),
-        cookie_jar=aiohttp.DummyCookieJar(),
-        headers={"User-Agent": "etcdscope"},
-    )
-
-
-async def _without_redirect(
-    request: "aiohttp.ClientRequest", send: "aiohttp.ClientHandlerType"
-) -> "aiohttp.ClientResponse":
-    """Refuse the redirect of a WebSocket, which aiohttp would follow with the token."""
-    import aiohttp  # noqa: PLC0415
-
-    answer = await send(request)
-    if "Upgrade" in request.headers and 300 <= answer.status < 400:
-        answer.close()
-        raise aiohttp.WSServerHandshakeError(answer.request_info, (), status=answer.status)
-    return answer
-
-
 async def body_of(answer: "aiohttp.ClientResponse", max_bytes: int) -> bytes | None:
     """Return the unpacked body, None if it is longer. Errors: aiohttp's, ``zlib.error``."""
     body = bytearray()

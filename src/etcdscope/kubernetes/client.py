@@ -1,21 +1,25 @@
 """Client of one Kubernetes API with bounded answers."""
 
-import re
+import asyncio
+import ssl
 import time
 import zlib
 from base64 import b64encode
 from collections.abc import AsyncGenerator, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from email.utils import mktime_tz, parsedate_tz
 from typing import TYPE_CHECKING, Self
 
-from etcdscope.kubernetes.bodies import body_of, new_session, pieces
+from etcdscope.kubernetes.bodies import body_of, pieces
 from etcdscope.kubernetes.errors import KubernetesError, of_library, of_status
 from etcdscope.kubernetes.identity import Identity
 from etcdscope.kubernetes.kubeconfig import Credentials
 from etcdscope.model.addresses import split_url
+from etcdscope.model.numbers import whole
 from etcdscope.model.reading import Failure
+from etcdscope.model.redact import without_secrets
 from etcdscope.net.proxies import proxy_for
+from etcdscope.net.sessions import new_session, proxy_errors, proxy_failure
 
 if TYPE_CHECKING:
     import aiohttp
@@ -25,6 +29,8 @@ PAGE_BYTES = 64 << 20
 # No object is larger than etcd accepts; managed fields and the envelope come on top.
 LINE_BYTES = 8 << 20
 _REFUSAL_BYTES = 1 << 16
+# A throttled request waits this long in all: client-go tries ten times, usually a second apart.
+THROTTLED_SECONDS = 10
 Params = Mapping[str, str] | Sequence[tuple[str, str]]
 
 
@@ -39,7 +45,9 @@ class KubernetesClient:
         self._server_name = credentials.server_name
         self._proxy = credentials.proxy
         self._identity = Identity(credentials)
-        self._session: aiohttp.ClientSession | None = None
+        self._impersonation = credentials.impersonation
+        self._oidc = credentials.oidc_user is not None
+        self._sessions: dict[str, aiohttp.ClientSession] = {}  # by proxy
 
     async def __aenter__(self) -> Self:
         return self
@@ -48,9 +56,14 @@ class KubernetesClient:
         await self.aclose()
 
     async def aclose(self) -> None:
-        session, self._session = self._session, None
-        if session:
-            await session.close()
+        await self._identity.aclose()
+        while self._sessions:
+            await self._sessions.popitem()[1].close()
+
+    async def log_in(self) -> None:
+        """Get the credentials, however long the user needs. The next request reports a failure."""
+        with suppress(KubernetesError):
+            await self._headers(self.server)
 
     async def get(
         self,
@@ -95,19 +108,24 @@ class KubernetesClient:
         method: str = "GET",
         body: bytes | None = None,
     ) -> "AsyncGenerator[aiohttp.ClientResponse, None]":
-        """Open an answer. After a 401, a newer token is tried once."""
+        """Open an answer. After a 401, a newer token is tried once; after a 429 it waits."""
         where = self._where(server)
         url = (server or self.server) + path
         more = {"Accept": accept, **(headers or {})}
         try:
-            answer = await self._ask(method, url, params, more, body)
+            answer = await self._unthrottled(method, url, params, more, body)
             if answer.status == 401 and self._identity.discard_token():
                 answer.release()
-                answer = await self._ask(method, url, params, more, body)
+                answer = await self._unthrottled(method, url, params, more, body)
             async with answer:
+                if answer.status == 401 and self._oidc:
+                    detail = f"{where} rejects the OIDC token; run any kubectl command to renew it."
+                    raise KubernetesError(Failure.UNAUTHENTICATED, detail, answer.status)
                 if answer.status not in statuses:
                     raise await _refusal(answer, where)
                 yield answer
+        except proxy_errors(self._proxy_to(url)) as error:
+            raise self._of_proxy(error, url) from None
         except _library_errors() as error:
             raise of_library(error, where) from None
         except zlib.error:
@@ -137,18 +155,19 @@ class KubernetesClient:
         where = self._where("")
         tls = self.server.startswith("https:")
         try:
-            async with self._opened().ws_connect(
+            async with self._opened(self.server).ws_connect(
                 self.server + path,
                 params=params,
                 protocols=protocols,
-                headers=await self._identity.headers() if tls else {},
+                headers=await self._headers(self.server),
                 ssl=self._identity.tls() if tls else False,
                 server_hostname=(self._server_name or None) if tls else None,
-                proxy=self._proxy or proxy_for(self.server) or None,
                 max_msg_size=LINE_BYTES,
                 compress=0,
             ) as socket:
                 yield socket
+        except proxy_errors(self._proxy_to(self.server)) as error:
+            raise self._of_proxy(error, self.server) from None
         except aiohttp.WSServerHandshakeError as error:
             if error.status == 500:  # its body says why, which the library drops
                 async with self.open(path, params, accept="*/*", headers=_upgrade(protocols)):
@@ -156,6 +175,35 @@ class KubernetesClient:
             raise of_status(error.status, b"", where) from None
         except _library_errors() as error:
             raise of_library(error, where) from None
+
+    async def _unthrottled(
+        self,
+        method: str,
+        url: str,
+        params: Params | None,
+        more: Mapping[str, str],
+        body: bytes | None,
+    ) -> "aiohttp.ClientResponse":
+        """Repeat a request for as long as the server asks for that with Retry-After."""
+        waited = 0
+        while True:
+            answer = await self._ask(method, url, params, more, body)
+            asked = whole(answer.headers.get("Retry-After", ""))
+            again = answer.status == 429 or (answer.status >= 500 and method == "GET")
+            waited += (seconds := asked or 1)
+            if not again or asked is None or waited > THROTTLED_SECONDS:
+                return answer
+            answer.release()
+            await asyncio.sleep(seconds)
+
+    async def _headers(self, url: str) -> list[tuple[str, str]]:
+        # As kubectl, which sends no credentials to http:// either.
+        own = await self._identity.headers() if url.startswith("https:") else {}
+        headers = [*own.items(), *self._impersonation]
+        if not all(value.isprintable() for _, value in headers):
+            detail = "the token or the impersonated user has a line break or a control character."
+            raise KubernetesError(Failure.UNAUTHENTICATED, detail)
+        return headers
 
     async def _ask(
         self,
@@ -166,28 +214,34 @@ class KubernetesClient:
         body: bytes | None,
     ) -> "aiohttp.ClientResponse":
         encrypted = url.startswith("https:")
-        # As kubectl, which sends no credentials to http:// either.
-        own = await self._identity.headers() if encrypted else {}
-        answer = await self._opened().request(
+        own = await self._headers(url)
+        answer = await self._opened(url).request(
             method,
             url,
             params=params,
             data=body,
-            headers={**own, "Accept-Encoding": "gzip", **more},
+            headers=[*own, *{"Accept-Encoding": "gzip", **more}.items()],
             allow_redirects=False,  # no other server gets the token
             ssl=self._identity.tls() if encrypted else False,
             server_hostname=(self._server_name or None) if encrypted else None,
-            proxy=self._proxy or proxy_for(url) or None,
         )
         if date := parsedate_tz(answer.headers.get("Date", "")):
             self.clock_ahead = time.time() - mktime_tz(date)
         return answer
 
-    def _opened(self) -> "aiohttp.ClientSession":
+    def _opened(self, url: str) -> "aiohttp.ClientSession":
         # A new connection through a load balancer may reach another API server with other counters,
         # and scrapes come every 15 s.
-        self._session = self._session or new_session(idle_seconds=60.0, connect_seconds=10.0)
-        return self._session
+        if (proxy := self._proxy_to(url)) not in self._sessions:
+            self._sessions[proxy] = new_session(60.0, connect_seconds=10.0, proxy=proxy)
+        return self._sessions[proxy]
+
+    def _proxy_to(self, url: str) -> str:
+        return self._proxy or proxy_for(url)
+
+    def _of_proxy(self, error: Exception, url: str) -> KubernetesError:
+        detail = proxy_failure(error, self._proxy_to(url), self._where(url))
+        return KubernetesError(Failure.UNREACHABLE, detail)
 
     def _where(self, server: str) -> str:
         return split_url(server or self.server).netloc.rpartition("@")[2]
@@ -196,7 +250,7 @@ class KubernetesClient:
 async def _refusal(answer: "aiohttp.ClientResponse", where: str) -> KubernetesError:
     body = await body_of(answer, _REFUSAL_BYTES) or b""
     if token := answer.request_info.headers.get("Authorization", "").partition(" ")[2]:
-        body = re.sub(rb"(?<!\w)%s(?!\w)" % re.escape(token.encode()), b"***", body)
+        body = without_secrets(body.decode(errors="replace"), [token]).encode()
     return of_status(answer.status, body, where, answer.headers.get("Retry-After", ""))
 
 
@@ -215,7 +269,7 @@ def _library_errors() -> tuple[type[BaseException], ...]:
     import aiohttp  # noqa: PLC0415
 
     # asyncio's TimeoutError is an OSError and belongs to the caller.
-    return (aiohttp.ClientError, ConnectionError, aiohttp.ServerTimeoutError)
+    return (aiohttp.ClientError, ConnectionError, ssl.SSLError, aiohttp.ServerTimeoutError)
 
 
 def _too_large(where: str, path: str, most: int) -> KubernetesError:

@@ -41,8 +41,8 @@ class KubernetesError(Exception):
         self.retry_after = retry_after
 
     def with_advice(self, advice: str) -> "KubernetesError":
-        """Return the error with what else may help, unless the API server itself refused."""
-        if 400 <= self.status < 500:
+        """Return the error with what else may help, unless the request or login was refused."""
+        if 400 <= self.status < 500 or self.failure is _F.UNAUTHENTICATED:
             return self
         return KubernetesError(self.failure, f"{self.detail} {advice}", self.status)
 

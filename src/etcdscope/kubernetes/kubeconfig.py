@@ -1,24 +1,34 @@
 """The API's address and credentials, from a kubeconfig or a pod's service account."""
 
-import base64
-import binascii
-import json
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeVar
+from urllib.parse import quote
 
 import msgspec
 from msgspec import Struct
 
 from etcdscope.etcd.errors import SettingsError
-from etcdscope.model.addresses import host_port
+from etcdscope.inputs.errors import reason_of
+from etcdscope.inputs.text import read_text
+from etcdscope.kubernetes.kubeconfig_files import (
+    embedded_pem,
+    load_kubeconfig,
+    pem_blocks,
+    unhidden,
+    without_nulls,
+)
+from etcdscope.model.addresses import host_port, split_url
 from etcdscope.model.records import replace
+from etcdscope.model.redact import without_userinfo
+from etcdscope.net.sessions import PROXY_SCHEMES
 
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 DEFAULT = "~/.kube/config"
 T = TypeVar("T")
+_EXEC_EXTENSION = "client.authentication.k8s.io/exec"
 
 
 class _Cluster(Struct, frozen=True, rename="kebab"):
@@ -28,6 +38,7 @@ class _Cluster(Struct, frozen=True, rename="kebab"):
     insecure_skip_tls_verify: bool = False
     tls_server_name: str = ""
     proxy_url: str = ""
+    extensions: list[dict[str, Any]] = []
 
 
 class Variable(Struct, frozen=True):
@@ -43,6 +54,13 @@ class Exec(Struct, frozen=True, rename="camel"):
     args: list[str] | None = None
     env: list[Variable] | None = None
     install_hint: str | None = None
+    interactive_mode: str = "IfAvailable"
+    provide_cluster_info: bool = False
+
+
+class _AuthProvider(Struct, frozen=True):
+    name: str = ""
+    config: dict[str, Any] = {}
 
 
 class _User(Struct, frozen=True, rename="kebab"):
@@ -55,7 +73,11 @@ class _User(Struct, frozen=True, rename="kebab"):
     client_key: str = ""
     client_key_data: str = ""
     exec: Exec | None = None
-    auth_provider: dict[str, Any] | None = None
+    auth_provider: _AuthProvider = _AuthProvider()
+    as_user: str = msgspec.field(name="as", default="")
+    as_uid: str = ""
+    as_groups: list[str] = []
+    as_user_extra: dict[str, list[str]] = {}
 
 
 class _Context(Struct, frozen=True):
@@ -65,7 +87,11 @@ class _Context(Struct, frozen=True):
 
 @dataclass(frozen=True, kw_only=True)
 class Credentials:
-    """Address and credentials of one API. ``…_pem``: PEM text. Files are reloaded on changes."""
+    """Address and credentials of one API. ``…_pem``: PEM text. Files are reloaded on changes.
+
+    ``impersonation``: headers of every request. ``exec_config``: the cluster's settings for the
+    plugin. ``oidc_user``: the file and user where kubectl keeps the ID token up to date.
+    """
 
     server: str
     ca_file: Path | None = None
@@ -81,8 +107,28 @@ class Credentials:
     exec: Exec | None = field(default=None, repr=False)
     insecure: bool = False
     server_name: str = ""
-    proxy: str = ""
+    proxy: str = field(default="", repr=False)
     context: str = ""
+    impersonation: tuple[tuple[str, str], ...] = ()
+    exec_config: object = field(default=None, repr=False)
+    oidc_user: tuple[Path, str] | None = None
+
+    def authority(self) -> str:
+        """Return the certificates that sign those of the API servers. Errors: SettingsError."""
+        return self.ca_pem or read_pem(self.ca_file)
+
+
+def read_pem(path: Path | None) -> str:
+    """Return the PEM blocks of a file, if one is named. Errors: SettingsError."""
+    if path is None:
+        return ""
+    try:
+        if pem := pem_blocks(read_text(path)):
+            return pem
+        why = "not an unencrypted PEM file"
+    except OSError as error:
+        why = reason_of(error)
+    raise SettingsError(f"The kubeconfig's certificate or key {path}: {why}.")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -111,13 +157,24 @@ def credentials(
     if settings.in_cluster or (in_pod and not named):
         return of_service_account(environ, account)
     paths = [settings.kubeconfig] if settings.kubeconfig else _default_paths(environ)
-    found = [path for path in paths if path.is_file()]
+    found = [path for path in paths if path.exists()]
     if not found:
         raise SettingsError(
             f"--kubeconfig {paths[0]}: no such file; name a kubeconfig, or use --in-cluster in a"
             " pod."
         )
     return of_files(found, settings.context)
+
+
+def flags_of_kubectl(environ: Mapping[str, str] = os.environ) -> list[str]:
+    """Return the flags that select what kubectl would: in a pod it prefers a kubeconfig."""
+    for path in filter(Path.is_file, _default_paths(environ)):
+        try:
+            if context := load_kubeconfig(path).get("current-context"):
+                return [f"--context={context}"]
+        except SettingsError:
+            return [f"--kubeconfig={path}"]  # the command reports what is wrong with it
+    return []
 
 
 def _default_paths(environ: Mapping[str, str]) -> list[Path]:
@@ -145,12 +202,14 @@ def of_service_account(
 
 def of_files(paths: list[Path], context: str = "") -> Credentials:
     """Return the credentials of a context. If files repeat a name, the first one counts."""
-    files = {path: _load(path) for path in paths}
+    files = {path: load_kubeconfig(path) for path in paths}
     contexts = _entries(files, "contexts", "context", _Context)
     current = context or next(
         (str(c) for f in files.values() if (c := f.get("current-context"))), ""
     )
     where = f"--kubeconfig {paths[0]}"
+    if not any(files.values()):
+        raise SettingsError(f"{where} is empty, not a kubeconfig; see kubectl config view.")
     if current not in contexts:
         have = ", ".join(sorted(contexts)) or "none"
         what = f"context {current}" if current else "current context"
@@ -163,21 +222,58 @@ def of_files(paths: list[Path], context: str = "") -> Credentials:
         raise SettingsError(f"{where}: context {current} has no cluster with a server.")
     users = _entries(files, "users", "user", _User)
     user_home, user = users.get(chosen.user, (home, _User()))
-    if user.auth_provider is not None and not (user.token or user.exec):
+    provider = "" if user.token or user.exec else user.auth_provider.name
+    if provider not in ("", "oidc"):
         raise SettingsError(
-            f"{where}: user {chosen.user} has an auth-provider, which Kubernetes removed in 1.26;"
-            " use an exec plugin or a token."
+            f"{where}: user {chosen.user} has the auth-provider {provider}, which kubectl no longer"
+            " supports; use an exec plugin or a token."
         )
+    extensions = {str(one.get("name")): one.get("extension") for one in cluster.extensions}
     return replace(
         _of_user(user, user_home, where),
-        server=cluster.server.rstrip("/"),
+        server=_url(cluster.server, "server", ("https", "http"), where),
         ca_file=_beside(home, cluster.certificate_authority),
-        ca_pem=_pem(cluster.certificate_authority_data, where),
+        ca_pem=embedded_pem(
+            cluster.certificate_authority_data, "certificate-authority-data", where
+        ),
         insecure=cluster.insecure_skip_tls_verify,
         server_name=cluster.tls_server_name,
-        proxy=cluster.proxy_url,
+        proxy=cluster.proxy_url and _url(cluster.proxy_url, "proxy-url", PROXY_SCHEMES, where),
+        exec_config=extensions.get(_EXEC_EXTENSION),
+        oidc_user=(user_home, chosen.user) if provider else None,
         context=current,
     )
+
+
+def _url(value: str, name: str, schemes: tuple[str, ...], where: str) -> str:
+    url = value.strip().rstrip("/")
+    parts = split_url(url)
+    if parts.scheme not in schemes or not parts.hostname:
+        forms = " or ".join(f"{scheme}://" for scheme in schemes)
+        raise SettingsError(
+            f"{where}: {name} {without_userinfo(url)} is not a URL that starts with {forms}."
+        )
+    return parts.geturl()
+
+
+def oidc_token(path: Path, name: str) -> str:
+    """Return the ID token that kubectl has stored for a user. Errors: SettingsError."""
+    users = _entries({path: load_kubeconfig(path)}, "users", "user", _User)
+    _, user = users.get(name, (path, _User()))
+    if token := str(user.auth_provider.config.get("id-token", "")).strip():
+        return token
+    raise SettingsError(f"--kubeconfig {path}: user {name} has no id-token; log in with kubectl.")
+
+
+def _impersonation(user: _User, where: str) -> tuple[tuple[str, str], ...]:
+    headers = [("Impersonate-User", user.as_user), ("Impersonate-Uid", user.as_uid)]
+    headers += [("Impersonate-Group", group) for group in user.as_groups]
+    for key, values in user.as_user_extra.items():
+        headers += [(f"Impersonate-Extra-{quote(key, safe='')}", value) for value in values]
+    given = tuple((name, value.strip()) for name, value in headers if value)
+    if given and not user.as_user:
+        raise SettingsError(f"{where}: as-uid, as-groups and as-user-extra need a user in as.")
+    return given
 
 
 def _of_user(user: _User, home: Path, where: str) -> Credentials:
@@ -185,12 +281,13 @@ def _of_user(user: _User, home: Path, where: str) -> Credentials:
         server="",
         cert_file=_beside(home, user.client_certificate),
         key_file=_beside(home, user.client_key),
-        cert_pem=_pem(user.client_certificate_data, where),
-        key_pem=_pem(user.client_key_data, where),
-        token=user.token,
+        cert_pem=embedded_pem(user.client_certificate_data, "client-certificate-data", where),
+        key_pem=embedded_pem(user.client_key_data, "client-key-data", where),
+        token=unhidden(user.token, "token", where).strip(),
+        impersonation=_impersonation(user, where),
         token_file=_beside(home, user.token_file),
         username=user.username,
-        password=user.password,
+        password=unhidden(user.password, "password", where),
         exec=_located(user.exec, home) if user.exec else None,
     )
 
@@ -203,33 +300,6 @@ def _located(plugin: Exec, home: Path) -> Exec:
     return replace(plugin, command=str(home.absolute().parent / plugin.command))
 
 
-def _load(path: Path) -> dict[str, Any]:
-    try:
-        text = path.read_text()
-    except (OSError, UnicodeDecodeError) as error:
-        why = (getattr(error, "strerror", None) or "not a text file").lower()
-        raise SettingsError(f"--kubeconfig {path}: {why}; name a kubeconfig.") from None
-    loaded = _parsed(path, text)
-    if not isinstance(loaded, dict):
-        raise SettingsError(f"--kubeconfig {path} is not a kubeconfig; see kubectl config view.")
-    return loaded
-
-
-def _parsed(path: Path, text: str) -> object:
-    if text.lstrip().startswith("{"):
-        try:
-            return json.loads(text)
-        except (ValueError, RecursionError):
-            raise SettingsError(f"--kubeconfig {path} is neither JSON nor YAML.") from None
-    import yaml  # noqa: PLC0415 - a pod needs none
-
-    try:
-        return yaml.safe_load(text)
-    # PyYAML lets out what a wrong date, number or nesting raises.
-    except (yaml.YAMLError, ValueError, AttributeError, RecursionError):
-        raise SettingsError(f"--kubeconfig {path} is not valid YAML.") from None
-
-
 def _entries(
     files: Mapping[Path, dict[str, Any]], many: str, one: str, kind: type[T]
 ) -> dict[str, tuple[Path, T]]:
@@ -238,11 +308,12 @@ def _entries(
     for path, filed in files.items():
         try:
             for row in filed.get(many) or []:
-                entry = msgspec.convert(row.get(one) or {}, kind)
+                entry = msgspec.convert(without_nulls(row.get(one) or {}), kind)
                 found.setdefault(str(row["name"]), (path, entry))
-        except (msgspec.ValidationError, TypeError, KeyError, AttributeError):
+        except (msgspec.ValidationError, TypeError, KeyError, AttributeError) as error:
+            why = f" ({error})" if isinstance(error, msgspec.ValidationError) else ""
             raise SettingsError(
-                f"--kubeconfig {path}: invalid {many}; see kubectl config view."
+                f"--kubeconfig {path}: invalid {many}{why}; see kubectl config view."
             ) from None
     return found
 
@@ -250,12 +321,3 @@ def _entries(
 def _beside(home: Path, path: str) -> Path | None:
     """Resolve a path relative to the kubeconfig's folder."""
     return home.parent / path if path else None
-
-
-def _pem(data: str, where: str) -> str:
-    if not data:
-        return ""
-    try:
-        return base64.b64decode(data, validate=True).decode("ascii")
-    except (binascii.Error, UnicodeDecodeError, ValueError):
-        raise SettingsError(f"{where}: a …-data field is not a PEM file in base64.") from None

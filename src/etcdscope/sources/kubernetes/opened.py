@@ -34,7 +34,7 @@ class Kubernetes:
         own = credentials(settings)
         self._client = KubernetesClient(own)
         # The certificate that the API servers' certificates are signed with, in PEM.
-        self.authority = own.ca_pem or (own.ca_file.read_text() if own.ca_file else "")
+        self.authority = own.authority()
         self._source = KubernetesSource(self._client, now)
         if settings.namespace:
             self._source.add_namespace(settings.namespace)
@@ -50,6 +50,11 @@ class Kubernetes:
         return self._client.server
 
     async def __aenter__(self) -> Self:
+        try:
+            await self._client.log_in()
+        except BaseException:
+            await self._client.aclose()
+            raise
         return self
 
     async def __aexit__(self, *_: object) -> None:

@@ -1,0 +1,84 @@
+"""Reads kubeconfig files and their certificates, in all the forms that kubectl accepts."""
+
+import base64
+import json
+import re
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from etcdscope.inputs.errors import SettingsError, reason_of
+from etcdscope.inputs.text import decode_text, read_text
+
+# What `kubectl config view` prints in place of certificates and secrets.
+_HIDDEN = ("DATA+OMITTED", "REDACTED")
+_PEM_BLOCK = re.compile(
+    r"-----BEGIN [A-Z0-9 ]+-----[A-Za-z0-9+/=\s]+-----END [A-Z0-9 ]+-----", re.ASCII
+)
+
+
+def load_kubeconfig(path: Path) -> dict[str, Any]:
+    """Return the content of a file, which may be empty. Errors: SettingsError."""
+    try:
+        text = read_text(path)
+    except OSError as error:
+        raise SettingsError(
+            f"--kubeconfig {path}: {reason_of(error)}; name a kubeconfig."
+        ) from None
+    loaded = _parsed(path, text)
+    if not isinstance(loaded, dict):
+        raise SettingsError(f"--kubeconfig {path} is not a kubeconfig; see kubectl config view.")
+    return loaded
+
+
+def _parsed(path: Path, text: str) -> object:
+    like_json = text.lstrip().startswith("{")
+    if like_json:
+        with suppress(ValueError, RecursionError):
+            return json.loads(text)
+    import yaml  # noqa: PLC0415 - a pod needs none
+
+    try:
+        # kubectl too reads only the first document.
+        return next((one for one in yaml.safe_load_all(text) if one is not None), {})
+    # PyYAML lets out what a wrong date, number or nesting raises.
+    except (yaml.YAMLError, ValueError, AttributeError, RecursionError) as error:
+        # Its own message quotes the line, which may hold a token.
+        mark = getattr(error, "problem_mark", None)
+        where = f": see line {mark.line + 1}, column {mark.column + 1}" if mark else ""
+        what = "neither JSON nor YAML" if like_json else "not valid YAML"
+        raise SettingsError(f"--kubeconfig {path} is {what}{where}.") from None
+
+
+def without_nulls(value: object, depth: int = 4) -> object:
+    """Drop the fields of an entry that have no value, which Go reads as not set."""
+    if depth and isinstance(value, dict):
+        return {k: without_nulls(v, depth - 1) for k, v in value.items() if v is not None}
+    if depth and isinstance(value, list):
+        return [without_nulls(one, depth - 1) for one in value]
+    return value
+
+
+def unhidden(value: str, name: str, where: str) -> str:
+    """Return the value of a secret field. Errors: SettingsError if kubectl has hidden it."""
+    if value.strip() in _HIDDEN:
+        raise SettingsError(
+            f"{where}: {name} is {value.strip()}; save the file with kubectl config view --raw."
+        )
+    return value
+
+
+def embedded_pem(data: str, name: str, where: str) -> str:
+    """Return the PEM blocks of a ``…-data`` field. Errors: SettingsError."""
+    encoded = "".join(unhidden(data, name, where).split())
+    if not encoded:
+        return ""
+    with suppress(ValueError, OSError):
+        if pem := pem_blocks(decode_text(base64.b64decode(encoded, validate=True), Path(name))):
+            return pem
+    raise SettingsError(f"{where}: {name} is not a PEM file in base64.")
+
+
+def pem_blocks(text: str) -> str:
+    """Return the PEM blocks without the text around them."""
+    return "".join(f"{block}\n" for block in _PEM_BLOCK.findall(text))
