@@ -61,3 +61,41 @@ async def test_credentials_that_an_error_repeats_are_hidden(url: str, tmp_path: 
 def test_an_invalid_url_is_shown_without_its_password() -> None:
     with pytest.raises(SettingsError, match=r"^--prometheus \*\*\*@prom:9090: "):
         checked_url("--prometheus", "https://jo:sec/ret@prom:9090")
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+async def test_a_token_file_from_windows_is_decoded(url, tmp_path, encoding):
+    (file := tmp_path / "token").write_text("secret\r\n", encoding)
+    async with PrometheusClient(PrometheusAccess(url, token_file=file)) as client:
+        assert await sent(client, "Authorization") == "Bearer secret"
+
+
+async def test_the_proxy_of_the_environment_is_used(url, monkeypatch):
+    monkeypatch.setenv("HTTP_PROXY", url.replace("//", "//jo:p@"))
+    monkeypatch.setenv("NO_PROXY", "other.invalid")
+    async with PrometheusClient(PrometheusAccess("http://prometheus.invalid:9090")) as client:
+        assert await sent(client, "Host") == "prometheus.invalid:9090"
+        assert await sent(client, "Proxy-Authorization") == "Basic am86cA=="
+        with pytest.raises(PrometheusError, match="more data than"):
+            await client.query("up", 0.0, most_bytes=10)
+
+
+@pytest.mark.parametrize(
+    ("fields", "why"),
+    [
+        pytest.param({"warnings": ["store 2 is\ndown"]}, "store 2 is down", id="Thanos"),
+        pytest.param({"isPartial": True}, "a storage node did not answer", id="VictoriaMetrics"),
+        pytest.param({"warnings": ["PromQL info: not a counter"]}, "", id="an annotation"),
+    ],
+)
+async def test_a_partial_answer_is_used_and_reported(fields, why):
+    async def answer(_):
+        return web.json_response({"data": {"result": [{"metric": {}}]}} | fields)
+
+    async with (
+        RawTestServer(answer) as server,
+        PrometheusClient(PrometheusAccess(str(server.make_url("")))) as client,
+    ):
+        assert len(await client.query("up", 0.0)) == 1
+        assert client.take_warning().partition("partial answers: ")[2] == why
+        assert not client.take_warning()

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Self, TypeVar
+from typing import TYPE_CHECKING, Self, TypeVar
 from urllib.parse import unquote, urlencode
 
 import msgspec
@@ -15,16 +15,23 @@ from etcdscope.etcd.errors import EtcdError, SettingsError
 from etcdscope.etcd.failures import failure_of
 from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.settings import Security
-from etcdscope.model.addresses import masked, split_url
+from etcdscope.inputs.errors import reason_of
+from etcdscope.inputs.text import read_secret
+from etcdscope.model.addresses import split_url
 from etcdscope.model.reading import Failure
+from etcdscope.model.redact import without_secrets, without_userinfo
+from etcdscope.net.proxies import proxy_for
 from etcdscope.prometheus.errors import PrometheusError, of_status, of_transport
+
+if TYPE_CHECKING:
+    from etcdscope.prometheus.proxied import ProxiedHttpClient
 
 # An hour of a cluster has 5 MB: 200 series of three members, scraped every 15 s.
 MAX_BYTES = 256 << 20
 # Between two polls of a Prometheus that is scraped every minute.
 IDLE_SECONDS = 90.0
 _NONE = Security()
-T = TypeVar("T")
+T = TypeVar("T", bound="_Envelope")
 # Seconds; by default Prometheus itself gives a query up after 120.
 LONGEST_QUERY = 130.0
 
@@ -47,7 +54,9 @@ def checked_url(flag: str, url: str) -> str:
     """Return the URL if it is one. Errors: SettingsError."""
     parts = split_url(url)
     if parts.scheme not in ("http", "https") or not parts.hostname:
-        raise SettingsError(f"{flag} {masked(url)}: write a URL, as in http://prometheus:9090.")
+        raise SettingsError(
+            f"{flag} {without_userinfo(url)}: write a URL, as in http://prometheus:9090."
+        )
     return url
 
 
@@ -63,11 +72,24 @@ class _Data(msgspec.Struct):
     result: list[Series]
 
 
-class _Answer(msgspec.Struct):
+class _Envelope(msgspec.Struct, kw_only=True, rename="camel"):
+    """With status 200 Thanos reports a missing store as a warning, VictoriaMetrics as partial."""
+
+    warnings: list[str] | None = None
+    is_partial: bool = False
+
+    @property
+    def missing(self) -> str:
+        """Return why series may be missing. Annotations of PromQL are about the query itself."""
+        warnings = (one for one in self.warnings or () if not one.startswith("PromQL "))
+        return next(warnings, "a storage node did not answer" if self.is_partial else "")
+
+
+class _Answer(_Envelope):
     data: _Data
 
 
-class _Found(msgspec.Struct):
+class _Found(_Envelope):
     data: list[dict[str, str]]
 
 
@@ -77,7 +99,8 @@ class PrometheusClient:
     def __init__(self, access: PrometheusAccess) -> None:
         self._access = access
         self._token = _token(access.token_file) if access.token_file else ""
-        self._http = HttpClient(access.security, idle_seconds=IDLE_SECONDS)
+        self._http = _http_client(access)
+        self._warning = ""
         self.where = split_url(access.url).netloc.rpartition("@")[2]
 
     async def __aenter__(self) -> Self:
@@ -85,6 +108,11 @@ class PrometheusClient:
 
     async def __aexit__(self, *_: object) -> None:
         await self._http.aclose()
+
+    def take_warning(self) -> str:
+        """Return why an answer since the last call was partial; empty if none was."""
+        warning, self._warning = self._warning, ""
+        return warning
 
     async def query(self, query: str, at: float, most_bytes: int = MAX_BYTES) -> Sequence[Series]:
         """Return the series of a query at a time; of ``metric[5m]`` all samples as scraped."""
@@ -114,16 +142,21 @@ class PrometheusClient:
         except (EtcdError, TimeoutError) as error:
             raise of_transport(failure_of(error, self.where), self.where) from None
         if answer.status != 200:
-            raise of_status(answer.status, self._without_secrets(answer.body, headers), self.where)
+            said = self._without_secrets(answer.body.decode(errors="replace"), headers)
+            raise of_status(answer.status, said.encode(), self.where)
         try:
             # Values are numbers in quotes.
             body = answer.body.replace(b'"+Inf"', b'"inf"')
-            return msgspec.json.decode(body, type=kind, strict=False)
+            decoded = msgspec.json.decode(body, type=kind, strict=False)
         except (ValueError, RecursionError):
             detail = f"{self.where} does not answer like Prometheus; check --prometheus."
             raise PrometheusError(Failure.REJECTED, detail) from None
+        if decoded.missing:
+            why = " ".join(self._without_secrets(decoded.missing, headers).split())[:300]
+            self._warning = f"{self.where} returns partial answers: {why}"
+        return decoded
 
-    def _without_secrets(self, body: bytes, headers: Mapping[str, str]) -> bytes:
+    def _without_secrets(self, text: str, headers: Mapping[str, str]) -> str:
         """Return the text of an error, in which a server may repeat what it was sent."""
         url = split_url(self._access.url)
         secrets = [
@@ -135,9 +168,7 @@ class PrometheusClient:
                 _basic(unquote(url.username or ""), unquote(url.password)),
                 unquote(url.password),
             ]
-        for secret in filter(None, secrets):
-            body = body.replace(secret.encode(), b"***")
-        return body
+        return without_secrets(text, secrets)
 
     def _current_token(self, file: Path) -> str:
         """Return the token; the last one while its file is being replaced."""
@@ -159,6 +190,14 @@ class PrometheusClient:
         return headers
 
 
+def _http_client(access: PrometheusAccess) -> "HttpClient | ProxiedHttpClient":
+    if proxy := proxy_for(access.url):
+        from etcdscope.prometheus.proxied import ProxiedHttpClient  # noqa: PLC0415 - aiohttp is slow to load
+
+        return ProxiedHttpClient(access.security, proxy, IDLE_SECONDS)
+    return HttpClient(access.security, idle_seconds=IDLE_SECONDS)
+
+
 def _span(start: float, end: float) -> dict[str, str]:
     return {"start": f"{start:.3f}", "end": f"{end:.3f}"}
 
@@ -174,9 +213,8 @@ def _basic(user: str, password: str) -> str:
 
 def _token(file: Path) -> str:
     try:
-        return file.read_text().strip()
-    except (OSError, UnicodeDecodeError) as error:
-        why = getattr(error, "strerror", None) or "no text"
+        return read_secret(file)
+    except OSError as error:
         raise SettingsError(
-            f"--prometheus-token-file {file}: {why.lower()}; name a readable file."
+            f"--prometheus-token-file {file}: {reason_of(error)}; name a readable file."
         ) from None

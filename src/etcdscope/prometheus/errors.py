@@ -26,6 +26,7 @@ _BY_STATUS = {
         "its user may not query; check --user, --prometheus-token-file or --tenant",
     ),
     404: (_F.UNSUPPORTED, "add the path of its API to --prometheus, as in https://HOST/prometheus"),
+    407: (_F.UNAUTHENTICATED, "add the proxy's user and password to $HTTP_PROXY"),
     429: (_F.REJECTED, "it limits how often it is asked; try again later"),
 }
 # As Prometheus, Thanos, Mimir and VictoriaMetrics say it.

@@ -1,0 +1,71 @@
+"""Requests to a Prometheus behind a proxy, which the HTTP client for etcd never uses."""
+
+import time
+import zlib
+from collections.abc import Mapping
+
+import aiohttp
+
+from etcdscope.etcd import tls
+from etcdscope.etcd.failures import etcd_error, failure_of
+from etcdscope.etcd.http import HttpAnswer
+from etcdscope.etcd.settings import Security
+from etcdscope.etcd.unpacking import GZIP, GzipReader
+from etcdscope.model.addresses import split_url
+from etcdscope.model.reading import Failure
+from etcdscope.net.sessions import new_session, proxy_errors, proxy_failure
+from etcdscope.prometheus.errors import PrometheusError
+
+
+class ProxiedHttpClient:
+    """Posts like ``HttpClient``. Errors: EtcdError; PrometheusError if the proxy fails."""
+
+    def __init__(self, security: Security, proxy: str, idle_seconds: float) -> None:
+        self._security = security
+        self._proxy = proxy
+        self._idle_seconds = idle_seconds
+        self._session: aiohttp.ClientSession | None = None
+        self._stamp, self._context = tls.stamp(security), tls.client_context(security)
+
+    async def post(
+        self, url: str, body: bytes, *, max_bytes: int, headers: Mapping[str, str]
+    ) -> HttpAnswer:
+        parts, began = split_url(url), time.monotonic()
+        where = parts.netloc.rpartition("@")[2]
+        if "Authorization" in headers:  # it takes precedence over a user in the URL
+            url = parts._replace(netloc=where).geturl()
+        if (stamp := tls.stamp(self._security)) != self._stamp:
+            self._stamp, self._context = stamp, tls.client_context(self._security)
+        self._session = self._session or new_session(self._idle_seconds, proxy=self._proxy)
+        try:
+            async with self._session.post(
+                url,
+                data=body,
+                headers={**headers, "Accept-Encoding": "gzip"},
+                ssl=self._context,
+                allow_redirects=False,
+            ) as answer:
+                read = await _body(answer, max_bytes, where)
+        except proxy_errors(self._proxy) as error:
+            detail = proxy_failure(error, self._proxy, where)
+            raise PrometheusError(Failure.UNREACHABLE, detail) from None
+        except (aiohttp.ClientError, OSError) as error:
+            raise failure_of(error, where) from None
+        except (zlib.error, ValueError):
+            raise etcd_error(Failure.NOT_ETCD, where, "a malformed request or answer") from None
+        return HttpAnswer(answer.status, {}, read, time.monotonic() - began)
+
+    async def aclose(self) -> None:
+        if self._session:
+            await self._session.close()
+
+
+async def _body(answer: aiohttp.ClientResponse, max_bytes: int, where: str) -> bytes:
+    reader = GzipReader() if answer.headers.get("Content-Encoding", "").lower() in GZIP else None
+    body = bytearray()
+    async for received in answer.content.iter_any():
+        for piece in reader.pieces(received) if reader else (received,):
+            body += piece
+            if max(len(body), answer.content.total_bytes) > max_bytes:
+                raise etcd_error(Failure.TOO_LARGE, where, f"more than {max_bytes} bytes")
+    return bytes(body)
