@@ -80,6 +80,7 @@ CHAPTERS = (
             "placement",
             "static_pods",
             "kubelets",
+            "managed",
             "apiservers",
             "apiserver_cache",
             "namespaces",

@@ -5,11 +5,13 @@ from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Iterato
 from itertools import islice
 from typing import NamedTuple
 
+from etcdscope.detect.facts.scrapes import DELAYED, PARTIAL, QUERY, scrape_problem
 from etcdscope.detect.polling import state_changed
 from etcdscope.diagnose.step import IDLE_INTERVAL, State, step
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation
-from etcdscope.model.reading import Observation, Reading
+from etcdscope.model.reading import Failure, Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
 from etcdscope.sources.prometheus.clusters import ScrapedCluster
 from etcdscope.sources.prometheus.history import Span
@@ -43,7 +45,8 @@ class ScrapedJudge:
         self._past = past
         self._together = ClusterTracker(cluster)
         self._interval = 0.0
-        self._now = 0.0
+        self._now = self._empty_since = 0.0
+        self._problems: dict[str, str] = {}
         self._new: tuple[Reading, ...] = ()  # not evaluated yet
         self._waiting: list[Reading] = []  # from after the last evaluation
 
@@ -54,7 +57,13 @@ class ScrapedJudge:
     def judge(self, span: Span) -> Iterator[tuple[Evaluation, list[Event]]]:
         """Yield each evaluation of the span with its events."""
         if not (self._now or span.readings):
-            return
+            self._empty_since = self._empty_since or span.until
+            if self._past or span.until - self._empty_since < 2 * span.interval:
+                return
+            # A cluster without any scrape is evaluated too, so that its unknown state is reported.
+            span = replace(span, readings=(Reading(SourceName.PROMETHEUS, QUERY, span.until),))
+        self.state = replace(self.state, polled_at=span.until + span.delay)
+        self._note_problems(span)
         self._interval = span.interval or self._interval or USUAL_INTERVAL
         if span.cluster:
             self._together.follow(span.cluster)
@@ -80,9 +89,22 @@ class ScrapedJudge:
                 self.state, events = step(self.state, evaluation.readings, now)
                 yield evaluation, events
 
+    def _note_problems(self, span: Span) -> None:
+        """Add a reading for each problem with Prometheus' answers that begins, changes or ends."""
+        if any(r.source is SourceName.PROMETHEUS and r.failure for r in span.readings):
+            return
+        at = self._now or span.readings[0].at
+        late = f"scrapes arrive {span.delay:.0f} s late" if span.delay else ""
+        self._problems[QUERY] = scrape_problem(self.state.window, QUERY)
+        for kind, detail in ((QUERY, ""), (PARTIAL, span.warning), (DELAYED, late)):
+            if detail != self._problems.get(kind, ""):
+                self._problems[kind] = detail
+                failure = Failure.REJECTED if detail else None
+                self.add(Reading(SourceName.PROMETHEUS, kind, at, failure=failure, detail=detail))
+
     def _moments(self, span: Span) -> Iterator[_Moment]:
         now = self._now or span.readings[0].ended
-        rest = iter((*self._waiting, *span.readings))
+        rest = iter(sorted((*self._waiting, *span.readings), key=lambda reading: reading.ended))
         late = next(rest, None)
         while now + self._interval / TIMES_AN_INTERVAL <= span.until:
             now += self._interval / TIMES_AN_INTERVAL

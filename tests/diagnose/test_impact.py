@@ -8,6 +8,7 @@ from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.incident import Level
 from etcdscope.model.kubernetes import APISERVER, Health, Leases, Node, Nodes, StaticPod
 from etcdscope.model.reading import TargetHealth
+from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import (
     APISERVER_HEALTH,
     APISERVER_REQUESTS,
@@ -15,6 +16,7 @@ from etcdscope.model.signal_kubernetes import (
     KUBE_LEASES,
     KUBE_NODES,
     KUBE_PODS,
+    KUBE_RENEWALS,
     KUBERNETES,
 )
 from etcdscope.model.source import SourceName
@@ -98,8 +100,11 @@ def test_api_server_that_uses_only_this_member_is_named() -> None:
 
 
 def test_verdict_of_managed_kubernetes_is_from_its_api_servers() -> None:
-    said = verdict(seen(members=""), ())
+    ready = seen(members="")
+    renewed = window({KUBERNETES: {KUBE_RENEWALS: [7.0, 8.0]}})
+    said = verdict(replace(ready, series={**ready.series, **renewed.series}), ())
 
+    assert verdict(ready, ()).level is Level.UNKNOWN
     assert said.level is Level.OK
     assert said.sentence.startswith("1 of 1 API servers ready.")
     assert "etcdscope cannot see etcd's quorum" in said.sentence

@@ -1,26 +1,29 @@
 """The words of a verdict."""
 
 import pytest
-from tests.detect.windows import Away, refused, timing_out, window
+from tests.detect.windows import Away, ago, refused, timing_out, window
 
 from etcdscope.detect.facts.voters import voters
 from etcdscope.diagnose.verdict import agreed, in_doubt, verdict
-from etcdscope.model.incident import Level
-from etcdscope.model.signal import ASKED_EVERY, LEADER, RAFT_LEAD
+from etcdscope.model.finding import Severity, Subject
+from etcdscope.model.incident import Incident, Level
+from etcdscope.model.signal import ASKED_EVERY, COMMITTED_INDEX, LEADER, LINEARIZABLE_OK, RAFT_LEAD
 from etcdscope.model.window import Window
+
+LED = {f"m{n}": {RAFT_LEAD: "m1"} for n in range(1, 6)}
 
 
 @pytest.mark.parametrize(
     ("seen", "says"),
     [
-        pytest.param(window(), "Tolerates 1 more failure.", id="three of three"),
+        pytest.param(window(LED), "Tolerates 1 more failure.", id="three of three"),
         pytest.param(
             window(away={"m2": refused()}),
             "2 of 3 members up. No answer from m2.",
             id="two of three",
         ),
         pytest.param(
-            window(members="m1 m2 m3 m4 m5"), "Tolerates 2 more failures.", id="five of five"
+            window(LED, members="m1 m2 m3 m4 m5"), "Tolerates 2 more failures.", id="five of five"
         ),
         pytest.param(
             window(away={"m2": refused(), "m3": refused()}),
@@ -77,7 +80,7 @@ def test_a_member_that_has_only_refused_does_not_count() -> None:
 @pytest.mark.parametrize(
     ("away", "level", "says"),
     [
-        pytest.param({"m2": timing_out(1.5)}, Level.OK, "2 of 3 members up.", id="a quorum counts"),
+        pytest.param({"m2": timing_out(1.5)}, Level.OK, "2 of 3 members up,", id="a quorum counts"),
         pytest.param({"m2": timing_out(1.5), "m3": timing_out(1.5)}, Level.UNKNOWN,
                      "1 of 3 members up, quorum in doubt.", id="two are silent"),
         pytest.param({"m2": refused(), "m3": timing_out(1.5)}, Level.UNKNOWN,
@@ -89,7 +92,43 @@ def test_a_member_that_has_only_refused_does_not_count() -> None:
 def test_fewer_voters_than_a_quorum_are_not_ok_before_an_incident_opens(
     away: dict[str, Away], level: Level, says: str
 ) -> None:
-    now = verdict(window(away=away), ())
+    now = verdict(window(LED, away=away), ())
 
     assert now.level is level
     assert now.sentence.startswith(says)
+
+
+@pytest.mark.parametrize(
+    ("each", "level"),
+    [
+        pytest.param({}, Level.UNKNOWN, id="answers alone"),
+        pytest.param({RAFT_LEAD: ""}, Level.UNKNOWN, id="an election"),
+        pytest.param({RAFT_LEAD: ago((10, "m1"))}, Level.UNKNOWN, id="an old leader"),
+        pytest.param({RAFT_LEAD: "m1", LINEARIZABLE_OK: 0.0}, Level.UNKNOWN, id="reads fail"),
+        pytest.param(
+            {RAFT_LEAD: "m1", LINEARIZABLE_OK: ago((9, 1.0))}, Level.UNKNOWN, id="reads are lost"
+        ),
+        pytest.param({LINEARIZABLE_OK: 1.0}, Level.OK, id="a quorum confirms reads"),
+    ],
+)
+def test_health_needs_fresh_evidence(each, level):
+    assert verdict(window(dict.fromkeys(LED, each)), ()).level is level
+
+
+def test_entries_committed_between_two_polls_are_no_lag():
+    indexes = {
+        "m1": ago((0.8, 90.0), (0.3, 100.0)),
+        "m2": ago((0.6, 92.0), (0.1, 102.0)),
+        "m3": ago((0.2, 40.0)),
+    }
+    seen = window({m: LED[m] | {COMMITTED_INDEX: index} for m, index in indexes.items()})
+
+    assert [m.lag_entries for m in verdict(seen, ()).members] == [0, 0, 60]
+
+
+def test_a_member_stops_counting_as_soon_as_it_is_reported_as_cut_off():
+    cut_off = Incident(
+        "", "", "member-isolated", Subject.member("m3"), Severity.WARNING, "", 1, 0, 0
+    )
+
+    assert verdict(window(LED | {"m3": {RAFT_LEAD: ["", ""]}}), [cut_off]).margin == 0

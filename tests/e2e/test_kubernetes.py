@@ -167,7 +167,8 @@ async def test_a_managed_control_plane_is_judged_by_its_api_servers_and_says_so(
             n for n in api.lists[NODES] if not n["metadata"]["name"].startswith("cp-")
         ]
         api.troubles[f"{recorded.SLICES}/kubernetes"] = Trouble(403)
-        ran = await run("check", "--json", "--kubeconfig", config)
+        async with living(api):
+            ran = await run("check", "--json", "--kubeconfig", config)
 
     assert ran.code == 0, ran.told
     assert any("resources: [endpointslices]" in b["remedy"] for b in ran.json["blind_spots"])

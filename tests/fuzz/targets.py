@@ -231,7 +231,7 @@ def prometheus(data: bytes) -> None:
             calls = ran(history.calls(cluster.targets, NOW - 60, NOW))
             scrapes = ran(history.scrapes(cluster.targets, NOW - 60, NOW, calls))
             judge = ScrapedJudge(cluster, State(DETECTORS))
-            for _ in judge.judge(Span.of([found for _, found in scrapes], NOW)):
+            for _ in judge.judge(Span.of(scrapes, NOW, last=False)):
                 pass
 
 

@@ -10,13 +10,15 @@ from etcdscope.app.auxiliary import read_logs
 from etcdscope.app.settings import Settings
 from etcdscope.app.watching import open_engine
 from etcdscope.clock import SystemClock
-from etcdscope.detect.facts.apiservers import without_etcd
+from etcdscope.detect.facts.apiservers import serving, without_etcd
 from etcdscope.detect.facts.disk import measured
-from etcdscope.detect.facts.nodes import nodes
+from etcdscope.detect.facts.health import missing_evidence
+from etcdscope.detect.facts.liveness import is_up
+from etcdscope.detect.facts.nodes import apiservers, nodes
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.detect.quorum import SILENT_FOR, cluster_unreachable
 from etcdscope.diagnose.step import State
-from etcdscope.diagnose.verdict import in_doubt, unpolled
+from etcdscope.diagnose.verdict import in_doubt, is_unobserved, unpolled
 from etcdscope.diagnose.verdict import verdict as verdict_of
 from etcdscope.engine import Engine
 from etcdscope.etcd.settings import DEFAULT_ENDPOINTS
@@ -25,6 +27,7 @@ from etcdscope.model.incident import Event, Incident, Level, MemberState, Verdic
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
+from etcdscope.model.signal_kubernetes import APISERVER_START, KUBE_LEASES, KUBERNETES
 from etcdscope.model.source import FASTEST, SourceName
 from etcdscope.model.window import Window
 
@@ -32,6 +35,8 @@ from etcdscope.model.window import Window
 TIMEOUT = 5.0
 # Through an API server every answer takes longer, and without etcd it does not reach the pods.
 KUBERNETES_TIMEOUT = 10.0
+# An idle API server writes every 10 s, and is scraped every 5 s until a write shows.
+WRITE_TIMEOUT = 17.0
 # On a machine that lacks CPU it may take so much longer.
 MOST_DELAY = 10.0
 # Where nothing is wrong it does not wait for anything but the answers.
@@ -179,6 +184,8 @@ def _sure(engine: Engine, elapsed: float, observe: float) -> bool:
     window = state.window
     if nodes(window) and not window.members and without_etcd(window) and elapsed > observe:
         return True  # no pod can be reached either
+    if _awaits_a_write(state):
+        return elapsed > max(observe, WRITE_TIMEOUT)
     if elapsed > observe + (KUBERNETES_TIMEOUT if _through_kubernetes(window) else TIMEOUT):
         return True
     if elapsed < observe or not engine.complete or unpolled(state.window):
@@ -203,4 +210,15 @@ def _sure(engine: Engine, elapsed: float, observe: float) -> bool:
     )
     # Where members disagree about the leader, a detector needs seconds to say why.
     doubt = not opened and in_doubt(state.window, state.incidents)
-    return not pending and not lone and not doubt
+    unproven = window.unknown_since is not None and bool(missing_evidence(window))
+    answers = any(is_up(window, m.id) for m in window.members)
+    return not (pending or lone or doubt or (unproven and answers))
+
+
+def _awaits_a_write(state: State) -> bool:
+    """Return whether only API servers are visible, and their next writes will decide."""
+    window = state.window
+    if window.members or not serving(window) or not is_unobserved(window, state.incidents):
+        return False
+    scraped = any(window.fresh(endpoint, APISERVER_START) for endpoint in apiservers(window))
+    return scraped or window.fresh(KUBERNETES, KUBE_LEASES)

@@ -8,6 +8,7 @@ from typing import Final
 from etcdscope.app.checking import check
 from etcdscope.app.settings import Settings
 from etcdscope.app.watching import open_engine
+from etcdscope.detect.unseen import cluster_unobserved
 from etcdscope.diagnose.step import State
 from etcdscope.engine import Deliver
 from etcdscope.fleet import RunningEngine
@@ -51,7 +52,9 @@ class ScrapedOpener:
         if self._direct is None:
             return False
         now, polled = state.window.now, self._polls
-        if state.fast_polling or serious(state.incidents):
+        # Polling would end the warning about Prometheus, and each return to it would page again.
+        faults = [i for i in serious(state.incidents) if i.cause != cluster_unobserved.id]
+        if state.fast_polling or faults:
             self._troubled = now
         since = now - self._troubled
         self._polls = since < CALM if polled else not since and now > self._tried + TRIES_AGAIN

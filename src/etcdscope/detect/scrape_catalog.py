@@ -31,6 +31,7 @@ from etcdscope.detect import (
     restarts,
     space,
     split,
+    unseen,
     upkeep,
     versions,
     writes,
@@ -88,6 +89,7 @@ _UNCHANGED: Final = (
     space.db_fragmented,
     space.db_size_uneven,
     space.quota_near,
+    unseen.cluster_unobserved,
     upkeep.defrag_blocking,
     upkeep.read_transaction_long,
     versions.version_known_bad,
@@ -99,7 +101,7 @@ _UNCHANGED: Final = (
 # Families that judge the monitoring, not the cluster.
 OF_ETCDSCOPE: Final = ("monitor", "unseen")
 _OF_KUBERNETES: Final = (
-    "apiserver_cache", "apiservers", "backups", "kubelets", "namespaces", "placement",
+    "apiserver_cache", "apiservers", "backups", "kubelets", "managed", "namespaces", "placement",
     "static_pods",
 )  # fmt: skip
 _FLAGS: Final = {SourceName.LOGS: "--log", SourceName.HOST: "--node-exporter"}

@@ -6,7 +6,9 @@ from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.apiservers import apiserver, never_answered, unreadable
 from etcdscope.detect.facts.nodes import pods, uses_kine
 from etcdscope.detect.facts.sources import DENIED
-from etcdscope.model.finding import CLUSTER, BlindSpot, Limits
+from etcdscope.detect.facts.unknown import why_unknown
+from etcdscope.model.finding import CLUSTER, SELF, BlindSpot, Evidence, Finding, Limits
+from etcdscope.model.incident import Step
 from etcdscope.model.kubernetes import ETCD
 from etcdscope.model.rbac import missing_rule
 from etcdscope.model.reading import TargetHealth
@@ -118,3 +120,42 @@ def etcd_unseen(window: Window, limits: Limits) -> Iterator[BlindSpot]:
         if (rule := missing_rule(reason))
         else "set --endpoints and certificates if etcd is yours",
     )
+
+
+@detector(
+    "cluster-unobserved",
+    # Longer than an election, or a restart of Prometheus or of an API server.
+    limits={"warning": 60.0},
+    closes_after=10.0,
+    impact="The cluster may be fine, but a failure of it could go unreported.",
+    runbook=(
+        Step("Fix the reason in the summary, such as a certificate, a password or Prometheus."),
+        Step("Until then, check the cluster on the host of a member.", "sudo etcdscope check"),
+    ),
+)
+def cluster_unobserved(window: Window, limits: Limits) -> Iterator[Finding]:
+    """etcdscope has not been able to evaluate the cluster for a minute.
+
+    Signal:  seconds without evidence of a leader and a quorum or, where only API servers are
+             visible, of successful writes; or seconds for which etcd has rejected the password.
+    Source:  etcdscope.
+    Means:   Monitoring is broken: a certificate has expired, a password has changed, or Prometheus
+             has no scrapes. A receiver gets one notification for all clusters with the same reason.
+    Not:     an outage that another incident already reports.
+    """
+    if window.unknown_since is None:
+        return
+    seconds = window.now - window.unknown_since
+    if severity := limits.graded(seconds):
+        reason, detail = why_unknown(window)
+        source = SourceName.SELF.reads
+        yield Finding(
+            SELF,
+            severity,
+            f"etcdscope cannot evaluate the cluster: {detail.rstrip('.')}",
+            (
+                Evidence("reason", reason, source=source),
+                Evidence("unknown_for", round(seconds), "s", limits["warning"], source),
+            ),
+            confidence=1.0,
+        )

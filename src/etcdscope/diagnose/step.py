@@ -6,8 +6,11 @@ from functools import partial
 from msgspec import Struct, field
 
 from etcdscope.detect.detector import Detector
+from etcdscope.detect.facts.apiservers import serving
+from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.place import place
 from etcdscope.detect.facts.recovery import recovering
+from etcdscope.detect.facts.scrapes import without_scrapes
 from etcdscope.detect.polling import (
     TRIGGERS_FOR,
     falls_silent_at,
@@ -17,13 +20,14 @@ from etcdscope.detect.polling import (
 )
 from etcdscope.detect.runner import judge
 from etcdscope.detect.scrape_catalog import from_scrapes
+from etcdscope.detect.unseen import cluster_unobserved
 from etcdscope.diagnose.blanks import blanks
 from etcdscope.diagnose.description import Context
 from etcdscope.diagnose.impact import in_kubernetes
 from etcdscope.diagnose.incidents import OpenIncident, Tracking, follow
 from etcdscope.diagnose.persist import persist
 from etcdscope.diagnose.unobserved import awaiting_poll, unobserved
-from etcdscope.diagnose.verdict import cluster_id, just_silent, unpolled, verdict
+from etcdscope.diagnose.verdict import cluster_id, is_unobserved, just_silent, unpolled, verdict
 from etcdscope.model.cluster import tolerance
 from etcdscope.model.finding import SELF, BlindSpot, Limits, Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident, Judged, Level, Step, Verdict
@@ -40,6 +44,8 @@ RESTORED_HOLD = 10.0
 FOUND_AGAIN = 5.0
 # A cluster without any answer is reported as unknown after this long.
 REPORTS_AFTER = 2.0
+# A doubt is reported once it has lasted this long: by then an election is over, or has an incident.
+DOUBT_LASTS = 6.0
 # A blind spot is reported once it has lasted this long.
 BLIND_AFTER = 2.0
 # Without a state change the verdict is renewed once a second, less a margin for early ticks.
@@ -66,7 +72,8 @@ class State(Struct, frozen=True):
     verdicts while nothing changes. ``verdict_at``: when the last was made. ``judged_at``: when the
     detectors last ran. ``changed_at``: when a trigger, finding or blind spot last came or went.
     ``triggers``: reasons for fast polling, and since when; ``fast_polling``: whether any of them is
-    still fresh. ``fit_to``: adapts runbooks to the way in which etcd runs.
+    still fresh. ``fit_to``: adapts runbooks to the way in which etcd runs. ``polled_at``: when
+    Prometheus was last polled; the window is behind that if scrapes are rare or arrive late.
     """
 
     detectors: tuple[Detector, ...]
@@ -86,6 +93,12 @@ class State(Struct, frozen=True):
     triggers: Mapping[Hashable, float] = field(default_factory=dict)
     fast_polling: bool = False
     fit_to: FitTo = lambda _, steps: steps
+    polled_at: float = 0.0
+
+    @property
+    def evaluated_at(self) -> float:
+        """Return the time of the last evaluation by the agent's clock."""
+        return max(self.window.now, self.polled_at)
 
     @property
     def incidents(self) -> tuple[Incident, ...]:
@@ -118,7 +131,10 @@ class State(Struct, frozen=True):
             )
             for i in incidents
         )
-        return replace(self, tracking=replace(self.tracking, open=restored))
+        waited = self.limits.get(cluster_unobserved.id, cluster_unobserved.limits)["warning"]
+        unknown = [i.since - waited for i in incidents if i.cause == cluster_unobserved.id]
+        window = replace(self.window, unknown_since=min(unknown, default=None))
+        return replace(self, window=window, tracking=replace(self.tracking, open=restored))
 
 
 def step(state: State, readings: Sequence[Reading], now: float) -> tuple[State, list[Event]]:
@@ -137,9 +153,16 @@ def step(state: State, readings: Sequence[Reading], now: float) -> tuple[State, 
             present = verdict(cached, state.incidents)
             return replace(state, window=window, verdict=present, verdict_at=now), []
         persisted = persist(_restored(readings) or window.persisted, cached)
-        return _judged(state, replace(cached, persisted=persisted))
+        since = _unknown_since(state, cached)
+        return _judged(state, replace(cached, persisted=persisted, unknown_since=since))
     finally:
         memo.clear()  # it holds windows that hold it: they would wait for the garbage collector
+
+
+def _unknown_since(state: State, window: Window) -> float | None:
+    if not is_unobserved(window, state.incidents):
+        return None
+    return window.now if window.unknown_since is None else window.unknown_since
 
 
 def _pause(state: State, now: float) -> float:
@@ -153,6 +176,7 @@ def _is_calm(state: State, window: Window) -> bool:
     """Return whether the detectors would find what they found last time."""
     return (
         state.rests(window.now)
+        and _unknown_since(state, window) == window.unknown_since
         and not has_news(window, state.judged_at)
         and all(one in state.triggers for one in triggers(window))
     )
@@ -168,7 +192,8 @@ def _judged(state: State, window: Window) -> tuple[State, list[Event]]:
     judged = judge(detectors, window, state.limits, reported)
     context = _context(window, state, state.judged.blind_spots)
     catalog = {d.id: d for d in detectors}
-    before = state.tracking if window.members else _unobserved(state.tracking, now)
+    visible = bool(window.members) or not missing_evidence(window)
+    before = state.tracking if visible else _unobserved(state.tracking, now)
     found = (*judged.findings, *awaiting_poll(window, before, judged.findings))
     blind = unobserved(window, before, found)
     tracking, events = follow(before, found, now, catalog, context, blind)
@@ -212,6 +237,8 @@ def _trouble(state: State) -> Iterator[Hashable]:
 
     Fast polling does not help where etcdscope itself is the trouble.
     """
+    if state.window.unknown_since is not None and serving(state.window):
+        yield "no write seen"  # that takes two scrapes of an API server
     for finding in state.judged.findings:
         if finding.severity > Severity.INFO and finding.subject.kind != SELF.kind:
             yield finding.key, finding.severity
@@ -233,16 +260,34 @@ def _is_news(state: State, window: Window, now: Verdict, catalog: Mapping[str, D
     """Return whether the state of the cluster, and not only its numbers, has changed."""
     planned = any((d := catalog.get(i.cause)) and d.planned for i in state.incidents)
     reduced = now.margin is not None and now.margin < tolerance(now.voters)
-    doubt = now.level is Level.UNKNOWN and reduced
-    if doubt or ((reduced or just_silent(window)) and now.level is Level.OK and not planned):
-        return False  # an incident is about to open, or it is over in a moment
-    pending = any(f.severity > Severity.INFO for f in state.judged.findings)
-    if pending and now.level is Level.UNKNOWN:
+    if (reduced or just_silent(window)) and now.level is Level.OK and not planned:
+        # An incident is about to open, or it is over in a moment; unless scrapes are missing.
+        was = state.reported
+        return _lacks_scrapes(state) and (was is None or _differ(was, now))
+    if now.level is Level.UNKNOWN and _may_pass(state, window, now):
         return False
     if state.reported is None:
         complete = bool(now.members) and not unpolled(window)
         return complete or window.now - window.began > REPORTS_AFTER
-    return _without_numbers(state.reported) != _without_numbers(now)
+    return _differ(state.reported, now)
+
+
+def _may_pass(state: State, window: Window, now: Verdict) -> bool:
+    """Return whether an unknown state is so new that an incident or a recovery may follow."""
+    since = window.unknown_since
+    patience = DOUBT_LASTS + (0.0 if _lacks_scrapes(state) else 2 * window.interval)
+    if since is not None and window.now - since >= patience:
+        return False
+    pending = any(f.severity > Severity.INFO for f in state.judged.findings)
+    return pending or any(m.reachable for m in now.members) or serving(window)
+
+
+def _lacks_scrapes(state: State) -> bool:
+    return bool(state.window.interval and without_scrapes(state.window))
+
+
+def _differ(one: Verdict, other: Verdict) -> bool:
+    return _without_numbers(one) != _without_numbers(other)
 
 
 def _without_numbers(v: Verdict) -> tuple[object, ...]:

@@ -8,12 +8,13 @@ from collections.abc import Iterator, Sequence
 from datetime import UTC
 from math import inf
 
+from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.liveness import own_stall
-from etcdscope.detect.facts.scrapes import overdue
+from etcdscope.detect.facts.scrapes import overdue, without_scrapes
 from etcdscope.detect.facts.sources import SURE
 from etcdscope.diagnose.incidents import OpenIncident, Tracking
 from etcdscope.diagnose.tracks import Track
-from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
+from etcdscope.model.finding import CLUSTER, SELF, Finding, Severity, Subject
 from etcdscope.model.formatting import clock
 from etcdscope.model.incident import Incident
 from etcdscope.model.reading import TargetHealth
@@ -93,7 +94,7 @@ def _held(window: Window, tracking: Tracking, one: OpenIncident) -> Iterator[Fin
     incident, subject = one.incident, one.incident.subject
     removed = subject.kind == "member" and window.members and window.member(subject.name) is None
     source = SourceName.PROMETHEUS if window.interval else _source(incident)
-    if removed or source is None or incident.severity is Severity.INFO:
+    if removed or source is None or subject.kind == SELF.kind or incident.severity is Severity.INFO:
         return
     if (incident.cause, source) == ("member-restarting", SourceName.METRICS):
         return  # its port shows that it does not start any more: then it is down
@@ -142,7 +143,8 @@ def _source(incident: Incident) -> SourceName | None:
 def _is_blind(window: Window, source: SourceName, subject: str, *, held: bool) -> bool:
     """``held``: the incident is unobserved already, so that its source must first settle."""
     if source is SourceName.PROMETHEUS:
-        return overdue(window)
+        missing = without_scrapes(window)
+        return overdue(window) or subject in missing or bool(missing and missing_evidence(window))
     targets = [t for t in window.targets.values() if t.source is source and _reads(t, subject)]
     if not targets:
         down = window.member(subject) is not None and not window.reachable(subject)

@@ -4,17 +4,21 @@ from collections.abc import Sequence
 from functools import partial
 from math import isfinite
 
-from etcdscope.detect.facts.apiservers import SINGLE, SPAN, health, serving, unreadable
+from etcdscope.detect.facts.apiservers import SINGLE, SPAN, health, unreadable
+from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.leader import follows, leader
 from etcdscope.detect.facts.liveness import is_up, silence
 from etcdscope.detect.facts.nodes import apiservers, uses_kine
 from etcdscope.detect.facts.round_trips import peer_rtt
-from etcdscope.detect.facts.scrapes import overdue
+from etcdscope.detect.facts.scrapes import DELAYED, overdue, scrape_problem, without_scrapes
+from etcdscope.detect.facts.unknown import rejected_login
 from etcdscope.detect.facts.voters import GONE, voters
+from etcdscope.detect.unseen import cluster_unobserved
+from etcdscope.diagnose.recovery import DISTURBING
 from etcdscope.model.cluster import Member, Role, tolerance
 from etcdscope.model.finding import Severity
 from etcdscope.model.formatting import duration, listed
-from etcdscope.model.incident import Incident, Level, MemberState, Verdict
+from etcdscope.model.incident import Incident, Level, MemberState, Verdict, serious
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     APPLIED_TERM,
@@ -37,7 +41,7 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.signal_kubernetes import APISERVER_ETCD_SECONDS
 from etcdscope.model.source import FASTEST, SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.window import POD_FRESH, Window
 
 _LEVELS = {
     Severity.INFO: Level.OK,
@@ -52,6 +56,8 @@ FIRST_POLLS = 4.0
 NAMED_WITHIN = 5.0
 # Causes with which a member serves no clients.
 _NOT_SERVING = frozenset({"member-down", "member-frozen"})
+# Warnings that already say why nothing answers.
+_EXPLAIN_SILENCE = frozenset({"cluster-unreachable", "apiserver-unready"})
 
 
 def cluster_id(window: Window) -> str:
@@ -65,14 +71,15 @@ def cluster_id(window: Window) -> str:
 
 
 def verdict(window: Window, incidents: Sequence[Incident]) -> Verdict:
-    """Return the verdict at the window's moment."""
+    """Return the verdict at the window's moment. Only this function calls a cluster healthy."""
+    missing = missing_evidence(window)
+    if missing:  # the state is unknown, and the warning about that does not change it
+        incidents = [i for i in incidents if i.cause != cluster_unobserved.id]
     states = tuple(state(window, m) for m in window.members)
     answered = any(s.reachable for s in states)
     lead = _leader(window) if answered else ""
     level = _LEVELS[max((i.severity for i in incidents), default=Severity.INFO)]
     managed = _by_api_servers(window, incidents)
-    if managed and level is Level.OK and not serving(window):
-        level = Level.UNKNOWN  # an API server that starts is no trouble yet, and proves nothing
     lost = not answered and _lost(window, incidents)
     starting = level is Level.OK and bool(unpolled(window))
     if lost:
@@ -80,10 +87,14 @@ def verdict(window: Window, incidents: Sequence[Incident]) -> Verdict:
     elif starting or not (answered or managed or level is Level.CRITICAL):
         level = Level.UNKNOWN
     known = lost or (answered and not starting)
-    margin = len(voters(window).counting) - window.quorum if known else None
+    margin = _margin(window, incidents) if known else None
     sentence = managed or _sentence(window, level, incidents, lead, margin)
     if level is Level.OK and margin is not None and margin < 0:
         level = Level.UNKNOWN  # the next polls show whether the quorum is lost
+    elif level is Level.OK and missing:
+        level, margin = Level.UNKNOWN, None
+    if level is Level.OK and (late := scrape_problem(window, DELAYED)):
+        sentence += f" {late.capitalize()}."
     versions = sorted({s.version for s in states if s.version})
     return Verdict(
         level=level,
@@ -97,6 +108,27 @@ def verdict(window: Window, incidents: Sequence[Incident]) -> Verdict:
         term=next((s.term for s in states if s.id == lead), None),
         members=states,
     )
+
+
+def is_unobserved(window: Window, incidents: Sequence[Incident]) -> bool:
+    """Return whether etcdscope cannot evaluate the cluster, and no incident has paged for that."""
+    if not missing_evidence(window):
+        return rejected_login(window) is not None
+    answers = any(is_up(window, m.id) for m in window.members)
+    return not any(
+        i.severity is Severity.CRITICAL
+        or i.cause in _EXPLAIN_SILENCE
+        or (answers and (i.cause in DISTURBING or i.cause == "member-unreachable"))
+        for i in serious(incidents)
+    )
+
+
+def _margin(window: Window, incidents: Sequence[Incident]) -> int:
+    counting = set(voters(window).counting)
+    # That incident opens before a voter without a leader stops counting.
+    if leader(window) and any(i.cause == "member-isolated" for i in incidents):
+        counting -= set(_astray(window))
+    return len(counting) - window.quorum
 
 
 def unpolled(window: Window) -> tuple[str, ...]:
@@ -140,7 +172,9 @@ def _sentence(
     answer = len([m for m in window.members if m.started]) - len(missing)
     members = f"{answer} of {total} members up"
     if missing:
-        return f"{members}{_led(window, missing, lead, margin)}. {_why(incidents, missing)}."
+        return (
+            f"{members}{_led(window, missing, lead, margin)}. {_why(window, incidents, missing)}."
+        )
     return _all_up(window, members, lead, margin)
 
 
@@ -153,6 +187,8 @@ def _all_up(window: Window, members: str, lead: str | None, margin: int | None) 
     if strays:
         follow = "follows" if len(strays) == 1 else "follow"
         return f"{led} {window.labels(strays)} {follow} another leader or none."
+    if missing := missing_evidence(window):
+        return f"Cluster state unknown: {members}, but {missing}."
     whole = margin == tolerance(len(window.voters))
     healthy = f"{'Healthy: ' if whole else ''}{led} {_tolerates(window, margin)}"
     states = [one for e in apiservers(window) if (one := health(window, e))]
@@ -166,9 +202,11 @@ def _led(window: Window, missing: Sequence[Member], lead: str | None, margin: in
     return f", leader {window.label(lead)}" if lead and lead not in {m.id for m in missing} else ""
 
 
-def _why(incidents: Sequence[Incident], missing: Sequence[Member]) -> str:
+def _why(window: Window, incidents: Sequence[Incident], missing: Sequence[Member]) -> str:
     known = (i.summary for i in incidents if any(m.id == i.subject.name for m in missing))
-    return next(known, f"No answer from {listed(sorted(m.label for m in missing))}")
+    unscraped = window.interval and all(m.id in without_scrapes(window) for m in missing)
+    what = "Prometheus has no recent scrape of" if unscraped else "No answer from"
+    return next(known, f"{what} {listed(sorted(m.label for m in missing))}")
 
 
 def _leader(window: Window) -> str | None:
@@ -243,7 +281,9 @@ def _no_answer(window: Window, incidents: Sequence[Incident]) -> str:
     failed = (
         target.detail or str(target.failure)
         for target in window.targets.values()
-        if target.failure is not None and target.source is source
+        if target.failure is not None
+        and target.source in (source, SourceName.SELF)
+        and target.endpoint != DELAYED
     )
     unknown = (
         "Prometheus has no recent scrape." if window.interval else "no member has answered yet."
@@ -259,6 +299,8 @@ def _by_api_servers(window: Window, incidents: Sequence[Incident]) -> str:
     if worst := most_serious(incidents):
         return f"{worst}; etcdscope cannot see etcd itself."
     ready = sum(state.ready for state in states)
+    if ready and (missing := missing_evidence(window)):
+        return f"Cluster state unknown: {ready} of {len(states)} API servers ready, but {missing}."
     waits = (
         window.quantile(e, APISERVER_ETCD_SECONDS, 0.99, operation, over=SPAN)
         for e in apiservers(window)
@@ -278,10 +320,6 @@ def state(window: Window, member: Member) -> MemberState:
     """Return the present state of one member."""
     number = partial(_whole, window, member.id)
     committed, applied = number(COMMITTED_INDEX), number(APPLIED_INDEX)
-    indexes = (_whole(window, m.id, COMMITTED_INDEX) for m in window.members)
-    highest = max((index for index in indexes if index is not None), default=None)
-    if window.interval:  # Prometheus scrapes the members at different moments
-        highest = None
     fsync = window.quantile(member.id, WAL_FSYNC, 0.99, over=15.0)
     commit = window.quantile(member.id, BACKEND_COMMIT, 0.99, over=15.0)
     reachable = is_up(window, member.id)
@@ -297,7 +335,7 @@ def state(window: Window, member: Member) -> MemberState:
         term=term if term is not None else number(APPLIED_TERM),
         committed_index=committed,
         applied_index=applied,
-        lag_entries=None if highest is None or committed is None else highest - committed,
+        lag_entries=_lag(window, member.id),
         db_bytes=number(DB_BYTES),
         db_in_use_bytes=number(DB_IN_USE_BYTES),
         quota_bytes=number(QUOTA_BYTES),
@@ -307,6 +345,26 @@ def state(window: Window, member: Member) -> MemberState:
         peer_rtt=peer_rtt(window, leader(window), member.id),
         why_not="" if reachable else _why_not(window, member),
     )
+
+
+def _lag(window: Window, member: str) -> int | None:
+    """Return by how many entries the member was behind the others when it was polled.
+
+    Members are polled at different moments, and what was committed in between is no lag.
+    """
+    committed = _whole(window, member, COMMITTED_INDEX)
+    if committed is None or window.interval:  # scrapes are many seconds apart
+        return None
+    if member == leader(window):
+        return 0
+    polled = window.columns(member, COMMITTED_INDEX).newest.at
+    highest = float(committed)
+    for other in window.members:
+        if window.fresh(other.id, COMMITTED_INDEX):
+            samples = window.samples(other.id, COMMITTED_INDEX, over=POD_FRESH)
+            nearest = [one for one in samples if one.at <= polled][-1:] or samples[:1]
+            highest = max([highest, *(one.value for one in nearest if isfinite(one.value))])
+    return int(highest) - committed
 
 
 def role(window: Window, member: str) -> Role:

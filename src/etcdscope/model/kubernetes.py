@@ -57,7 +57,7 @@ class NodeLease(Struct, frozen=True):
 
     def age(self, now: float) -> float:
         """Return the seconds since the last renewal; our clock wins over the kubelet's."""
-        return max(min(now - self.renewed, now - self.seen) if self.seen else now - self.renewed, 0)
+        return max(now - (self.seen or self.renewed), 0)
 
 
 class Leases(Struct, frozen=True):

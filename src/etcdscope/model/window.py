@@ -86,7 +86,8 @@ class Window(Struct, frozen=True):
     id. ``began``: first poll. ``judgeable``: ids of the members with all data that the running
     detector needs. ``memo``: the cache of ``once``. ``persisted``: state from before the restart.
     ``interval``: seconds between two scrapes where a Prometheus reads the members; 0 where
-    etcdscope does.
+    etcdscope does. ``unknown_since``: since when neither evidence of health nor an incident has
+    shown the state of the cluster.
     """
 
     now: float = 0.0
@@ -100,6 +101,7 @@ class Window(Struct, frozen=True):
     memo: dict[Hashable, Any] | None = None
     persisted: PersistedState = field(default_factory=PersistedState)
     interval: float = 0.0
+    unknown_since: float | None = None
 
     # --- membership ----------------------------------------------------------------------------
 

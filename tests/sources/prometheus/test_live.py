@@ -17,6 +17,7 @@ from etcdscope.sources.prometheus.live import SEARCHES, SOON, Poller
 from etcdscope.sources.prometheus.scrapes import Scrapes
 
 INTERVAL = 15.0
+NAMES = ("up", "etcd_server_has_leader", "etcd_server_is_leader")
 
 
 class FakeHistory(PrometheusHistory):
@@ -41,12 +42,15 @@ class FakeHistory(PrometheusHistory):
     async def clusters(self, start: float, end: float) -> tuple[ScrapedCluster, ...]:
         return tuple(self.found)
 
+    def take_warning(self) -> str:
+        return ""
+
     async def calls(self, targets: Sequence[Target], start: float, end: float) -> str:
         return str(end)
 
     async def scrapes(
         self, targets: Sequence[Target], start: float, end: float, calls: str, most_bytes: int = 0
-    ) -> list[tuple[Target, Scrapes]]:
+    ) -> list[tuple[Target, list[Scrapes]]]:
         if self.endless and any(target.instance.startswith(self.endless) for target in targets):
             raise PrometheusError(Failure.TOO_LARGE, "endless", too_much=True)
         self.calls_age = max(self.calls_age, end - float(calls))
@@ -58,8 +62,9 @@ class FakeHistory(PrometheusHistory):
             )
             values = [(at, 1.0) for at in times if at > start]
             self.read += len(values)
-            series = [Series({"__name__": "up"}, values)] if values else []
-            found.append((target, Scrapes(target.instance, series)))
+            series = [Series({"__name__": name, **target.labels}, values) for name in NAMES]
+            series.append(Series({"__name__": "etcd_server_id", "server_id": "a"}, values))
+            found.append((target, [Scrapes(target.instance, series)] if values else []))
         return found
 
 

@@ -33,6 +33,8 @@ RESTARTS_WITHIN = 12.0
 KEEPALIVES = 50.0
 # etcd gives up a proposal after 5 s and two election timeouts (ReqTimeout).
 REQUEST_TIMEOUT = 7.0
+# The endpoints of readings about Prometheus itself: a query fails, lacks series, or has old ones.
+QUERY, PARTIAL, DELAYED = "", "prometheus:partial", "prometheus:delayed"
 
 
 class ScrapeState(Enum):
@@ -259,3 +261,18 @@ def last_scrape(window: Window) -> float:
     """Return when Prometheus last scraped a member, whether that answered or not."""
     scrapes = (t.at for t in window.targets.values() if t.source is SourceName.METRICS)
     return max(scrapes, default=0.0)
+
+
+@once
+def without_scrapes(window: Window) -> tuple[str, ...]:
+    """Return the members of which Prometheus returns no recent scrape, not even a failed one."""
+    since = window.now - SCRAPES_FRESH * window.interval
+    scrapes = (t for t in window.targets.values() if t.source is SourceName.METRICS)
+    scraped = {t.member for t in scrapes if t.at >= since}
+    return tuple(m.id for m in window.members if m.id not in scraped)
+
+
+def scrape_problem(window: Window, kind: str) -> str:
+    """Return what is wrong with Prometheus' answers. ``kind``: QUERY, PARTIAL or DELAYED."""
+    target = window.targets.get((SourceName.PROMETHEUS, kind))
+    return target.detail if target and target.failure else ""

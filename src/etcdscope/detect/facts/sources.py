@@ -8,6 +8,13 @@ DENIED = frozenset({Failure.PERMISSION_DENIED, Failure.UNAUTHENTICATED})
 # Failures in a row; a single one is retried at once.
 SURE = 2
 _NOT_FOR_LEARNERS = (SourceName.MEMBERS, SourceName.HASHES)
+_OF_TLS = (Failure.TLS_EXPIRED, Failure.TLS_UNTRUSTED, Failure.TLS_REJECTED, Failure.TLS_MISMATCH)
+
+
+def fails_handshake(window: Window, member: str) -> bool:
+    """Return whether the member runs, but TLS fails between it and etcdscope."""
+    poll = window.targets_of(member).get(SourceName.STATUS)
+    return poll is not None and poll.failure in _OF_TLS
 
 
 def refused_as_learner(window: Window, target: TargetHealth) -> bool:

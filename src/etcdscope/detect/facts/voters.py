@@ -25,6 +25,7 @@ from etcdscope.detect.facts.scrapes import (
     raft_blocked,
     scrape_state,
 )
+from etcdscope.detect.facts.sources import fails_handshake
 from etcdscope.model.signal import (
     LINEARIZABLE_OK,
     LINEARIZABLE_SECONDS,
@@ -88,7 +89,8 @@ def _state(  # noqa: PLR0911 - one line a case reads best
         peers = peer_reachability(window, member, failed_by(window, member))
         if peers.reached:
             return "counting"
-        known = peers.lost or accepts_connections(window, member) or _missed(window, member)
+        frozen = accepts_connections(window, member) and not fails_handshake(window, member)
+        known = peers.lost or frozen or _missed(window, member)
         return "gone" if known else "unsure"
     return _as_follower(window, member, lead) if lead and lead != member else "counting"
 

@@ -6,6 +6,9 @@ from itertools import pairwise
 
 from etcdscope.detect.facts.leader import last_leader
 from etcdscope.detect.facts.scrapes import (
+    DELAYED,
+    PARTIAL,
+    QUERY,
     RESTARTS_WITHIN,
     failed_for,
     failing,
@@ -15,6 +18,8 @@ from etcdscope.detect.facts.scrapes import (
     nobody_leads,
     overdue,
     raft_blocked,
+    scrape_problem,
+    without_scrapes,
 )
 from etcdscope.detect.facts.shutdown import process_restarts
 from etcdscope.detect.facts.voters import quorum_lost_by, voters
@@ -171,13 +176,7 @@ def flapping(window: Window, limits: Limits) -> Iterator[Finding]:
 
 
 def unseen(hidden: tuple[str, ...], window: Window, limits: Limits) -> Iterator[BlindSpot]:
-    if overdue(window):
-        failed = (t.detail for t in window.targets.values() if t.source is SourceName.PROMETHEUS)
-        why, remedy = next(filter(None, failed), ""), ""
-        if not why:
-            why = f"no member scraped since {clock(last_scrape(window), UTC)} UTC"
-            remedy = "check the targets page of Prometheus"
-        yield BlindSpot(SourceName.PROMETHEUS, CLUSTER, why, remedy)
+    yield from _missing_data(window)
     yield BlindSpot(
         SourceName.METRICS,
         CLUSTER,
@@ -186,3 +185,25 @@ def unseen(hidden: tuple[str, ...], window: Window, limits: Limits) -> Iterator[
         "to monitor those too, give --endpoints or --kubernetes instead of --prometheus",
         hidden,
     )
+
+
+def _missing_data(window: Window) -> Iterator[BlindSpot]:
+    targets = "check the targets page of Prometheus"
+    if overdue(window):
+        failed, last = scrape_problem(window, QUERY), last_scrape(window)
+        since = f"since {clock(last, UTC)} UTC" if last else "in the last minutes"
+        why = failed or f"no member scraped {since}"
+        yield BlindSpot(SourceName.PROMETHEUS, CLUSTER, why, "" if failed else targets)
+    elif missing := without_scrapes(window):
+        why = f"Prometheus has no recent scrape of {window.labels(missing)}"
+        yield BlindSpot("prometheus-targets", CLUSTER, why, targets)
+    up = (m.id for m in window.members if window.reachable(m.id))
+    if lacking := [member for member in up if not window.fresh(member, HAS_LEADER)]:
+        why = f"the scrapes of {window.labels(lacking)} lack {HAS_LEADER.metrics[0]}"
+        remedy = "check remote write, and the rules that drop metrics"
+        yield BlindSpot("prometheus-series", CLUSTER, why, remedy)
+    if why := scrape_problem(window, PARTIAL):
+        yield BlindSpot("prometheus-partial", CLUSTER, why, "check the stores that it queries")
+    if why := scrape_problem(window, DELAYED):
+        remedy = "check the remote write queues, and the clocks of Prometheus and etcdscope"
+        yield BlindSpot("prometheus-delay", CLUSTER, f"{why}, and so do incidents", remedy)

@@ -12,6 +12,7 @@ from typing import Final
 
 from etcdscope.model.addresses import split_url
 from etcdscope.model.formatting import listed
+from etcdscope.model.records import replace
 
 # Labels that people name clusters by, the most common first.
 CLUSTER_LABELS: Final = ("cluster", "cluster_name", "k8s_cluster", "kubernetes_cluster")
@@ -19,6 +20,7 @@ CLUSTER_LABELS: Final = ("cluster", "cluster_name", "k8s_cluster", "kubernetes_c
 _NAMES: Final = ("pod", "node", "nodename", "hostname", "host")
 # Labels that a series about a peer has besides those of its target.
 PEERS: Final = ("Remote", "To", "From")
+_MOST_ALIASES: Final = 16
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,12 +28,24 @@ class Target:
     """One scraped address of a member: its labels, the member ids seen there, and its peers' ids.
 
     ``scrapes``: how often it was read, to choose between several targets of one member.
+    ``aliases``: the labels of its other targets: of another job, or after a relabelling.
     """
 
     labels: Mapping[str, str] = field(hash=False)
     ids: frozenset[str] = frozenset()
     peers: frozenset[str] = frozenset()
     scrapes: float = 1.0
+    aliases: tuple[Mapping[str, str], ...] = field(default=(), hash=False)
+
+    @property
+    def label_sets(self) -> tuple[Mapping[str, str], ...]:
+        return self.labels, *self.aliases
+
+    def with_alias(self, other: "Target") -> "Target":
+        """Return the target with the labels of another target of the same member."""
+        new = (labels for labels in other.label_sets if labels not in self.label_sets)
+        aliases = (*self.aliases, *new)[-_MOST_ALIASES:]
+        return replace(self, aliases=aliases, ids=self.ids | other.ids)
 
     @property
     def instance(self) -> str:
@@ -107,12 +121,20 @@ def _peers(targets: Iterable[Target]) -> Iterator[list[Target]]:
 
 def _once(targets: Sequence[Target]) -> Iterator[Target]:
     """Yield one target a member: two jobs or two Prometheus may scrape the same one."""
-    best: dict[frozenset[str], Target] = {}
-    for target in targets:
-        known = best.get(target.ids)
-        if known is None or target.scrapes > known.scrapes:
-            best[target.ids] = target
-    yield from sorted(best.values(), key=lambda t: t.instance)
+    yield from merged((), sorted(targets, key=lambda target: -target.scrapes))
+
+
+def merged(known: Iterable[Target], found: Iterable[Target]) -> tuple[Target, ...]:
+    """Return one target for each member. Its further targets become aliases of the first."""
+    targets = [*known]
+    for new in found:
+        same = [i for i, old in enumerate(targets) if old.instance == new.instance]
+        same += [i for i, old in enumerate(targets) if old.ids == new.ids]
+        if same:
+            targets[same[0]] = targets[same[0]].with_alias(new)
+        else:
+            targets.append(new)
+    return tuple(sorted(targets, key=lambda target: target.instance))
 
 
 def _unscraped(targets: Sequence[Target]) -> tuple[str, ...]:

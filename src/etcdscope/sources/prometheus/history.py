@@ -2,7 +2,7 @@
 
 import re
 from collections import defaultdict
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from math import inf
 from typing import Final
 
@@ -27,7 +27,7 @@ from etcdscope.model.signal import (
 from etcdscope.prometheus.client import MAX_BYTES, PrometheusClient, Series, quoted
 from etcdscope.prometheus.errors import PrometheusError
 from etcdscope.sources.prometheus.clusters import PEERS, ScrapedCluster, Target, clusters
-from etcdscope.sources.prometheus.scrapes import Scrapes
+from etcdscope.sources.prometheus.scrapes import Scrape, Scrapes, joined
 
 Labels = frozenset[tuple[str, str]]
 
@@ -64,19 +64,30 @@ class Span(Struct, frozen=True):
     """The readings up to a time, in order.
 
     ``interval``: seconds between two scrapes, 0 if unknown. ``cluster``: set if it has new targets.
+    ``delay``: seconds by which scrapes arrive late. ``warning``: why the answer may lack series.
     """
 
     until: float
     interval: float
     readings: Sequence[Reading]
     cluster: ScrapedCluster | None = None
+    delay: float = 0.0
+    warning: str = ""
 
     @classmethod
-    def of(cls, scrapes: Sequence[Scrapes], until: float) -> "Span":
-        """Return the scrapes of all targets of a cluster as one."""
-        found = (reading for one in scrapes for reading in one.readings())
-        interval = float(round(max((one.interval for one in scrapes), default=0.0)))
-        return cls(until, interval, sorted(found, key=lambda r: r.ended))
+    def of(
+        cls, found: Sequence[tuple[Target, Sequence[Scrapes]]], until: float, *, last: bool
+    ) -> "Span":
+        """Return the scrapes of all targets as one. ``last``: series may still be arriving."""
+        readings: list[Reading] = []
+        for target, label_sets in found:
+            scrapes = joined(target.instance, label_sets)
+            if last:
+                scrapes = scrapes[: max(len(Scrape.without_unfinished(scrapes)), len(scrapes) - 1)]
+            readings += (scrape.reading for scrape in scrapes)
+        intervals = (label_sets[0].interval for _, label_sets in found if label_sets)
+        interval = float(round(max(intervals, default=0.0)))
+        return cls(until, interval, sorted(readings, key=lambda r: r.ended))
 
 
 class PrometheusHistory:
@@ -85,6 +96,10 @@ class PrometheusHistory:
     def __init__(self, client: PrometheusClient, scope: Scope) -> None:
         self._client = client
         self._scope = scope
+
+    def take_warning(self) -> str:
+        """Return why an answer since the last call was partial; empty if none was."""
+        return self._client.take_warning()
 
     async def clusters(self, start: float, end: float) -> tuple[ScrapedCluster, ...]:
         """Return the clusters scraped between two times, with members that died before."""
@@ -121,7 +136,7 @@ class PrometheusHistory:
                     raise
                 span /= 2
                 continue
-            yield Span.of([one for _, one in scrapes], until)
+            yield replace(Span.of(scrapes, until, last=until == end), warning=self.take_warning())
             start = until
 
     async def scrapes(
@@ -131,28 +146,25 @@ class PrometheusHistory:
         end: float,
         calls: str,
         most_bytes: int = MAX_BYTES,
-    ) -> list[tuple[Target, Scrapes]]:
-        """Return the scrapes of each target after ``start`` up to ``end``.
+    ) -> list[tuple[Target, list[Scrapes]]]:
+        """Return the scrapes of each target after ``start`` up to ``end``, by label set.
 
         ``most_bytes``: of an answer, for each target.
         """
         selected = _selector(targets)
         # A range includes samples at its very start, which belong to the span before.
         over = f"[{round((end - start) * 1000) - 1}ms]"
+        label_sets = sum(len(target.label_sets) for target in targets)
         series: list[Series] = []
         for names in (f"{_NAMES},{calls}", _any_of("__name__", _BUCKETS)):
             query = f"{{{names},{selected}}}{over}"
-            series += await self._client.query(query, end, most_bytes * len(targets))
-        at: defaultdict[str, list[tuple[Target, list[Series]]]] = defaultdict(list)
-        for target in targets:
-            at[target.instance].append((target, []))
+            series += await self._client.query(query, end, most_bytes * label_sets)
+        at: defaultdict[str, list[Series]] = defaultdict(list)
         for one in series:
             if one.metric.get("__name__") == UP:  # every moment since the first one is evaluated
                 one.values[:] = sorted(v for v in one.values if start - SHORTEST < v[0] < end + 1)
-            for target, found in at[one.metric.get("instance", "")]:
-                if target.labels.items() <= one.metric.items():
-                    found.append(one)
-        return [(t, Scrapes(t.instance, found)) for places in at.values() for t, found in places]
+            at[one.metric.get("instance", "")].append(one)
+        return [(target, _by_label_set(target, at)) for target in targets]
 
     async def calls(self, targets: Sequence[Target], start: float, end: float) -> str:
         """Return matchers for the gRPC methods and codes that were ever counted."""
@@ -170,6 +182,29 @@ class PrometheusHistory:
                     codes.add(code)
         most = sorted(methods, key=lambda method: -methods[method])[:_METHODS]
         return f"{_any_of('grpc_method', most)},{_any_of('grpc_code', codes)}"
+
+
+def _by_label_set(target: Target, by_instance: Mapping[str, Sequence[Series]]) -> list[Scrapes]:
+    """Split the target's series by their ``up``, since a label that was added starts new series."""
+    found: dict[Labels, Scrapes] = {}
+    for labels in target.label_sets:
+        instance = labels.get("instance", "")
+        own = [s for s in by_instance.get(instance, ()) if labels.items() <= s.metric.items()]
+        ups = [_labels(one) for one in own if one.metric.get("__name__") == UP]
+        for up in ups:
+            if up not in found:
+                found[up] = Scrapes(instance, own if len(ups) == 1 else _series_of(up, ups, own))
+    return [*found.values()]
+
+
+def _series_of(up: Labels, ups: Sequence[Labels], series: Sequence[Series]) -> list[Series]:
+    longer = [other for other in ups if other > up]
+    labelled = ((one, _labels(one)) for one in series)
+    return [one for one, own in labelled if up <= own and not any(o <= own for o in longer)]
+
+
+def _labels(series: Series) -> Labels:
+    return frozenset(one for one in series.metric.items() if one[0] != "__name__")
 
 
 def _any_of(label: str, values: Iterable[str]) -> str:
@@ -197,16 +232,16 @@ _NAMES: Final = _names()
 
 def _selector(targets: Sequence[Target]) -> str:
     """Return matchers for the targets: the labels that they share, and their instances."""
-    first, *others = targets
+    first, *others = every = [labels for target in targets for labels in target.label_sets]
     shared = {
         name: value
-        for name, value in first.labels.items()
+        for name, value in first.items()
         if name != "instance"
         and _WORD.fullmatch(name)
-        and all(t.labels.get(name) == value for t in others)
+        and all(other.get(name) == value for other in others)
     }
     matchers = [f"{name}={quoted(value)}" for name, value in sorted(shared.items())]
-    return ",".join([*matchers, _any_of("instance", {t.instance for t in targets})])
+    return ",".join([*matchers, _any_of("instance", {one.get("instance", "") for one in every})])
 
 
 def _targets(
@@ -218,9 +253,7 @@ def _targets(
     """
     at: defaultdict[str, list[Labels]] = defaultdict(list)
     for up in sorted(ups, key=lambda up: len(up.metric)):
-        at[up.metric.get("instance", "")].append(
-            frozenset(one for one in up.metric.items() if one[0] != "__name__")
-        )
+        at[up.metric.get("instance", "")].append(_labels(up))
 
     def labels_of(one: Series) -> Labels:
         own = frozenset(one.metric.items())

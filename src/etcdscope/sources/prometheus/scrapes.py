@@ -3,16 +3,23 @@
 Prometheus gives all samples of one scrape the same time, so nothing is interpolated or guessed.
 """
 
+from bisect import bisect
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import groupby, pairwise
-from math import isnan, nan
+from itertools import groupby, pairwise, zip_longest
+from math import inf, isnan, nan
 from operator import itemgetter
 from statistics import median
 from typing import Final
 
+from msgspec import Struct
+
 from etcdscope.model.reading import Failure, Histogram, Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
+    HAS_LEADER,
+    IS_LEADER,
     METRICS_SECONDS,
+    PROCESS_START,
     SCRAPED,
     SCRAPED_BESIDE,
     SERVER_ID,
@@ -27,6 +34,36 @@ from etcdscope.sources.series import Found, SeriesGroup, SeriesNames, join, key_
 # A port that nothing listens on refuses at once; a scrape without answer takes its whole timeout.
 REFUSED_WITHIN: Final = 1.0
 NAMES: Final = SeriesNames(SCRAPED, SCRAPED_BESIDE)
+# Share of the interval after which the next scrape is expected: they come more or less in time.
+EARLY: Final = 0.8
+
+
+class Scrape(Struct, frozen=True):
+    """One scrape. ``samples``: how many series of it were read. ``labels``: of its target."""
+
+    reading: Reading
+    samples: int
+    labels: Mapping[str, str]
+
+    @staticmethod
+    def without_unfinished(new: "list[Scrape]", before: "Scrape | None" = None) -> "list[Scrape]":
+        """Return the scrapes without the last ones, if those lack series that may still arrive."""
+        for end in range(len(new), 0, -1):
+            if new[end - 1].is_complete(new[end - 2] if end > 1 else before):
+                return new[:end]
+        return []
+
+    def is_complete(self, before: "Scrape | None") -> bool:
+        if self.reading.failure:
+            return self.samples > 0  # its duration shows whether it was refused
+        values = {o.signal: o.value for o in self.reading.observations}
+        if not (self.reading.member and HAS_LEADER in values and IS_LEADER in values):
+            return False
+        if before is None or self.samples >= before.samples:
+            return True
+        # A process that has restarted has fewer series.
+        started = (o.value for o in before.reading.observations if o.signal is PROCESS_START)
+        return any(values.get(PROCESS_START, one) != one for one in started)
 
 
 class Scrapes:
@@ -39,6 +76,7 @@ class Scrapes:
         self._instance = instance
         ups = by_name.pop(UP, [])
         self._ups = dict(ups[0].values) if ups else {}
+        self.labels = {k: v for up in ups[:1] for k, v in up.metric.items() if k != "__name__"}
         self._at = {at: i for i, at in enumerate(self._ups)}
         self._ids = self._words(by_name.pop(SERVER_ID, ()), "server_id")
         self._versions = self._words(by_name.pop(SERVER_VERSION, ()), "server_version")
@@ -52,7 +90,14 @@ class Scrapes:
 
     def readings(self) -> Iterator[Reading]:
         """Yield a reading for each scrape, in order; what was not scraped is a failure."""
+        return (scrape.reading for scrape in self)
+
+    def __iter__(self) -> Iterator[Scrape]:
         rows = list(zip(*self._columns, strict=True)) if self._columns else []
+        for row, reading in zip_longest(rows, self._readings(rows)):
+            yield Scrape(reading, len(row) - row.count(nan) if row else 0, self.labels)
+
+    def _readings(self, rows: Sequence[Sequence[float]]) -> Iterator[Reading]:
         scrapes = zip(*(_observed(group, rows) for group in self._groups), strict=True)
         for at, up in self._ups.items():
             seen = tuple(filter(None, next(scrapes, ())))
@@ -82,7 +127,7 @@ class Scrapes:
 
     def _column(self, values: Sequence[tuple[float, float]]) -> Sequence[float]:
         """Return one value a scrape, NaN where the series has none."""
-        if len(values) == len(self._at) and values[0][0] in self._at:
+        if len(values) == len(self._at) and values[0][0] in self._at and values[-1][0] in self._at:
             return [value for _, value in values]
         column = [nan] * len(self._at)
         for at, value in values:
@@ -93,6 +138,20 @@ class Scrapes:
     def _words(self, series: Iterable[Series], label: str) -> Mapping[float, str]:
         """Return by time the value that a label had."""
         return {at: one.metric.get(label, "") for one in series for at, _ in one.values}
+
+
+def joined(instance: str, label_sets: Sequence[Scrapes]) -> list[Scrape]:
+    """Return one member's scrapes in order. Later label sets only fill the gaps of earlier ones."""
+    found: list[Scrape] = []
+    apart = EARLY * (next((one.interval for one in label_sets if one.interval), 0.0) or inf)
+    for scrapes in label_sets:
+        times = [one.reading.at for one in found]
+        for scrape in scrapes:
+            at = scrape.reading.at
+            if bisect(times, at - apart) == bisect(times, at + apart):
+                found.append(replace(scrape, reading=replace(scrape.reading, endpoint=instance)))
+        found.sort(key=lambda one: one.reading.at)
+    return found
 
 
 def _bound(text: str) -> float | None:

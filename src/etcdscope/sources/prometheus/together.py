@@ -1,7 +1,6 @@
 """What only the scrapes of all members together show: who leads, and who is a member."""
 
 from collections.abc import Iterator, Sequence
-from typing import Final
 
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.reading import Observation, Reading
@@ -19,10 +18,7 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.source import SourceName
 from etcdscope.sources.prometheus.clusters import ScrapedCluster
-
-# Prometheus stores `up` for every target that it knows, whether it answers or not. A target without
-# any sample for so long has left its service discovery, as a replaced node does.
-LEFT: Final = 300.0
+from etcdscope.sources.prometheus.membership import Removals
 
 
 class ClusterTracker:
@@ -35,7 +31,10 @@ class ClusterTracker:
     def __init__(self, cluster: ScrapedCluster) -> None:
         self._began = 0.0  # the first scrape, after the start or a pause of Prometheus
         self._ids: dict[str, str] = {}
-        self._read: dict[str, float] = {}  # instance → its last scrape, also a failed one
+        self._newest = 0.0
+        self._names: dict[str, str] = {}
+        self._unscraped: dict[str, Member] = {}
+        self._removals = Removals()
         self._learners: frozenset[str] = frozenset()
         self._lead = ""
         self._lead_index = 0.0
@@ -45,17 +44,23 @@ class ClusterTracker:
 
     def follow(self, cluster: ScrapedCluster) -> None:
         """Take new targets of the cluster."""
-        self._names = cluster.names()
+        self._names |= cluster.names()
         # A target had several ids if the member was replaced: the first reading says which.
         known = {t.instance: next(iter(t.ids)) for t in cluster.targets if len(t.ids) == 1}
+        # Until then such a target still counts, as the one of its ids that is not removed.
+        self._candidates = {t.instance: sorted(t.ids) for t in cluster.targets if len(t.ids) > 1}
         self._ids = known | self._ids
-        self._unscraped = tuple(Member(ident, ident) for ident in cluster.unscraped)
+        self._unscraped |= {ident: Member(ident, ident) for ident in cluster.unscraped}
 
     def expect(self, readings: Sequence[Reading], interval: float) -> None:
-        """Take the first scrapes of all targets, so that the first member list is complete."""
-        began = readings[0].at
-        self._began = began
-        self._read = {r.endpoint: began for r in readings if r.at < began + 2 * interval}
+        """Look ahead at the first scrapes, so that the first member list is right."""
+        self._began = self._newest = readings[0].at
+        for reading in readings:
+            if reading.at < self._began + 2 * interval:
+                self._removals.scraped(reading.member or self._ids.get(reading.endpoint, ""))
+            if not self._removals.has_evidence and _number(reading, IS_LEADER):
+                self._removals.led(reading, interval)
+        self._unscraped |= {ident: Member(ident, ident) for ident in self._removals.contacted}
 
     def is_complete(self, now: float, interval: float) -> bool:
         """Return whether all targets had their turn. The interval may be known only by now."""
@@ -72,13 +77,13 @@ class ClusterTracker:
         if reading.source is SourceName.PROMETHEUS:
             yield reading
             return
-        self._note(reading)
         member = reading.member
         if member:
             self._ids[reading.endpoint] = member
             learns = _number(reading, IS_LEARNER) == 1
             self._learners = self._learners | {member} if learns else self._learners - {member}
-        if (listed := self._members(reading.at)) != self._listed:
+        self._note(reading)
+        if (listed := self._members()) != self._listed:
             self._listed = listed
             yield _ours(reading, Observation(MEMBER_LIST, listed))
         if reading.failure is None:
@@ -89,20 +94,23 @@ class ClusterTracker:
             yield replace(reading, member=self._ids.get(reading.endpoint, ""))
 
     def _note(self, reading: Reading) -> None:
-        """Note that the target exists. Time in which Prometheus scraped nothing does not count."""
-        pause = reading.at - max(self._read.values(), default=0.0)
-        if pause > 2 * self._interval:
-            self._read = {endpoint: at + pause for endpoint, at in self._read.items()}
+        if reading.at - self._newest > 2 * self._interval:
             self._began = reading.at
-        self._read[reading.endpoint] = reading.at
+        self._newest = max(self._newest, reading.at)
+        if _number(reading, IS_LEADER):
+            self._removals.led(reading, self._interval)
+        self._removals.scraped(self._ids.get(reading.endpoint, ""))
 
-    def _members(self, now: float) -> MemberList:
+    def _members(self) -> MemberList:
+        unread = {
+            at: min(ids, key=self._removals.was_removed) for at, ids in self._candidates.items()
+        }
         known = {
             ident: Member(ident, self._names.get(at, at), is_learner=ident in self._learners)
-            for at, ident in sorted(self._ids.items())
-            if self._read.get(at, 0.0) > now - LEFT
+            for at, ident in sorted((unread | self._ids).items())
         }
-        return MemberList((*known.values(), *(m for m in self._unscraped if m.id not in known)))
+        every = (*known.values(), *(m for m in self._unscraped.values() if m.id not in known))
+        return MemberList(tuple(m for m in every if not self._removals.was_removed(m.id)))
 
     def _roles(self, reading: Reading) -> Iterator[Observation]:
         leads, has = _number(reading, IS_LEADER), _number(reading, HAS_LEADER)

@@ -1,0 +1,93 @@
+"""Whether API servers can write to etcd. Their /readyz only shows that they can read."""
+
+from collections.abc import Iterator
+from itertools import pairwise
+
+from msgspec import Struct
+
+from etcdscope.detect.facts.apiservers import SCRAPED_EVERY
+from etcdscope.detect.facts.nodes import apiservers
+from etcdscope.model.signal import Signal
+from etcdscope.model.signal_kubernetes import (
+    APISERVER_ETCD_ERRORS,
+    APISERVER_ETCD_REQUESTS,
+    APISERVER_REQUESTS,
+    APISERVER_START,
+    KUBE_RENEWALS,
+    KUBERNETES,
+)
+from etcdscope.model.window import Window, once
+
+# A write is evidence for this long, which allows for one lost scrape. No cluster is idle for so
+# long: every kubelet and every API server renews a lease every 10 s.
+WRITE_FRESH = 2 * SCRAPED_EVERY + 5.0
+# etcd accepts deletions even when its quota is exhausted.
+_OPERATIONS = ("create", "update")
+
+
+class StorageWrites(Struct, frozen=True):
+    """The writes of an API server to etcd between two scrapes."""
+
+    start: float
+    end: float
+    succeeded: float
+    failed: float
+
+
+@once
+def storage_writes(window: Window) -> tuple[StorageWrites, ...]:
+    """Return the recent writes of all API servers, newest first."""
+    found = (one for endpoint in apiservers(window) for one in _between_scrapes(window, endpoint))
+    return tuple(sorted(found, key=lambda one: -one.end))
+
+
+def last_write(window: Window) -> float:
+    """Return when etcdscope last saw that writes succeed; 0 if it has not."""
+    renewals = pairwise(window.samples(KUBERNETES, KUBE_RENEWALS, over=2 * WRITE_FRESH))
+    renewed = [after.at for before, after in renewals if after.value > before.value]
+    counted = [one.end for one in storage_writes(window) if one.succeeded > one.failed]
+    return max((*renewed, *counted), default=0.0)
+
+
+def a_server_writes(window: Window) -> bool:
+    """Return whether the last scrape of any API server counted mostly successful writes."""
+    newest = (one for e in apiservers(window) for one in [*_between_scrapes(window, e)][-1:])
+    return any(one.succeeded > one.failed and one.end > window.now - WRITE_FRESH for one in newest)
+
+
+def writes_since_success(window: Window) -> StorageWrites | None:
+    """Return the sum of the writes that were counted after ``last_write``."""
+    since = last_write(window)
+    later = [one for one in storage_writes(window) if one.end > since]
+    if not later or later[0].end < window.now - WRITE_FRESH:
+        return None
+    return StorageWrites(
+        max(since, min(one.start for one in later)),
+        later[0].end,
+        sum(one.succeeded for one in later),
+        sum(one.failed for one in later),
+    )
+
+
+def _between_scrapes(window: Window, endpoint: str) -> Iterator[StorageWrites]:
+    """Compare scrapes of the same process only: a load balancer may alternate between several."""
+    previous: dict[float, tuple[float, float, float]] = {}
+    for at, process in window.samples(endpoint, APISERVER_START, over=2 * WRITE_FRESH):
+        succeeded, failed = _counters(window, endpoint, at)
+        if before := previous.get(process):
+            yield StorageWrites(before[0], at, succeeded - before[1], failed - before[2])
+        previous[process] = at, succeeded, failed
+
+
+def _counters(window: Window, endpoint: str, at: float) -> tuple[float, float]:
+    """Return how many writes had succeeded and failed at the time of a scrape."""
+
+    def total(signal: Signal, *keys: str) -> float:
+        samples = (one for key in keys for one in window.samples(endpoint, signal, key))
+        return sum(one.value for one in samples if one.at == at)
+
+    if window.keys(endpoint, APISERVER_ETCD_REQUESTS):
+        failed = total(APISERVER_ETCD_ERRORS, *_OPERATIONS)
+        return total(APISERVER_ETCD_REQUESTS, *_OPERATIONS) - failed, failed
+    # Older releases count only their own requests. A POST may be a review, which is not stored.
+    return total(APISERVER_REQUESTS, "PUT/200"), total(APISERVER_REQUESTS, "PUT/500", "PUT/504")

@@ -1,0 +1,66 @@
+"""Faults of an etcd that is visible only through its API servers, as in a managed control plane."""
+
+from collections.abc import Iterator
+
+from etcdscope.detect.causality import EVER, anywhere
+from etcdscope.detect.detector import detector
+from etcdscope.detect.facts.apiservers import serving, unreadable
+from etcdscope.detect.facts.storage_writes import a_server_writes, writes_since_success
+from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity
+from etcdscope.model.incident import Step
+from etcdscope.model.signal_kubernetes import APISERVER_ETCD_ERRORS
+from etcdscope.model.window import Window
+
+
+@detector(
+    "storage-writes-failing",
+    # The writes that an election interrupts have timed out after 7 s.
+    limits={"seconds": 9.0, "writes": 2.0},
+    closes_after=12.0,
+    explains=(
+        anywhere(
+            "apiserver-writes-failing", "node-leases-stale", "node-not-ready", before=60, within=60
+        ),
+    ),
+    explained_by=(anywhere("apiserver-unready", before=EVER),),
+    impact="Nothing can be created or changed, and controllers lose their leases. Reads work, and"
+    " running pods go on.",
+    runbook=(
+        Step(
+            "Read etcd's error in the answer to a write. 'database space exceeded' means that its"
+            " quota is exhausted.",
+            "kubectl create configmap write-test && kubectl delete configmap write-test",
+        ),
+        Step("If the quota is exhausted, see what fills it.", "etcdscope registry --kubernetes"),
+        Step("Send the error to the provider or team that runs etcd."),
+    ),
+)
+def storage_writes_failing(window: Window, limits: Limits) -> Iterator[Finding]:
+    """The API servers are ready, but their writes to etcd fail.
+
+    Signal:  most creates and updates that the API servers send to etcd fail, and no node lease is
+             renewed. Reported only where etcdscope cannot read etcd itself.
+    Source:  API server /metrics; leases of the Kubernetes API.
+    Means:   etcd serves reads and refuses writes, usually because of a NOSPACE alarm. /readyz only
+             reads, so it does not notice.
+    Not:     an election, after which writes succeed again within seconds.
+    """
+    if unreadable(window) is None or not serving(window) or a_server_writes(window):
+        return
+    writes = writes_since_success(window)
+    if writes is None or writes.failed < limits["writes"]:
+        return
+    if (seconds := writes.end - writes.start) < limits["seconds"]:
+        return
+    yield Finding(
+        CLUSTER,
+        Severity.CRITICAL,
+        f"etcd refuses writes: {writes.failed:.0f} of {writes.failed + writes.succeeded:.0f} failed"
+        f" in {seconds:.0f} s, although API servers are ready",
+        (
+            Evidence(
+                "failed_writes", writes.failed, "", limits["writes"], APISERVER_ETCD_ERRORS.source
+            ),
+        ),
+        confidence=0.9,
+    )

@@ -1,0 +1,23 @@
+"""Evaluations of a cluster whose monitoring cannot even start, so that receivers learn of it."""
+
+from collections.abc import Sequence
+
+from etcdscope.detect.unseen import cluster_unobserved
+from etcdscope.diagnose.step import State
+from etcdscope.model.incident import Incident
+from etcdscope.model.reading import Failure, Reading
+from etcdscope.model.source import SourceName
+from etcdscope.model.window import Window
+
+
+def unavailable(last: State, incidents: Sequence[Incident], now: float) -> State:
+    """Return a state that keeps the incidents open, and detects only that nothing is observed."""
+    window = Window(persisted=last.window.persisted)
+    start = State((cluster_unobserved,), last.limits, window, name=last.name)
+    return start.resumed(incidents, now)
+
+
+def failed_start(error: BaseException, now: float) -> Reading:
+    """Return the reading of one failed attempt, such as with an expired kubeconfig."""
+    failure = getattr(error, "failure", Failure.REJECTED)
+    return Reading.failed(SourceName.SELF, "", now, failure, str(error))

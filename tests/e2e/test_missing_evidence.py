@@ -1,0 +1,158 @@
+"""Real servers that look healthy, or cannot be seen: nothing is healthy without evidence."""
+
+import asyncio
+import json
+from contextlib import asynccontextmanager, suppress
+from urllib.parse import urlsplit
+
+import pytest
+from tests.deadline import HANG_S
+from tests.e2e.commands import run, running
+from tests.e2e.prometheus import prometheus, query
+from tests.kubernetes.server import TOKEN
+from tests.kubernetes.stacked import authority, kubeconfig
+
+from etcdscope.kubernetes.client import KubernetesClient
+from etcdscope.kubernetes.errors import KubernetesError
+from etcdscope.kubernetes.kubeconfig import of_files
+from etcdscope_lab.cluster import Lab, LabSpec
+from etcdscope_lab.programs import find
+
+pytestmark = [pytest.mark.system, pytest.mark.etcd]
+
+
+@asynccontextmanager
+async def api_server(folder, port, lab):
+    """Run a kube-apiserver without nodes and pods; yield its kubeconfig once it is ready."""
+    files = authority(folder)
+    (folder / "tokens").write_text(f"{TOKEN},admin,1,system:masters\n")
+    with (folder / "apiserver.log").open("w") as log:
+        process = await asyncio.create_subprocess_exec(
+            find("kube-apiserver", "1.34").path,
+            f"--etcd-servers={','.join(lab.endpoints)}",
+            f"--secure-port={port}",
+            "--bind-address=127.0.0.1",
+            "--advertise-address=127.0.0.1",
+            "--endpoint-reconciler-type=none",
+            "--authorization-mode=RBAC",
+            f"--tls-cert-file={files.cert}",
+            f"--tls-private-key-file={files.key}",
+            f"--token-auth-file={folder / 'tokens'}",
+            f"--service-account-key-file={files.cert}",
+            f"--service-account-signing-key-file={files.key}",
+            "--service-account-issuer=https://kubernetes.default.svc",
+            stderr=log,
+        )
+    config = kubeconfig(folder / "kubeconfig", f"https://127.0.0.1:{port}", files.ca)
+    try:
+        async with asyncio.timeout(2 * HANG_S), KubernetesClient(of_files([config])) as client:
+            while True:
+                assert process.returncode is None, (folder / "apiserver.log").read_text()[-2000:]
+                with suppress(KubernetesError):
+                    await client.get("/readyz", accept="*/*")
+                    break
+                await asyncio.sleep(0.5)
+        yield config
+    finally:
+        with suppress(ProcessLookupError):
+            process.kill()
+        await process.wait()
+
+
+@pytest.mark.no_retry
+async def test_nospace_shows_through_an_api_server_that_stays_ready(tmp_path, unused_tcp_port):
+    async with (
+        Lab.start(LabSpec(members=1, version="3.5", network="loopback")) as lab,
+        api_server(tmp_path, unused_tcp_port, lab) as config,
+    ):
+        healthy = await run("check", "--kubeconfig", config)
+        await lab.call("maintenance/alarm", action="ACTIVATE", alarm="NOSPACE")
+        full = await run("check", "--kubeconfig", config)
+        filed = json.loads(config.read_text())
+        filed["users"][0]["user"]["as"] = "guest"
+        config.write_text(json.dumps(filed))
+        without_rights = await run("check", "--kubeconfig", config, "--json")
+
+    assert healthy.code == 0, healthy.told
+    assert full.code == 2, full.told
+    assert "etcd refuses writes" in full.out
+    assert without_rights.code == 3, without_rights.told
+    assert "guest" in without_rights.out
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("spec", "flags", "reason"),
+    [
+        ({"tls": True}, (), "the server's certificate is not trusted"),
+        ({"auth": True}, ("--user", "root:outdated"), "the credentials are rejected"),
+    ],
+)
+async def test_a_cluster_that_cannot_be_evaluated_is_a_warning(tmp_path, spec, flags, reason):
+    (config := tmp_path / "config.toml").write_text("[limits.cluster-unobserved]\nwarning = 8\n")
+    async with (
+        Lab.start(LabSpec(members=1, version="3.5", network="loopback", **spec)) as lab,
+        running("watch", "--endpoints", lab.endpoints[0], "--config", config, *flags) as watch,
+    ):
+        await watch.until(lambda: watch.events("opened", cause="cluster-unobserved"))
+
+    (opened,) = watch.events("opened", cause="cluster-unobserved")
+    assert (opened["severity"], opened["evidence"][0]["value"]) == ("warning", reason)
+
+
+@pytest.mark.slow
+async def test_prometheus_relabels_its_targets_and_then_loses_two(tmp_path, unused_tcp_port):
+    file = tmp_path / "targets.json"
+    job = {"job_name": "etcd", "file_sd_configs": [{"files": [str(file)]}]}
+    config = {"global": {"scrape_interval": "2s"}, "scrape_configs": [job]}
+
+    async def scrape(endpoints, zone):
+        targets = [urlsplit(endpoint).netloc for endpoint in endpoints]
+        (tmp_path / "new").write_text(json.dumps([{"targets": targets, "labels": {"zone": zone}}]))
+        (tmp_path / "new").replace(file)
+        scraped = f'count_over_time(etcd_server_id{{zone="{zone}"}}[1m]) > 3'
+        async with asyncio.timeout(HANG_S):
+            while len(await query(url, scraped)) < len(targets):  # noqa: ASYNC110
+                await asyncio.sleep(0.5)
+
+    def says(words):
+        return lambda: any(words in line["summary"] for line in watch.events("verdict")[-1:])
+
+    async with (
+        Lab.start(LabSpec(members=3, version="3.5", network="loopback")) as lab,
+        prometheus(tmp_path, unused_tcp_port, config) as url,
+    ):
+        await scrape(lab.endpoints, "a")
+        async with running("watch", "--prometheus", url) as watch:
+            await watch.until(says("Healthy: 3 of 3"))
+            await scrape(lab.endpoints, "b")
+            relabelled = await run("check", "--prometheus", url)
+            await watch.until(says("Healthy: 3 of 3"))
+            await scrape(lab.endpoints[:1], "c")
+            await watch.until(says("1 of 3 members up"))
+        partial = await run("check", "--prometheus", url)
+
+    assert "3 of 3 members up" in relabelled.out, relabelled.told
+    assert partial.code == 3, partial.told
+
+
+@pytest.mark.slow
+async def test_the_leaders_metrics_tell_a_removed_member_from_a_dead_one(tmp_path, unused_tcp_port):
+    async with Lab.start(LabSpec(members=4, version="3.5", network="loopback")) as lab:
+        leader = await lab.leader()
+        removed, dead, _ = sorted({"m1", "m2", "m3", "m4"} - {leader})
+        listed = (await lab.call("cluster/member/list"))["members"]
+        urls = [m["clientURLs"][0] for m in listed if m["name"] not in (removed, dead)]
+        await lab.remove_member(removed)
+        await lab.stop_member(dead)
+        targets = [{"targets": [urlsplit(url).netloc for url in urls]}]
+        job = {"job_name": "etcd", "scrape_interval": "2s", "static_configs": targets}
+        async with prometheus(tmp_path, unused_tcp_port, {"scrape_configs": [job]}) as url:
+            async with asyncio.timeout(HANG_S):
+                while len(await query(url, "count_over_time(up[1m]) > 3")) < 2:  # noqa: ASYNC110
+                    await asyncio.sleep(0.5)
+            checked = await run("check", "--prometheus", url, "--json")
+
+    ids = {f"{int(m['ID']):x}" for m in listed if m["name"] != removed}
+    assert {member["id"] for member in checked.json["members"]} == ids, checked.told
+    assert "Healthy" not in checked.json["summary"]
