@@ -57,6 +57,11 @@ def kubectl() -> int:
     own = any(word.partition("=")[0] in TARGET_FLAGS for word in words)
     if words[0] in CLUSTER_COMMANDS and not own:
         words.insert(1, "--kubernetes")
+        chosen = {"--kubeconfig", "--context", "--in-cluster"} & {w.split("=")[0] for w in words}
+        if "KUBERNETES_SERVICE_HOST" in os.environ and not chosen:
+            from etcdscope.kubernetes.kubeconfig import flags_of_kubectl
+
+            words[1:1] = flags_of_kubectl()
     return main(words)
 
 
