@@ -137,7 +137,7 @@ class LoadGuard:
             return f"The database of {member.name} reached 80 % of its quota."
         if reading.source is not SourceName.STATUS or member.is_learner:
             return ""
-        if values.get(LEADER):
+        if values.get(LEADER) == verdict.leader:
             self._failing_since.pop(member.id, None)
             return ""
         since = self._failing_since.setdefault(member.id, reading.ended)
