@@ -101,6 +101,7 @@ def test_a_search_that_the_generator_limits_says_nothing_about_higher_rates():
         (step(2.0, client_lag=0.02), False, "fail"),
         (step(0.12, client_lag=0.02), True, "inconclusive"),
         (step(2.0, client_lag=0.09), True, "inconclusive"),
+        (step(2.0, rate=1e6), True, "inconclusive"),
         (step(2.0, client_cpu=0.97), True, "inconclusive"),
     ],
 )

@@ -20,11 +20,16 @@ from etcdscope.loadtest.histogram import LatencyHistogram, LatencyTimeline
 from etcdscope.loadtest.workloads import EVENT, RequestKind, Workload
 from etcdscope.model.bench import BenchStep
 
-# etcd rejects the writes of all clients once 5,000 committed entries wait to be applied.
+# etcd rejects the writes of all clients once 5,000 committed entries wait to be applied. So
+# the generator stays within this many requests of the oldest one that has no response.
 MOST_IN_FLIGHT: Final = 3_000
 MOST_BYTES_IN_FLIGHT: Final = 32 << 20
 # All requests that become due within one tick are sent with one system call.
 TICK: Final = 0.001
+# While requests wait for earlier ones, precision is of no use.
+BACKLOG_TICK: Final = 0.005
+# Larger batches are split among the members, so that the slowest one always has some.
+BATCH: Final = 100
 # A generator without work still has to notice that it was stopped.
 LONGEST_SLEEP: Final = 0.05
 # With default settings, etcd itself gives a request up after 7 s.
@@ -132,31 +137,34 @@ class OpenLoop:
             self._timeline.add(EVENT, due - self._began, now - due)
 
     async def _send_all(self, until: float) -> None:
-        for target in cycle(self._targets):
+        turns = cycle(self._targets)
+        while True:
             now = self.elapsed
             if (due := min(int(now * self._rate) + 1, self._total)) > self._due:
                 self._lag.add(now - self._due / self._rate, due - self._due)
                 self._due = due
-            if target.connection.ending.is_set():
-                self.stopped = self.stopped or f"{target.name} closed the connection."
             if self.stopped or now > until:
                 return
-            self._send(target)
+            oldest = next(iter(self._in_flight), self._sent)
+            last = min(self._due, oldest + self._most_in_flight)
+            for _ in range(self._sent, last, BATCH):
+                self._send(next(turns), min(last - self._sent, BATCH))
             if self._sent == self._total:
                 return
             await self._next_due()
 
     async def _next_due(self) -> None:
-        due = self._sent / self._rate
+        due, tick = self._sent / self._rate, BACKLOG_TICK if self._sent < self._due else TICK
         while True:
-            await asyncio.sleep(min(max(due - self.elapsed, TICK), LONGEST_SLEEP))
+            await asyncio.sleep(min(max(due - self.elapsed, tick), LONGEST_SLEEP))
             if self.stopped or self.elapsed >= due:
                 return
 
-    def _send(self, target: LoadTarget) -> None:
+    def _send(self, target: LoadTarget, count: int) -> None:
         connection = target.connection
-        free = min(self._most_in_flight - len(self._in_flight), connection.free_streams)
-        first, self._sent = self._sent, min(self._due, self._sent + free)
+        if connection.ending.is_set():
+            self.stopped = self.stopped or f"{target.name} closed the connection."
+        first, self._sent = self._sent, self._sent + min(count, connection.free_streams)
         for number in range(first, self._sent):
             kind, message = self._workload.request(number, self._began + number / self._rate)
             request = self._in_flight[number] = _Request(self, target, kind, number)

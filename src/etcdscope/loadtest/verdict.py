@@ -7,6 +7,7 @@ from msgspec import UNSET, UnsetType
 from msgspec.structs import asdict
 
 from etcdscope.loadtest.bottleneck import StepEvidence, bottleneck_of
+from etcdscope.loadtest.generator import MOST_IN_FLIGHT
 from etcdscope.loadtest.search import best_step, limiting_step
 from etcdscope.model.bench import (
     ADVERTISED_RATE,
@@ -21,6 +22,7 @@ from etcdscope.model.records import replace
 
 # The generator has one thread.
 SATURATED_CPU: Final = 0.9
+MOST_RATE: Final = 100_000
 
 
 def judge_step(
@@ -28,11 +30,7 @@ def judge_step(
 ) -> BenchStep:
     """Return the step with its verdict and bottleneck. One that was stopped cannot pass."""
     slow = step.latency.p99 > target_p99 or (complete and step.unsent > 0)
-    if slow and _generator_too_slow(step, target_p99):
-        why = (
-            f"The load generator ran {duration(step.client_lag)} late (p99) and used"
-            f" {share(step.client_cpu, 1)} of a core."
-        )
+    if slow and (why := _generator_limit(step, seen, target_p99)):
         return replace(step, verdict="inconclusive", bottleneck=Bottleneck("client", summary=why))
     if not slow and (step.errors or not complete):
         return replace(step, verdict="fail" if step.errors else "inconclusive")
@@ -40,11 +38,20 @@ def judge_step(
     return replace(step, bottleneck=bottleneck_of(step, seen, target_p99))
 
 
-def _generator_too_slow(step: BenchStep, target_p99: float) -> bool:
+def _generator_limit(step: BenchStep, seen: StepEvidence, target_p99: float) -> str:
+    """Return why the generator may be the reason for a missed target, or ""."""
+    if step.target_rate > MOST_RATE:
+        return f"The load generator cannot sustain more than {count(MOST_RATE)} requests/s."
+    distance = max(reads.linearizable for reads in seen.idle.values())
+    if distance < target_p99 and step.target_rate * distance > MOST_IN_FLIGHT / 2:
+        return f"At this distance the generator's {count(MOST_IN_FLIGHT)} requests in flight are too few."
     lag = step.client_lag
     # Its lag delays both the sending of a request and the reading of the response.
     decides = lag > target_p99 / 10 and step.latency.p99 - 2 * lag <= target_p99
-    return decides or lag > max(target_p99 / 2, 0.02) or step.client_cpu > SATURATED_CPU
+    if decides or lag > max(target_p99 / 2, 0.02) or step.client_cpu > SATURATED_CPU:
+        cpu = share(step.client_cpu, 1)
+        return f"The load generator ran {duration(lag)} late (p99) and used {cpu} of a core."
+    return ""
 
 
 def conclude(run: BenchResult, steps: Sequence[BenchStep]) -> BenchResult:
