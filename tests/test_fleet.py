@@ -351,3 +351,18 @@ async def test_clusters_with_the_same_id_have_histories_of_their_own(tmp_path: P
 
 def evaluated(one: ClusterWatcher, at: float) -> bool:
     return one.state.window.now >= at
+
+
+async def test_a_cluster_that_cannot_be_opened_for_a_minute_is_a_warning():
+    clock, seen = Still(), []
+    watcher = watching(clock, EtcdError(Failure.TLS_EXPIRED, "the certificate has expired"))
+    watcher.also_publish(lambda events, _: seen.extend(events))
+
+    running = asyncio.create_task(watcher.run())
+    await until(lambda: clock.at > BEGAN + 400)
+    running.cancel()
+    await asyncio.gather(running, return_exceptions=True)
+
+    (event,) = seen
+    assert (event.incident.cause, event.at - BEGAN) == ("cluster-unobserved", 62)
+    assert event.incident.evidence[0].value == "a certificate has expired"

@@ -7,7 +7,8 @@ from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, Protocol
 
-from etcdscope.diagnose.step import State
+from etcdscope.diagnose.step import State, step
+from etcdscope.diagnose.unavailable import failed_start, unavailable
 from etcdscope.engine import Deliver
 from etcdscope.model.incident import Event, Incident, serious
 from etcdscope.model.protocols import Evaluation, LoopClock
@@ -112,6 +113,7 @@ class ClusterWatcher:
         self._switched = asyncio.Event()
         self._state = start
         self._engine: RunningEngine | None = None
+        self._unavailable: State | None = None  # while no engine can be opened
         # etcd derives a cluster id from the peer URLs, so that sites built alike have the same.
         self.key = "" if alone else name
         self._persisted_states = PersistedStates(shared.history, name, self.key)
@@ -214,6 +216,7 @@ class ClusterWatcher:
                 if self.essential and not _is_bug(error):
                     raise
                 self._report(error)
+                self._evaluate_failure(error)
             if clock.now() - began > LONGEST_PAUSE:
                 pause = FIRST_PAUSE
             await clock.sleep(pause)
@@ -228,13 +231,30 @@ class ClusterWatcher:
         self.trouble = trouble
         self._troubled(trouble)
 
+    def _evaluate_failure(self, error: Exception) -> None:
+        """Open a warning once the attempts to monitor the cluster have failed for a minute."""
+        shared, now = self._shared, self._shared.clock.now()
+        evaluation = Evaluation(now, (failed_start(_first(error), now),))
+        with bugs_logged():
+            before = self._unavailable or unavailable(self._state, self.incidents, now)
+            state, events = step(before, evaluation.readings, now)
+            self._unavailable = state
+            if changes := [self._with_cluster_name(e) for e in events if e.incident]:
+                self._state, self.incidents = state, state.incidents
+                if shared.outbox:
+                    shared.outbox.put(changes)
+                if shared.history:
+                    shared.history.append(self.key or self._called, evaluation, changes)
+                for publish in self._publishers:
+                    publish(changes, state)
+
     async def _watch(self) -> None:
         async with self._opened(self._deliver, self._persisted) as engine:
             # Discovery may have found the endpoints only now.
             self._persisted = self._persisted or await self._persisted_states.recall(
                 engine.given, self._claimed
             )
-            self._engine = engine
+            self._engine, self._unavailable = engine, None
             resumed = engine.state.resumed(self.incidents, self._shared.clock.now())
             engine.state = replace(self._as_configured(resumed), blind=self._state.blind)
             engine.restore(self._before)
