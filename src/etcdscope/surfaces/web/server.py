@@ -274,7 +274,7 @@ def _without_port(host: str) -> str:
 def _healthz(presenters: Presenters, now: Callable[[], float]) -> Handler:
     async def healthz(_: web.Request) -> web.Response:
         # The agent is healthy as long as it evaluates at least one cluster.
-        last = max((p.watched.state().window.now for p in presenters.values()), default=0.0)
+        last = max((p.watched.state().evaluated_at for p in presenters.values()), default=0.0)
         age = now() - last
         if age < STALE_SECONDS or not presenters:
             return web.Response(text="ok\n")
