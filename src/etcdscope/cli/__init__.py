@@ -21,7 +21,7 @@ PROGRAM = "kubectl etcdscope" if "kubectl-" in "".join(sys.argv[:1]) else "etcds
 FAILED = 1
 OPERATIONS = ("fix", "defrag", "move-leader", "ok-to-stop")
 # `check` serves as a probe, and a probe that could not be made is neither fine nor trouble.
-CHECKS = ("check", "upgrade", "backup", "audit", *OPERATIONS)
+CHECKS = ("check", "upgrade", "backup", "audit", "bench", *OPERATIONS)
 NOT_CHECKED = 3
 MISUSED = 64  # EX_USAGE of sysexits.h
 INTERRUPTED = 130
@@ -40,6 +40,7 @@ CLUSTER_COMMANDS = (
     "logs",
     "upgrade",
     "audit",
+    "bench",
     *OPERATIONS,
 )
 # With kubectl these may stand before the command.
@@ -55,6 +56,9 @@ def kubectl() -> int:
     named = at < len(words) and (not words[at].startswith("-") or words[at] in (*HELP, *VERSION))
     words.insert(0, words.pop(at) if named else "check")
     own = any(word.partition("=")[0] in TARGET_FLAGS for word in words)
+    if words[0] == "bench":  # its --agent only receives the result
+        given = {word.partition("=")[0] for word in words} - {"--agent"}
+        own = not given.isdisjoint((*TARGET_FLAGS, "disk", "publish"))
     if words[0] in CLUSTER_COMMANDS and not own:
         words.insert(1, "--kubernetes")
         chosen = {"--kubeconfig", "--context", "--in-cluster"} & {w.split("=")[0] for w in words}

@@ -61,6 +61,7 @@ for _order, (_function, _group, _help) in enumerate(
         ("operations:defrag", OPERATING, "Defragments members, one at a time."),
         ("operations:move_leader", OPERATING, "Transfers leadership to a healthy voter."),
         ("operations:ok_to_stop", OPERATING, "Checks whether a member can be stopped."),
+        ("bench:bench", OPERATING, "Measures how fast a cluster or a disk is, and why."),
     )
 ):
     _name = _function.partition(":")[2].replace("_", "-")
