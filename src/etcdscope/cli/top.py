@@ -75,6 +75,10 @@ async def _show_clusters(settings: "Settings", config: Path | None, *, ascii_onl
     from etcdscope.app.live import watch
     from etcdscope.surfaces.tui.app import Top, show
 
+    for kubernetes in filter(None, (one.kubernetes for one in settings.clusters)):
+        from etcdscope.kubernetes.plugins import log_in_early
+
+        await log_in_early(kubernetes)
     timelines = _timelines({one.name: _registry_command(one, config) for one in settings.clusters})
     top = Top([*timelines.values()], ascii_only=ascii_only)
 
