@@ -94,7 +94,7 @@ def _verdicts(states: Mapping[str, State]) -> Iterator[Metric]:
         "etcdscope_last_evaluation_timestamp_seconds",
         "When the agent last evaluated the cluster; 0: not yet.",
         ("cluster",),
-        (((name,), max(state.window.now, 0.0)) for name, state in states.items()),
+        (((name,), max(state.evaluated_at, 0.0)) for name, state in states.items()),
     )
 
 
