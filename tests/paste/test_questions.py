@@ -21,6 +21,7 @@ QUESTIONS = {
     "asked-about-lost-quorum": "lost 2 of 3 masters HELP",
     "asked-about-one-member-down": "one of three members is down, can it wait",
     "asked-about-the-disk": "is NFS ok for the data directory",
+    "asked-how-fast-it-is": "how fast is my etcd",
     "asked-how-to-add-a-member": "how do I add a member",
     "asked-how-to-back-up": "how do I back up etcd?",
     "asked-how-to-connect": "which cert and key do I give etcdctl",
