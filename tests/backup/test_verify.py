@@ -1,0 +1,114 @@
+"""`backup verify` on sound and damaged files."""
+
+import hashlib
+import json
+from pathlib import Path
+
+import jsonschema
+import pytest
+from tests.etcd.bolt.written import Put, Written, history
+from tests.inputs.packings import PACKINGS
+from tests.sources.registry.recorded import HERE, expected
+from tests.sources.test_backups import put
+
+from etcdscope.backup.results import schema
+from etcdscope.cli import main
+
+ENTRIES = history([*(Put(b"key-%d" % (n % 9), b"v" * n) for n in range(60)), Put(b"key-0", None)])
+
+
+def database(**buckets):
+    return Written().database({n.encode(): pairs for n, pairs in buckets.items()}, trailer=True)
+
+
+def with_checksum(pages):
+    return pages + hashlib.sha256(pages).digest()
+
+
+def flipped(data, at):
+    return data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]
+
+
+SOUND = database(key=ENTRIES)
+DAMAGED = {
+    "empty": (b"", "is empty"),
+    "truncated": (SOUND[:-5000], "no checksum"),
+    "without trailer": (SOUND[:-32], "no checksum"),
+    "flipped byte": (flipped(SOUND, 20_000), "wrong checksum"),
+    "flipped magic": (flipped(SOUND, 16), "not an etcd database"),
+    "truncated zip": (PACKINGS["zip"](SOUND)[:-30], "truncated or damaged"),
+    "bad page": (with_checksum(flipped(SOUND[:-32], 4 * 4096)), "Page 4 has the number 5"),
+    "missing page": (with_checksum(SOUND[: -32 - 4096]), "pages"),
+    "unsorted keys": (database(key=ENTRIES[::-1]), "out of order"),
+    "garbled key": (database(key=[(ENTRIES[0][0], b"\xff")]), "cannot be decoded"),
+    "another program": (database(logs=ENTRIES), "neither keys nor members"),
+}
+
+
+@pytest.fixture
+def verify(capsys):
+    def run(*words):
+        code = main(["backup", "verify", "--json", *map(str, words)])
+        printed = json.loads(capsys.readouterr().out)
+        jsonschema.validate(printed, schema())
+        return code, printed["snapshots"]
+
+    return run
+
+
+def test_revision_and_keys_of_a_real_snapshot_agree_with_etcd(verify):
+    code, (report,) = verify(HERE / "snapshot.db.zst")
+
+    assert code == 0
+    assert (report["revision"], report["keys"]) == (
+        expected()["revision"],
+        expected()["keys_total"],
+    )
+
+
+@pytest.mark.parametrize("pack", [bytes, *PACKINGS.values()])
+def test_a_sound_snapshot_passes_in_any_packing(verify, tmp_path, pack):
+    code, (report,) = verify(put(tmp_path / "file", pack(SOUND)))
+
+    assert (code, report["revision"], report["keys"], report["bytes"]) == (0, 62, 8, len(SOUND))
+
+
+def test_a_compaction_counts_for_the_revision(verify, tmp_path):
+    data = database(key=ENTRIES, meta=[(b"finishedCompactRev", (99).to_bytes(8) + bytes(9))])
+
+    assert verify(put(tmp_path / "file", data))[1][0]["revision"] == 99
+
+
+@pytest.mark.parametrize("damage", DAMAGED)
+def test_damage_is_found_also_in_a_directory(verify, tmp_path, damage):
+    data, problem = DAMAGED[damage]
+    put(tmp_path / "old.db", data, 1000)
+    put(tmp_path / "new.db", SOUND, 2000)
+
+    code, (new, old) = verify(tmp_path)
+
+    assert (code, new["status"], old["status"]) == (2, "sound", "damaged")
+    assert problem in old["problems"][0]
+    assert verify(tmp_path, "--latest") == (0, [new])
+
+
+@pytest.mark.parametrize("name", ["missing.db", "encrypted", "."])
+def test_what_cannot_be_checked_is_neither_sound_nor_damaged(verify, tmp_path, name):
+    put(tmp_path / "encrypted", b"age-encryption.org/v1\n")
+
+    code, (report,) = verify(tmp_path / name)
+
+    assert (code, report["status"]) == (3, "unknown")
+
+
+def test_a_restore_names_the_programs_that_it_needs(tmp_path, monkeypatch, capsys):
+    monkeypatch.setenv("PATH", str(tmp_path))
+
+    assert main(["backup", "verify", "--restore", str(tmp_path)]) == 3
+    assert "etcd and etcdutl on PATH" in capsys.readouterr().err
+
+
+def test_the_committed_schema_is_current():
+    committed = Path(__file__).parents[2] / "schemas/backup.schema.json"
+
+    assert json.loads(committed.read_text()) == schema()
