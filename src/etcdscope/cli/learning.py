@@ -29,24 +29,31 @@ def explain(
     *words: Annotated[
         str,
         Parameter(
-            help="What you have in hand: a log line, an error, an alert, a metric, a cause, a"
-            " term; files; or - for standard input. Without any, all causes are listed.",
+            help="A log line, error, alert, metric, cause or term; a file; or - for standard"
+            " input. Without arguments, all causes are listed.",
             completer=_names,
         ),
     ],
     runs_in: Annotated[
         str | None,
         Parameter(
-            help="How etcd runs, for the commands: kubeadm, k3s, rke2, talos, systemd and others."
-            " By default as the text shows it, else as on this host.",
+            help="Platform to print commands for, such as kubeadm, k3s, rke2, talos or systemd."
+            " Default: detected from the text, then from this host.",
             completer=_places,
         ),
     ] = None,
+    verbose: Annotated[
+        bool,
+        Parameter(
+            help="Also print other possible causes, all steps and the reference fields.",
+            negative="",
+        ),
+    ] = False,
     json: Annotated[bool, Parameter(help="Print JSON.", negative="")] = False,
     output: Output = Output(),
 ) -> int:
     """Explain a log, the output of etcdctl, an error, an alert, a metric or a term."""
-    return answer(ExplainArguments(words, json, output.color, runs_in or ""))
+    return answer(ExplainArguments(words, json, output.color, runs_in or "", verbose))
 
 
 def completion(

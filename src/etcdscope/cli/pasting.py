@@ -37,6 +37,7 @@ class ExplainArguments(NamedTuple):
     json: bool = False
     colour: Colour = "auto"
     runs_in: str = ""
+    verbose: bool = False
 
 
 def parse_arguments(arguments: Sequence[str]) -> ExplainArguments | None:
@@ -53,12 +54,13 @@ def parse_arguments(arguments: Sequence[str]) -> ExplainArguments | None:
             words.append(word)  # without a value it is etcd's flag, not ours
         elif name in _WITH_VALUE and " " not in word:
             values[name] = value if mark else rest.pop(0) if rest else ""
-        elif word != "--":
+        elif word not in ("--", "--verbose"):
             words.append(word)
     colour, runs_in = values.get("--color", "auto"), values.get("--runs-in")
     if colour not in _COLOURS or runs_in == "":
         return None
-    return ExplainArguments(tuple(words), json, cast("Colour", colour), runs_in or "")
+    verbose = "--verbose" in arguments
+    return ExplainArguments(tuple(words), json, cast("Colour", colour), runs_in or "", verbose)
 
 
 def answer(found: ExplainArguments) -> int:
@@ -86,12 +88,13 @@ def answer(found: ExplainArguments) -> int:
         meant = f"Did you mean {', '.join(near)}?" if near else "etcdscope explain lists causes."
         report(f"nothing is called {text[:200]!r}. {meant}")
         return NOT_UNDERSTOOD
-    from etcdscope.surfaces.explain.rendering import page
+    from etcdscope.surfaces.explain.rendering import page, short_page
 
     if found.json:
         _write_json(shown.object())
     else:
-        write_spans(lambda width: page(shown, width), found.colour)
+        render = page if found.verbose else short_page
+        write_spans(lambda width: render(shown, width), found.colour)
     return NOT_UNDERSTOOD if shown.name == "not-understood" else EXPLAINED
 
 

@@ -15,8 +15,8 @@ def logs(
     *files: Annotated[
         str,
         Parameter(
-            help="Log file, gzip too: FILE, NAME=FILE, or - for standard input. By default the logs"
-            " of etcd's pods: on a control-plane node, or with --kubeconfig and the like.",
+            help="Log file, which may be compressed: FILE, NAME=FILE, or - for standard input."
+            " Default: the logs of etcd's pods, from this control-plane node or with --kubeconfig.",
             allow_leading_hyphen=True,
         ),
     ],

@@ -1,6 +1,6 @@
 """Chooses, among all that a text shows, the trouble that is the cause, and says what to do."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct, field
@@ -13,6 +13,8 @@ from etcdscope.model.records import replace
 from etcdscope.model.regex import regex
 from etcdscope.paste.aftermath import hides_recoveries, runs_after
 from etcdscope.paste.bystanders import bystanders
+from etcdscope.paste.causality import cause_first
+from etcdscope.paste.cross_checks import CrossCheck, cross_check
 from etcdscope.paste.evidence import HEAD, PastedText, SeenLine
 from etcdscope.paste.excerpts import excerpt
 from etcdscope.paste.folds import readings
@@ -20,10 +22,11 @@ from etcdscope.paste.marks import unmarked
 from etcdscope.paste.narration import cluster_size, says_most_fail, without_mentions
 from etcdscope.paste.outputs.rows import Printed
 from etcdscope.paste.place import fitted, place_of, relocated, with_placeholders, without_removal
+from etcdscope.paste.placeholders import values_in, with_values
 from etcdscope.paste.queries import with_samples
 from etcdscope.paste.ranks import EVERYDAY, HARMLESS, LASTING, PASSED, WORTH, Trouble
-from etcdscope.paste.situations import Match, command, filled
-from etcdscope.paste.transcripts import outputs_in, with_cleared_alarms
+from etcdscope.paste.situations import Match, command, sentence
+from etcdscope.paste.transcripts import newest, outputs_in, with_cleared_alarms
 from etcdscope.paste.troubles import troubles
 from etcdscope.reference import brief, situations, steps
 from etcdscope.reference.entries import (
@@ -124,6 +127,7 @@ def diagnose(evidence: PastedText) -> Diagnosis | None:
         from etcdscope.paste.weighing import with_outputs  # noqa: PLC0415  # logs need none
 
         found = with_outputs(outputs, found, evidence)
+    found = cause_first(found)
     shown = tuple(_shown(unknown, evidence))
     apart = bystanders(evidence) if unknown else {}
     weight = max((_weight(one) for one in unknown if one.number not in apart), default=0)
@@ -132,10 +136,31 @@ def diagnose(evidence: PastedText) -> Diagnosis | None:
     if outputs:
         members = _voters(largest := max(outputs, key=_voters))
         listed = members and len(largest.rows)  # the only voter's learner may be removed
-        return replace(_explained(found, shown, evidence, listed), members=members)
+        answer = replace(_explained(found, shown, evidence, listed), members=members)
+        return _with_input(answer, found[0], evidence, newest(outputs))
     if not found or (found[0].rank <= EVERYDAY and evidence.total > 1):
         return None
-    return _explained(found, shown, evidence)
+    return _with_input(_explained(found, shown, evidence), found[0], evidence, ())
+
+
+def _with_input(
+    answer: Diagnosis, main: Trouble, evidence: PastedText, outputs: Sequence[Printed]
+) -> Diagnosis:
+    """Compare the answer with etcdctl's outputs, and put the text's values into its commands."""
+    error = "\n".join(line.whole for line in main.lines)
+    if not answer.harmless and (check := cross_check(answer.name, error, outputs)):
+        answer = _with_check(answer, check, place_of(evidence)[1])
+    values = values_in(evidence, outputs, main, answer.place)
+    return replace(answer, steps=with_values(answer.steps, values))
+
+
+def _with_check(answer: Diagnosis, check: CrossCheck, place: PlaceEntry | None) -> Diagnosis:
+    first = with_placeholders(check.steps, place)
+    usual = tuple(step for step in answer.steps if step not in first)
+    if not check.contradicts:
+        return replace(answer, says=f"{answer.says} {check.says}", steps=first + usual)
+    runbook = (*first, Step("Only if the error persists:"), *usual)
+    return replace(answer, says=check.says, steps=runbook, because=(), isnt="", sure="possible")
 
 
 def _of_members(logs: Mapping[str, PastedText]) -> Diagnosis | None:
@@ -197,12 +222,12 @@ def _explained(
     runbook = (Step(first), *runbook) if first and runbook else runbook
     return Diagnosis(
         name=main.what.name,
-        says=_in_time(main, filled(entry.means, values)) + _why_harmless(main) + caveat,
+        says=_in_time(main, sentence(entry.means, values)) + _why_harmless(main) + caveat,
         harmless=main.rank < HARMLESS,
         because=entry.because,
         isnt=entry.is_not,
         lines=tuple(_shown(main.lines, evidence, main)),
-        steps=tuple(Step(filled(one.say, values), command(one.run, values)) for one in runbook),
+        steps=tuple(Step(sentence(one.say, values), command(one.run, values)) for one in runbook),
         sure=_sure(main),
         instead=entry.instead if main.rank != PASSED else {},
         others=dict(_others(main, found[1:])),
@@ -291,7 +316,7 @@ def _others(main: Trouble, rest: list[Trouble]) -> Iterator[tuple[str, str]]:
         name = one.what.name
         yield (
             name,
-            filled(brief(entry), values) + f" (etcdscope explain {name})" * (" " not in name),
+            sentence(brief(entry), values) + f" (etcdscope explain {name})" * (" " not in name),
         )
 
 

@@ -15,14 +15,15 @@ from typing import Final
 
 from msgspec import Struct
 
-from etcdscope.etcd.logs.passwords import without_passwords
 from etcdscope.etcd.logs.wrappings import ParsedLine, parse
 from etcdscope.model.logs import ENDING
+from etcdscope.model.redact import without_passwords
 from etcdscope.model.regex import regex
 from etcdscope.paste.chronology import STAMPED, form_of, time_of
 from etcdscope.paste.cuts import completed
 from etcdscope.paste.dialects import translated
 from etcdscope.paste.identities import MemberIdentity, identity_in
+from etcdscope.paste.peaks import DurationPeaks
 from etcdscope.paste.signatures import STOPPING, Families, lines_of
 
 # So many lines of one signature are kept, and so many signatures.
@@ -155,6 +156,8 @@ class PastedText:
     _families: Families = field(default_factory=Families)
     _of_start: deque[_Counted] = field(default_factory=lambda: deque(maxlen=2 * _OF_A_START))
     _tail: deque[_Counted] = field(default_factory=lambda: deque(maxlen=_TAIL))
+    _peaks: DurationPeaks = field(default_factory=DurationPeaks)
+    _worst: dict[bytes, _Counted] = field(default_factory=dict)
     _start_ends: int = 0
     _stopping: bool = False
     _skipped: bool = False
@@ -206,6 +209,9 @@ class PastedText:
                     self._keep(first + len(counted), line, signature, count)
                 counted.append(None)
         self._note_newest(lines, counted)
+        for message, at in self._peaks.new_in(lines):
+            if skipped := counted[at]:
+                self._worst[message] = first + at, lines[at][:LONGEST], skipped
         self.total += len(lines)
 
     def _note_newest(self, lines: Sequence[bytes], counted: Sequence[bytes | None]) -> None:
@@ -235,10 +241,12 @@ class PastedText:
             self.take(b"\n")
         self._ends.add(self.total)
         newest = (*self._of_start, *(one for one in self._tail if one[0] > self.total - _TAIL))
-        self.lines += (one for one in starmap(_read, newest) if not _STACK.match(one.parsed.text))
+        unread = {*newest, *self._worst.values()}
+        self.lines += (one for one in starmap(_read, unread) if not _STACK.match(one.parsed.text))
         self.lines.sort(key=lambda line: line.number)
         self._of_start.clear()
         self._tail.clear()
+        self._worst.clear()
         self._stopping = False
 
     def last(self, line: SeenLine) -> int:
@@ -383,6 +391,7 @@ class PastedText:
         if full and not any(re.search(level, line) for level in _LEVELS[full - 1 :]):
             return
         self.counts[signature] = count + 1
+        self._peaks.track(line)
         self._last[signature] = number, line[:STAMPED]
         text = (seen := _read(number, line, signature)).parsed.text
         if (stops := bool(_STOPS.search(text))) or _STARTS.search(text):

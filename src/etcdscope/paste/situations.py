@@ -8,17 +8,20 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from etcdscope.etcd.logs.quantities import duration
+from etcdscope.etcd.logs.quantities import duration, number
+from etcdscope.model.formatting import count, size
 from etcdscope.model.formatting import duration as spoken_duration
-from etcdscope.model.formatting import size
 from etcdscope.model.numbers import whole
 from etcdscope.model.regex import regex
 from etcdscope.paste.evidence import PastedText, SeenLine
+from etcdscope.paste.generic_wording import without_values
 from etcdscope.reference import situations
 from etcdscope.reference.patterns import Patterns
 
 _OPTIONAL: Final = regex(r"\[([^\[\]{]*+\{\w++\}[^\[\]]*+)\]")
 _VALUE: Final = regex(r"\{(\w+)\}")
+_DURATIONS: Final = ("took", "drift")
+_AMOUNTS: Final = ("size", "used", "loss", "share", "times", "count")  # more is worse
 
 
 class Match(Struct, frozen=True):
@@ -64,8 +67,8 @@ def matches(evidence: PastedText) -> Iterable[Match]:
         if added is None:
             continue
         valued = ((line, patterns.groups(at, line.whole)) for line, at in found)
-        slowest, worst = max(valued, key=lambda one: _seconds(one[1]))
-        values = {key: readable(key, value) for key, value in worst.items() if value}
+        slowest, worst = max(valued, key=lambda one: severity(one[1]))
+        values = readable_values(worst)
         lines = (slowest, *(line for line, _ in found if line is not slowest))
         ends = _positions(entry.over)
         end = max((line for line, fits in shown if ends & fits), key=evidence.last, default=None)
@@ -104,6 +107,13 @@ def filled(text: str, values: Mapping[str, str]) -> str:
     )
 
 
+def sentence(text: str, values: Mapping[str, str]) -> str:
+    """Return prose with its values. If it has none of them, general words take their place."""
+    required = _OPTIONAL.sub("", text)
+    unknown = values.keys().isdisjoint(_VALUE.findall(text))
+    return without_values(required) if unknown else filled(text, values)
+
+
 def command(text: str, values: Mapping[str, str]) -> str:
     """Return a command with its values, each as one word for the shell."""
     return filled(text, {name: shlex.quote(value) for name, value in values.items()})
@@ -127,13 +137,28 @@ def _positions(patterns: Collection[str]) -> frozenset[int]:
     return frozenset(_known()[pattern] for pattern in patterns)
 
 
-def _seconds(values: Mapping[str, str]) -> float:
-    return duration(values.get("took")) or 0.0
+def severity(values: Mapping[str, str]) -> tuple[float, ...]:
+    """Return a key that is greatest for the worst of several lines with the same finding."""
+    left = values.get("left", "")  # until a certificate expires; kubeadm counts days
+    seconds_left = (number(left[:-1]) or 0.0) * 86_400 if left.endswith("d") else duration(left)
+    return (
+        *(abs(duration(values.get(name)) or 0.0) for name in _DURATIONS),
+        *(number(values.get(name)) or 0.0 for name in _AMOUNTS),
+        -(seconds_left or 0.0),
+    )
 
 
-def readable(name: str, value: str) -> str:
+def readable_values(values: Mapping[str, str]) -> dict[str, str]:
+    """Format durations and sizes. Two sizes that would round to the same are given exactly."""
+    shown = {name: _readable(name, value) for name, value in values.items() if value}
+    if "size" in shown and shown["size"] == shown.get("most"):
+        shown |= {name: f"{count(whole(values[name]) or 0)} bytes" for name in ("size", "most")}
+    return shown
+
+
+def _readable(name: str, value: str) -> str:
     """Return a time or a size as people read it."""
-    if name in ("took", "drift") and (seconds := duration(value)) is not None:
+    if name in _DURATIONS and (seconds := duration(value)) is not None:
         return f"{seconds:.1f} s" if 1 <= seconds < 60 else spoken_duration(seconds)
-    number = whole(value) if name in ("size", "most") else None
-    return value if number is None else size(number)
+    octets = whole(value) if name in ("size", "most") else None
+    return value if octets is None else size(octets)

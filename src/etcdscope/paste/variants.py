@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 
 from etcdscope.model.records import replace
-from etcdscope.paste.situations import readable
+from etcdscope.paste.situations import readable_values, severity
 from etcdscope.reference.entries import SituationEntry, TroubleEntry, Variant
 from etcdscope.reference.patterns import Patterns
 
@@ -11,13 +11,14 @@ from etcdscope.reference.patterns import Patterns
 def variant_in(
     entry: TroubleEntry, lines: Iterable[str]
 ) -> tuple[Variant, Mapping[str, str]] | None:
-    """Return the variant that the first deciding line shows, and the values in that line."""
+    """Return the variant that the first deciding line shows, with its worst values."""
     patterns = Patterns([variant.line for variant in entry.when])
-    for line in lines:
-        if fitting := patterns.found_in(line):
-            values = patterns.groups(fitting[0], line).items()
-            return entry.when[fitting[0]], {name: readable(name, one) for name, one in values}
-    return None
+    deciding = [(fitting[0], line) for line in lines if (fitting := patterns.found_in(line))]
+    if not deciding:
+        return None
+    first = deciding[0][0]
+    worst = max((patterns.groups(at, line) for at, line in deciding if at == first), key=severity)
+    return entry.when[first], readable_values(worst)
 
 
 def narrowed(entry: TroubleEntry, variant: Variant) -> TroubleEntry:

@@ -14,7 +14,7 @@ from etcdscope.model.formatting import listed, share
 from etcdscope.model.numbers import whole
 from etcdscope.model.regex import regex
 from etcdscope.model.version import DEFAULT_QUOTA, LOSES_WRITES, version_of
-from etcdscope.paste.outputs.rows import Kind, Printed, Row, WholeRow
+from etcdscope.paste.outputs.rows import Kind, Printed, Row, WholeRow, bytes_in
 from etcdscope.reference import situations
 
 # Members are asked one after another while entries arrive: less apart is normal.
@@ -46,8 +46,6 @@ _WITHOUT_SHARE: Final = {
 }
 _KNOWN_ERROR: Final = regex("no leader|alarm:(?:NOSPACE|CORRUPT)")
 _NO_HOST: Final = regex(r"://(?::\d+|\d+)(?:,|$)")
-_SIZE: Final = regex(r"^(\d+(?:\.\d+)?)\s*([kMGT]?)B?$")
-_UNITS: Final = {"": 1, "k": 1e3, "M": 1e6, "G": 1e9, "T": 1e12}
 
 
 class OutputFinding(NamedTuple):
@@ -205,21 +203,22 @@ def _set_back(rows: Sequence[Row]) -> Iterator[OutputFinding]:
 
 def _sizes(rows: Sequence[Row]) -> Iterator[OutputFinding]:
     # OpenShift's omc prints two sizes in one column.
-    sizes = {r["endpoint"]: _size(r["db_size"] or r["db_size/in_use"].split("/")[0]) for r in rows}
-    for row in rows:
-        who, quota = row["endpoint"], _size(row.get("quota", ""))
-        if quota and sizes[who] > _FULL * quota:
-            yield OutputFinding(
-                "quota-nearly-reached", {"who": who, "share": share(sizes[who], quota)}
-            )
+    sizes = {
+        r["endpoint"]: bytes_in(r["db_size"] or r["db_size/in_use"].split("/")[0]) for r in rows
+    }
+    quotas = {row["endpoint"]: quota for row in rows if (quota := bytes_in(row["quota"]))}
+    fullest = max(quotas, key=lambda one: sizes[one] / quotas[one], default=None)
+    if fullest is not None and sizes[fullest] > _FULL * quotas[fullest]:
+        values = {"who": fullest, "share": share(sizes[fullest], quotas[fullest])}
+        yield OutputFinding("quota-nearly-reached", values)
     largest = max(sizes, key=lambda one: sizes[one])
-    unknown = not any(_size(row.get("quota", "")) for row in rows)
+    unknown = not quotas
     if unknown and _FULL < sizes[largest] / DEFAULT_QUOTA <= 1:
         yield OutputFinding("default-quota-near", {"who": largest})
     if unknown and sizes[largest] > _LARGE:
         yield OutputFinding("database-large", {"who": largest})
     if sizes[largest] > max(_LEAST_SIZE, _UNEVEN * min(sizes.values())):
-        used = [_size(row.get("in_use", "")) for row in rows]
+        used = [bytes_in(row.get("in_use", "")) for row in rows]
         free = all(used) and max(used) <= _UNEVEN * min(used)
         yield OutputFinding("free-pages-differ" if free else "sizes-differ", {"who": largest})
 
@@ -315,9 +314,16 @@ def _local_peers(rows: Sequence[Row]) -> Iterator[OutputFinding]:
     ]
     clients = hosts(url for row in rows for url in row["client_addrs"].split(",") if url)
     if len(local) == len(rows) == 1 and not all(map(is_loopback, clients)):
-        yield OutputFinding("only-member-cannot-grow", {"who": listed(local)})
+        yield OutputFinding("only-member-cannot-grow", {"who": listed(local), **_peer_url(rows[0])})
     if 0 < len(local) < len(rows):
         yield OutputFinding("peer-url-is-localhost", {"who": listed(local)})
+
+
+def _peer_url(row: Row) -> Mapping[str, str]:
+    """Return the peer URL that fits a member's client URL, if that has the default port."""
+    urls = [url for url in row["client_addrs"].split(",") if not _is_loopback_only(url)]
+    usual = len(urls) == 1 and urls[0].endswith(":2379")
+    return {"peer_url": urls[0].removesuffix("2379") + "2380"} if usual else {}
 
 
 def _client_urls(rows: Sequence[Row]) -> Iterator[OutputFinding]:
@@ -363,11 +369,6 @@ def _members_in_words(count: int) -> str:
 
 def _number(text: str | None) -> int:
     return whole(text or "") or 0
-
-
-def _size(text: str) -> float:
-    match = _SIZE.match(text.strip())
-    return float(match[1]) * _UNITS[match[2]] if match else 0.0
 
 
 _JUDGES: Final[Mapping[Kind, Callable[[Printed], Iterator[OutputFinding]]]] = {

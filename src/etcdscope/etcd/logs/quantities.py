@@ -43,6 +43,8 @@ _NESTED = ("services",)
 
 def duration(text: object) -> float | None:
     """Return the seconds of a Go duration such as 1m2.5s or 9.654µs, None for other text."""
+    if isinstance(text, str) and (simple := _PART.fullmatch(text)):
+        return float(simple[1]) * _UNITS[simple[2]]
     if isinstance(text, bool):
         return None
     if isinstance(text, (int, float)):

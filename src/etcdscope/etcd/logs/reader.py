@@ -7,12 +7,12 @@ from typing import Any, Final
 
 from etcdscope.etcd.logs.forms import UnwrappedLine, time_of_klog, unwrapped, with_year
 from etcdscope.etcd.logs.messages import kind_of, reason, recognise, refined
-from etcdscope.etcd.logs.passwords import without_passwords
 from etcdscope.etcd.logs.quantities import TracedRequest, duration, moment, number, traced
 from etcdscope.etcd.logs.traces import steps
 from etcdscope.model import logs
 from etcdscope.model.logs import LogEvent
 from etcdscope.model.records import replace
+from etcdscope.model.redact import without_passwords
 from etcdscope.model.regex import regex
 
 # Longer lines are cut. etcd's own are under 4 KiB; a transaction of many keys may be long.

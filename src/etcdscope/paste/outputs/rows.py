@@ -1,12 +1,16 @@
 """The rows of an output, whatever form it had. Columns are named as in etcdctl's tables."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final, Literal, NamedTuple
+
+from etcdscope.model.regex import regex
 
 Kind = Literal["status", "health", "hashkv", "members", "alarms", "revisions"]
 Row = Mapping[str, str]
 
 HEX: Final = r"[0-9a-f]{5,16}"
+_SIZE: Final = regex(r"^(\d+(?:\.\d+)?)\s*([kMGT]?)B?$")
+_UNITS: Final = {"": 1, "k": 1e3, "M": 1e6, "G": 1e9, "T": 1e12}
 
 
 class Printed(NamedTuple):
@@ -35,6 +39,23 @@ class WholeRow(dict[str, str]):
 
     def __missing__(self, column: str) -> str:
         return ""
+
+
+def rows_of(outputs: Sequence[Printed], *kinds: Kind) -> list[Row]:
+    """Return the rows of all outputs of these kinds."""
+    return [row for output in outputs if output.kind in kinds for row in output.rows]
+
+
+def healthy_rows(outputs: Sequence[Printed]) -> list[Row]:
+    """Return the rows of the endpoints that answered without an error."""
+    statuses = [row for row in rows_of(outputs, "status") if not row["errors"].strip(" ,")]
+    return statuses + [r for r in rows_of(outputs, "health") if r["health"] in ("true", "healthy")]
+
+
+def bytes_in(cell: str) -> float:
+    """Return the bytes in a cell such as "2.1 GB", or 0 if it has no size."""
+    match = _SIZE.match(cell.strip())
+    return float(match[1]) * _UNITS[match[2]] if match else 0.0
 
 
 def started(name: str | None) -> str:

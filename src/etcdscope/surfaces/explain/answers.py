@@ -6,6 +6,8 @@ from typing import TYPE_CHECKING, Final
 from etcdscope.model.records import replace
 from etcdscope.surfaces.explain import explain, mentioned
 from etcdscope.surfaces.explain.page import NOT_UNDERSTOOD, RUNS_IN, TROUBLE, ManualPage
+from etcdscope.surfaces.explain.relevance import KUBERNETES, platforms_in
+from etcdscope.surfaces.explain.summary import PROBLEM_KINDS
 
 if TYPE_CHECKING:
     from etcdscope.paste.evidence import PastedText
@@ -14,6 +16,7 @@ if TYPE_CHECKING:
 _FEW_WORDS: Final = 12
 # Who pastes an alert or a metric beside such an output asks about that.
 _UNREMARKABLE: Final = ("all-healthy", "status-healthy", "members-listed", "no-alarm")
+_LINES_FOR_PLATFORM: Final = 500
 _OF_THIS_HOST: Final = " That is so on this host; for another etcd, add --runs-in."
 
 
@@ -33,7 +36,7 @@ def answer_text(text: str, runs_in: str = "", host: Path | None = None) -> Manua
         return page
     otherwise = _place_of(host)
     if page and not (page.kind == TROUBLE and (runs_in or otherwise)):
-        return _with_commands(page, runs_in, otherwise)
+        return _with_platforms(_with_commands(page, runs_in, otherwise), text, runs_in or otherwise)
     from etcdscope.paste.origins import split
 
     return answer_pasted(split(text), runs_in, host)
@@ -52,8 +55,22 @@ def answer_pasted(
         text.runs_in = shown or otherwise
     if (found := _chosen(evidence)) is None:
         return None
-    found = _with_commands(found, shown, otherwise)
+    lines = "\n".join(one.raw for one in evidence.lines[:_LINES_FOR_PLATFORM])
+    found = _with_platforms(_with_commands(found, shown, otherwise), lines, shown or otherwise)
     return as_guess(found) if guessed else with_unit(found, (one.raw for one in evidence.lines))
+
+
+def _with_platforms(page: ManualPage, text: str, place: str) -> ManualPage:
+    if page.kind not in PROBLEM_KINDS:
+        return page
+    # An alert says nothing about the platform, but most of them come from Kubernetes' rules.
+    assumed = KUBERNETES if page.kind == "alert" or place == "external" else ""
+    subject = f"{page.name} {page.family} {page.says.partition('. ')[0]}"
+    # A problem that only occurs in Kubernetes begins with one of its tools.
+    tool = next((step.run.split()[0] for step in page.runbook if step.run), "")
+    tool = tool if tool.endswith("ctl") else ""
+    found = platforms_in(f"{text} {place} {assumed} {subject} {tool}")
+    return replace(page, platforms=tuple(sorted(found)))
 
 
 def _is_place(name: str) -> bool:

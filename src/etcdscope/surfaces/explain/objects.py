@@ -19,7 +19,7 @@ class ExplainObject(Struct, omit_defaults=True, forbid_unknown_fields=True, kw_o
     ``because``: reasons, the likeliest first. ``instead``: what else it may be, with the test that
     decides. ``facts``: titled sentences, such as ``Sure``. ``family`` of a trouble is ``harmless``
     if nobody needs to act, ``other`` if it is another program's, and ``unknown`` if the text is not
-    understood.
+    understood. ``platforms``: those that the text or its explanation mentions.
     """
 
     name: str
@@ -39,6 +39,7 @@ class ExplainObject(Struct, omit_defaults=True, forbid_unknown_fields=True, kw_o
     used_by: tuple[str, ...] = ()
     causes: tuple[str, ...] = ()
     see: tuple[str, ...] = ()
+    platforms: tuple[str, ...] = ()
 
 
 def schema() -> dict[str, Any]:

@@ -24,7 +24,8 @@ class ManualPage(Struct, frozen=True):
 
     ``facts``: text by title. ``because``: reasons, the likeliest first. ``isnt``: what people
     mistake it for. ``causes``: ids of causes that lead to it. ``instead``: look-alikes, and how to
-    distinguish them. ``lines``: those of a pasted text that show the trouble.
+    distinguish them. ``lines``: those of a pasted text that show the trouble. ``platforms``:
+    those that the text or its explanation mentions.
     """
 
     name: str
@@ -44,6 +45,7 @@ class ManualPage(Struct, frozen=True):
     instead: Mapping[str, str] = field(default_factory=dict)
     see: tuple[str, ...] = ()
     lines: tuple[str, ...] = ()
+    platforms: tuple[str, ...] = ()
 
     @property
     def clears_etcd(self) -> bool:

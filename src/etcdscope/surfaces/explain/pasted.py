@@ -10,7 +10,7 @@ from etcdscope.paste.diagnosis import Diagnosis, ShownLine, described, diagnose
 from etcdscope.paste.evidence import PastedText
 from etcdscope.paste.place import with_placeholders
 from etcdscope.paste.questions import asked, question, question_beside
-from etcdscope.paste.situations import filled
+from etcdscope.paste.situations import sentence
 from etcdscope.paste.troubles import OF_BYSTANDER
 from etcdscope.reference import brief, messages, places, situations
 from etcdscope.surfaces.explain.page import NOT_KNOWN, RUNS_IN, TROUBLE, ManualPage
@@ -60,7 +60,7 @@ def question_page(evidence: PastedText) -> ManualPage | None:
     if not (names := asked(question(evidence))):
         return None
     page = _page(described(names[0], evidence))
-    others = {name: filled(brief(situations()[name]), {}) for name in names[1:3]}
+    others = {name: sentence(brief(situations()[name]), {}) for name in names[1:3]}
     return replace(
         page, facts={**page.facts, "Sure": _BY_WORDS}, instead={**page.instead, **others}
     )
@@ -135,7 +135,7 @@ def _sure(found: Diagnosis) -> str:
     if found.sure == "likely" and not found.instead:
         return _BY_MESSAGE
     is_open = found.sure == "certain" and len(found.because) > 1 and not found.harmless
-    return _SURE[found.sure] + " The reasons above are only the usual ones." * is_open
+    return _SURE[found.sure] + " The listed reasons are only the usual ones." * is_open
 
 
 def _borrowed(name: str) -> tuple[Step, ...]:

@@ -73,5 +73,4 @@ def with_unit(page: ManualPage, lines: Iterable[str]) -> ManualPage:
 def _unknown(commands: str) -> str:
     assumed = "These commands are for etcd under systemd. " * bool(_OF_SYSTEMD.search(commands))
     assumed += _CERTIFICATES * ("etcdctl " in commands)
-    others = ", ".join(sorted(places().keys() - {"kubeadm", "systemd"}))
-    return assumed and f"{assumed}For your own commands add --runs-in kubeadm (or {others})."
+    return assumed and f"{assumed}For other platforms add, for example, --runs-in kubeadm."

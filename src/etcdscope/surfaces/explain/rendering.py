@@ -3,15 +3,27 @@
 from collections.abc import Mapping, Sequence
 
 from etcdscope.surfaces.explain.page import COMMANDS, RUNS_IN, TROUBLE, ManualPage
+from etcdscope.surfaces.explain.summary import PROBLEM_KINDS, is_heading, summary
 from etcdscope.surfaces.spans import Span, wrapped
 from etcdscope.surfaces.symbols import DIM
 
 _COMMAND = "cyan"
+_MORE = "Add --verbose for the complete answer."
 
 
 def page(shown: ManualPage, width: int | None = None) -> list[list[Span]]:
-    """Return the page as text, folded to a width."""
-    lines = _answer(shown) if shown.kind == TROUBLE else _manual(shown)
+    """Return the complete page as text, folded to a width."""
+    return _folded(_answer(shown) if shown.kind == TROUBLE else _manual(shown), width)
+
+
+def short_page(whole: ManualPage, width: int | None = None) -> list[list[Span]]:
+    """Return the cause and its steps as text, and say whether there is more."""
+    shown = summary(whole)
+    lines = _short_answer(shown) if shown.kind == TROUBLE else _manual(shown)
+    return _folded(lines + [_line("  ", (_MORE, DIM))] * (shown != whole), width)
+
+
+def _folded(lines: list[list[Span]], width: int | None) -> list[list[Span]]:
     # A command is never wrapped, so that it can be copied.
     return [
         part for one in lines for part in wrapped(one, None if one[-1][1] == _COMMAND else width)
@@ -29,7 +41,6 @@ def _manual(shown: ManualPage) -> list[list[Span]]:
         _line("", (shown.name, "bold"), (f"  {kind}, {shown.family}", DIM)),
         _line("", shown.says),
     ]
-    lines += _section("why it happens", _listed(shown.because))
     titled = {
         **shown.facts,
         "Is not": shown.isnt,
@@ -43,19 +54,36 @@ def _manual(shown: ManualPage) -> list[list[Span]]:
     }
     above = _above_steps(shown)
     facts = {title: text for title, text in titled.items() if text and title not in above}
-    lines += _titled_lines(facts)
-    lines += _section("look-alikes", _look_alikes(shown))
+    reference = _section("why it happens", _listed(shown.because)) + _titled_lines(facts)
+    reference += _section("look-alikes", _look_alikes(shown))
+    steps = _section("what to do", _steps(shown))
+    is_problem = shown.kind in PROBLEM_KINDS
+    return lines + (steps + reference if is_problem else reference + steps)
+
+
+def _short_answer(shown: ManualPage) -> list[list[Span]]:
+    sure = shown.facts.get("Sure", "")
+    grade, graded, _ = sure.partition(": ")
+    label = f"{shown.name}, {grade.lower()}" if graded else shown.name
+    lines = [_line("", (shown.says, "bold"), (f"  {label}", DIM))]
+    lines += [_line("  > ", (text, DIM)) for text in shown.lines]
     lines += _section("what to do", _steps(shown))
-    return lines
+    facts = {
+        "Usual reasons": "; ".join(shown.because),
+        **shown.facts,
+        "Sure": "" if graded else sure,
+    }
+    above = _above_steps(shown)
+    return lines + _titled_lines({t: fact for t, fact in facts.items() if fact and t not in above})
 
 
 def _answer(shown: ManualPage) -> list[list[Span]]:
     lines = [_line("", (shown.says, "bold"), (f"  {shown.name}", DIM))]
     lines += _section("the lines that show it", [_line("  ", (text, DIM)) for text in shown.lines])
+    lines += _section("what to do", _steps(shown))
     lines += _section("why it happens", _listed(shown.because))
     if shown.isnt:
         lines.append(_line("  ", f"It is not {shown.isnt}."))
-    lines += _section("what to do", _steps(shown))
     if sure := shown.facts.get("Sure"):
         lines += _section("how sure", [_line("  ", sure)])
     lines += _section("what else it may be", _look_alikes(shown))
@@ -92,7 +120,7 @@ def _above_steps(shown: ManualPage) -> list[str]:
 def _steps(shown: ManualPage) -> list[list[Span]]:
     lines, number = [_line("  ", (shown.facts[title], DIM)) for title in _above_steps(shown)], 0
     for step in shown.runbook:
-        if step.say.endswith(":") and not step.run:  # a title for those that follow
+        if is_heading(step):
             lines.append(_line("  ", (step.say, "italic")))
             continue
         number += 1

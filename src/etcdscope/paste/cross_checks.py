@@ -1,0 +1,183 @@
+"""Compares an error with the output of etcdctl beside it, which may contradict or narrow it."""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from etcdscope.model.formatting import listed, size
+from etcdscope.model.incident import Step
+from etcdscope.model.regex import regex
+from etcdscope.model.version import DEFAULT_QUOTA
+from etcdscope.paste.outputs.rows import Printed, Row, bytes_in, healthy_rows, rows_of
+
+# Below this share of its quota, a database has not just grown into it.
+_FAR_BELOW: Final = 0.5
+_DIALED: Final = regex(r"dial tcp (\S{1,255}:\d{1,5}): ")
+_PEER_ID: Final = regex(r"(?:peer-id=|remote-member-id=|peer )([0-9a-f]{8,16})\b")
+_REPEAT: Final = Step(
+    "Repeat the request. If it succeeds, the error was temporary. If it fails, check that the"
+    " client uses the endpoints in this output."
+)
+
+
+class CrossCheck(NamedTuple):
+    """What an output adds to an error: sentences, and steps that precede the usual ones.
+
+    ``contradicts``: the usual steps apply only if the error persists.
+    """
+
+    says: str
+    steps: tuple[Step, ...] = ()
+    contradicts: bool = True
+
+
+def cross_check(name: str, error: str, outputs: Sequence[Printed]) -> CrossCheck | None:
+    """Compare the finding ``name``, whose lines are ``error``, with complete outputs."""
+    check = _CHECKS.get(name)
+    return check(error, outputs) if check and not any(one.cut for one in outputs) else None
+
+
+def _quota(_error: str, outputs: Sequence[Printed]) -> CrossCheck | None:
+    rows = [row for row in rows_of(outputs, "status") if bytes_in(row["db_size"])]
+    if not rows:
+        return None
+    fullest = max(rows, key=_share_of_quota)
+    total, used = bytes_in(fullest["db_size"]), bytes_in(fullest["in_use"])
+    shown = f"{size(total)} on {fullest['endpoint']}"
+    if _share_of_quota(fullest) >= _FAR_BELOW:
+        cure = "defragmenting frees the rest" if used < total / 2 else "compact it first"
+        in_use = f" Of that, {size(used)} is in use, so {cure}." if used else ""
+        return CrossCheck(f"The fullest database has {shown}.{in_use}", contradicts=False)
+    quota = bytes_in(fullest["quota"])
+    limit = f"its quota of {size(quota)}" if quota else "the default quota of 2 GiB"
+    says = (
+        f"etcd reported a full database, but the status shows at most {shown}, far below {limit}."
+    )
+    reasons = ["space was freed after the error", "a member that is not in this output is full"]
+    steps = [
+        Step("Check the size of every member.", "etcdctl endpoint status --cluster -w table"),
+        Step(
+            "If all are far below their quota, clear the alarm. It never clears by itself.",
+            "etcdctl alarm disarm",
+        ),
+    ]
+    if not quota:
+        reasons.insert(0, "the quota is set very low")
+        read = "curl -s ENDPOINT/metrics | grep ^etcd_server_quota_backend_bytes"
+        advice = "Read the quota. If it is close to that size, raise --quota-backend-bytes."
+        steps.insert(0, Step(advice, read))
+    return CrossCheck(f"{says} Either {', or '.join(reasons)}.", tuple(steps))
+
+
+def _share_of_quota(row: Row) -> float:
+    return bytes_in(row["db_size"]) / (bytes_in(row["quota"]) or DEFAULT_QUOTA)
+
+
+def _all_healthy(outputs: Sequence[Printed]) -> list[Row]:
+    """Return the rows of all endpoints if each is healthy, otherwise none."""
+    rows = healthy_rows(outputs)
+    asked = len(rows_of(outputs, "status", "health")) + sum(len(o.unreached) for o in outputs)
+    return rows if len(rows) == asked else []
+
+
+def _leader(_error: str, outputs: Sequence[Printed]) -> CrossCheck | None:
+    rows = _all_healthy(outputs)
+    leaders = {row["endpoint"] for row in rows if row["is_leader"] == "true"}
+    if not leaders and not any(row["health"] for row in rows):
+        return None
+    proof = f"{listed(sorted(leaders))} as the leader" if leaders else "healthy endpoints"
+    elections = Step(
+        "Run this twice, a minute apart. A member that fails is cut off or down; a rising raft"
+        " term means repeated elections.",
+        "etcdctl endpoint status --cluster -w table",
+    )
+    return CrossCheck(
+        f"The error reports no leader, but etcdctl shows {proof}, so the cluster had a quorum when"
+        " etcdctl ran. The error comes from another moment, such as an election, or from a member"
+        " that is not in this output.",
+        (_REPEAT, elections),
+    )
+
+
+def _timeout(_error: str, outputs: Sequence[Printed]) -> CrossCheck | None:
+    if not any(row["health"] or row["is_leader"] == "true" for row in _all_healthy(outputs)):
+        return None
+    return CrossCheck(
+        "The cluster had a quorum when etcdctl ran, so look for a slow disk, a large request or a"
+        " problem with the client's connection.",
+        contradicts=False,
+    )
+
+
+def _connection(error: str, outputs: Sequence[Printed]) -> CrossCheck | None:
+    answered = {row["endpoint"].rpartition("://")[2] for row in _all_healthy(outputs)}
+    dialed = {one for one in _DIALED.findall(error) if one.endswith(":2379") or one in answered}
+    if not dialed or not answered:
+        return None
+    if others := sorted(dialed - answered):
+        return CrossCheck(
+            f"The client dials {listed(others)}, but etcdctl reached the cluster at"
+            f" {listed(sorted(answered))}.",
+            (Step("If the client's address is outdated, configure those that etcdctl used."),),
+            contradicts=False,
+        )
+    return CrossCheck(
+        f"A client could not connect to {listed(sorted(dialed))}, but etcdctl got an answer there."
+        " Either etcd was down at another moment, or only that client cannot reach it.",
+        (_REPEAT, Step("Test the connection from the client's host.", "nc -vz HOST PORT")),
+    )
+
+
+def _peer(error: str, outputs: Sequence[Printed]) -> CrossCheck | None:
+    lost = set(_PEER_ID.findall(error))
+    running = {row["id"]: row["endpoint"] for row in healthy_rows(outputs) if row["id"] in lost}
+    if not lost or running.keys() != lost:
+        return None
+    return CrossCheck(
+        f"A member lost its connection to {listed(sorted(lost))}, but etcdctl got an answer from"
+        f" {listed(sorted(running.values()))}. Either the peer was down at another moment, or only"
+        " its peer port is unreachable.",
+        (Step("Test the peer port from the host that logged this.", "nc -vz PEER_HOST 2380"),),
+    )
+
+
+def _learners(_error: str, outputs: Sequence[Printed]) -> CrossCheck | None:
+    rows = rows_of(outputs, "members")
+    if not rows or any(row["is_learner"] != "false" for row in rows):
+        return None
+    return CrossCheck(
+        "etcd refused another learner, but the member list has none. Another member was probably"
+        " joining at the same time, and has since been promoted or removed.",
+        (Step("Repeat the join, one member at a time."),),
+    )
+
+
+def _membership(_error: str, outputs: Sequence[Printed]) -> CrossCheck | None:
+    members, rows = rows_of(outputs, "members"), _all_healthy(outputs)
+    if not members or len({row["endpoint"] for row in rows}) < len(members):
+        return None
+    return CrossCheck(
+        "etcd refused a membership change, but all listed members answered etcdctl. etcd also"
+        " refuses it until its peers have been connected for 5 s, for example after a restart.",
+        (Step("Wait a few seconds, and repeat the change."),),
+    )
+
+
+_CHECKS: Final[Mapping[str, Callable[[str, Sequence[Printed]], CrossCheck | None]]] = {
+    "quota-reached": _quota,
+    "no-quorum": _leader,
+    "etcdserver: no leader": _leader,
+    "v2-client-says-no-leader": _leader,
+    "request-timed-out": _timeout,
+    "etcdserver: request timed out": _timeout,
+    "context deadline exceeded": _timeout,
+    "connection refused": _connection,
+    "own-etcd-refuses": _connection,
+    "peer-lost": _peer,
+    "peer-does-not-answer": _peer,
+    "peer-refuses-connections": _peer,
+    "several-peers-lost": _peer,
+    "etcdserver: too many learner members in cluster": _learners,
+    "learner-joins-already": _learners,
+    "etcdserver: unhealthy cluster": _membership,
+    "membership-change-refused": _membership,
+}

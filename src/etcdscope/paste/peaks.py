@@ -1,0 +1,48 @@
+"""Finds the line with the longest duration among the many that are only counted."""
+
+import re
+from bisect import bisect_right
+from collections.abc import Iterator, Sequence
+from itertools import accumulate
+from typing import Final
+
+from etcdscope.etcd.logs.quantities import duration
+
+# The words before a duration that an answer reports. A pattern that begins with them is fast.
+_BEFORE: Final = (
+    b"slow fdatasync",
+    b"sync duration of",
+    b"took too long",
+    b"clock-drift",
+    b"is too high",
+    b"exceeded-duration",
+)
+_DURATION: Final = rb"\W{1,8}+(?:took\W{1,5}+)?(\d[\d.hm]{0,24}+s)"
+
+
+class DurationPeaks:
+    """Tracks the longest duration of each message that has appeared in a log."""
+
+    def __init__(self) -> None:
+        self._longest: dict[bytes, float] = {}
+
+    def track(self, line: bytes) -> None:
+        """Track the message of this line from now on, if it has a duration."""
+        for words in _BEFORE:
+            if words in line:
+                self._longest.setdefault(words, 0.0)
+
+    def new_in(self, lines: Sequence[bytes]) -> Iterator[tuple[bytes, int]]:
+        """Yield each message that has a new peak in these lines, and the index of that line."""
+        text = b"".join(lines) if self._longest else b""
+        for words, longest in self._longest.items():
+            pattern = re.compile(words + _DURATION)
+            worst = max(pattern.findall(text), key=_seconds, default=b"")
+            if _seconds(worst) > longest:
+                self._longest[words] = _seconds(worst)
+                offset = next(one.start() for one in pattern.finditer(text) if one[1] == worst)
+                yield words, bisect_right(list(accumulate(map(len, lines))), offset)
+
+
+def _seconds(text: bytes) -> float:
+    return duration(text.decode()) or 0.0
