@@ -11,6 +11,7 @@ from functools import lru_cache
 from math import inf
 from typing import Final, NamedTuple
 
+from etcdscope.model import thresholds
 from etcdscope.model.formatting import count, duration, share
 from etcdscope.model.reading import Histogram, quantile
 from etcdscope.model.regex import regex
@@ -24,13 +25,11 @@ _QUERY: Final = regex(
     re.MULTILINE,
 )
 _RESULT: Final = regex(rf"^\{{[^}}\n]*+\}}\s++(?:=> |\| )?{_NUMBER}(?!\S)", re.MULTILINE)
-# From so many entries that wait to be applied, etcd refuses writes (etcdserver/v3_server.go).
-_MOST_UNAPPLIED: Final = 5000
 # etcd 2 wrote the first of these. In seconds: so long may the slowest hundredth take.
 _LONGEST: Final[Mapping[str, float]] = {
-    "wal_fsync_durations_seconds": 0.03,
-    "disk_wal_fsync_duration_seconds": 0.03,
-    "disk_backend_commit_duration_seconds": 0.1,
+    "wal_fsync_durations_seconds": thresholds.FSYNC_SLOW_LIFETIME_SECONDS,
+    "disk_wal_fsync_duration_seconds": thresholds.FSYNC_SLOW_LIFETIME_SECONDS,
+    "disk_backend_commit_duration_seconds": thresholds.COMMIT_SLOW_LIFETIME_SECONDS,
 }
 _ROUND_TRIP: Final = "network_peer_round_trip_time_seconds"
 _FAR: Final = 0.1
@@ -40,11 +39,9 @@ _STALL: Final = 0.256
 _COMMIT_STALL: Final = 1.024  # requests wait for a commit, and the heartbeats do not
 # Our own choice: a few stalls in a long run happen on good disks too.
 _LEAST_STALLS, _STALL_SHARE = 10, 1e-4
-_WANTED: Final = 0.01
+_WANTED: Final = thresholds.FSYNC_GOOD_SECONDS
 _FIO: Final = regex(r"sync percentiles \((\wsec)\):[\s\S]{0,600}?99\.00th=\[ *(\d{1,12})\]")
 _FIO_UNITS: Final = {"msec": 1e-3, "usec": 1e-6, "nsec": 1e-9}
-_FULL: Final = 0.8
-_LOOSE: Final = 0.5
 _LEAST_SIZE: Final = 100e6
 _SIZE: Final = "mvcc_db_total_size_in_bytes"
 
@@ -119,27 +116,30 @@ def far_peer(evidence: PastedText) -> Mapping[str, str] | None:
 def nearly_full(evidence: PastedText) -> Mapping[str, str] | None:
     """Agree if the database is close to its quota."""
     size, quota = _database(evidence)
-    return {"share": share(size, quota)} if quota and size > _FULL * quota else None
+    near = size > thresholds.QUOTA_NEAR_SHARE * quota
+    return {"share": share(size, quota)} if near else None
 
 
 def free_pages(evidence: PastedText) -> Mapping[str, str] | None:
     """Agree if most of a large database file is free."""
     sizes = _pairs(evidence, "mvcc_db_total_size_in_use_in_bytes", _SIZE)
     free, size = _fullest((size - used, size) for used, size in sizes if size > _LEAST_SIZE)
-    return {"share": share(free, size)} if free > _LOOSE * size else None
+    fragmented = size - free < thresholds.FRAGMENTED_IN_USE_SHARE * size
+    return {"share": share(free, size)} if fragmented else None
 
 
 def few_descriptors(evidence: PastedText) -> Mapping[str, str] | None:
     """Agree if the process may soon open no more files and connections."""
     opened, most = _fullest(_pairs(evidence, "open_fds", "max_fds"))
-    return {"open": count(opened), "most": count(most)} if most and opened > _FULL * most else None
+    near = opened > thresholds.DESCRIPTORS_NEAR_SHARE * most
+    return {"open": count(opened), "most": count(most)} if near else None
 
 
 def apply_lags(evidence: PastedText) -> Mapping[str, str] | None:
     """Agree if so many committed entries are not applied yet that etcd refuses writes."""
     totals = _pairs(evidence, "server_proposals_committed_total", "server_proposals_applied_total")
     lag = max((committed - applied for committed, applied in totals), default=0.0)
-    return {"lag": count(lag)} if lag > _MOST_UNAPPLIED else None
+    return {"lag": count(lag)} if lag > thresholds.APPLY_REFUSAL_ENTRIES else None
 
 
 def usual_times(evidence: PastedText) -> Mapping[str, str] | None:

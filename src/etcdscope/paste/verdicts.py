@@ -9,6 +9,7 @@ from itertools import combinations
 from typing import Final, NamedTuple
 
 from etcdscope.etcd.logs.quantities import duration
+from etcdscope.model import thresholds
 from etcdscope.model.addresses import hosts, is_loopback
 from etcdscope.model.formatting import listed, share
 from etcdscope.model.numbers import whole
@@ -20,13 +21,9 @@ from etcdscope.reference import situations
 # Members are asked one after another while entries arrive: less apart is normal.
 _LAG: Final = 1000
 _MOMENT: Final = 20
-# Times as large as the smallest database. Members with the same history are within a few percent.
-_UNEVEN: Final = 1.25
 _LEAST_SIZE: Final = 100e6
-_FULL: Final = 0.8
 _LARGE: Final = 6 * 2**30  # three quarters of the largest quota that etcd recommends
 _MANY_TERMS: Final = 1000  # years of weekly restarts take fewer
-_MOST_VOTERS: Final = 7  # etcd's FAQ
 _SLOW: Final = 1.0  # seconds for a connection and a read
 _LOGIN_REFUSED: Final = regex(
     r"etcdserver: (?:user name is empty|permission denied|authentication failed|invalid auth token)"
@@ -165,7 +162,8 @@ def _raft(rows: Iterable[Row]) -> Iterator[OutputFinding]:
         yield OutputFinding("member-lags", {"who": listed(behind)})
     applied = {row["endpoint"]: _number(row.get("raft_applied_index")) for row in rows}
     # 3.3 reports no applied index.
-    if late := [who for who, index in applied.items() if index and indexes[who] - index > _LAG]:
+    gaps = {who: indexes[who] - index for who, index in applied.items() if index}
+    if late := [who for who, gap in gaps.items() if gap > thresholds.APPLY_LAG_ENTRIES]:
         yield OutputFinding("member-applies-late", {"who": listed(late)})
     if len({row["raft_term"] for row in rows if row.get("raft_term")}) > 1:
         yield OutputFinding("terms-differ")
@@ -208,19 +206,23 @@ def _sizes(rows: Sequence[Row]) -> Iterator[OutputFinding]:
     }
     quotas = {row["endpoint"]: quota for row in rows if (quota := bytes_in(row["quota"]))}
     fullest = max(quotas, key=lambda one: sizes[one] / quotas[one], default=None)
-    if fullest is not None and sizes[fullest] > _FULL * quotas[fullest]:
+    if fullest is not None and sizes[fullest] > thresholds.QUOTA_NEAR_SHARE * quotas[fullest]:
         values = {"who": fullest, "share": share(sizes[fullest], quotas[fullest])}
         yield OutputFinding("quota-nearly-reached", values)
     largest = max(sizes, key=lambda one: sizes[one])
     unknown = not quotas
-    if unknown and _FULL < sizes[largest] / DEFAULT_QUOTA <= 1:
+    if unknown and thresholds.QUOTA_NEAR_SHARE < sizes[largest] / DEFAULT_QUOTA <= 1:
         yield OutputFinding("default-quota-near", {"who": largest})
     if unknown and sizes[largest] > _LARGE:
         yield OutputFinding("database-large", {"who": largest})
-    if sizes[largest] > max(_LEAST_SIZE, _UNEVEN * min(sizes.values())):
-        used = [bytes_in(row.get("in_use", "")) for row in rows]
-        free = all(used) and max(used) <= _UNEVEN * min(used)
-        yield OutputFinding("free-pages-differ" if free else "sizes-differ", {"who": largest})
+    if sizes[largest] > _LEAST_SIZE:
+        used = [bytes_in(row["in_use"]) for row in rows]
+        data = used if all(used) else list(sizes.values())
+        files_differ = min(sizes.values()) < thresholds.SAME_DATA_SHARE * sizes[largest]
+        if files_differ and min(data) < thresholds.SAME_DATA_SHARE * max(data):
+            yield OutputFinding("sizes-differ", {"who": largest})
+        elif sizes[largest] > thresholds.UNEVEN_FILES_RATIO * min(sizes.values()):
+            yield OutputFinding("free-pages-differ", {"who": largest})
 
 
 def _health(printed: Printed) -> Iterator[OutputFinding]:
@@ -297,7 +299,7 @@ def _members(printed: Printed) -> Iterator[OutputFinding]:
         name = "learner-listed" if all(row.get("name") for row in learners) else "learner-unstarted"
         two = {"two": "two"} if len(voters) == 2 else {}
         yield OutputFinding(name, {"who": who, **_id("learner_id", learners), **two})
-    if len(voters) > _MOST_VOTERS:
+    if len(voters) > thresholds.MAX_VOTERS:
         yield OutputFinding("too-many-voters", {"count": str(len(voters))})
     if voters and len(voters) % 2 == 0:
         yield OutputFinding(

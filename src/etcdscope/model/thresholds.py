@@ -1,0 +1,30 @@
+"""The default thresholds that apply to both live clusters and pasted text."""
+
+from typing import Final
+
+# Shares of the limit. etcd itself warns at 80 % of its file descriptors.
+QUOTA_NEAR_SHARE: Final = 0.8
+DESCRIPTORS_NEAR_SHARE: Final = 0.8
+
+# A database is fragmented if less than this share of its file is in use.
+FRAGMENTED_IN_USE_SHARE: Final = 0.5
+# Members have the same data if the smallest size is at least this share of the largest.
+SAME_DATA_SHARE: Final = 0.7
+# With the same data, a file this many times the size of another was not defragmented.
+UNEVEN_FILES_RATIO: Final = 2.0
+
+# Committed entries that are not applied. etcd refuses writes beyond
+# maxGapBetweenApplyAndCommitIndex (server/etcdserver/v3_server.go).
+APPLY_REFUSAL_ENTRIES: Final = 5000
+APPLY_LAG_ENTRIES: Final = APPLY_REFUSAL_ENTRIES // 5
+
+MAX_VOTERS: Final = 7  # etcd's FAQ
+
+# etcd's documentation: the p99 of a good disk is under 10 ms; over 100 ms is bad.
+FSYNC_GOOD_SECONDS: Final = 0.01
+# Disk latency has two thresholds. A detector sees the last seconds, and must not page for a burst.
+# Pasted metrics cover the whole life of a process, where bursts are diluted.
+FSYNC_SLOW_SECONDS: Final = 0.1
+FSYNC_SLOW_LIFETIME_SECONDS: Final = 0.03
+COMMIT_SLOW_SECONDS: Final = 0.25
+COMMIT_SLOW_LIFETIME_SECONDS: Final = 0.1
