@@ -161,11 +161,12 @@ def explained(
 
 def _oldest_first(files: list[str]) -> list[str]:
     """Sort logs by their first time: a shell puts etcd.log before the older etcd.log.1."""
+    from etcdscope.etcd.logs.exports import restored
     from etcdscope.etcd.logs.wrappings import parse
 
     def began(file: str) -> str:
         with suppress(OSError):  # it is reported when the file is read
-            lines = next(chunks(file), b"")[:_FIRST].decode(errors="replace").splitlines()
+            lines = next(restored(chunks(file)), b"")[:_FIRST].decode(errors="replace").splitlines()
             return next(filter(None, (parse(one).stamp for one in lines)), "").replace("/", "-")
         return ""
 
@@ -182,7 +183,10 @@ def _is_file(word: str) -> bool:
 
 def _is_like_a_file(word: str) -> bool:
     suffixes = set(Path(word).suffixes) if len(word.split()) == 1 and "=" not in word else set()
-    return bool(suffixes & {".log", ".txt", ".gz", ".xz"}) and '"' not in word
+    return (
+        bool(suffixes & {".log", ".txt", ".gz", ".xz", ".bz2", ".zst", ".zip", ".json", ".csv"})
+        and '"' not in word
+    )
 
 
 def _sentences(words: Sequence[str]) -> str:

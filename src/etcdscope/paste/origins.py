@@ -9,6 +9,8 @@ from collections.abc import Callable, Iterable, Iterator
 from copy import deepcopy
 from typing import Final
 
+from etcdscope.etcd.logs.exports import restored
+from etcdscope.etcd.logs.wrappings import parse
 from etcdscope.model.regex import regex
 from etcdscope.paste.chronology import oldest_first
 from etcdscope.paste.evidence import LONGEST, PastedText
@@ -24,8 +26,9 @@ _PREFIX: Final = regex(
     """,
     re.VERBOSE,
 )
+_STARTS: Final = (b"starting an etcd server", b" I | embed: name = ")
 # Only lines with one of these are looked at. Single bytes and long words are found fastest.
-_SIGNS: Final = (b"$", b"#", b" <==\n", b"starting an etcd server", b" I | embed: name = ")
+_SIGNS: Final = (b"$", b"#", b" <==\n", *_STARTS)
 _TITLE: Final = regex(
     rb"""
     ==>\ (\S{1,200})\ <==                                   # head, tail
@@ -35,6 +38,8 @@ _TITLE: Final = regex(
     """,
     re.VERBOSE,
 )
+# The origin of a line in the JSON of journald or of a log collector.
+_FIELD: Final = regex(rb'"(?:_HOSTNAME|pod_name|pod)":"([\w.\-]{1,64}+)"')
 _MOST: Final = 9  # parts; further origins share one more
 _FURTHER: Final = "the other logs"
 # Longer logs of several members are only read apart, which halves the time.
@@ -65,7 +70,7 @@ class OriginSorter:
 
     def read(self, chunks: Iterable[bytes]) -> None:
         """Read a whole file, in the order of its times."""
-        for chunk in oldest_first(chunks):
+        for chunk in oldest_first(restored(chunks)):
             self.take(chunk)
         self.end()
 
@@ -77,7 +82,9 @@ class OriginSorter:
         text, self._rest = text[:end], text[end:]
         # The first line may be a prompt.
         if first := _PREFIX.match(text) or _PREFIX.match(text, text.find(b"\n") + 1):
-            self._by_prefix(text, _name(first))
+            self._by_prefix(text, _name(first), _PREFIX.match)
+        elif (first := _origin_field(text)) and self._has_other_origins(text, first):
+            self._by_prefix(text, _name(first), _FIELD.search)
         else:
             self._by_title(text)
 
@@ -88,7 +95,12 @@ class OriginSorter:
         for text in (self.whole, *self.whole.parts.values()):
             text.end()
 
-    def _by_prefix(self, text: bytes, origin: str) -> None:
+    def _has_other_origins(self, text: bytes, field: re.Match[bytes]) -> bool:
+        return _name(field) in self.whole.parts or len(set(_FIELD.findall(text))) > 1
+
+    def _by_prefix(
+        self, text: bytes, origin: str, find: Callable[[bytes], re.Match[bytes] | None]
+    ) -> None:
         by_name, whole = defaultdict[bytes, list[bytes]](list), self.whole
         if not (self._origin or whole.parts):  # what came before is its heading
             self._origin = origin
@@ -100,7 +112,7 @@ class OriginSorter:
             return
         last = origin.encode()
         for line in every:
-            if found := _PREFIX.match(line):
+            if found := find(line):
                 last = found[found.lastindex or 0]
             by_name[last].append(line)
         lines = {name.decode(errors="replace"): own for name, own in by_name.items()}
@@ -120,7 +132,7 @@ class OriginSorter:
         done = 0
         for start, end in sorted({span for sign in _SIGNS for span in _lines_with(sign, text)}):
             line = text[start:end][:LONGEST]
-            started = identity_in(line.decode(errors="replace"))
+            started = _started_in(line)
             is_other = started and self._started.name and not started.is_same(self._started)
             another = started.name if started and is_other else ""
             if origin := _name(_TITLE.match(line)) or another:
@@ -156,6 +168,17 @@ def split(text: str) -> PastedText:
     sorter = OriginSorter()
     sorter.read([text.encode(errors="replace")])
     return sorter.whole
+
+
+def _origin_field(text: bytes) -> re.Match[bytes] | None:
+    """Find the field that names the pod or host, if the first line wraps another in JSON."""
+    first = text[: text.find(b"\n")]
+    return _FIELD.search(first) if first.startswith(b"{") and b'"msg":' not in first else None
+
+
+def _started_in(line: bytes) -> MemberIdentity | None:
+    is_start = any(sign in line for sign in _STARTS)
+    return identity_in(parse(line.decode(errors="replace")).whole) if is_start else None
 
 
 def _lines_with(sign: bytes, text: bytes) -> Iterator[tuple[int, int]]:

@@ -37,11 +37,20 @@ class DurationPeaks:
         text = b"".join(lines) if self._longest else b""
         for words, longest in self._longest.items():
             pattern = re.compile(words + _DURATION)
-            worst = max(pattern.findall(text), key=_seconds, default=b"")
+            worst = _longest_of(pattern.findall(text))
             if _seconds(worst) > longest:
                 self._longest[words] = _seconds(worst)
                 offset = next(one.start() for one in pattern.finditer(text) if one[1] == worst)
                 yield words, bisect_right(list(accumulate(map(len, lines))), offset)
+
+
+def _longest_of(durations: list[bytes]) -> bytes:
+    """Return the longest. Parsing takes time, so shorter units are first left out."""
+    whole_seconds = [one for one in durations if not one.endswith(b"ms")]
+    if whole_seconds:
+        return max(set(whole_seconds), key=_seconds)
+    # Go writes milliseconds with at most three digits before the point.
+    return max(durations, key=lambda one: (len(one[:-2].partition(b".")[0]), one), default=b"")
 
 
 def _seconds(text: bytes) -> float:

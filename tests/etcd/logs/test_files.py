@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.etcd.logs.files import CHUNK, chunks
+from etcdscope.etcd.logs.files import chunks
+from etcdscope.inputs.packed import CHUNK_BYTES
 
-TEXT = "took 14.4µs\n" * (CHUNK // 8)
+TEXT = "took 14.4µs\n" * (CHUNK_BYTES // 8)
 PACKERS: list[Callable[[bytes], bytes]] = [gzip.compress, lzma.compress, bz2.compress]
 
 

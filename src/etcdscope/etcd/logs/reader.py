@@ -5,10 +5,11 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from etcdscope.etcd.logs.forms import UnwrappedLine, time_of_klog, unwrapped, with_year
 from etcdscope.etcd.logs.messages import kind_of, reason, recognise, refined
 from etcdscope.etcd.logs.quantities import TracedRequest, duration, moment, number, traced
+from etcdscope.etcd.logs.times import time_of_klog, time_of_stamp, time_without_year, with_year
 from etcdscope.etcd.logs.traces import steps
+from etcdscope.etcd.logs.wrappings import Peeled, fields_of, unwrap
 from etcdscope.model import logs
 from etcdscope.model.logs import LogEvent
 from etcdscope.model.records import replace
@@ -71,10 +72,11 @@ class LineTally:
     unknown: Counter[str] = field(default_factory=Counter)
 
     def count(self, event: LogEvent) -> None:
-        self.kinds[event.kind] += 1
+        self.lines += event.count
+        self.kinds[event.kind] += event.count
         if event.kind == logs.UNKNOWN:
             known = event.text in self.unknown or len(self.unknown) < MOST_UNKNOWN
-            self.unknown[event.text if known else OTHERS] += 1
+            self.unknown[event.text if known else OTHERS] += event.count
 
 
 class Reader:
@@ -108,40 +110,38 @@ class Reader:
             if ends := moment(header[1]):  # lines get the nearest year, and none is later
                 self.dated = ends - _NEARLY_HALF_A_YEAR
             return None
-        line = unwrapped(text, now)
-        if not line.whole or self._part:
-            self._part = (self._part + line.text)[:LONGEST]
-            if not line.whole:
+        line = unwrap(text)
+        if line.partial or self._part:
+            self._part = (self._part + (line.text if line.piece is None else line.piece))[:LONGEST]
+            if line.partial:
                 return None
-            line, self._part = unwrapped(self._part, now)._replace(at=line.at), ""
-        self.tally.lines += 1
-        if line.at is None and not (self.live or self.dated):  # a neighbour's time has a zone
-            line = line._replace(at=time_of_klog(line.text, now), dated=False)
-        placed = self._placed(line)
-        event = self._event(placed, now)
-        if event.at not in (placed.at, self._last, now):  # the message has a time of its own
+            line, self._part = unwrap(self._part)._replace(stamp=line.stamp), ""
+        fields = fields_of(line)
+        at = self._wrapped_at(line, moment(fields.get("ts")) if fields else None, now)
+        if fields:
+            event = _of_zap(fields, at or self._last or now)
+        else:
+            event = _of_text(line.text, at, now if self.live else self._last or now)
+        if event.at not in (at, self._last, now):  # the message has a time of its own
             self.dated = event.at
         self._last = event.at
         self.member = event.member or self.member
         self.tally.count(event)
         return event
 
-    def _placed(self, line: UnwrappedLine) -> UnwrappedLine:
-        """Give a time without year and zone those of the lines around it."""
-        own = moment(line.fields.get("ts")) if line.fields else None
-        if line.at is None or line.dated:
-            self.dated = own or line.at or self.dated
-            return line
+    def _wrapped_at(self, line: Peeled, own: float | None, now: float) -> float | None:
+        """Return the wrapper's time. A missing year and zone are those of the lines around it."""
+        dated, at = time_of_stamp(line.stamp) if line.stamp else None, None
+        if dated is None and line.short:
+            at = time_without_year(line.short, now)
+        elif dated is None and not (self.live or self.dated):  # a neighbour's time has a zone
+            at = time_of_klog(line.text, now)
+        self.dated = own or dated or self.dated
+        if at is None:
+            return dated
         if own is not None:
-            self.dated = own
-            self.ahead = _QUARTER * round((with_year(line.at, own) - own) / _QUARTER)
-        at = with_year(line.at, self.dated) if self.dated else line.at
-        return line._replace(at=at - self.ahead)
-
-    def _event(self, line: UnwrappedLine, now: float) -> LogEvent:
-        if line.fields is not None and isinstance(line.fields.get("msg"), str):
-            return _of_zap(line.fields, line.at or self._last or now)
-        return _of_text(line.text, line.at, now if self.live else self._last or now)
+            self.ahead = _QUARTER * round((with_year(at, own) - own) / _QUARTER)
+        return (with_year(at, self.dated) if self.dated else at) - self.ahead
 
 
 # --- zap ------------------------------------------------------------------------------------------
@@ -288,7 +288,10 @@ def _method(text: str) -> str:
 
 
 def _first(line: dict[str, Any], names: tuple[str, ...]) -> object:
-    return next((line[name] for name in names if name in line), None)
+    for name in names:
+        if name in line:
+            return line[name]
+    return None
 
 
 def _hex(value: object) -> str:

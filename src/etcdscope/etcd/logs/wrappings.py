@@ -1,7 +1,8 @@
 """Takes a log line out of whatever wraps it: kubectl, stern, talosctl, syslog, k3s, a pager.
 
-``parse`` removes prefix after prefix, then reads what is left: JSON of any key names, logfmt, klog,
-logrus, capnslog or plain text. A JSON object that a pager cut off is read as far as it goes.
+``unwrap`` removes the wrappers: a row of CSV, prefixes, and the JSON of Docker, journald and log
+collectors. ``parse`` also reads what is left: JSON of any key names, logfmt, klog, logrus, capnslog
+or plain text. A JSON object that a pager cut off is read as far as it goes.
 """
 
 import re
@@ -10,6 +11,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from etcdscope.etcd.logs.rows import cells
+from etcdscope.etcd.logs.times import iso_time
 from etcdscope.model.regex import regex
 
 _COLOUR: Final = regex(r"\x1b\[[0-9;]*[A-Za-z]")
@@ -18,7 +20,7 @@ _PREFIX: Final = regex(
     r"""
     \[pod/(?P<pod>[^\]\s]+)\]\s+                                            # kubectl --prefix
     |(?P<iso>\d{4}-\d\d-\d\d[T\ ]\d\d:\d\d:\d\d(?:[.,]\d+)?(?:Z|[+-]\d\d:?\d\d))\s+
-    |(?:stdout|stderr)\ [FP]\s                                              # CRI
+    |(?:stdout|stderr)\ (?P<cri>[FP])(?:\s|$)                               # CRI
     |<\d+>(?:1\s)?                                                          # syslog's priority
     |(?P<short>[A-Z][a-z]{2}\ [\ \d]\d\ \d\d:\d\d:\d\d(?:\.\d+)?)\s+
     |(?:\d{1,3}\.){3}\d{1,3}(?::\d+)?:\s+                                   # talosctl
@@ -120,10 +122,17 @@ _LEVELS: Final = {
     "debu": "debug", "log": "info", "d": "debug", "trac": "debug", "trace": "debug",
 }  # fmt: skip
 _PRIORITIES: Final = dict.fromkeys("0123", "error")  # of journald: emerg to err
-_MESSAGE: Final = ("msg", "message", "MESSAGE", "M", "log", "event", "body", "textPayload")
+# Docker, journald, Google Cloud and Grafana pass on whatever etcd prints, a panic too.
+_VERBATIM_KEYS: Final = ("MESSAGE", "log", "textPayload", "line")
+MESSAGE_KEYS: Final = ("msg", "message", "M", *_VERBATIM_KEYS, "event", "body")
+_CONSOLE: Final = regex(r"(?:\d\S*+\t)?(?:debug|info|warn|error|d?panic|fatal)\t")
 _LEVEL: Final = ("level", "lvl", "severity", "log.level", "levelname", "L", "loglevel")
 _TIME: Final = ("ts", "time", "timestamp", "@timestamp", "T", "eventTime", "datetime")
 _WITHIN: Final = ("jsonPayload", "_source", "log", "data", "fields")
+_NO_FIELDS: Final = frozenset({*_LEVEL, *_TIME, "stacktrace"})
+# Collectors add fields to Docker's, and remove the line break that marks a complete line.
+_OF_DOCKER: Final = frozenset({"log", "stream", "time", "attrs"})
+_decode: Final = msgspec.json.Decoder(dict[str, Any]).decode
 
 
 class ParsedLine(NamedTuple):
@@ -151,18 +160,72 @@ class ParsedLine(NamedTuple):
 
 
 class Peeled(NamedTuple):
-    """A line without its prefixes, and what they say: times as they are written, the program."""
+    """A line without its wrappers, and what they say: times as they are written, the program.
+
+    ``fields``: of a line in JSON. ``piece``: the exact text that a container runtime has wrapped;
+    if it is ``partial``, the next line continues it.
+    """
 
     text: str
     stamp: str = ""
     short: str = ""
     by: str = ""
+    level: str = ""
+    fields: dict[str, Any] | None = None
+    piece: str | None = None
+    partial: bool = False
+
+
+def unwrap(line: str, depth: int = 0) -> Peeled:
+    """Remove all wrappers of a line. ``depth``: how many are gone already."""
+    if not depth and not line.startswith("{") and (row := of_row(line)):
+        return _within(row, unwrap(row.text, 1))
+    outer = peeled(line)
+    pairs = _decoded(outer.text) if outer.text.startswith("{") else None
+    if not pairs:
+        return outer
+    pairs = _innermost(pairs)
+    if depth < _DEEPEST and (envelope := _envelope(pairs)):
+        return _within(outer, _within(envelope, unwrap(envelope.text, depth + 1)))
+    return outer._replace(fields=pairs)
+
+
+def fields_of(line: Peeled) -> dict[str, Any] | None:
+    """Return the fields of a structured line under zap's names; None for plain text."""
+    text = line.text
+    if line.fields and isinstance(line.fields.get("msg"), str):
+        return line.fields
+    is_json = line.fields or (text.startswith("{") and '"msg"' in text) or text.startswith(PRETTY)
+    if not (is_json or _IS_LOGFMT.match(text) or _CONSOLE.match(text)):
+        return None
+    parsed = parse(text, 1)
+    return {
+        **parsed.fields,
+        "msg": parsed.text,
+        "level": parsed.level or "info",
+        "ts": parsed.stamp,
+    }
+
+
+def _within(outer: Peeled, inner: Peeled) -> Peeled:
+    runtime = inner if outer.piece is None else outer
+    return Peeled(
+        inner.text,
+        inner.stamp or outer.stamp,
+        inner.short or outer.short,
+        inner.by or outer.by,
+        inner.level or outer.level,
+        inner.fields,
+        runtime.piece,
+        runtime.partial,
+    )
 
 
 def peeled(line: str) -> Peeled:
     """Take away what kubectl, syslog, container runtimes and others put before a line."""
     text = _COLOUR.sub("", line) if "\x1b" in line else line
     stamp = short = by = ""
+    piece, partial = None, False
     for _ in range(_MOST_PREFIXES):
         text = text.lstrip(" \u2502") if text[:1] in " \u2502" else text
         if text.startswith("{") or (found := _PREFIX.match(text)) is None or not found.end():
@@ -172,7 +235,9 @@ def peeled(line: str) -> Peeled:
             found["by"] or found["unit"] or found["pod"] or found["container"] or found["box"] or by
         )
         text = text[found.end() :]
-    return Peeled(text.rstrip(), stamp, short, by)
+        if found["cri"] and piece is None:
+            piece, partial = text, found["cri"] == "P"
+    return Peeled(text.rstrip(), stamp, short, by, piece=piece, partial=partial)
 
 
 def of_row(line: str) -> Peeled | None:
@@ -194,12 +259,16 @@ def is_open(line: str) -> bool:
 
 def parse(line: str, depth: int = 0) -> ParsedLine:
     """Return what a line says, without its wrappings. ``depth``: how many are gone already."""
-    if not depth and (row := of_row(line)) is not None:
-        inner = parse(row.text, 1)
-        return inner._replace(stamp=inner.stamp or row.stamp)
-    text, stamp, short, by = peeled(line)
-    inner = _inner(text, depth)
-    return inner._replace(stamp=inner.stamp or stamp, short=inner.short or short, by=inner.by or by)
+    outer = unwrap(line, depth)
+    inner = _of_pairs(outer.fields, depth) if outer.fields else _inner(outer.text, depth)
+    return ParsedLine(
+        inner.text,
+        inner.level or outer.level,
+        inner.fields,
+        inner.stamp or outer.stamp,
+        inner.short or outer.short,
+        inner.by or outer.by,
+    )
 
 
 def _inner(text: str, depth: int) -> ParsedLine:
@@ -274,28 +343,65 @@ def _pairs(text: str) -> dict[str, Any]:
 
 
 def _of_pairs(pairs: dict[str, Any], depth: int) -> ParsedLine:
-    for name in _WITHIN:
-        if isinstance(within := pairs.get(name), dict) and depth < _DEEPEST:
-            return _of_pairs(within, depth + 1)
-    key = next((name for name in _MESSAGE if isinstance(pairs.get(name), str)), "")
+    pairs = _innermost(pairs)
+    if depth < _DEEPEST and (outer := _envelope(pairs)):  # in logfmt, or cut off
+        inner = parse(outer.text, depth + 1)
+        return inner._replace(level=inner.level or outer.level, stamp=inner.stamp or outer.stamp)
+    key, text = _message_in(pairs)
+    rest = {n: v for n, v in pairs.items() if n != key and n not in _NO_FIELDS}
+    return ParsedLine(text.rstrip("\n"), _level_in(pairs, text), rest, _stamp_in(pairs))
+
+
+def _innermost(pairs: dict[str, Any]) -> dict[str, Any]:
+    """Return the record that a log collector has nested in its own."""
+    for _ in range(_DEEPEST):
+        if pairs.keys().isdisjoint(_WITHIN):
+            break
+        nested = (one for name in _WITHIN if isinstance(one := pairs.get(name), dict))
+        pairs = next(
+            (one for one in nested if _message_in(one)[0] or not _message_in(pairs)[0]), pairs
+        )
+    return pairs
+
+
+def _envelope(pairs: dict[str, Any]) -> Peeled | None:
+    """Return the whole log line that is the message of a record, if it is one."""
+    key, text = _message_in(pairs)
+    verbatim = key in _VERBATIM_KEYS or pairs.get("component") == "etcd"  # k0s
+    if not (verbatim or text.startswith(("{", "time=", "raft20")) or _PLAIN[0].match(text)):
+        return None
+    line = Peeled(text.rstrip("\n"), _stamp_in(pairs), level=_level_in(pairs, text))
+    if key == "log" and "stream" in pairs and pairs.keys() <= _OF_DOCKER:
+        return line._replace(piece=line.text, partial=not text.endswith("\n"))
+    return line
+
+
+def _message_in(pairs: dict[str, Any]) -> tuple[str, str]:
+    for name in MESSAGE_KEYS:
+        if isinstance(text := pairs.get(name), str):
+            return name, text
+    if isinstance(octets := pairs.get("MESSAGE"), list):  # journald, if it is not printable
+        valid = bytes(one for one in octets if isinstance(one, int) and 0 <= one < 256)
+        return "MESSAGE", valid.decode(errors="replace")
+    return "", ""
+
+
+def _level_in(pairs: dict[str, Any], text: str) -> str:
     level = next((str(pairs[name]) for name in _LEVEL if name in pairs), "")
     if not level and "CONTAINER_ID" not in pairs:  # Docker calls all of standard error an error
         level = _PRIORITIES.get(str(pairs.get("PRIORITY")), "")
-    stamp = next((str(pairs[name]) for name in _TIME if name in pairs), "")
-    text = str(pairs.get(key, "")).rstrip("\n")
-    rest = {n: v for n, v in pairs.items() if n not in (key, *_LEVEL, *_TIME, "stacktrace")}
-    # Docker, journald and k0s pass on whatever etcd prints, a panic too.
-    passed_on = key in ("log", "MESSAGE", "textPayload") or rest.get("component") == "etcd"
-    level = "warn" if text.startswith("[WARNING] ") else level
-    if depth < _DEEPEST and (passed_on or text.startswith(("{", "time=")) or _PLAIN[0].match(text)):
-        inner = parse(text, depth + 1)
-        return inner._replace(level=inner.level or _level(level), stamp=inner.stamp or stamp)
-    return ParsedLine(text, _level(level), rest, stamp)
+    return "warn" if text.startswith("[WARNING] ") else _level(level)
+
+
+def _stamp_in(pairs: dict[str, Any]) -> str:
+    if micros := pairs.get("__REALTIME_TIMESTAMP"):
+        return iso_time(str(micros))
+    return next((str(pairs[name]) for name in _TIME if name in pairs), "")
 
 
 def _decoded(text: str) -> dict[str, Any] | None:
     try:
-        return msgspec.json.decode(text, type=dict[str, Any])
+        return _decode(text)
     except (ValueError, RecursionError):
         return None
 

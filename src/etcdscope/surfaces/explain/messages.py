@@ -59,13 +59,13 @@ def _cut_off(lower: str) -> str | None:
 
 def _of_line(text: str) -> str:
     """Return the entry of a whole log line in any format, by its message and fields."""
-    from etcdscope.etcd.logs.forms import unwrapped
     from etcdscope.etcd.logs.reader import Reader
+    from etcdscope.etcd.logs.wrappings import fields_of, unwrap
 
     event = Reader().read(text, 0.0)
     if event is None:
         return UNKNOWN
-    fields = unwrapped(text, 0.0).fields or {}
+    fields = fields_of(unwrap(text)) or {}
     if cause := _innermost(str(fields.get("error") or fields.get("panic") or event.error)):
         return cause  # the error is more specific than a message like "discovery failed"
     said = str(fields.get("msg", event.text))

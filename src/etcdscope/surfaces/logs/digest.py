@@ -74,15 +74,16 @@ class Traced:
     seconds: dict[str, float] = field(default_factory=dict)
 
     def add(self, event: LogEvent) -> None:
-        self.count += 1
+        self.count += event.count
         self.slowest = max(self.slowest, event.seconds or 0.0)
         slowest = event.slowest
         if slowest is None:
             return
-        self.stages[slowest.stage] += 1
+        self.stages[slowest.stage] += event.count
         between = (slowest,) if slowest not in event.steps else ()
         for step in (*event.steps, *between):
-            self.seconds[step.stage] = self.seconds.get(step.stage, 0.0) + step.seconds
+            total = step.seconds * event.count
+            self.seconds[step.stage] = self.seconds.get(step.stage, 0.0) + total
 
 
 @dataclass(slots=True, eq=False)
@@ -150,11 +151,11 @@ class LogDigest:
         # Elections are separate per term, lost connections per peer.
         about = (log, event.kind, f"{event.peer} {event.term} {event.host}")
         episode = self._open.get(about)
-        if episode is not None and event.at - episode.until <= GAP:
+        if episode is not None and event.began - episode.until <= GAP:
             episode.add(event)
             return
         if len(self.episodes) >= MOST_EPISODES:
-            self.dropped += 1
+            self.dropped += event.count
             return
         self._open[about] = Episode(log, event.began, event.at, event, event.count)
         self.episodes.append(self._open[about])

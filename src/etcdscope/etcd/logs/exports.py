@@ -1,0 +1,176 @@
+"""Converts an exported log back to one record per line.
+
+`jq .`, JSON arrays, the responses of log APIs and CSV files spread a record over several lines, or
+put many records into one. What wraps a single line is left to ``wrappings``.
+"""
+
+import codecs
+import csv
+import json
+from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
+from io import TextIOWrapper
+from itertools import chain, islice
+from typing import Final
+
+from etcdscope.etcd.logs.times import iso_time
+from etcdscope.etcd.logs.wrappings import MESSAGE_KEYS, parse
+from etcdscope.inputs.packed import CHUNK_BYTES, chunk_reader
+from etcdscope.model.regex import regex
+
+_HEAD_BYTES: Final = 16 * 1024  # decide the format
+_MAX_TITLE_LINES: Final = 10
+_MAX_RECORD_CHARS: Final = 2**20  # a longer record is passed on as text
+_LINES_PER_CHUNK: Final = 1000
+
+# JSON that etcd, Docker and journald do not write: indented, spaced, or in an array.
+_REFORMATTED: Final = regex(rb'(?m)^(?:\[\s*+[{"]|\{\s++"|\{"[^"\n]{1,64}+"(?: :|: ))')
+_HAS_MESSAGE: Final = regex(rf'"(?:{"|".join(MESSAGE_KEYS)})"\s*+:\s*+"'.encode())
+_OF_A_LOG: Final = regex(rb'"level\\?"|"MESSAGE"|"stream"| [IWEC] \| ')
+# Where the records begin in a response of CloudWatch or Elasticsearch.
+_RESPONSE: Final = regex(rb'\s*+\{(?s:.{0,1000}?)"(?:events|hits)"\s*+:\s*+(?=\[\s*+\{)')
+_BETWEEN_RECORDS: Final = regex(r'(?:[\s,\]}]++|\[(?=\s*+(?:[{"\]]|\Z)))*+')
+
+_MESSAGE_COLUMNS: Final = (
+    "line",
+    "message",
+    "log",
+    "_raw",
+    "msg",
+    "textpayload",
+    "body",
+    "content",
+)
+_TIME_COLUMNS: Final = ("ts", "time", "timestamp", "_time", "date", "datetime", "tsns")
+_ORIGIN_COLUMNS: Final = regex(r"(?:\w++[._])?(?:(pod)|host|node|instance)(?:[._]?name)?")
+
+
+def restored(chunks: Iterable[bytes]) -> Iterator[bytes]:
+    """Return the text with one record per line. Any other text is passed on unchanged."""
+    rest = iter(chunks)
+    first = next(rest, b"")
+    head = first[:_HEAD_BYTES]
+    top = head.splitlines(keepends=True)[:_MAX_TITLE_LINES]
+    response = _RESPONSE.match(head)
+    is_reformatted = response or _REFORMATTED.search(b"".join(top))
+    if (
+        is_reformatted
+        and _OF_A_LOG.search(head)
+        and (_HAS_MESSAGE.search(head) or head[:1] == b"[")
+    ):
+        return _in_chunks(_json_lines(chain([first[response.end() if response else 0 :]], rest)))
+    for at, line in enumerate(top):
+        if delimiter := _delimiter_of_header(line.decode(errors="replace")):
+            return _in_chunks(
+                _csv_lines(chain([first[sum(map(len, top[:at])) :]], rest), delimiter)
+            )
+    return chain([first], rest)
+
+
+def _in_chunks(lines: Iterator[str]) -> Iterator[bytes]:
+    while batch := list(islice(lines, _LINES_PER_CHUNK)):
+        yield "\n".join([*batch, ""]).encode(errors="replace")
+
+
+def _compact(record: object) -> str:
+    return json.dumps(record, ensure_ascii=False, separators=(",", ":"))
+
+
+def _json_lines(chunks: Iterable[bytes]) -> Iterator[str]:
+    """Yield each JSON value as one line, and the lines between the values as they are."""
+    pieces = codecs.iterdecode(chunks, "utf-8", "replace")
+    text, at = "", 0
+    while True:
+        while len(text) - at < _MAX_RECORD_CHARS and (piece := next(pieces, "")):
+            text, at = text[at:] + piece, 0
+        if between := _BETWEEN_RECORDS.match(text, at):
+            at = between.end()
+        if at < len(text):
+            line, at = _record_at(text, at)
+            yield line
+        elif text := next(pieces, ""):
+            at = 0
+        else:
+            return
+
+
+_decode_first = json.JSONDecoder(strict=False).raw_decode
+
+
+def _record_at(text: str, at: int) -> tuple[str, int]:
+    """Return the record or the plain line that begins at an offset, and its end."""
+    # A decoding error takes time in proportion to the text, so most attempts get a short one.
+    for limit in (_HEAD_BYTES, _MAX_RECORD_CHARS) if text[at] in '{"' else ():
+        try:
+            record, length = _decode_first(text[at : at + limit])
+        except json.JSONDecodeError as error:
+            if error.pos > limit // 2 or error.msg.startswith("Unterminated"):
+                continue
+        except (ValueError, RecursionError):
+            pass
+        else:
+            if isinstance(record, dict):
+                return _compact(record), at + length
+            if not text.startswith((":", " :"), at + length):  # else a field of a truncated record
+                return record.rstrip("\n"), at + length
+        break
+    end = text.find("\n", at) + 1 or len(text)
+    return text[at:end].rstrip(), end
+
+
+def _column_name(cell: str) -> str:
+    return " ".join(cell.split()).strip('" ').lstrip("@").lower()
+
+
+def _delimiter_of_header(line: str) -> str:
+    """Return the delimiter if the line names a column of times and one of messages."""
+    for delimiter in ",;\t|":
+        names = set(map(_column_name, line.split(delimiter)))
+        if not (names.isdisjoint(_MESSAGE_COLUMNS) or names.isdisjoint(_TIME_COLUMNS)):
+            return delimiter
+    return ""
+
+
+def _csv_lines(chunks: Iterable[bytes], delimiter: str) -> Iterator[str]:
+    """Yield the message of each row, behind its pod or host if there are several."""
+    with TextIOWrapper(chunk_reader(chunks), "utf-8", "replace") as file:
+        rows = _rows(iter(partial(file.readline, CHUNK_BYTES), ""), delimiter)
+        header = next(rows, [])
+        names = list(map(_column_name, header))
+        records = (_record_of(row, names, delimiter) for row in rows if row != header)
+        first = list(islice(records, _LINES_PER_CHUNK))
+        columns = filter(None, map(_ORIGIN_COLUMNS.fullmatch, names))
+        origin = next((c for c in columns if len({r.get(c[0]) for r in first} - {None}) > 1), None)
+        for record in chain(first, records):
+            name = record.get(origin[0], "") if origin else ""
+            prefix = name and (f"[pod/{name}/etcd] " if origin and origin[1] else f"{name} | ")
+            yield from (prefix + line for line in _message_of(record).split("\n") if line)
+
+
+def _rows(lines: Iterator[str], delimiter: str) -> Iterator[list[str]]:
+    while True:
+        try:
+            yield from csv.reader(lines, delimiter=delimiter, skipinitialspace=True)
+        except csv.Error:
+            yield ["(a row of the CSV file is too long, or has an unclosed quote)"]
+        else:
+            return
+
+
+def _record_of(row: list[str], names: Sequence[str], delimiter: str) -> dict[str, str]:
+    if len(row) == 1:  # a line that is no row, such as a panic
+        return {"line": row[0]}
+    if any(row[len(names) :]):  # the last cell has unquoted delimiters
+        row = [*row[: len(names) - 1], delimiter.join(row[len(names) - 1 :])]
+    return {name: cell.strip() for name, cell in zip(names, row, strict=False) if cell.strip()}
+
+
+def _message_of(record: dict[str, str]) -> str:
+    """Return the log line of a row. It gets the row's level and time if it has none itself."""
+    message = next((record.pop(name) for name in _MESSAGE_COLUMNS if name in record), "")
+    if not message or message.startswith("{") or (parsed := parse(message)).stamp:
+        return message
+    time = next(filter(None, [iso_time(record.pop(name, "")) for name in _TIME_COLUMNS]), "")
+    if "level" in record and not parsed.level:
+        return _compact({"level": record["level"], "ts": time, "msg": message, **record})
+    return f"{time} {message}".lstrip()

@@ -1,0 +1,231 @@
+"""Finds the lines of a long log that can be counted instead of parsed.
+
+Parsing a line takes twenty times as long as grouping it. Lines that differ only in digits and in
+the names of keys form a group. Of each group only the first, the last and the worst lines are
+parsed. A group whose values cannot be extracted in bulk is parsed in full.
+"""
+
+import re
+from collections import defaultdict
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from datetime import datetime, timedelta
+from itertools import pairwise
+from typing import Final, NamedTuple, TypeVar
+
+from etcdscope.etcd.logs.quantities import duration
+from etcdscope.etcd.logs.reader import Reader
+from etcdscope.model.logs import APPLY_SLOW, REQUEST_SLOW, TRACE, LogEvent, TraceStep
+from etcdscope.model.regex import regex
+from etcdscope.reference import messages
+
+_MIN_GROUP: Final = 8  # lines
+# Less than the pause that ends an episode of the timeline, with a margin for rounding.
+_MAX_PAUSE: Final = timedelta(seconds=28)
+_MAX_DISORDER: Final = timedelta(seconds=-1)
+_SPLIT_LINE_BYTES: Final = 8000  # container runtimes split longer lines
+
+# Captures at least as much of a key as ``quantities.prefix`` depends on.
+_KEY: Final = regex(
+    rb'(key:\\++"(?:/(?:registry|kubernetes\.io|openshift\.io)/(?:services/|[\w\-]*+\.[\w.\-]*+/)?'
+    rb'[^/"\n]*+/|/[^/"\n]*+/|/?\w++[/:.\-](?![^"\n]*/)|[^"\n]*+))[^"\n]*+'
+    rb'(?:(" range_end:)\\++"[^"\n]*+)?'
+)
+_TRACED_KEYS: Final = (regex(rb"\{range_begin:[^;\n]*+;[^;\n]*+"), regex(rb"\{key:[^;\n\"]*+;"))
+# Patterns for the fields of an event. One that begins with fixed words is found much faster.
+_DURATIONS: Final = tuple(
+    regex(words + rb"\W{1,6}+(\d++(?:\.\d++)?+)(?=(?:m|n|\xc2\xb5)?s)")
+    for words in (
+        rb'"took', b"too long", b"time spent", rb'"duration', b"exceeded-duration",
+        b"clock-drift", b"duration of", b"timeout for", b"too high", rb'"rtt',
+    )
+)  # fmt: skip
+_SIZES: Final = (regex(rb"response size\W++(\d++)"), regex(rb"size:(?<!_size:)(\d++)"))
+_COUNTS: Final = (regex(rb"response count\W++(\d++)"), regex(rb"response_count:(\d++)"))
+_CLIENTS: Final = (regex(rb"remote\W++([\w.:\]]+):\d"),)
+_PREFIXES: Final = (regex(rb'key:\\++"([^"\n]*+)'),)
+_TERMS: Final = (regex(rb"term\W++(\d++)"),)
+_STEP: Final = regex(rb"\(duration: (\d++(?:\.\d++)?+)(?=(?:m|n|\xc2\xb5)?s\))")
+_UNIT: Final = regex(rb"[^s]*+s")
+_TIMES: Final = (
+    regex(rb'"ts\W++([\d\-]{10}T[\d:]{8})'),
+    regex(rb"\n(?:raft)?([\d/\-]{10}[T ][\d:]{8})"),
+)
+
+_Key = TypeVar("_Key", bound=Hashable)
+
+
+class Repeats(NamedTuple):
+    """Lines that need no parsing, because they are like an earlier line.
+
+    ``seconds``: from that line to the last of them, for the timeline. ``steps`` and ``took``: the
+    means of traces.
+    """
+
+    lines: int
+    seconds: float = 0.0
+    steps: tuple[TraceStep, ...] = ()
+    took: float = 0.0
+
+
+class _IrregularError(ValueError):
+    """The lines of a group do not all have a value in the same place."""
+
+
+class _LineGroup:
+    """Lines of the same shape, with their positions in the batch."""
+
+    def __init__(self, positions: list[int], lines: Sequence[bytes]) -> None:
+        self.positions = positions
+        self.first = b"\n" + lines[positions[0]]
+        self.text = b"\n" + b"\n".join(map(lines.__getitem__, positions))
+
+    def pattern(self, candidates: Iterable[re.Pattern[bytes]]) -> re.Pattern[bytes]:
+        for pattern in candidates:
+            if pattern.search(self.first):
+                return pattern
+        raise _IrregularError
+
+    def columns(self, candidates: Iterable[re.Pattern[bytes]]) -> list[list[bytes]]:
+        """Return a column for each match in a line, of the first pattern that has any."""
+        pattern = self.pattern(candidates)
+        each, found = len(pattern.findall(self.first)), pattern.findall(self.text)
+        if len(found) != each * len(self.positions):
+            raise _IrregularError
+        return [found[offset::each] for offset in range(each)]
+
+    def numbers(self, candidates: Iterable[re.Pattern[bytes]]) -> list[list[float]]:
+        return [list(map(float, column)) for column in self.columns(candidates)]
+
+    def seconds(self, candidates: Sequence[re.Pattern[bytes]]) -> list[list[float]]:
+        """Return columns of durations. All lines have the units of the first."""
+        ends = (found.end() for found in self.pattern(candidates).finditer(self.first))
+        units = (duration(f"1{_UNIT.findall(self.first, end)[0].decode()}") or 0.0 for end in ends)
+        columns = zip(units, self.numbers(candidates), strict=True)
+        return [[unit * one for one in column] for unit, column in columns]
+
+    def all_have(self, value: str) -> bool:
+        word = value.encode(errors="replace")
+        return 0 < self.text.count(word) == self.first.count(word) * len(self.positions)
+
+
+def lines_to_parse(lines: Sequence[bytes], now: float) -> dict[int, Repeats | None]:
+    """Return the positions of the lines to parse, each with the skipped lines that are like it."""
+    text = b"\n".join(lines)
+    if b"stderr P " in text or b"stdout P " in text:
+        return dict.fromkeys(range(len(lines)))
+    masked = _without_key_names(text)
+    shapes = _positions_by(masked.translate(None, b"0123456789").split(b"\n"))
+    masked_lines = masked.split(b"\n") if len(masked) < len(text) else lines
+    chosen: dict[int, Repeats | None] = dict.fromkeys(_depend_on_neighbours(shapes, lines))
+    required = set(chosen)
+    for every in shapes.values():
+        positions = [at for at in every if at not in required] if required else every
+        sample = Reader().read(lines[positions[0]], now) if len(positions) >= _MIN_GROUP else None
+        try:
+            group = _LineGroup(positions, masked_lines) if sample else None
+            chosen |= (
+                dict(_reduced(group, sample)) if group and sample else dict.fromkeys(positions)
+            )
+        except ValueError:  # irregular lines, or an impossible date
+            chosen |= dict.fromkeys(positions)
+    return chosen
+
+
+def _without_key_names(text: bytes) -> bytes:
+    text = b"".join(filter(None, _KEY.split(text)))  # faster than sub() with a group
+    for pattern in _TRACED_KEYS:
+        text = pattern.sub(b"{", text)
+    return text
+
+
+def _positions_by(keys: Iterable[_Key]) -> dict[_Key, list[int]]:
+    positions = defaultdict[_Key, list[int]](list)
+    for at, key in enumerate(keys):
+        positions[key].append(at)
+    return positions
+
+
+def _depend_on_neighbours(shapes: dict[bytes, list[int]], lines: Sequence[bytes]) -> Iterator[int]:
+    """Yield lines without a time with the line before, and split lines with the line after."""
+    for shape, positions in shapes.items():
+        if b"::" not in shape:
+            yield from (near for at in positions for near in (max(at - 1, 0), at))
+        if len(lines[positions[0]]) > _SPLIT_LINE_BYTES:
+            yield from (near for at in positions for near in (at, min(at + 1, len(lines) - 1)))
+
+
+def _reduced(group: _LineGroup, sample: LogEvent) -> Iterator[tuple[int, Repeats | None]]:
+    if sample.kind in (REQUEST_SLOW, APPLY_SLOW):
+        parts = _requests(group, sample)
+    elif sample.kind == TRACE:
+        parts = _traces(group, sample)
+    elif sample.kind in messages() and messages()[sample.kind].timeline:
+        parts = _episodes(group, sample)
+    else:
+        parts = iter([({0, len(group.positions) - 1}, Repeats(len(group.positions) - 2))])
+    for parsed, repeats in parts:
+        yield from ((group.positions[row], None) for row in parsed)
+        if repeats.lines:
+            yield group.positions[min(parsed)], repeats
+
+
+def _extremes(rows: Sequence[int], columns: Iterable[Sequence[float]]) -> set[int]:
+    """Return the first and the last row, and the last one with the maximum of each column."""
+    return {rows[0], rows[-1], *(max(reversed(rows), key=one.__getitem__) for one in columns)}
+
+
+def _rows_by(columns: Sequence[Sequence[bytes]], rows: int) -> Iterable[Sequence[int]]:
+    varying = [column for column in columns if column.count(column[0]) < rows]
+    return _positions_by(zip(*varying, strict=True)).values() if varying else [range(rows)]
+
+
+def _requests(group: _LineGroup, sample: LogEvent) -> Iterator[tuple[set[int], Repeats]]:
+    """Split slow requests by client and prefix."""
+    fields = ((sample.seconds, _DURATIONS), (sample.bytes, _SIZES), (sample.entries, _COUNTS))
+    values = [c for value, where in fields if value is not None for c in group.numbers(where)]
+    names = ((sample.client, _CLIENTS), (sample.prefix, _PREFIXES))
+    keys = [group.columns(where)[0] for name, where in names if name]
+    for rows in _rows_by(keys, len(group.positions)):
+        parsed = _extremes(rows, values)
+        yield parsed, Repeats(len(rows) - len(parsed))
+
+
+def _traces(group: _LineGroup, sample: LogEvent) -> Iterator[tuple[set[int], Repeats]]:
+    """Split traces by their slowest step, which the mean of each part then has too."""
+    took = group.seconds(_DURATIONS)[0]
+    steps = group.seconds([_STEP]) if sample.steps else []
+    if len(steps) != len(sample.steps):
+        raise _IrregularError
+    slowest = [0] * len(took)
+    for row, own in enumerate(zip(*steps, strict=True)):
+        longest = max(own)
+        slowest[row] = -1 if took[row] - sum(own) > longest else own.index(longest)
+    for rows in _positions_by(slowest).values():
+        parsed = _extremes(rows, [took])
+        skipped = [row for row in rows if row not in parsed]
+        total, *means = (
+            sum(map(c.__getitem__, skipped)) / (len(skipped) or 1) for c in (took, *steps)
+        )
+        pairs = zip(sample.steps, means, strict=True)
+        mean_steps = tuple(TraceStep(step.stage, mean, step.says) for step, mean in pairs)
+        yield parsed, Repeats(len(skipped), steps=mean_steps, took=total)
+
+
+def _episodes(group: _LineGroup, sample: LogEvent) -> Iterator[tuple[set[int], Repeats]]:
+    """Split events of the timeline by their term, and at each pause."""
+    if sample.ends or not all(map(group.all_have, filter(None, (sample.peer, sample.host)))):
+        raise _IrregularError
+    stamps = b",".join(group.columns(_TIMES)[0]).decode().replace("/", "-")
+    times = list(map(datetime.fromisoformat, stamps.split(",")))
+    values = group.numbers(_DURATIONS) if sample.seconds is not None else []
+    for rows in _rows_by(group.columns(_TERMS) if sample.term is not None else [], len(times)):
+        pauses = [
+            at
+            for at, (before, row) in enumerate(pairwise(rows), 1)
+            if not _MAX_DISORDER <= times[row] - times[before] <= _MAX_PAUSE
+        ]
+        for start, end in pairwise([0, *pauses, len(rows)]):
+            parsed = _extremes(rows[start:end], values)
+            # These times are whole seconds. The last line, which is parsed, has the exact end.
+            seconds = (times[rows[end - 1]] - times[rows[start]]).total_seconds() - 1
+            yield parsed, Repeats(end - start - len(parsed), max(seconds, 0.0))

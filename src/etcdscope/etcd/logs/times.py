@@ -1,0 +1,54 @@
+"""Reads the times that wrappers put before a log line, some of which lack year and zone."""
+
+from calendar import isleap
+from datetime import UTC, datetime
+from functools import lru_cache
+
+from etcdscope.etcd.logs.quantities import moment
+from etcdscope.model.regex import regex
+
+_KLOG = regex(r"[IWEF](\d{4} \d\d:\d\d:\d\d\.\d{6}) ")
+_UNIX = regex(r"([0-9]{10})\.?([0-9]{0,9})")  # seconds, milliseconds, microseconds, nanoseconds
+
+
+def time_of_stamp(stamp: str) -> float | None:
+    """Return the unix seconds of an ISO time, or of a Unix time in any unit."""
+    if unix := _UNIX.fullmatch(stamp):
+        return moment(float(f"{unix[1]}.{unix[2]}"))
+    return moment(stamp.replace(",", ".").replace("/", "-").removesuffix(" UTC"))
+
+
+def iso_time(stamp: str) -> str:
+    """Return a time in ISO 8601 with its zone; empty if it cannot be read."""
+    at = time_of_stamp(stamp)
+    return "" if at is None else datetime.fromtimestamp(at, UTC).isoformat()
+
+
+def time_of_klog(text: str, now: float) -> float | None:
+    """Return the time of a line of klog as UTC: it has neither year nor zone."""
+    found = _KLOG.match(text)
+    return time_without_year(found[1], now, "%m%d") if found else None
+
+
+def with_year(at: float, near: float) -> float:
+    """Return the same day and time in the year in which it is closest to another moment."""
+    day = datetime.fromtimestamp(at, UTC)
+    year = datetime.fromtimestamp(near, UTC).year
+    known = (y for y in (year - 1, year, year + 1) if (day.month, day.day) != (2, 29) or isleap(y))
+    moments = (day.replace(year=y).timestamp() for y in known)
+    return min(moments, key=lambda one: abs(one - near), default=at)
+
+
+@lru_cache(maxsize=16)  # strptime is slow, and neighbouring lines share their second
+def time_without_year(text: str, now: float, day: str = "%b %d") -> float | None:
+    """Return the latest possible time up to a day ahead, as UTC."""
+    year = datetime.fromtimestamp(now, UTC).year
+    form = f"%Y {day} %H:%M:%S" + ".%f" * ("." in text)
+    for guess in range(year + 1, year - 5, -1):  # one of them has a 29 February
+        try:
+            at = datetime.strptime(f"{guess} {text}", form).replace(tzinfo=UTC).timestamp()
+        except ValueError:
+            continue
+        if at <= now + 86_400:
+            return at
+    return None
