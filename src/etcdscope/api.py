@@ -1,0 +1,201 @@
+"""The public Python API. Results have the types behind the JSON of the commands."""
+
+# ruff: noqa: PLC0415 - `explain` must not load the detectors, nor `check` the reference tables
+
+import asyncio
+import os
+from collections.abc import AsyncGenerator, Sequence
+from math import inf
+from typing import TYPE_CHECKING, Final, TypedDict, Unpack
+
+import msgspec
+
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.inputs.paths import optional_path
+from etcdscope.model import contract
+from etcdscope.model.contract import (
+    BlindSpotLine,
+    CheckObject,
+    EvidenceObject,
+    IncidentLine,
+    MemberObject,
+    VerdictLine,
+)
+from etcdscope.model.incident import Event, Step
+from etcdscope.model.records import replace
+from etcdscope.surfaces.explain.objects import ExplainObject
+
+if TYPE_CHECKING:
+    from etcdscope.app.settings import Settings
+
+__all__ = [
+    "BlindSpotLine",
+    "CheckObject",
+    "ConnectionOptions",
+    "EvidenceObject",
+    "ExplainObject",
+    "IncidentLine",
+    "MemberObject",
+    "SettingsError",
+    "Step",
+    "VerdictLine",
+    "check",
+    "check_async",
+    "explain",
+    "watch",
+]
+
+_KUBERNETES_OPTIONS: Final = ("kubernetes", "kubeconfig", "context", "namespace")
+
+
+class ConnectionOptions(TypedDict, total=False):
+    """How to reach a cluster. Each option means what its flag means; timeouts are in seconds."""
+
+    cacert: str | os.PathLike[str] | None
+    cert: str | os.PathLike[str] | None
+    key: str | os.PathLike[str] | None
+    user: str | None
+    password: str | None
+    insecure_skip_tls_verify: bool
+    discovery_srv: str | None
+    command_timeout: float | None
+    dial_timeout: float | None
+    kubernetes: bool
+    kubeconfig: str | os.PathLike[str] | None
+    context: str | None
+    namespace: str | None
+
+
+def check(
+    endpoints: str | Sequence[str] | None = None,
+    *,
+    observe: float = 0.0,
+    **options: Unpack[ConnectionOptions],
+) -> CheckObject:
+    """Check a cluster once, as `etcdscope check --json` does. This blocks the calling thread.
+
+    ``observe``: seconds to keep polling, which rates such as disk latency need. An unreachable
+    cluster is a result, not an exception. Errors: SettingsError.
+    """
+
+    def run() -> CheckObject:
+        return asyncio.run(check_async(endpoints, observe=observe, **options))
+
+    if not _is_loop_running():
+        return run()
+    from concurrent.futures import ThreadPoolExecutor
+
+    with ThreadPoolExecutor(1) as thread:  # a notebook already runs a loop in this thread
+        return thread.submit(run).result()
+
+
+async def check_async(
+    endpoints: str | Sequence[str] | None = None,
+    *,
+    observe: float = 0.0,
+    **options: Unpack[ConnectionOptions],
+) -> CheckObject:
+    """Check a cluster like ``check``, in the running event loop."""
+    if not 0 <= observe < inf:
+        raise SettingsError(f"observe={observe}: use a number of seconds from 0.")
+    return await check_settings(_settings(endpoints, options), observe)
+
+
+async def check_settings(settings: "Settings", observe: float = 0.0) -> CheckObject:
+    """Check the cluster of complete settings. This is internal, as the settings are."""
+    from etcdscope.app import checking
+
+    found = await checking.check(settings, observe=observe)
+    encoded = contract.check_object(found.verdict, found.incidents, found.blind_spots, found.at)
+    return contract.parse_check(encoded)
+
+
+async def watch(
+    endpoints: str | Sequence[str] | None = None, **options: Unpack[ConnectionOptions]
+) -> AsyncGenerator[IncidentLine | VerdictLine | BlindSpotLine, None]:
+    """Yield the lines of `etcdscope watch --json` until the iterator is closed.
+
+    Polling continues while the caller handles an event, and no event is dropped.
+    Errors: SettingsError, from the first iteration.
+    """
+    from etcdscope.app import live
+
+    queue = asyncio.Queue[Event | None]()
+
+    def publish(events: Sequence[Event], _state: object) -> None:
+        for event in events:
+            queue.put_nowait(event)
+
+    # No TaskGroup: one that spans a yield would cancel the caller's own code (PEP 789).
+    polling = asyncio.create_task(live.watch(_settings(endpoints, options), publish))
+    polling.add_done_callback(lambda _: queue.put_nowait(None))
+    try:
+        while (event := await queue.get()) is not None:
+            yield contract.line_of(event)
+        if error := polling.exception():
+            raise _without_groups(error)
+    finally:
+        polling.cancel()
+        await asyncio.gather(polling, return_exceptions=True)
+
+
+def explain(text: str, *, runs_in: str = "") -> ExplainObject | None:
+    """Explain a log, an error, etcdctl's output or a name, as `etcdscope explain --json` does.
+
+    The text is never taken for a file name. ``runs_in``: the platform for the commands, if the
+    text does not show it. Returns None for an unknown name. Errors: SettingsError.
+    """
+    from etcdscope.reference import not_a_place
+    from etcdscope.surfaces.explain.answers import answer_text
+
+    if reason := not_a_place(runs_in.lower()):
+        raise SettingsError(f"runs_in={reason}")
+    page = answer_text(text.removeprefix("\ufeff"), runs_in.lower())
+    return msgspec.convert(page.object(), ExplainObject) if page else None
+
+
+def _settings(endpoints: str | Sequence[str] | None, options: ConnectionOptions) -> "Settings":
+    from etcdscope.app.settings import Settings
+    from etcdscope.etcd.settings import access_from
+
+    if unknown := options.keys() - ConnectionOptions.__optional_keys__:
+        raise TypeError(f"unexpected keyword argument {min(unknown)!r}")
+    flags = {
+        name.replace("_", "-"): f"{value}s" if name.endswith("_timeout") else str(value)
+        for name, value in options.items()
+        if value is not None
+    }
+    if endpoints is not None:
+        flags["endpoints"] = endpoints if isinstance(endpoints, str) else ",".join(endpoints)
+        if not flags["endpoints"]:
+            raise SettingsError("endpoints is empty; use host:2379, or None for ETCDCTL_ENDPOINTS.")
+    is_named = bool(endpoints or options.get("discovery_srv"))
+    in_kubernetes = any(map(options.get, _KUBERNETES_OPTIONS))
+    # ETCDCTL_* describes one cluster, and its password must not be sent to another.
+    access, _ = access_from(flags, {} if is_named or in_kubernetes else os.environ)
+    if not in_kubernetes:
+        return Settings(access=access)
+    from etcdscope.kubernetes.kubeconfig import KubernetesSettings
+
+    kubernetes = KubernetesSettings(
+        kubeconfig=optional_path(options.get("kubeconfig")),
+        context=options.get("context") or "",
+        namespace=options.get("namespace") or "",
+    )
+    return Settings(
+        access=access if is_named else replace(access, endpoints=()), kubernetes=kubernetes
+    )
+
+
+def _is_loop_running() -> bool:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True
+
+
+def _without_groups(error: BaseException) -> BaseException:
+    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
+        error = error.exceptions[0]
+    return error
