@@ -1,0 +1,118 @@
+"""Where the tools get their data: from a running agent, or from the clusters themselves."""
+
+import asyncio
+import time
+from collections.abc import Sequence
+from http import HTTPStatus
+from typing import Final, Protocol, TypeVar
+from urllib.parse import quote
+
+import msgspec
+from msgspec import Struct
+
+from etcdscope.api import check_settings
+from etcdscope.app.settings import Settings
+from etcdscope.etcd.errors import EtcdError, SettingsError
+from etcdscope.model.contract import CheckObject, IncidentLine, VerdictWord
+from etcdscope.surfaces.tui.attached import AgentClient, AgentError
+from etcdscope.surfaces.view.handle import ONLY
+from etcdscope.surfaces.view.shapes import IncidentsObject, StoryObject
+
+# More checks at once would delay each other, and a tool call must return within seconds.
+_MAX_CHECKED: Final = 20
+_Shape = TypeVar("_Shape")
+
+
+class ClusterListing(Struct, frozen=True):
+    """One line of the list of clusters."""
+
+    key: str
+    level: VerdictWord
+    headline: str
+    labels: dict[str, str]
+
+
+class _Listings(Struct):
+    clusters: list[ClusterListing]
+
+
+class _Refusal(Struct):
+    error: str
+
+
+class ClusterProvider(Protocol):
+    """Errors: AgentError, EtcdError, SettingsError, OSError."""
+
+    async def listings(self) -> Sequence[ClusterListing]: ...
+
+    async def check(self, cluster: str) -> CheckObject: ...
+
+
+class AgentClusters:
+    """The clusters of a running agent. All requests are GET."""
+
+    def __init__(self, client: AgentClient) -> None:
+        self._client = client
+
+    async def listings(self) -> Sequence[ClusterListing]:
+        return (await self._get("/clusters", _Listings)).clusters
+
+    async def check(self, cluster: str) -> CheckObject:
+        return await self._get(f"{await self._path(cluster)}/check", CheckObject)
+
+    async def incidents(self, cluster: str, seconds: float) -> Sequence[IncidentLine]:
+        query = f"state=all&from={max(time.time() - seconds, 0):.0f}"
+        path = f"{await self._path(cluster)}/incidents?{query}"
+        return (await self._get(path, IncidentsObject)).incidents
+
+    async def story(self, cluster: str, incident: str) -> StoryObject:
+        path = f"{await self._path(cluster)}/incidents/{quote(incident, safe='')}"
+        return await self._get(path, StoryObject)
+
+    async def _path(self, cluster: str) -> str:
+        key = _chosen(cluster, [one.key for one in await self.listings()])
+        return f"/clusters/{quote(key, safe='')}"
+
+    async def _get(self, path: str, shape: type[_Shape]) -> _Shape:
+        url = self._client.url
+        try:
+            answer = await self._client.get(path)
+            if answer.status == HTTPStatus.OK:
+                return msgspec.json.decode(answer.body, type=shape)
+            reason = msgspec.json.decode(answer.body, type=_Refusal).error
+        except EtcdError as error:
+            reason = f"The etcdscope agent at {url} is unreachable ({error.failure.value})."
+            reason += " The state of etcd is unknown."
+        except msgspec.DecodeError:
+            reason = f"{url} does not respond like an etcdscope agent."
+        raise AgentError(reason)
+
+
+class PolledClusters:
+    """Clusters that are checked whenever a tool asks for them."""
+
+    def __init__(self, settings: Settings) -> None:
+        self._clusters = {one.name or ONLY: one for one in settings.clusters}
+
+    async def listings(self) -> Sequence[ClusterListing]:
+        return await asyncio.gather(*map(self._listing, self._clusters))
+
+    async def check(self, cluster: str) -> CheckObject:
+        return await check_settings(self._clusters[_chosen(cluster, list(self._clusters))])
+
+    async def _listing(self, key: str) -> ClusterListing:
+        labels = dict(self._clusters[key].labels)
+        if len(self._clusters) > _MAX_CHECKED:
+            return ClusterListing(key, "unknown", "Not checked; call check_cluster.", labels)
+        try:
+            found = await self.check(key)
+        except (SettingsError, EtcdError, OSError) as error:
+            return ClusterListing(key, "unknown", str(error), labels)
+        return ClusterListing(key, found.verdict, found.summary, labels)
+
+
+def _chosen(name: str, known: Sequence[str]) -> str:
+    if name in known or (not name and len(known) == 1):
+        return name or known[0]
+    problem = f"No cluster is named {name!r}" if name else f"There are {len(known)} clusters"
+    raise SettingsError(f"{problem}; pass a name from list_clusters.")

@@ -1,0 +1,79 @@
+"""Formats results as lines of text, which take fewer tokens than their JSON."""
+
+from collections.abc import Iterator
+
+from etcdscope.mcp.clusters import ClusterListing
+from etcdscope.model.contract import CheckObject, EvidenceObject, IncidentLine, MemberObject
+from etcdscope.model.formatting import certainty, numbered_steps, size, spoken, value
+from etcdscope.model.reshaping import moment
+from etcdscope.surfaces.view.shapes import StoryObject
+
+
+def cluster_line(cluster: ClusterListing) -> str:
+    labels = "".join(f" {name}={label}" for name, label in cluster.labels.items())
+    return f"{cluster.key} [{cluster.level}{labels}] {cluster.headline}"
+
+
+def check_lines(check: CheckObject) -> Iterator[str]:
+    """Yield an overview first, so that a long runbook hides no other incident."""
+    yield from map(_member_line, check.members)
+    yield from map(incident_line, check.incidents)
+    for spot in check.blind_spots:
+        yield f"Not observed ({spot.source}): {spot.why} {spot.remedy or ''}".rstrip()
+    for incident in check.incidents:
+        yield from _details(incident)
+
+
+def incident_line(incident: IncidentLine) -> str:
+    end = f"until {incident.until}" if incident.until else "open"
+    state = f"{incident.severity}, since {incident.since}, {end}"
+    return f"Incident {incident.incident} [{state}] {incident.summary}"
+
+
+def story_lines(story: StoryObject) -> Iterator[str]:
+    yield from _details(story.incident)
+    yield "Timeline:"
+    yield from (f"{moment(entry.at)} {entry.say}" for entry in story.story)
+
+
+def _details(incident: IncidentLine) -> Iterator[str]:
+    yield f"Cause: {incident.cause} ({certainty(incident.confidence)}). {incident.summary}"
+    if incident.impact:
+        yield f"Impact: {incident.impact}"
+    yield from map(_evidence_line, incident.evidence)
+    if incident.effects:
+        yield f"Symptoms: {', '.join(incident.effects)}"
+    if incident.next_test:
+        yield f"To confirm: {incident.next_test}"
+    if incident.runbook:
+        yield "Steps:"
+        yield from numbered_steps(incident.runbook, "$ {}")
+
+
+def _evidence_line(evidence: EvidenceObject) -> str:
+    unit = evidence.unit or ""
+    parts = (
+        "Evidence:" if evidence.for_ else "Evidence against:",
+        evidence.member,
+        spoken(evidence.signal),
+        value(evidence.value, unit),
+        None if evidence.limit is None else f"(threshold {value(evidence.limit, unit)})",
+        evidence.says and f"({evidence.says})",
+    )
+    return " ".join(filter(None, parts))
+
+
+def _member_line(member: MemberObject) -> str:
+    name = f"Member {member.name} (ID {member.id}, {member.endpoint or 'no endpoint'})"
+    if not member.reachable:
+        return f"{name}: unreachable. {member.why_not or ''}".rstrip()
+    parts = (
+        "learner" if member.is_learner else member.role,
+        member.version and f"etcd {member.version}",
+        f"{member.lag_entries} entries behind" if member.lag_entries else None,
+        f"database {size(member.db_bytes)}" if member.db_bytes else None,
+        f"in use {size(member.db_in_use_bytes)}" if member.db_in_use_bytes else None,
+        f"quota {size(member.quota_bytes)}" if member.quota_bytes else None,
+        f"WAL fsync p99 {value(member.fsync_p99, 's')}" if member.fsync_p99 else None,
+    )
+    return f"{name}: {', '.join(filter(None, parts))}"
