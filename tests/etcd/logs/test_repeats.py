@@ -8,7 +8,7 @@ import pytest
 from bench.logs import long_log
 
 from etcdscope.etcd.logs.reader import Reader
-from etcdscope.etcd.logs.repeats import lines_to_parse
+from etcdscope.etcd.logs.repeats import LineBatch
 from etcdscope.sources.logs.offline import SavedLog
 from etcdscope.surfaces.logs.digest import LogDigest
 from etcdscope.surfaces.logs.objects import objects
@@ -82,5 +82,6 @@ def test_clients_prefixes_peers_and_terms_that_differ_only_in_digits_stay_apart(
 
 def test_most_lines_of_a_long_log_are_not_parsed():
     lines = [line.rstrip().encode() for line in islice(long_log("3.5.30.slow-disk-leader"), 10_000)]
+    (batch := LineBatch()).add(lines)
 
-    assert len(lines_to_parse(lines, NOW)) < len(lines) / 5
+    assert len(batch.lines_to_parse(NOW)) < len(lines) / 5

@@ -8,7 +8,10 @@ parsed. A group whose values cannot be extracted in bulk is parsed in full.
 import re
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from datetime import datetime, timedelta
+from functools import cached_property
+from io import BytesIO
 from itertools import pairwise
 from typing import Final, NamedTuple, TypeVar
 
@@ -23,13 +26,14 @@ _MIN_GROUP: Final = 8  # lines
 _MAX_PAUSE: Final = timedelta(seconds=28)
 _MAX_DISORDER: Final = timedelta(seconds=-1)
 _SPLIT_LINE_BYTES: Final = 8000  # container runtimes split longer lines
+_PARTIAL: Final = regex(rb"std(?:err|out) P ")
 
 # Captures at least as much of a key as ``quantities.prefix`` depends on.
-_KEY: Final = regex(
+_PREFIX: Final = (
     rb'(key:\\++"(?:/(?:registry|kubernetes\.io|openshift\.io)/(?:services/|[\w\-]*+\.[\w.\-]*+/)?'
-    rb'[^/"\n]*+/|/[^/"\n]*+/|/?\w++[/:.\-](?![^"\n]*/)|[^"\n]*+))[^"\n]*+'
-    rb'(?:(" range_end:)\\++"[^"\n]*+)?'
+    rb'[^/"\n]*+/|/[^/"\n]*+/|/?\w++[/:.\-](?![^"\n]*/)|[^"\n]*+))'
 )
+_KEY: Final = regex(_PREFIX + rb'[^"\n]*+(?:(" range_end:)\\++"[^"\n]*+)?')
 _TRACED_KEYS: Final = (regex(rb"\{range_begin:[^;\n]*+;[^;\n]*+"), regex(rb"\{key:[^;\n\"]*+;"))
 # Patterns for the fields of an event. One that begins with fixed words is found much faster.
 _DURATIONS: Final = tuple(
@@ -42,7 +46,7 @@ _DURATIONS: Final = tuple(
 _SIZES: Final = (regex(rb"response size\W++(\d++)"), regex(rb"size:(?<!_size:)(\d++)"))
 _COUNTS: Final = (regex(rb"response count\W++(\d++)"), regex(rb"response_count:(\d++)"))
 _CLIENTS: Final = (regex(rb"remote\W++([\w.:\]]+):\d"),)
-_PREFIXES: Final = (regex(rb'key:\\++"([^"\n]*+)'),)
+_PREFIXES: Final = (regex(_PREFIX),)
 _TERMS: Final = (regex(rb"term\W++(\d++)"),)
 _STEP: Final = regex(rb"\(duration: (\d++(?:\.\d++)?+)(?=(?:m|n|\xc2\xb5)?s\))")
 _UNIT: Final = regex(rb"[^s]*+s")
@@ -77,7 +81,11 @@ class _LineGroup:
     def __init__(self, positions: list[int], lines: Sequence[bytes]) -> None:
         self.positions = positions
         self.first = b"\n" + lines[positions[0]]
-        self.text = b"\n" + b"\n".join(map(lines.__getitem__, positions))
+        self._lines = lines
+
+    @cached_property
+    def text(self) -> bytes:
+        return b"\n".join([b"", *map(self._lines.__getitem__, self.positions)])
 
     def pattern(self, candidates: Iterable[re.Pattern[bytes]]) -> re.Pattern[bytes]:
         for pattern in candidates:
@@ -108,27 +116,42 @@ class _LineGroup:
         return 0 < self.text.count(word) == self.first.count(word) * len(self.positions)
 
 
-def lines_to_parse(lines: Sequence[bytes], now: float) -> dict[int, Repeats | None]:
-    """Return the positions of the lines to parse, each with the skipped lines that are like it."""
-    text = b"\n".join(lines)
-    if b"stderr P " in text or b"stdout P " in text:
-        return dict.fromkeys(range(len(lines)))
-    masked = _without_key_names(text)
-    shapes = _positions_by(masked.translate(None, b"0123456789").split(b"\n"))
-    masked_lines = masked.split(b"\n") if len(masked) < len(text) else lines
-    chosen: dict[int, Repeats | None] = dict.fromkeys(_depend_on_neighbours(shapes, lines))
-    required = set(chosen)
-    for every in shapes.values():
-        positions = [at for at in every if at not in required] if required else every
-        sample = Reader().read(lines[positions[0]], now) if len(positions) >= _MIN_GROUP else None
-        try:
-            group = _LineGroup(positions, masked_lines) if sample else None
-            chosen |= (
-                dict(_reduced(group, sample)) if group and sample else dict.fromkeys(positions)
+class LineBatch:
+    """Collects lines, and groups them while they are still in the CPU's cache."""
+
+    def __init__(self) -> None:
+        self.size = 0  # bytes
+        self._lines: list[bytes] = []
+        self._shapes = defaultdict[bytes, list[int]](list)
+
+    def add(self, lines: Sequence[bytes]) -> None:
+        """Add lines without their line breaks."""
+        if not lines:
+            return
+        text, shapes = b"\n".join(lines) + b"\n", self._shapes
+        without_values = BytesIO(_without_key_names(text).translate(None, b"0123456789"))
+        for at, shape in enumerate(without_values, len(self._lines)):
+            shapes[shape].append(at)
+        self._lines += lines
+        self.size += len(text)
+
+    def lines_to_parse(self, now: float) -> list[tuple[bytes, Repeats | None]]:
+        """Return the lines to parse in order, each with the skipped lines that are like it."""
+        required = set(_depend_on_neighbours(self._shapes, self._lines))
+        chosen: dict[int, Repeats | None] = dict.fromkeys(required)
+        for every in self._shapes.values():
+            chosen |= self._chosen(
+                [at for at in every if at not in required] if required else every, now
             )
-        except ValueError:  # irregular lines, or an impossible date
-            chosen |= dict.fromkeys(positions)
-    return chosen
+        return [(self._lines[at], chosen[at]) for at in sorted(chosen)]
+
+    def _chosen(self, positions: list[int], now: float) -> dict[int, Repeats | None]:
+        if len(positions) >= _MIN_GROUP and (
+            sample := Reader().read(self._lines[positions[0]], now)
+        ):
+            with suppress(ValueError):  # irregular lines, or an impossible date
+                return dict(_reduced(_LineGroup(positions, self._lines), sample))
+        return dict.fromkeys(positions)
 
 
 def _without_key_names(text: bytes) -> bytes:
@@ -150,7 +173,7 @@ def _depend_on_neighbours(shapes: dict[bytes, list[int]], lines: Sequence[bytes]
     for shape, positions in shapes.items():
         if b"::" not in shape:
             yield from (near for at in positions for near in (max(at - 1, 0), at))
-        if len(lines[positions[0]]) > _SPLIT_LINE_BYTES:
+        if len(lines[positions[0]]) > _SPLIT_LINE_BYTES or _PARTIAL.search(shape):
             yield from (near for at in positions for near in (at, min(at + 1, len(lines) - 1)))
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.etcd.logs.files import chunks
 from etcdscope.etcd.logs.reader import Reader
-from etcdscope.etcd.logs.repeats import Repeats, lines_to_parse
+from etcdscope.etcd.logs.repeats import LineBatch, Repeats
 from etcdscope.etcd.logs.times import with_year
 from etcdscope.model.logs import LogEvent
 from etcdscope.model.records import replace
@@ -48,8 +48,7 @@ class SavedLog:
         self._splitter = Splitter()
         self._now = time.time()
         self._early: list[LogEvent] = []
-        self._batch: list[bytes] = []
-        self._batch_bytes = 0
+        self._batch = LineBatch()
         self._in_batches = False
 
     def events(self, text: bytes) -> Iterator[LogEvent]:
@@ -57,9 +56,8 @@ class SavedLog:
         lines = iter(self._splitter.split(text))
         if not self._in_batches:
             yield from self._read_first(lines)
-        self._batch += lines
-        self._batch_bytes += len(text)
-        if self._batch_bytes >= _BATCH_BYTES:
+        self._batch.add(list(lines))
+        if self._batch.size >= _BATCH_BYTES:
             yield from self._read_batch()
 
     def _read_first(self, lines: Iterator[bytes]) -> Iterator[LogEvent]:
@@ -83,12 +81,11 @@ class SavedLog:
         return [*self.events(b"\n"), *self._placed(), *self._read_batch()]
 
     def _read_batch(self) -> Iterator[LogEvent]:
-        lines, self._batch, self._batch_bytes = self._batch, [], 0
-        chosen = lines_to_parse(lines, self._now) if lines else {}
-        for at in sorted(chosen):
-            if event := self.reader.read(lines[at], self._now):
+        batch, self._batch = self._batch, LineBatch()
+        for line, repeats in batch.lines_to_parse(self._now):
+            if event := self.reader.read(line, self._now):
                 yield event
-                if repeats := chosen[at]:
+                if repeats:
                     yield self._repeated(event, repeats)
 
     def _repeated(self, first: LogEvent, repeats: Repeats) -> LogEvent:
