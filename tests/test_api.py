@@ -43,9 +43,9 @@ def test_the_command_line_imports_neither_the_api_nor_the_extras():
 
 @pytest.mark.parametrize("text", ["quorum", "member-down", "Error: etcdserver: no leader\n"])
 def test_explain_returns_what_the_command_prints_as_json(text):
-    encoded = msgspec.json.encode(etcdscope.explain(text))
+    printed = json.dumps(explained([text]).object())
 
-    assert json.loads(encoded) == json.loads(json.dumps(explained([text]).object()))
+    assert etcdscope.explain(text) == msgspec.json.decode(printed, type=etcdscope.ExplainObject)
 
 
 def test_explain_reads_no_file(tmp_path, monkeypatch):

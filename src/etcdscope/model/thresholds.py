@@ -9,7 +9,7 @@ DESCRIPTORS_NEAR_SHARE: Final = 0.8
 # A database is fragmented if less than this share of its file is in use.
 FRAGMENTED_IN_USE_SHARE: Final = 0.5
 # Members have the same data if the smallest size is at least this share of the largest.
-SAME_DATA_SHARE: Final = 0.7
+SAME_DATA_SHARE: Final = 0.75
 # With the same data, a file this many times the size of another was not defragmented.
 UNEVEN_FILES_RATIO: Final = 2.0
 

@@ -59,6 +59,7 @@ def rows(records):
 EXPORTS = {
     "jq": each(lambda one: json.dumps(one, indent=2)),
     "spaced": each(json.dumps),
+    "carriage returns": lambda records: "\r".join(map(compact, records)),
     "array": compact,
     "indented array": lambda records: json.dumps(records, indent=4),
     "array of lines": lambda records: json.dumps(list(map(compact, records))),

@@ -5,7 +5,7 @@ from itertools import islice
 
 import msgspec
 import pytest
-from bench.logs import long_log
+from bench.logs import START, long_log
 
 from etcdscope.etcd.logs.reader import Reader
 from etcdscope.etcd.logs.repeats import LineBatch
@@ -13,7 +13,7 @@ from etcdscope.sources.logs.offline import SavedLog
 from etcdscope.surfaces.logs.digest import LogDigest
 from etcdscope.surfaces.logs.objects import objects
 
-NOW = 1.8e9
+NOW = START.timestamp()
 WRAPPERS = {
     "plain": str,
     "cri": lambda line: f"2026-03-01T00:00:00.5Z stderr F {line}",

@@ -49,6 +49,8 @@ def restored(chunks: Iterable[bytes]) -> Iterator[bytes]:
     """Return the text with one record per line. Any other text is passed on unchanged."""
     rest = iter(chunks)
     first = next(rest, b"")
+    if b"\r" in first and b"\n" not in first:
+        first, rest = first.replace(b"\r", b"\n"), (one.replace(b"\r", b"\n") for one in rest)
     head = first[:_HEAD_BYTES]
     top = head.splitlines(keepends=True)[:_MAX_TITLE_LINES]
     response = _RESPONSE.match(head)
