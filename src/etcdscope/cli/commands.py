@@ -55,6 +55,7 @@ for _order, (_function, _group, _help) in enumerate(
             LEARNING,
             "Explains what you paste: logs, errors, alerts, metrics.",
         ),
+        ("mcp:mcp", LEARNING, "Serves read-only tools to AI assistants (MCP)."),
         ("learning:completion", LEARNING, "Prints the completion script of a shell."),
         ("backup:backup", OPERATING, "Saves snapshots and verifies that they can be restored."),
         ("operations:fix", OPERATING, "Fixes NOSPACE, fragmentation or a slow leader."),
