@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from etcdscope.detect.causality import EVER, SLOW_REQUESTS, anywhere
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.leader import last_leader, leader_changes
+from etcdscope.detect.facts.maintenance_calls import transfer_requested
 from etcdscope.detect.facts.shutdown import shut_down_gracefully, stops_within
 from etcdscope.detect.facts.voters import without_leader_for
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity
@@ -96,7 +97,7 @@ def planned(window: Window, at: float, old: str) -> bool:
         p.value == 1 and -stops_within(window, old) < p.at - at < 6.0
         for p in window.points(old, DISCONNECT, over=FLAP_SPAN)
     )
-    return transferred or stopped
+    return transferred or stopped or transfer_requested(window, old, at)
 
 
 def died(window: Window, at: float, old: str) -> bool:

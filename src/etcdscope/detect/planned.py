@@ -4,12 +4,14 @@ from collections.abc import Iterator
 
 from etcdscope.detect.causality import KUBERNETES, LINKS, SLOW_REQUESTS, anywhere, same, touching
 from etcdscope.detect.detector import detector
+from etcdscope.detect.facts.leader import leader_changes
 from etcdscope.detect.facts.liveness import PortState, port_state
+from etcdscope.detect.facts.maintenance_calls import transfer_requested
 from etcdscope.detect.facts.member_lists import listed_for, removed
 from etcdscope.detect.facts.recovery import AWAY, was_silent
 from etcdscope.detect.facts.shutdown import shut_down_gracefully, stops_within
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity, Subject
-from etcdscope.model.signal import DISCONNECT, LEAD_TRANSFEREE, LEADER, MEMBER_LIST
+from etcdscope.model.signal import DISCONNECT, GRPC_STARTED, LEAD_TRANSFEREE, LEADER, MEMBER_LIST
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
 
@@ -139,9 +141,8 @@ def _replaced(window: Window, removed_at: float) -> bool:
 def leader_transferred(window: Window, limits: Limits) -> Iterator[Finding]:
     """The leader handed over its leadership, on request or before a graceful shutdown.
 
-    Signal:  the leader's raft names a transferee.
-    Source:  raft.status at /debug/vars. A transfer is short, so often only the graceful shutdown is
-             seen.
+    Signal:  the leader's raft names a transferee, or the leader changes on a MoveLeader request.
+    Source:  raft.status at /debug/vars; grpc_server_started_total.
     Means:   The leader change that follows is planned.
     Next:    Nothing to do.
     """
@@ -155,3 +156,11 @@ def leader_transferred(window: Window, limits: Limits) -> Iterator[Finding]:
                     (window.evidence(member.id, LEAD_TRANSFEREE, str(point.value)),),
                 )
                 return
+    for at, old, new in leader_changes(window, 20.0)[-1:]:
+        if transfer_requested(window, old, at):
+            yield Finding(
+                CLUSTER,
+                Severity.INFO,
+                f"{window.label(old)} transferred leadership to {window.label(new)} on request",
+                (window.evidence(old, GRPC_STARTED, "MoveLeader"),),
+            )
