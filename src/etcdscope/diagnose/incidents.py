@@ -55,6 +55,8 @@ from etcdscope.model.records import replace
 CALMED = 30.0
 # A further member that has the same trouble after so many seconds is news to the receivers.
 TOGETHER = 20.0
+# The impact of the cause, such as that writes fail, no longer applies.
+RECOVERING_IMPACT = "The cause is no longer seen. The incident closes once its effects are over."
 
 
 class OpenIncident(Struct, frozen=True):
@@ -83,7 +85,8 @@ class OpenIncident(Struct, frozen=True):
     def shown(self) -> Incident:
         """Return the incident as people should read it now."""
         said = f"Recovering: {self.recovers}" if self.recovers else self.incident.summary
-        return replace(self.incident, summary=said, recovering=bool(self.recovers))
+        impact = RECOVERING_IMPACT if self.recovers else self.incident.impact
+        return replace(self.incident, summary=said, impact=impact, recovering=bool(self.recovers))
 
 
 class Tracking(Struct, frozen=True):
