@@ -38,7 +38,7 @@ def test_commands_for_an_unknown_place_say_what_they_assume(
     ],
 )
 def test_the_flag_decides_for_any_text(text: str, capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["explain", "--runs-in", "RKE2", text]) == 0
+    assert main(["explain", "--verbose", "--runs-in", "RKE2", text]) == 0
 
     printed = capsys.readouterr().out
     assert "rke2 server --cluster-reset" in printed
