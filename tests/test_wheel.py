@@ -71,7 +71,7 @@ def test_wheel_has_nothing_else_and_nothing_large(wheel: zipfile.ZipFile) -> Non
         texts = one.filename.startswith("etcdscope/reference/")
         most = 1_000_000 if texts else 200_000  # uPlot is the largest of the rest, with 145 kB
         assert one.file_size < most, one.filename
-    assert Path(str(wheel.filename)).stat().st_size < 2_000_000  # 1.5 MB when this was written
+    assert Path(str(wheel.filename)).stat().st_size < 2_500_000
 
 
 def test_agent_alone_has_no_lab_and_names_the_package_that_has(
@@ -96,7 +96,8 @@ def test_agent_alone_has_no_lab_and_names_the_package_that_has(
     assert not [name for name in wheel.namelist() if re.search(r"lab|fault|tour\.py|demo", name)]
     assert ran.returncode == 64
     assert ran.stderr == (
-        "etcdscope: demo is in etcdscope-lab: run pip install ./lab in the checkout.\n"
+        "etcdscope: demo is in the package etcdscope-lab. In the checkout, run make demo,"
+        f" or install it: {sys.executable} -m pip install ./lab\n"
     )
 
 

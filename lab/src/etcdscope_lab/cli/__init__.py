@@ -5,7 +5,7 @@ from cyclopts import App, Group
 
 def add_commands(app: App) -> None:
     """Add them to the agent's commands; the entry point of this distribution."""
-    trying = Group("Trying it", sort_key=3)
+    trying = Group("Try it", sort_key=8)
     app.command(
         "etcdscope_lab.cli.demo:demo",
         name="demo",
