@@ -12,24 +12,37 @@ PYTHON ?=
 VENV := .venv
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check
-# What `make test` runs for real; etcdscope_lab.programs finds or downloads it.
-PROGRAMS := etcd@3.4 etcd@3.5 etcd@3.5.16 etcdctl@3.4 etcdctl@3.5 prometheus@3.5 promtool@3.5 alertmanager@0.33 kubectl@1.36
-# Unit tests go to whichever lane is free. System tests mostly wait, so that three lanes share two
-# cores; a file, with its cluster, stays in one. What a busy machine spoils is tried again, and
-# the summary says so (R). A system test has its third try alone, on a new cluster.
-# --reruns waits 40 ms for a socket in every test, so unit tests have their second try afterwards.
+# The programs that the tests run; etcdscope_lab.programs finds or downloads them.
+PROGRAMS := etcd@3.4 etcd@3.5 etcdctl@3.4 etcdctl@3.5 prometheus@3.5 promtool@3.5 alertmanager@0.33 kubectl@1.36
+SLOW_PROGRAMS := etcd@3.5.16 kube-apiserver@1.34 helm@4 weed actionlint
+PYTEST := $(BIN)/python -m pytest -q
 LANES := -n 2 --dist worksteal
-SYSTEM_LANES := -n 3 --dist loadfile --reruns 1
-# Arguments of `make bench-faults`; docs/benchmarks.md tells of them.
+# System tests mostly wait, so three workers share two cores; a file and its cluster stay in one.
+# A test that fails gets a second try, unless it is marked no_retry. The summary lists each as RERUN.
+SYSTEM_LANES := -n 3 --dist loadfile --reruns 1 -raR
+# Where `make install` puts the commands.
+PREFIX ?= /usr/local
+# Arguments of `make bench-faults`; see docs/benchmarks.md.
 BENCH ?=
 # How long `make soak` lasts.
 SOAK ?= 2h
-# Arguments of `make fuzz`; docs/security.md tells of them.
+# Arguments of `make fuzz`; see docs/security.md.
 FUZZ ?=
 
 .PHONY: help
-help: ## what can be made
+help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
+
+.PHONY: install
+install: ## install into PREFIX/libexec/etcdscope, and link the commands into PREFIX/bin
+	@home="$(PREFIX)/libexec/etcdscope"
+	$(MAKE) --no-print-directory --always-make VENV="$$home" "$$home/made-with"
+	pip=("$$home/bin/python" -m pip install --quiet --disable-pip-version-check --no-deps)
+	"$${pip[@]}" --require-hashes -r requirements-build.txt -r requirements.txt
+	"$${pip[@]}" --no-build-isolation --no-index .
+	mkdir -p "$(PREFIX)/bin"
+	ln -sf "$$home/bin/etcdscope" "$$home/bin/kubectl-etcdscope" "$(PREFIX)/bin/"
+	echo "installed $(PREFIX)/bin/etcdscope"
 
 .PHONY: demo
 demo: $(VENV)/runtime ## a real local cluster, real faults and a tour, with its page
@@ -45,26 +58,36 @@ check: $(VENV)/dev ## format, lint, types, import rules, unit tests; no network
 	$(BIN)/ruff check .
 	$(BIN)/lint-imports
 	$(BIN)/mypy & types=$$! # it has one thread, and the tests leave it some time
-	$(BIN)/python -m pytest -q -m "not system and not replay" $(LANES) ||
-	  { [ $$? = 1 ] && $(BIN)/python -m pytest -q -m "not system and not replay" --last-failed; }
+	$(PYTEST) -m "not system and not replay" $(LANES)
 	wait $$types
 
 .PHONY: replays
 replays: $(VENV)/dev ## all scenarios and recorded incidents; after a change in model, detect or diagnose
-	$(BIN)/python -m pytest -q -m "replay and not system" $(LANES)
+	$(PYTEST) -m "replay and not system" $(LANES)
 
 .PHONY: test
-test: check replays browser ## check and replays, then the tests that run processes, break a real etcd or look at the page
+test: check browser ## check, then real etcd with one fault of each family, and the page in a browser
 	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS)
-	$(BIN)/python -m pytest -q -m system $(SYSTEM_LANES) ||
-	  { [ $$? = 1 ] && $(BIN)/python -m pytest -q -m system --last-failed; }
+	$(PYTEST) -m "system and not slow" $(SYSTEM_LANES)
+
+.PHONY: test-slow
+test-slow: replays browser ## replays and the remaining system tests; needs micromamba, mamba or conda
+	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS) $(SLOW_PROGRAMS)
+	$(PYTEST) -m "system and slow" $(SYSTEM_LANES)
+
+.PHONY: dist
+dist: $(VENV)/runtime ## wheel, source archive and Helm chart, in dist/
+	rm -rf dist
+	$(BIN)/python -m hatchling build
+	helm=$$($(BIN)/python -m etcdscope_lab.programs helm | cut -f3)
+	"$$helm" package deploy/helm/etcdscope --destination dist
 
 .PHONY: browser
 browser: ## Debian's Chromium, in which the page is tested
 	@if command -v chromium >/dev/null; then exit 0; fi
 	if ! command -v apt-get >/dev/null || [ "$$(id -u)" != 0 ]; then
-	  echo "the page is tested in Chromium: install it as 'chromium' (Debian: apt-get install chromium) and run make again." >&2
-	  exit 1
+	  echo "chromium is not installed, so the tests of the page will be skipped." >&2
+	  exit 0
 	fi
 	echo "installing Debian's chromium, in which the page is tested" >&2
 	export DEBIAN_FRONTEND=noninteractive
@@ -72,13 +95,15 @@ browser: ## Debian's Chromium, in which the page is tested
 	apt-get install -y -qq --no-install-recommends chromium fonts-dejavu-core >/dev/null
 
 .PHONY: format
-format: $(VENV)/dev ## let ruff write the code's form
+format: $(VENV)/dev ## format the code with ruff
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
 
 .PHONY: docs
-docs: $(VENV)/dev ## docs/detectors.md and the dashboards, generated from the detectors
+docs: $(VENV)/dev ## generate the reference pages and the dashboards
 	$(BIN)/python tools/detectors_page.py
+	$(BIN)/python -m tools.commands_page
+	$(BIN)/python -m tools.configuration_page
 	$(BIN)/python -m tools.dashboards
 
 .PHONY: dashboards
@@ -119,7 +144,7 @@ build/picture-tools: requirements-picture.txt
 	$@/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --require-hashes -r $<
 
 .PHONY: clean
-clean: ## forget .venv and all that tools left behind
+clean: ## remove .venv, caches and build output
 	rm -rf $(VENV) .mypy_cache .pytest_cache .ruff_cache .import_linter_cache .hypothesis build dist
 	find src lab tests bench -name __pycache__ -type d -prune -exec rm -rf {} + 2>/dev/null || true
 
@@ -163,6 +188,6 @@ UPGRADE ?=
 pins: $(VENV)/dev ## compile pyproject.toml into requirements*.txt (UPGRADE=--upgrade takes newer ones)
 	$(PIP) uv
 	$(COMPILE) $(UPGRADE) pyproject.toml --all-extras --group dev --output-file requirements-dev.txt
-	$(COMPILE) $(UPGRADE) pyproject.toml --constraint requirements-dev.txt --output-file requirements.txt
+	$(COMPILE) $(UPGRADE) pyproject.toml --extra s3 --constraint requirements-dev.txt --output-file requirements.txt
 	$(COMPILE) $(UPGRADE) --group build --constraint requirements-dev.txt --output-file requirements-build.txt
 	$(COMPILE) $(UPGRADE) --group fuzz --output-file requirements-fuzz.txt
