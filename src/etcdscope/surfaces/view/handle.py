@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from etcdscope.diagnose.step import State
+from etcdscope.store.bench_records import BenchRecords
 from etcdscope.store.reader import HistoryReader
 
 if TYPE_CHECKING:
@@ -32,3 +33,4 @@ class ClusterHandle:
     trouble: Callable[[], str] = str
     take: Take | None = None
     audit: "Callable[[], Awaitable[AuditReport]] | None" = None
+    bench_records: BenchRecords = field(default_factory=BenchRecords)
