@@ -85,3 +85,17 @@ defrag:
 extraArgs: [] # more flags of `etcdscope serve`
 nodeSelector: {}
 tolerations: []
+
+# A CronJob that runs `etcdscope backup save` for one cluster. See docs/backup.md.
+backup:
+  enabled: false
+  schedule: "0 */6 * * *"
+  timeZone: Etc/UTC
+  endpoints: [] # list all members, so that one may be down
+  claim: "" # an existing PersistentVolumeClaim, or:
+  s3: "" # s3://BUCKET/PREFIX
+  keep: 28
+  clientSecret: etcdscope-etcd-client # with ca.crt, tls.crt and tls.key; "" without TLS
+  envSecret: "" # with AWS_* variables, ETCDCTL_USER and ETCDCTL_PASSWORD
+  serviceAccount: "" # one that has an IAM role, instead of keys
+  extraArgs: []
