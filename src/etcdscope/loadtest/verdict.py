@@ -44,7 +44,7 @@ def _generator_limit(step: BenchStep, seen: StepEvidence, target_p99: float) -> 
         return f"The load generator cannot sustain more than {count(MOST_RATE)} requests/s."
     distance = max(reads.linearizable for reads in seen.idle.values())
     if distance < target_p99 and step.target_rate * distance > MOST_IN_FLIGHT / 2:
-        return f"At this distance the generator's {count(MOST_IN_FLIGHT)} requests in flight are too few."
+        return f"At this distance the rate needs over {count(MOST_IN_FLIGHT)} requests in flight."
     lag = step.client_lag
     # Its lag delays both the sending of a request and the reading of the response.
     decides = lag > target_p99 / 10 and step.latency.p99 - 2 * lag <= target_p99

@@ -87,6 +87,7 @@ class ClusterPresenter:
     ) -> ClusterView:
         """Return all data of the cluster, now or ``as_of`` a past time."""
         state = state or self.watched.state()
+        bench = self.watched.bench_records.get(self.watched.key)
         return ClusterView(
             **self._common(state, past=as_of is not None),
             members=members(state),
@@ -95,7 +96,7 @@ class ClusterPresenter:
             incidents=incident_lines(i for i in state.incidents if i.cause not in PLANNED),
             planned=incident_lines(i for i in state.incidents if i.cause in PLANNED),
             blind_spots=blind_spot_lines(state),
-            promises=promises(state),
+            promises=promises(state, bench if bench and bench.at <= (as_of or bench.at) else None),
             forecast=forecast(state) if as_of is not None else self._forecast,
             quorum_say=quorum_say(state.verdict),
             as_of=as_of,
