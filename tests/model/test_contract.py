@@ -40,6 +40,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.reshaping import moment, unix
 from etcdscope.sinks.receivers import webhook
 from etcdscope.surfaces import audit, upgrade
+from etcdscope.surfaces.bench import sentences as bench
 from etcdscope.surfaces.explain import objects as explain
 from etcdscope.surfaces.logs import objects
 from etcdscope.surfaces.operation import objects as operation
@@ -118,6 +119,7 @@ def schemas() -> dict[str, str]:
         contract.schema()
         | {"webhook.schema.json": webhook.schema(), "logs.schema.json": objects.schema()}
         | {"upgrade.schema.json": upgrade.schema(), "explain.schema.json": explain.schema()}
+        | {"bench.schema.json": bench.schema()}
         | {"replay.schema.json": replay.schema()}
         | {"operation.schema.json": operation.schema()}
         | {"report.schema.json": report.schema()}

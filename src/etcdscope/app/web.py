@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from etcdscope.app.settings import Settings
 from etcdscope.clock import SystemClock
 from etcdscope.fleet import ClusterWatcher, SharedParts
+from etcdscope.store.bench_records import BenchRecords
 
 if TYPE_CHECKING:
     from etcdscope.app.reloading import ConfigReloader
@@ -26,10 +27,18 @@ log = logging.getLogger(__name__)
 class ClusterPages:
     """Adds clusters to a running server, and removes them."""
 
-    def __init__(self, server: "Server", shared: SharedParts, *, reads_keys: bool) -> None:
+    def __init__(
+        self,
+        server: "Server",
+        shared: SharedParts,
+        bench_records: BenchRecords,
+        *,
+        reads_keys: bool,
+    ) -> None:
         self._reads_keys = reads_keys
         self._server = server
         self._shared = shared
+        self._bench_records = bench_records
 
     def add(self, one: Settings, watcher: ClusterWatcher, logs: "Logs | None") -> None:
         from etcdscope.surfaces.view.handle import ONLY, ClusterHandle
@@ -43,6 +52,7 @@ class ClusterPages:
             stored_as=lambda: watcher.stored_as,
             trouble=lambda: watcher.trouble,
             take=logs.take if logs else None,
+            bench_records=self._bench_records,
             audit=partial(_audit, one, watcher, reads_keys=self._reads_keys),
         )
         self._server.add(handle)
@@ -82,8 +92,10 @@ async def serve_http(
     from etcdscope.surfaces.web.server import serving
 
     control, now = control_of(settings, outbox, reloader), shared.clock.now
+    bench_records = BenchRecords(shared.history)
+    await bench_records.load()
     async with serving(settings.listen, settings.token, (), now, ready, control) as server:
-        show(ClusterPages(server, shared, reads_keys=settings.registry))
+        show(ClusterPages(server, shared, bench_records, reads_keys=settings.registry))
         log.info("listening on %s", server.url)
         yield
 

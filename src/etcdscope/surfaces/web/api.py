@@ -7,7 +7,16 @@ import msgspec
 
 from etcdscope.model.contract import CheckObject
 from etcdscope.surfaces.view.incident_history import IncidentHistory
-from etcdscope.surfaces.web import audit, clusters, history, learning, pasting, registry, silences
+from etcdscope.surfaces.web import (
+    audit,
+    bench,
+    clusters,
+    history,
+    learning,
+    pasting,
+    registry,
+    silences,
+)
 from etcdscope.surfaces.web.answers import Refusal
 from etcdscope.surfaces.web.events import Hub
 from etcdscope.surfaces.web.openapi import document
@@ -39,6 +48,7 @@ class Api:
             *silences.routes(silence_backend or silences.LocalSilences(None)),
             *learning.routes(),
             pasting.route(),
+            bench.route(presenters),
         )  # fmt: skip
         self._document = msgspec.json.encode(document(self.routes))
 
