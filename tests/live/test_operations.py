@@ -286,6 +286,23 @@ async def test_fix_changes_the_membership_only_for_a_named_member(version):
 
 
 @slow
+async def test_a_single_member_is_warned_about_and_defragmented_once_despite_a_timeout():
+    async with Lab.start(spec(members=1, quota_bytes=None)) as lab:
+        await fill(lab, b"/data/", keys=300, writes=300)
+        await fragment(lab, 20 * MB)
+        await lab.fault("slow-snapshot", "m1")
+        assert "snapshot" in (await refusal(lab, "defrag", "--yes", *EVERY_MEMBER))["summary"]
+        await lab.heal()
+        await lab.fault("slow-disk", "m1", files="all", delay_s=0.5)
+
+        ran = await run("defrag", "--yes", "--timeout=1s", *EVERY_MEMBER, *flags_of(lab))
+
+        assert (ran.code, len(defragmentations(lab))) == (0, 1), ran.told
+        assert ran.out.startswith("Warning: The cluster has only one voter")
+        assert "not sent again" in ran.out
+
+
+@slow
 async def test_fix_moves_leadership_away_from_a_slow_disk():
     async with Lab.start(spec(load=LoadSpec(rate=20, watches=10))) as lab:
         before = await lab.leader()

@@ -30,11 +30,13 @@ from etcdscope.operations.member_names import find_member
 from etcdscope.operations.ok_to_stop import wait_until_ok
 from etcdscope.runbooks.fix import QUOTA_EXHAUSTED, plan_fix, plan_member_fix
 from etcdscope.runbooks.leadership import plan_leader_move
-from etcdscope.runbooks.preconditions import Assessment, evaluate, fills_quota
+from etcdscope.runbooks.preconditions import Readiness, evaluate, fills_quota
 from etcdscope.runbooks.space import filled_by_live_data, plan_defragmentation
 
 if TYPE_CHECKING:
     from etcdscope.diagnose.step import State
+
+NEEDS_ROOT = "etcd denies the permission. Use --user with a user who has the root role."
 
 
 class OperatorDialog(ExecutionListener, Protocol):
@@ -53,6 +55,8 @@ async def operate(
             result = await _Run(settings, request, dialog, session, clock).run()
     except EtcdError as error:
         result = OperationResult(OperationStatus.UNKNOWN, error.detail)
+        if "permission denied" in error.code:  # recent releases require root even for a status
+            result = OperationResult(OperationStatus.REFUSED, NEEDS_ROOT)
     return replace(result, summary=with_rule(result.summary))
 
 
@@ -99,8 +103,7 @@ class _Run:
             return planned
         # Any user may compact, and would then be stuck with a plan that is half done.
         if (leader := planned.cluster.leader) and await self.session.lacks_root(leader.endpoint):
-            summary = "etcd denies the permission. Use --user with a user who has the root role."
-            return replace(planned, status=OperationStatus.REFUSED, summary=summary)
+            return replace(planned, status=OperationStatus.REFUSED, summary=NEEDS_ROOT)
         if not await self.dialog.approves():
             summary = "The plan was not confirmed."
             return replace(planned, status=OperationStatus.REFUSED, summary=summary)
@@ -163,14 +166,14 @@ class _Run:
         return partial(plan_fix, causes=background.causes)
 
     def _planned(
-        self, cluster: ClusterState, plan: Plan, assessment: Assessment, background: Background
+        self, cluster: ClusterState, plan: Plan, readiness: Readiness, background: Background
     ) -> OperationResult:
         unresolved = background.unresolved_by(plan, cluster) if self._fixes_cluster else ()
         health = evaluate(Precondition.ALL_VOTERS_HEALTHY, cluster)
-        if assessment.holds is None:
-            status, summary = OperationStatus.UNKNOWN, assessment.reason + self._quota_hint(cluster)
-        elif not assessment.holds:
-            status, summary = OperationStatus.REFUSED, assessment.reason
+        if readiness.holds is None:
+            status, summary = OperationStatus.UNKNOWN, readiness.reason + self._quota_hint(cluster)
+        elif not readiness.holds:
+            status, summary = OperationStatus.REFUSED, readiness.reason
         elif plan.actions:
             status, summary = OperationStatus.PLANNED, ""
         elif unresolved:

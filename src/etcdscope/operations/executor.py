@@ -29,7 +29,7 @@ from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.operations import actions, lock
 from etcdscope.operations.actions import Admins, ApiAction
-from etcdscope.runbooks.preconditions import Assessment, assess, evaluate
+from etcdscope.runbooks.preconditions import Readiness, assess, evaluate
 
 Planner = Callable[[ClusterState, SpacePolicy], Plan]
 POLL_SECONDS: Final = 0.5
@@ -74,24 +74,24 @@ class PlanExecutor:
     completed: list[CompletedAction] = field(default_factory=list, init=False)
     _observation_seconds: float = field(default=0.0, init=False)
 
-    async def prepare(self) -> tuple[ClusterState, Plan, Assessment]:
+    async def prepare(self) -> tuple[ClusterState, Plan, Readiness]:
         """Return the plan of now, and whether it may run. Changes nothing.
 
         Waits for a running defragmentation, which may be that of a run that was killed.
         """
         began, failing_since = self.clock.now(), None
         while True:
-            cluster, plan, assessment = await self._plan()
+            cluster, plan, readiness = await self._plan()
             now = self.clock.now()
-            if assessment.holds or now - began > self.timeout:
-                return cluster, plan, assessment
+            if readiness.holds or now - began > self.timeout:
+                return cluster, plan, readiness
             if busy := next((m for m in cluster.members if m.defragmenting), None):
                 self.listener.waiting(f"{busy.label} is being defragmented.")
                 failing_since = None
             elif failing_since is None:
                 failing_since = now
             elif now - failing_since > GRACE_SECONDS or all(m.healthy for m in cluster.members):
-                return cluster, plan, assessment
+                return cluster, plan, readiness
             await self.clock.sleep(POLL_SECONDS)
 
     async def execute(self, shown: ClusterState, approved: Plan) -> None:
@@ -100,9 +100,9 @@ class PlanExecutor:
         self._skip(*(m.id for m in shown.members if (Defragment, m.id) not in allowed))
         progressed = self.clock.now()
         while True:
-            cluster, plan, assessment = await self.prepare()
-            if not assessment.holds:
-                raise ExecutionError(assessment.reason)
+            cluster, plan, readiness = await self.prepare()
+            if not readiness.holds:
+                raise ExecutionError(readiness.reason)
             if not plan.actions:
                 return
             action = self._permitted(plan, allowed)
@@ -113,7 +113,7 @@ class PlanExecutor:
             else:
                 await self.clock.sleep(POLL_SECONDS)
 
-    async def _plan(self) -> tuple[ClusterState, Plan, Assessment]:
+    async def _plan(self) -> tuple[ClusterState, Plan, Readiness]:
         began = self.clock.now()
         cluster = await self.observe()
         self._observation_seconds = self.clock.now() - began
@@ -121,7 +121,7 @@ class PlanExecutor:
             cluster = replace(cluster, compacted_revision=cluster.revision)
         plan = self.planner(cluster, self.policy)
         if plan.refusal:
-            return cluster, plan, Assessment(holds=False, reason=plan.refusal)
+            return cluster, plan, Readiness(holds=False, reason=plan.refusal)
         return cluster, plan, assess(plan.actions, cluster, self.policy.waived)
 
     def _skip(self, *member_ids: str) -> None:
@@ -154,10 +154,10 @@ class PlanExecutor:
             if valid_until is None:
                 self.listener.waiting("Another run of etcdscope holds the lock.")
                 return False
-            cluster, plan, assessment = await self._plan()
+            cluster, plan, readiness = await self._plan()
             same = [*map(_identity, plan.actions[:1])] == [_identity(action)]
             same = same and cluster.has_alarm(NOSPACE) == alarmed
-            if not (same and assessment.holds and self.clock.now() < valid_until):
+            if not (same and readiness.holds and self.clock.now() < valid_until):
                 return False
             await self._perform(action, cluster)
         if isinstance(action, Defragment) and plan.actions[1:] and not alarmed:

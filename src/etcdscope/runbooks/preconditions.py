@@ -29,26 +29,26 @@ COPY_FACTOR: Final = 1.1
 WAL_FILE_BYTES: Final = 64_000_000
 
 
-class Assessment(Struct, frozen=True):
+class Readiness(Struct, frozen=True):
     """Whether a condition holds; None if that is unknown. ``reason``: why not, in sentences."""
 
     holds: bool | None
     reason: str = ""
 
 
-HOLDS: Final = Assessment(holds=True)
-_NO_MEMBER_LIST: Final = Assessment(None, "The member list is unknown.")
+HOLDS: Final = Readiness(holds=True)
+_NO_MEMBER_LIST: Final = Readiness(None, "The member list is unknown.")
 
 
 def evaluate(
     precondition: Precondition, cluster: ClusterState, member: MemberFacts | None = None
-) -> Assessment:
+) -> Readiness:
     """Evaluate a precondition, with the facts that ``cluster`` has about the member."""
     member = member or MemberFacts()
     return _CHECKS[precondition](cluster, cluster.member(member.id) or member)
 
 
-def all_of(assessments: Iterable[Assessment]) -> Assessment:
+def all_of(assessments: Iterable[Readiness]) -> Readiness:
     """Return the first that fails, else the first that is unknown."""
     unmet = (one for one in assessments if not one.holds)
     return min(unmet, key=lambda one: one.holds is None, default=HOLDS)
@@ -56,13 +56,13 @@ def all_of(assessments: Iterable[Assessment]) -> Assessment:
 
 def assess(
     actions: Sequence[Action], cluster: ClusterState, waived: Collection[Precondition] = ()
-) -> Assessment:
+) -> Readiness:
     """Return whether maintenance may begin: it does not if it would have to stop half-way.
 
     Not for plans whose actions change the membership that later ones depend on.
     """
 
-    def assessed(position: int, action: Action, needed: Precondition) -> Assessment:
+    def assessed(position: int, action: Action, needed: Precondition) -> Readiness:
         state = _shrunk(cluster) if needed is Precondition.BELOW_QUOTA and position else cluster
         return HOLDS if needed in waived else evaluate(needed, state, member_of(action))
 
@@ -92,22 +92,22 @@ def fills_quota(octets: int | None, member: MemberFacts) -> bool | None:
     return octets >= max(min(FULL_SHARE * quota, quota - REQUEST_BYTES), quota / 2)
 
 
-def _member_healthy(_: ClusterState, member: MemberFacts) -> Assessment:
+def _member_healthy(_: ClusterState, member: MemberFacts) -> Readiness:
     if member.healthy:
         return HOLDS
     if member.started is False:
-        return Assessment(holds=False, reason=f"{member.label} has never started.")
+        return Readiness(holds=False, reason=f"{member.label} has never started.")
     if member.defragmenting:
-        return Assessment(holds=False, reason=f"{member.label} is being defragmented.")
+        return Readiness(holds=False, reason=f"{member.label} is being defragmented.")
     if member.healthy is None:
         state = f"The health of {member.label} is unknown"
     else:
         state = f"{member.label} {'does not answer' if member.up is False else 'has not caught up'}"
     detail = f": {member.problem.rstrip('.')}" if member.problem else ""
-    return Assessment(member.healthy, f"{state}{detail}.")
+    return Readiness(member.healthy, f"{state}{detail}.")
 
 
-def _enough(cluster: ClusterState, voters: Sequence[MemberFacts], needed: int) -> Assessment:
+def _enough(cluster: ClusterState, voters: Sequence[MemberFacts], needed: int) -> Readiness:
     """Return whether so many of these voters are healthy."""
     if not cluster.complete:
         return _NO_MEMBER_LIST
@@ -117,82 +117,82 @@ def _enough(cluster: ClusterState, voters: Sequence[MemberFacts], needed: int) -
     possible = sum(voter.healthy is not False for voter in voters) >= needed
     reasons = [_member_healthy(cluster, voter).reason for voter in voters if not voter.healthy]
     count = f"A quorum needs {needed} healthy voters, and this leaves {healthy}."
-    return Assessment(None if possible else False, " ".join((*reasons, count)))
+    return Readiness(None if possible else False, " ".join((*reasons, count)))
 
 
-def _has_leader(cluster: ClusterState) -> Assessment:
+def _has_leader(cluster: ClusterState) -> Readiness:
     if cluster.leader_id is None:
-        return Assessment(None, "The leader is unknown.")
-    return HOLDS if cluster.leader_id else Assessment(False, "The cluster has no leader.")
+        return Readiness(None, "The leader is unknown.")
+    return HOLDS if cluster.leader_id else Readiness(False, "The cluster has no leader.")
 
 
-def _quorum(cluster: ClusterState, _: MemberFacts) -> Assessment:
+def _quorum(cluster: ClusterState, _: MemberFacts) -> Readiness:
     voters = cluster.voters
     return all_of((_enough(cluster, voters, quorum(len(voters))), _has_leader(cluster)))
 
 
-def _quorum_lost(cluster: ClusterState, _: MemberFacts) -> Assessment:
+def _quorum_lost(cluster: ClusterState, _: MemberFacts) -> Readiness:
     if cluster.complete and sum(bool(m.up) for m in cluster.voters) >= quorum(len(cluster.voters)):
-        return Assessment(False, "A majority of the voters is running.")
-    return Assessment(None, "etcdscope cannot know whether the missing voters will return.")
+        return Readiness(False, "A majority of the voters is running.")
+    return Readiness(None, "etcdscope cannot know whether the missing voters will return.")
 
 
-def _all_voters_healthy(cluster: ClusterState, _: MemberFacts) -> Assessment:
+def _all_voters_healthy(cluster: ClusterState, _: MemberFacts) -> Readiness:
     listed = HOLDS if cluster.complete else _NO_MEMBER_LIST
     down_first = sorted(cluster.voters, key=lambda voter: voter.up is not False)
     return all_of((listed, *(_member_healthy(cluster, voter) for voter in down_first)))
 
 
-def _others_suffice(cluster: ClusterState, member: MemberFacts, voters: int) -> Assessment:
+def _others_suffice(cluster: ClusterState, member: MemberFacts, voters: int) -> Readiness:
     """Return whether the other voters are a quorum in a cluster of so many."""
     if cluster.single and not member.is_learner:
-        return Assessment(False, "The cluster has only one voter.")
+        return Readiness(False, "The cluster has only one voter.")
     if member not in cluster.members:
-        return Assessment(None, "It is unknown which member is meant.")
+        return Readiness(None, "It is unknown which member is meant.")
     others = [voter for voter in cluster.voters if voter is not member]
     return _enough(cluster, others, quorum(voters))
 
 
-def _quorum_without_member(cluster: ClusterState, member: MemberFacts) -> Assessment:
+def _quorum_without_member(cluster: ClusterState, member: MemberFacts) -> Readiness:
     return all_of((_others_suffice(cluster, member, len(cluster.voters)), _has_leader(cluster)))
 
 
-def _quorum_after_removal(cluster: ClusterState, member: MemberFacts) -> Assessment:
+def _quorum_after_removal(cluster: ClusterState, member: MemberFacts) -> Readiness:
     remaining = len(cluster.voters) - (not member.is_learner)
     return all_of((_others_suffice(cluster, member, remaining), _quorum(cluster, member)))
 
 
-def _is_voter(_: ClusterState, member: MemberFacts) -> Assessment:
+def _is_voter(_: ClusterState, member: MemberFacts) -> Readiness:
     if member.is_learner:
-        return Assessment(False, f"{member.label} is a learner, and only a voter can lead.")
+        return Readiness(False, f"{member.label} is a learner, and only a voter can lead.")
     return HOLDS
 
 
-def _is_learner(_: ClusterState, member: MemberFacts) -> Assessment:
-    return HOLDS if member.is_learner else Assessment(False, f"{member.label} is already a voter.")
+def _is_learner(_: ClusterState, member: MemberFacts) -> Readiness:
+    return HOLDS if member.is_learner else Readiness(False, f"{member.label} is already a voter.")
 
 
-def _no_corrupt_alarm(cluster: ClusterState, _: MemberFacts) -> Assessment:
+def _no_corrupt_alarm(cluster: ClusterState, _: MemberFacts) -> Readiness:
     if cluster.alarms is None:
-        return Assessment(None, "The alarms are unknown.")
+        return Readiness(None, "The alarms are unknown.")
     if cluster.has_alarm(CORRUPT):
-        return Assessment(False, "A CORRUPT alarm is active. Replace the damaged member first.")
+        return Readiness(False, "A CORRUPT alarm is active. Replace the damaged member first.")
     return HOLDS
 
 
-def _safe_version(_: ClusterState, member: MemberFacts) -> Assessment:
+def _safe_version(_: ClusterState, member: MemberFacts) -> Readiness:
     if version_of(member.version) is None:
-        return Assessment(None, f"The version of {member.label} is unknown.")
+        return Readiness(None, f"The version of {member.label} is unknown.")
     if defects := defrag_defects(member.version, only_unavoidable=True):
-        return Assessment(False, f"{defects[0]} Upgrade {member.label} first.")
+        return Readiness(False, f"{defects[0]} Upgrade {member.label} first.")
     return HOLDS
 
 
-def _safe_to_defragment(cluster: ClusterState, member: MemberFacts) -> Assessment:
+def _safe_to_defragment(cluster: ClusterState, member: MemberFacts) -> Readiness:
     """etcd does not report its disk space, so only a known lack of it counts."""
     if member.sending_snapshot:
         why = "a defragmentation would block it until the download ends"
-        return Assessment(False, f"{member.label} is sending a snapshot, and {why}.")
+        return Readiness(False, f"{member.label} is sending a snapshot, and {why}.")
     if member.disk_free_bytes is None or member.db_in_use_bytes is None:
         return HOLDS
     copied = min(member.db_in_use_bytes, cluster.live_bytes or member.db_in_use_bytes)
@@ -200,29 +200,29 @@ def _safe_to_defragment(cluster: ClusterState, member: MemberFacts) -> Assessmen
     if member.disk_free_bytes >= needed:
         return HOLDS
     free = f"The disk of {member.label} has {mib(member.disk_free_bytes)} free"
-    return Assessment(False, f"{free}, and a defragmentation needs {mib(needed)}.")
+    return Readiness(False, f"{free}, and a defragmentation needs {mib(needed)}.")
 
 
-def _below_quota(cluster: ClusterState, _: MemberFacts) -> Assessment:
-    def below(member: MemberFacts) -> Assessment:
+def _below_quota(cluster: ClusterState, _: MemberFacts) -> Readiness:
+    def below(member: MemberFacts) -> Readiness:
         if member.db_bytes is None:
-            return Assessment(None, f"The database size of {member.label} is unknown.")
+            return Readiness(None, f"The database size of {member.label} is unknown.")
         if not member.quota_bytes:
-            return Assessment(None, f"The quota of {member.label} is unknown.")
+            return Readiness(None, f"The quota of {member.label} is unknown.")
         if not fills_quota(member.db_bytes, member):
             return HOLDS
         share = f"{mib(member.db_bytes)} of its quota of {mib(member.quota_bytes)}"
         if member.is_learner:
             advice = "etcd cannot defragment it online, so promote or remove it first."
-            return Assessment(False, f"The learner {member.label} uses {share}. {advice}")
-        return Assessment(False, f"The database of {member.label} takes {share}.")
+            return Readiness(False, f"The learner {member.label} uses {share}. {advice}")
+        return Readiness(False, f"The database of {member.label} takes {share}.")
 
     # A member that is down raises the alarm again when it returns with a full database.
     running = (m for m in cluster.members if False not in (m.started, m.up))
     return all_of((HOLDS if cluster.complete else _NO_MEMBER_LIST, *map(below, running)))
 
 
-_CHECKS: Final[Mapping[Precondition, Callable[[ClusterState, MemberFacts], Assessment]]] = {
+_CHECKS: Final[Mapping[Precondition, Callable[[ClusterState, MemberFacts], Readiness]]] = {
     Precondition.QUORUM: _quorum,
     Precondition.QUORUM_LOST: _quorum_lost,
     Precondition.ALL_VOTERS_HEALTHY: _all_voters_healthy,
