@@ -15,6 +15,7 @@ from etcdscope.detect.causality import (
 )
 from etcdscope.detect.detector import detector, present
 from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.maintenance_calls import requests_between
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import duration, elapsed, mib
 from etcdscope.model.incident import Step
@@ -22,6 +23,7 @@ from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import (
     COMPACT_REVISION,
     COMPACTION_MS,
+    DB_BYTES,
     DB_IN_USE_BYTES,
     DEFRAG_INFLIGHT,
     LINEARIZABLE_OK,
@@ -99,6 +101,40 @@ def defrag_blocking(window: Window, limits: Limits) -> Iterator[Finding]:
             ruled_out=(RuledOut("disk-hung", "etcd reports a running defragmentation"),),
             confidence=0.98,
         )
+
+
+# Longer than the interval between two scrapes.
+NOTED_FOR = 15.0
+
+
+@detector(
+    "member-defragmented",
+    planned=True,
+    momentary=True,
+    closes_after=1.0,
+    impact="None any more. The member served no requests during the defragmentation.",
+)
+def member_defragmented(window: Window, limits: Limits) -> Iterator[Finding]:
+    """Somebody has defragmented a member.
+
+    Signal:  a Defragment request, and a database file that has shrunk.
+    Source:  grpc_server_started_total; Maintenance.Status.
+    Means:   Planned work, recorded even if it began and ended between two scrapes.
+    Next:    Nothing to do.
+    """
+    for member in window.members:
+        if not requests_between(window, member.id, "Defragment"):
+            continue
+        sizes = window.numbers(member.id, DB_BYTES, over=NOTED_FOR)
+        if shrunk := next(((old, new) for old, new in pairwise(sizes) if new < old), None):
+            old, new = shrunk
+            yield Finding(
+                Subject.member(member.id),
+                Severity.INFO,
+                f"{member.label} was defragmented from {mib(old)} to {mib(new)}",
+                (window.evidence(member.id, DB_BYTES, new),),
+                confidence=0.98,
+            )
 
 
 # Nobody notices a shorter compaction.

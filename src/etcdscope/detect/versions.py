@@ -1,11 +1,14 @@
 """etcd versions: whether the members run the same one, and its known defects."""
 
 from collections.abc import Callable, Iterator
+from functools import partial
 
 from msgspec import Struct
 
 from etcdscope.detect.detector import detector
+from etcdscope.detect.facts.maintenance_calls import ever_requested
 from etcdscope.detect.facts.snapshot import save_before
+from etcdscope.model.defrag_defects import DEFRAG_DEFECTS, DefragDefect
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.formatting import listed
 from etcdscope.model.incident import Step
@@ -65,6 +68,10 @@ def version_skew(window: Window, limits: Limits) -> Iterator[Finding]:
     )
 
 
+def _always(_: Window) -> bool:
+    return True
+
+
 class Defect(Struct, frozen=True):
     """A published defect of the versions from ``first`` up to, but without, ``fixed``.
 
@@ -76,7 +83,7 @@ class Defect(Struct, frozen=True):
     issue: str
     summary: str
     severity: Severity = Severity.INFO
-    applies: Callable[[Window], bool] = lambda _: True
+    applies: Callable[[Window], bool] = _always
 
 
 def _single(window: Window) -> bool:
@@ -95,6 +102,11 @@ def _auth(window: Window) -> bool:
     return any(window.number(m.id, AUTH_ON) == 1 for m in window.members)
 
 
+def _defragments(defect: DefragDefect, window: Window) -> bool:
+    requested = (ever_requested(window, m.id, "Defragment") for m in window.members)
+    return any(requested) and (_several(window) or not defect.needs_peers)
+
+
 _REVOKED = "a leader that was stalled can revoke leases that clients are renewing"
 # From etcd's changelogs and the issues that they name, the worst first.
 DEFECTS = (
@@ -104,9 +116,9 @@ DEFECTS = (
     Defect((3, 5, 0), (3, 5, 5), "etcd-io/etcd#14370",
            "a single member can lose an acknowledged write when it crashes",
            Severity.WARNING, _single),
-    Defect((3, 5, 0), (3, 5, 6), "etcd-io/etcd#14733",
-           "after a crash during a defragmentation, a member can be at another revision",
-           Severity.WARNING, _several),
+    *(Defect(d.first, d.fixed, d.issue, d.summary, Severity.WARNING,
+             _several if d.needs_peers else _always)
+      for d in DEFRAG_DEFECTS if not d.avoidable),
     Defect((3, 5, 0), (3, 5, 6), "etcd-io/etcd#14571",
            "with auth on, a member that recovers from a snapshot can have other data",
            Severity.WARNING, _auth),
@@ -119,6 +131,8 @@ DEFECTS = (
            "an upgrade to 3.6 can bring back removed members: upgrade to 3.5.26 first",
            applies=_several),
     Defect((3, 6, 0), (3, 6, 5), "etcd-io/etcd#15247", _REVOKED),
+    *(Defect(d.first, d.fixed, d.issue, d.summary, applies=partial(_defragments, d))
+      for d in DEFRAG_DEFECTS if d.avoidable),
 )  # fmt: skip
 
 

@@ -7,11 +7,17 @@ from etcdscope.model.window import Window
 
 # Between a request and the poll that shows its effect.
 DELAY = 3.0
+_SERVICE = "etcdserverpb.Maintenance"
+
+
+def ever_requested(window: Window, member: str, method: str) -> bool:
+    """Return whether the member has had such a request since it started."""
+    return bool(window.points(member, GRPC_STARTED, f"{_SERVICE}/{method}"))
 
 
 def requests_between(window: Window, member: str, method: str) -> list[tuple[float, float]]:
     """Return the times of each two scrapes between which the member got such a request."""
-    key = f"etcdserverpb.Maintenance/{method}"
+    key = f"{_SERVICE}/{method}"
     counts = {point.at: point.value for point in window.points(member, GRPC_STARTED, key)}
     if not counts:
         return []
