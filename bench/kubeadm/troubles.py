@@ -218,7 +218,7 @@ TROUBLES: Final = (
         "election-without-end",
         _NO_QUORUM,
         [
-            Follow([0], "Only if a majority is lost for good", "put the manifest without"),
+            Follow([0], "Stop ONE survivor", "put the manifest without"),
             Follow([1], *_REPLACE, of="member-was-removed"),
             Follow([2], *_REPLACE, of="member-was-removed"),
         ],
@@ -238,7 +238,7 @@ TROUBLES: Final = (
         "quota-reached",
         "quota-reached-by-live-data quota-reached-uncompacted",
         [
-            Follow([0], "Save a snapshot", "Drop the old revisions"),
+            Follow([0], "Save a snapshot", "Compact the history"),
             Follow([0, 1, 2], "Defragment one member"),
             Follow([0], "Disarm the alarm"),
         ],

@@ -64,7 +64,7 @@ def test_etcdctl_gets_its_certificates_and_the_snapshot_can_be_found() -> None:
     steps = upgrade_by("/etc/kubernetes/pki/etcd/server.crt")
 
     assert "alias etcdctl=" in steps.splitlines()[0]
-    assert "snapshot save /var/lib/etcd/backup.db" in steps
+    assert "snapshot save /var/lib/etcd/before-" in steps
 
 
 @pytest.mark.parametrize("word", ["/opt/bitnami/etcd", "/etc/kubernetes/static-pod-certs"])

@@ -10,9 +10,9 @@ from etcdscope.detect.detector import Detector
 
 BLANKS = frozenset(
     {
-        "best_follower_id", "client_host", "client_port", "endpoint", "endpoints",
-        "followers_first", "leader_url", "member", "member_id", "namespace", "node",
-        "old_revision", "peer_host", "peer_port", "peer_scheme", "peer_url",
+        "client_host", "client_port", "endpoint", "endpoints",
+        "leader_url", "member", "member_id", "namespace", "node",
+        "peer_host", "peer_port", "peer_scheme", "peer_url",
     }
 )  # fmt: skip
 

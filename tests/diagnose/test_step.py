@@ -20,6 +20,7 @@ from etcdscope.model.cluster import Alarm, Member, MemberList
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Step
 from etcdscope.model.reading import Failure, Histogram, Observation, Reading, Value
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     CURRENT_REVISION,
     DB_BYTES,
@@ -32,6 +33,7 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
+from etcdscope.runbooks.incidents import fit_to
 
 Sweeps = Sequence[tuple[float, tuple[Reading, ...]]]
 
@@ -389,17 +391,17 @@ def test_step_accepts_any_reading(evaluations: list[tuple[float, list[Reading]]]
 @pytest.mark.parametrize(
     ("minutes", "run"),
     [
-        pytest.param(5, "compact OLD_REVISION", id="what came since is not known yet"),
-        pytest.param(30, "compact 2000", id="the revision of ten minutes ago"),
+        pytest.param(5, " - 1000))", id="what came since is not known yet"),
+        pytest.param(30, "compact --physical 2000", id="the revision of ten minutes ago"),
     ],
 )
 def test_compaction_keeps_revisions_that_clients_need(minutes: int, run: str) -> None:
-    @detector("tidy", runbook=(Step("Compact.", "compact {old_revision}"),))
+    @detector("tidy", runbook=(remedy(Procedure.COMPACT),))
     def tidy(window: Window, limits: Limits) -> Iterator[Finding]:
         """Accuse."""
         yield Finding(Subject.member("a1"), Severity.WARNING, "it is so")
 
-    state = State((tidy,))
+    state = State((tidy,), fit_to=fit_to)
     members = MemberList((Member("a1", "m1", (), ("http://m1:2379",)),), linearizable=True)
     for minute in range(minutes + 1):
         now = T0 + 60 * minute
@@ -412,4 +414,4 @@ def test_compaction_keeps_revisions_that_clients_need(minutes: int, run: str) ->
         )
 
     (incident,) = state.incidents
-    assert incident.runbook[0].run == run
+    assert incident.runbook[-1].run.endswith(run)

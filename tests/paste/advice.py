@@ -5,7 +5,7 @@ from functools import cache
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.model.incident import Step
-from etcdscope.paste.place import fitted
+from etcdscope.model.remedy import Remedy
 from etcdscope.reference import (
     alerts,
     errors,
@@ -18,6 +18,7 @@ from etcdscope.reference import (
     terms,
 )
 from etcdscope.reference.entries import Variant
+from etcdscope.runbooks.advice import advise
 
 PLACES = ("", *places())
 
@@ -44,8 +45,11 @@ def advised(name: str) -> tuple[Step, ...]:
     texts = {text for _, written in lists() for text in written}
     written = set(steps(texts, place.replaces if place else {}))
     written |= {one for known in DETECTORS for one in known.runbook}
-    by_command = {one.run: one for one in sorted(written, key=lambda one: one.say)}
-    return tuple(one for one in fitted(by_command.values(), place) if one.run)
+    remedies = (one for one in written if isinstance(one, Remedy) and one.platform in ("", name))
+    plain = {one.run: one for one in sorted(written, key=lambda one: one.say)}
+    plain.pop("")
+    every = advise([*plain.values(), *sorted(remedies, key=repr)], name, filled=lambda step: step)
+    return tuple(one for one in every if one.run)
 
 
 def commands(name: str) -> list[str]:

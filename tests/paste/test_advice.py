@@ -8,9 +8,9 @@ from tests.paste.advice import PLACES, advised, commands, lists
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.model.incident import Step
-from etcdscope.paste.place import fitted
 from etcdscope.reference import places, situations, steps
 from etcdscope.reference import steps as shared_steps
+from etcdscope.runbooks.advice import advise
 from etcdscope.surfaces.explain.answers import answer_text
 
 IN_CONTAINERS = [name for name, place in places().items() if "$ alias " in place.etcdctl]
@@ -77,17 +77,14 @@ def test_on_rke2_etcd_is_stopped_before_its_files_are_touched() -> None:
 
 
 def test_a_member_is_stopped_and_its_data_kept_before_it_joins_again() -> None:
-    adding = {name: s[: s.index("@rejoin-add")] for name, s in lists() if "@rejoin-add" in s}
+    adding = {name: s[: s.index("@join-member")] for name, s in lists() if "@join-member" in s}
 
     assert [name for name, before in adding.items() if "@keep-data" not in before] == []
 
 
 def test_a_member_that_may_still_be_listed_is_removed_before_it_is_added() -> None:
     """Otherwise etcd answers "Peer URLs already exists"."""
-    adding = {name: s[: s.index("@rejoin-add")] for name, s in lists() if "@rejoin-add" in s}
-    removes = re.compile("@rejoin-remove|member remove")
-
-    assert {name for name, before in adding.items() if not removes.search(" ".join(before))} == {
+    assert {name for name, texts in lists() if "@rejoin-member" in texts} == {
         "k3s-removed-and-alone",
         "self-removed",
         "member-was-removed",
@@ -102,13 +99,13 @@ def test_a_member_that_may_still_be_listed_is_removed_before_it_is_added() -> No
 def test_a_restore_of_one_member_says_that_it_makes_a_cluster_of_one() -> None:
     """Repeated on each member, it would make as many clusters."""
     alone = re.compile(r"snapshot restore .*--initial-cluster NAME=PEER_URL ")
-    written = {one for _, texts in lists() for one in steps(texts)}
+    written = advised("")
 
     assert [s.say for s in written if alone.search(s.run) and "cluster of one" not in s.say] == []
 
 
 def test_the_copy_is_made_before_its_database_is_restored() -> None:
-    restoring = {n: s for n, s in lists() if {"@data-restore-file", "@restore-newest-data"} & {*s}}
+    restoring = {n: s for n, s in lists() if {"@restore-file", "@restore-newest-data"} & {*s}}
 
     assert [name for name, steps in restoring.items() if "@data-keep-copy" not in steps] == []
 
@@ -117,7 +114,7 @@ def test_the_copy_is_made_before_its_database_is_restored() -> None:
 def test_etcdctl_with_its_own_certificates_gets_no_set_up(place: str) -> None:
     step = Step("Ask.", "etcdctl --cacert CA --cert CERT --key KEY endpoint health")
 
-    assert fitted([step], places()[place]) == (step,)
+    assert advise([step], place) == (step,)
 
 
 def test_the_advice_for_an_unknown_trouble_has_no_blanks() -> None:
@@ -140,20 +137,20 @@ def test_a_command_that_36_no_longer_has_names_the_tool_of_35(command: str, tool
 def test_steps_that_rke2_shares_with_k3s_do_not_say_k3s() -> None:
     only_k3s = re.compile("sqlite|kine|without-etcd")  # RKE2 always starts with etcd
     shared = (one for name, one in situations().items() if not only_k3s.search(name))
-    every = fitted(steps(text for one in shared for text in one.steps), places()["rke2"])
+    every = advise(steps(text for one in shared for text in one.steps), "rke2")
 
     assert [one.say for one in every if "rke2" in one.run and "k3s" in one.say] == []
 
 
 def test_a_volume_is_retained_before_its_claim_is_deleted() -> None:
     """A snapshot of the others is no backup: they may be a new, empty cluster."""
-    assert "Retain" in places()["bitnami"].replaces["keep-data"]
-    assert "have your keys" in " ".join(situations()["pod-no-longer-member"].steps[:-2])
+    assert "Retain" in places()["bitnami"].procedures["set-aside"][0].run
+    assert "have your keys" in " ".join(situations()["pod-no-longer-member"].steps[:-1])
 
 
 @pytest.mark.parametrize("place", ["bitnami", "statefulset", "kops"])
 def test_where_all_members_share_their_flags_none_is_forced_to_be_alone(place: str) -> None:
-    said = " ".join(one.say for one in steps(["@last-survivor"], places()[place].replaces))
+    said = " ".join(one.say for one in advise(steps(["@recover-quorum"]), place))
 
     assert re.search(r"Never (?:put --force-new-cluster|set ETCD_FORCE_NEW_CLUSTER)", said)
 
@@ -174,9 +171,9 @@ def test_a_member_that_lists_only_itself_is_not_restored_without_a_check(crash: 
 
 def test_a_snapshot_is_saved_before_a_member_is_replaced() -> None:
     """On Talos and in a chart, to add a member again erases its disk."""
-    destroys = ("@rejoin-remove", "@rejoin-add")
+    destroys = ("@join-member", "@replace-diverged")
     removing = {(n, one): s[: s.index(one)] for n, s in lists() for one in destroys if one in s}
-    saves = re.compile("@save-snapshot|snapshot save")
+    saves = re.compile("@save-")
 
     assert [name for name, before in removing.items() if not saves.search(" ".join(before))] == []
 
@@ -186,7 +183,7 @@ def test_a_snapshot_is_saved_before_history_or_a_voter_goes() -> None:
     without_data = re.compile(r"(?i)learner|NEW_MEMBER|unstarted|never[ -](?:start|ran|run)")
 
     def is_rash(runbook: tuple[Step, ...]) -> bool:
-        said = (f"{one.say} $ {one.run}" for one in runbook)
+        said = (f"{one.say} $ {one.run}" for one in advise(runbook))
         before = takewhile(lambda one: not re.search("snapshot|backup", one), said)
         return any(destroys.search(one) and not without_data.search(one) for one in before)
 
@@ -225,7 +222,7 @@ def test_nobody_is_told_to_pass_flags_that_the_distribution_computes(place: str)
 
 def test_the_database_file_is_compared_before_an_older_snapshot_is_restored() -> None:
     """The shared step restore-newest-data does that."""
-    assert [name for name, texts in lists() if {"@restore", "@data-restore-file"} <= {*texts}] == []
+    assert [name for name, texts in lists() if {"@restore", "@restore-file"} <= {*texts}] == []
 
 
 def test_nine_of_ten_uncertain_answers_say_what_else_it_may_be() -> None:

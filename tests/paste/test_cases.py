@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from etcdscope.cli.pasting import explained
-from etcdscope.paste.place import fitted
 from etcdscope.reference import errors, messages, places, situations
 from etcdscope.reference import steps as written
+from etcdscope.runbooks.advice import advise
 from etcdscope.surfaces.explain.page import ManualPage
 
 FOLDER = Path(__file__).parents[1] / "recorded" / "cases"
@@ -53,7 +53,7 @@ CASES = {
     ),
     "21-no-space-applying": (
         "quota-reached",
-        ["raise the quota", "snapshot", "compact", "defrag", "Disarm the alarm"],
+        ["etcdscope fix", "snapshot", "compact", "defrag", "Disarm the alarm", "raise the quota"],
         ["df -h", "member remove"],
     ),
     "24-cluster-id-mismatch": (
@@ -63,7 +63,7 @@ CASES = {
     ),
     "26-permanently-removed-bitnami": (
         "member-was-removed",
-        ["its data away", "Add it again", "existing"],
+        ["its data away", "as a learner", "existing"],
         [],
     ),
     "28-too-many-learners-join": (
@@ -264,7 +264,7 @@ def test_what_surrounds_etcd_is_understood(text: str, name: str) -> None:
 def test_the_log_of_a_place_gets_no_flag_of_journalctl(place: str) -> None:
     entries = (*situations().values(), *messages().values(), *errors().values())
     every = written(text for entry in entries for text in entry.steps)
-    runs = [one.run for one in fitted(every, places()[place]) if "journalctl" not in one.run]
+    runs = [one.run for one in advise(every, place) if "journalctl" not in one.run]
 
     journalctls = re.compile(r"\blogs?\b.*(?<!tail) (?:-n \d|-u |--since)")
     assert list(filter(journalctls.search, runs)) == []

@@ -133,7 +133,7 @@ def test_json_can_be_read_wherever_it_is_cut() -> None:
 )
 def test_no_member_is_replaced_for_a_file_that_is_only_withheld(error: str) -> None:
     fatal = (
-        m for one in messages().values() if "@rejoin-remove" in one.steps for m in one.messages
+        m for one in messages().values() if "@replace-member" in one.steps for m in one.messages
     )
     failed = [one for one in fatal if one.startswith("failed to") and "%" not in one]
     texts = [zap("panic", one, error=f"read /d/x: {error}") + f"panic: {one}" for one in failed]

@@ -212,7 +212,7 @@ def commands_of(text: str) -> set[str]:
         pytest.param(
             '{"members":[{"ID":1,"name":"a"},{"ID":2,"name":"c","peerURLs":["http://c:2380"]},'
             '{"ID":"1; reboot","peerURLs":["http://b:2380"]}]}',
-            "etcdctl member remove '1; reboot'", id="what is no id is one word all the same",
+            "etcdctl member remove MEMBER_ID", id="what is no id stays out of the command",
         ),
         pytest.param(
             "Error: unknown flag: --enable-v2",

@@ -1,6 +1,7 @@
 """Most texts do not show how etcd runs: then the user says it, or the host, or the answer asks."""
 
-from itertools import takewhile
+import re
+from itertools import dropwhile
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,7 @@ from etcdscope.paste.evidence import PastedText
 from etcdscope.paste.place import shown_place
 from etcdscope.reference import places
 from etcdscope.reference import steps as written
+from etcdscope.runbooks.advice import advise
 from etcdscope.surfaces.explain.answers import answer_text
 from etcdscope.surfaces.explain.placing import place_of_host
 
@@ -106,11 +108,12 @@ def test_a_step_that_leads_to_further_steps_keeps_the_place() -> None:
 def test_the_alarm_is_disarmed_before_a_member_joins_again(place: str) -> None:
     """Under CORRUPT no member is healthy, and Bitnami's script then restores its last backup."""
     runbook = answer(f"members-differ --runs-in {place}").runbook
-    joins = written(["@rejoin-add"], places()[place].replaces)[0].say
+    joins = advise(written(["@join-member"]), place)
 
-    before = takewhile(lambda one: not one.say.startswith(joins), runbook)
+    before = list(dropwhile(lambda one: not one.run.endswith("alarm disarm"), runbook[::-1]))
 
-    assert list(before)[-1].run.endswith("alarm disarm")
+    assert re.search("member remove|remove-member", before[1].run)
+    assert joins[-1].run in [one.run for one in runbook[len(before) :]]
 
 
 @pytest.mark.parametrize("place", ["k3s", "rke2", "k0s", "talos", "openshift", "bitnami", "kops"])

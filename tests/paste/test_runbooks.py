@@ -1,7 +1,6 @@
 """Runbooks name the commands of the place where etcd runs."""
 
 import re
-from collections import defaultdict
 
 import pytest
 from tests.detect.windows import Signals, window
@@ -10,13 +9,32 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.facts.place import place
 from etcdscope.model.kubernetes import ETCD, Node, Nodes, StaticPod
 from etcdscope.model.place import KUBEADM, place_by_node
+from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.signal import PLACE
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBE_PODS, KUBERNETES
-from etcdscope.paste.runbooks import fit_to
 from etcdscope.reference import places
+from etcdscope.runbooks.incidents import cause_runbook
 
 MANAGED_BY_OTHERS = [name for name in places() if name not in ("systemd", "external")]
 RUNBOOKS = {known.id: known.runbook for known in DETECTORS}
+CLUSTER = ClusterState(
+    members=tuple(
+        MemberFacts(
+            id=f"a{n}",
+            name=f"m{n}",
+            node=f"cp-{n}",
+            peer_url=f"http://10.0.0.{n}:2380",
+            up=n == 1 or None,
+        )
+        for n in (1, 2, 3)
+    ),
+    complete=True,
+    alarms=(),
+)
+
+
+def fit_to(name, steps):
+    return cause_runbook(name, CLUSTER, steps, {"member_id": "a2", "node": "worker"})
 
 
 @pytest.mark.parametrize("name", [n for n in MANAGED_BY_OTHERS if n not in ("bitnami", "docker")])
@@ -27,24 +45,21 @@ def test_no_runbook_asks_systemd_for_an_etcd_that_it_does_not_run(name: str) -> 
 
 
 @pytest.mark.parametrize("name", places())
-def test_blanks_survive_in_the_commands_of_a_place(name: str) -> None:
-    values: dict[str, str] = defaultdict(lambda: "VALUE")
-    for steps in RUNBOOKS.values():
-        for step in fit_to(name, steps):
-            assert "{healthy" not in step.run.format_map(values)
+def test_no_blank_is_left_in_the_steps_of_a_place(name: str) -> None:
+    assert [cause for cause in RUNBOOKS if re.search(r"(?<!%)\{\w+\}", printed(name, cause))] == []
 
 
 def test_a_static_pod_is_started_by_its_manifest() -> None:
     runs = " ".join(step.run for step in fit_to(KUBEADM, RUNBOOKS["member-down"]))
 
     assert "/etc/kubernetes/manifests/etcd.yaml" in runs
-    assert "kubectl -n kube-system exec etcd-{healthy_node} -- etcdctl" in runs
+    assert "kubectl -n kube-system exec etcd-cp-1 -- etcdctl" in runs
 
 
 def test_talos_offers_no_shell_and_no_etcdctl() -> None:
     runs = [step.run for step in fit_to("talos", RUNBOOKS["member-down"])]
 
-    assert "talosctl -n {healthy_node} etcd remove-member {member_id}" in runs
+    assert "talosctl -n cp-1 etcd remove-member a2" in runs
 
 
 REPLACING = [
@@ -59,18 +74,11 @@ REJOINS = {
     "openshift": """-p '{"spec":{"forceRedeploymentReason":"replace-member-""",
     "bitnami": "kubectl delete pvc data-m2 --wait=false && kubectl delete pod m2",
 }
-M2 = {
-    "member": "m2",
-    "member_node": "cp-2",
-    "peer_host": "10.0.0.2",
-    "peer_url": "http://10.0.0.2:2380",
-}
 
 
 def printed(name: str, cause: str) -> str:
-    values = defaultdict(lambda: "VALUE", M2)
     steps = fit_to(name, RUNBOOKS[cause])
-    return "\n".join(f"{step.say} $ {step.run}".format_map(values) for step in steps)
+    return "\n".join(f"{step.say} $ {step.run}" for step in steps)
 
 
 @pytest.mark.parametrize("cause", REPLACING)
@@ -85,7 +93,7 @@ def test_a_member_is_replaced_as_the_place_does_it_and_never_the_only_one(
 
 
 def test_the_condition_of_a_replacement_survives() -> None:
-    assert "Only if its disk is lost, and the other members" in printed("k3s", "member-down")
+    assert "Only if its disk is lost, replace" in printed("k3s", "member-down")
 
 
 @pytest.mark.parametrize("name", REJOINS)
@@ -94,7 +102,7 @@ def test_a_lost_quorum_is_recovered_as_the_place_does_it(name: str) -> None:
 
 
 def test_no_node_is_rebooted_only_because_its_lease_has_ended() -> None:
-    assert [step for step in fit_to("talos", RUNBOOKS["quorum-lost"]) if "{node}" in step.run] == []
+    assert [step for step in fit_to("talos", RUNBOOKS["quorum-lost"]) if "worker" in step.run] == []
 
 
 @pytest.mark.parametrize("name", ["", *places()])

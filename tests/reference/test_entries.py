@@ -28,6 +28,7 @@ from etcdscope.reference.entries import (
     TermEntry,
 )
 from etcdscope.reference.tables import TABLES, built_table, files, parsed
+from etcdscope.runbooks.advice import advise
 from etcdscope.surfaces.explain import explain
 
 CAUSES = {detector.id for detector in DETECTORS}
@@ -50,8 +51,10 @@ def complaints(table: str, raw: dict[str, Any]) -> Iterator[str]:
         yield "'means' is a whole sentence and ends with a full stop"
     yield from (f"no cause is called {one!r}" for one in entry.causes if one not in CAUSES)
     for step in entry.steps:
-        if step.startswith("@") and step[1:] not in STEPS:
-            yield f"steps.toml has no {step[1:]!r}"
+        try:
+            steps([step])
+        except ValueError:
+            yield f"steps.toml has no {step.rpartition('@')[2]!r}, and it is no procedure"
     yield from _of_kind(entry)
 
 
@@ -182,7 +185,7 @@ def test_no_step_removes_a_member_without_a_condition() -> None:
     every = [*steps((*written_steps(), *(f"@{name}" for name in STEPS)))]
     for place in places().values():
         every += steps([f"@{name}" for name in place.replaces], place.replaces)
-    removals = [one.say for one in every if REMOVES.search(one.run)]
+    removals = [one.say for one in advise(every) if REMOVES.search(one.run)]
 
     assert len(removals) > 10
     assert [say for say in removals if not CONDITION.search(say)] == []

@@ -19,6 +19,7 @@ from etcdscope.detect.facts.disk import (
 from etcdscope.model.finding import Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import Procedure, offer_fix, remedy
 from etcdscope.model.signal import (
     BACKEND_COMMIT,
     COMMIT_REBALANCE,
@@ -68,10 +69,9 @@ def compacted(window: Window, member: str, over: float) -> bool:
     impact="Writes wait for the commit, and so do many reads. The WAL is fast, so fio and the usual"
     " disk alerts show nothing.",
     runbook=(
-        Step(
-            "Mostly spill: defragment this member.",
-            "etcdctl --endpoints {endpoint} --command-timeout=5m defrag",
-        ),
+        offer_fix(Procedure.MOVE_LEADER_AWAY),
+        remedy(Procedure.MOVE_LEADER_AWAY, "If this member leads, move leadership to another one."),
+        remedy(Procedure.DEFRAGMENT, "If the time is mostly spill, defragment:"),
         Step(
             "Mostly write: measure the disk that holds the database.",
             "iostat -xd 1 5   # on the host of {member}",

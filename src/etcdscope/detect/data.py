@@ -12,7 +12,7 @@ from etcdscope.model.cluster import Alarm
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.reading import Failure
-from etcdscope.model.repair import Rejoin
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     ALARMS,
     APPLIED_INDEX,
@@ -32,17 +32,8 @@ AUTH_STEADY = 11.0
 # Reads are a second apart and time out after one: then they have shown if two leaders both serve.
 SPLIT_SHOWS = SETTLED + 3.0
 REPLACE = (
-    Step(
-        "Save a snapshot of every member first, including the wrong one.",
-        "for e in $(echo {endpoints} | tr , ' '); do etcdctl --endpoints $e snapshot save"
-        " snapshot-$(echo $e | tr -dc a-z0-9).db; done",
-    ),
-    Rejoin(
-        "Move leadership away from the wrong member, then remove it.",
-        "etcdctl --endpoints {endpoints} member remove {member_id}",
-        when="you know that this member has the wrong data",
-    ),
-    Rejoin("Delete its data directory and add it as a new member; the leader sends it the data."),
+    remedy(Procedure.SAVE_ALL_MEMBERS, "Save a snapshot of every member first, the wrong one too."),
+    remedy(Procedure.REPLACE_DIVERGED, "Only if you know that {member} has the wrong data:"),
 )
 
 
@@ -208,7 +199,9 @@ def _hashed_at(window: Window, members: Sequence[str]) -> float:
     runbook=(
         Step("Do not just disarm the alarm: first find the member with the wrong data."),
         *REPLACE,
-        Step("Then disarm the alarm.", "etcdctl --endpoints {endpoints} alarm disarm"),
+        remedy(
+            Procedure.DISARM_CORRUPT, "If the alarm remains, disarm it once all hashes are equal."
+        ),
     ),
 )
 def alarm_corrupt(window: Window, limits: Limits) -> Iterator[Finding]:

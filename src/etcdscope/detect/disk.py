@@ -50,6 +50,7 @@ from etcdscope.model.finding import (
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
 from etcdscope.model.records import replace
+from etcdscope.model.remedy import Procedure, offer_fix, remedy
 from etcdscope.model.signal import HOST_VIEW, RAFT_APPLIED, WAL_FSYNC, Unit
 from etcdscope.model.window import Quantile, Window
 
@@ -109,10 +110,8 @@ def _lacks_cpu(window: Window, member: str, fsync: float) -> bool:
     impact="If this member leads, every write waits for its disk. If it follows, the cluster hides"
     " the slow disk, until another member fails.",
     runbook=(
-        Step(
-            "If this member leads, move leadership to one with a fast disk.",
-            "etcdctl --endpoints {leader_url} move-leader {best_follower_id}",
-        ),
+        offer_fix(Procedure.MOVE_LEADER_AWAY),
+        remedy(Procedure.MOVE_LEADER_AWAY, "If this member leads, move leadership to a fast disk."),
         Step("Find out what else writes to the disk.", "iotop -obn3   # on the host of {member}"),
         Step(
             "Measure the disk.",

@@ -6,7 +6,6 @@ from etcdscope.detect.causality import ELECTIONS, EVER, LINKS, anywhere, same, t
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.liveness import still_listed
-from etcdscope.detect.facts.snapshot import save_before
 from etcdscope.detect.facts.starts import failed_starts
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity
 from etcdscope.model.incident import Step
@@ -18,30 +17,12 @@ from etcdscope.model.logs import (
     WAL_CORRUPT,
     LogEvent,
 )
-from etcdscope.model.repair import Rejoin
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import LOG_EVENT
 from etcdscope.model.window import Window
 
 _REPLACE = (
-    Step(
-        "Check that the other members are healthy and a majority. If they are not, or there are"
-        " none, remove no member: restore the newest snapshot instead.",
-        "etcdctl --endpoints {endpoints} endpoint health",
-    ),
-    save_before("replace it"),
-    Rejoin(
-        "Remove the damaged member; the others have all committed data.",
-        "etcdctl --endpoints {leader_url} member remove {member_id}",
-    ),
-    Rejoin("Move its data directory away, and keep it for the analysis."),
-    Rejoin(
-        "Add it again.",
-        "etcdctl --endpoints {leader_url} member add {member} --peer-urls {peer_url}",
-    ),
-    Rejoin(
-        "Start it with an empty data directory and --initial-cluster-state=existing. The leader"
-        " sends it all data."
-    ),
+    remedy(Procedure.REPLACE_MEMBER),
     Step("Find the cause before another member is damaged.", "dmesg -T | grep -iE 'error|mce|ecc'"),
 )
 # etcd may have logged the reason long before etcdscope reads the log.

@@ -4,11 +4,12 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 
 from etcdscope.detect.detector import detector, present
-from etcdscope.detect.facts.database import DEFRAGMENT, full_in, together
+from etcdscope.detect.facts.database import full_in, together
 from etcdscope.detect.facts.keyspace import owner
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import mib, roughly
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     COMPACT_REVISION,
     CURRENT_REVISION,
@@ -46,7 +47,7 @@ HISTORY_TIMES = 5.0
             "kubectl get --raw /metrics | grep -E '^apiserver_(storage|resource)_objects' | sort"
             " -gk2 | tail",
         ),
-        *DEFRAGMENT,
+        remedy(Procedure.SHRINK),
         Step("Raise the quota on all members, to 8 GiB at most: --quota-backend-bytes."),
     ),
 )

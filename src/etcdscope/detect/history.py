@@ -7,10 +7,10 @@ from statistics import median
 
 from etcdscope.detect.causality import EVER, anywhere
 from etcdscope.detect.detector import detector, present
-from etcdscope.detect.facts.snapshot import save_before
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity
 from etcdscope.model.formatting import elapsed
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     COMPACT_REVISION,
     COMPACT_REVISION_LONG,
@@ -51,12 +51,8 @@ REVISIONS_PER_KEY = 10.0
             "kubectl -n kube-system logs -l component=kube-apiserver | grep compact",
         ),
         Step("Otherwise check --auto-compaction-mode and --auto-compaction-retention of etcd."),
-        save_before("compact, which discards the history"),
-        Step(
-            "Compact by hand, up to the revision of ten minutes ago; running watches and lists need"
-            " the newer ones. If you do not know it, note the current revision and wait.",
-            "etcdctl --endpoints {leader_url} compact {old_revision}",
-        ),
+        remedy(Procedure.SAVE_SNAPSHOT, "If you must compact by hand, save a snapshot first."),
+        remedy(Procedure.COMPACT),
     ),
 )
 def compaction_stalled(window: Window, limits: Limits) -> Iterator[Finding]:

@@ -6,13 +6,12 @@ from itertools import permutations
 from etcdscope.detect.causality import EVER, KUBERNETES, LINKS, anywhere, same, touching
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts import logs
-from etcdscope.detect.facts.snapshot import save_before
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import ago
 from etcdscope.model.incident import Step
 from etcdscope.model.logs import CLUSTER_ID_MISMATCH, SERVER_READY, SERVER_STARTING
 from etcdscope.model.persisted import IdentityChange
-from etcdscope.model.repair import Rejoin
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     CLUSTER_ID,
     COMMITTED_INDEX,
@@ -47,11 +46,8 @@ REFUSED_WITHIN = 60.0
     " that no longer exist.",
     runbook=(
         Step("Restart all clients with a cache: API servers, controllers, schedulers, kubelets."),
-        Step(
-            "Better: save a new snapshot, and restore all members from it with a higher revision,"
-            " so that none repeats (etcd >= 3.5.10). Writes after that snapshot are lost.",
-            "etcdutl snapshot restore SNAPSHOT --bump-revision 1000000000 --mark-compacted …",
-        ),
+        remedy(Procedure.SAVE_SNAPSHOT, "To make sure that no revision repeats, save a snapshot."),
+        remedy(Procedure.RESTORE, "Then restore it with a revision bump (etcd 3.4.27, 3.5.10):"),
     ),
 )
 def revision_rewound(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -115,13 +111,7 @@ def _last(window: Window, what: str) -> IdentityChange | None:
     " cluster. The cluster has one voter less.",
     runbook=(
         Step("Stop this etcd. Check that its volume is mounted and --data-dir points to it."),
-        save_before("replace it"),
-        Rejoin(
-            "If the data is lost: remove the old member, then run member add.",
-            "etcdctl --endpoints {endpoints} member remove {member_id}",
-            when="its data is lost",
-        ),
-        Rejoin("Start it with an empty data directory and --initial-cluster-state=existing."),
+        remedy(Procedure.REPLACE_MEMBER, "Only if its data is lost, replace the member:"),
     ),
 )
 def data_dir_empty(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -288,11 +278,7 @@ def member_id_duplicate(window: Window, limits: Limits) -> Iterator[Finding]:
             "etcdctl --endpoints {endpoints} endpoint status -w fields | grep -i cluster",
         ),
         Step("If the endpoint list mixes two clusters, correct the list."),
-        Rejoin(
-            "If the member was bootstrapped by mistake: stop it, set its data directory aside, and"
-            " add it as a new member.",
-            when="the member was bootstrapped by mistake",
-        ),
+        remedy(Procedure.REPLACE_MEMBER, "Only if the member was bootstrapped by mistake:"),
     ),
 )
 def cluster_id_mixed(window: Window, limits: Limits) -> Iterator[Finding]:

@@ -8,7 +8,7 @@ from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.nodes import bindings, nodes, said
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.formatting import duration
-from etcdscope.model.incident import Step
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import LEADER, WAL_FSYNC
 from etcdscope.model.signal_kubernetes import KUBE_NODES
 from etcdscope.model.window import Quantile, Window
@@ -31,9 +31,9 @@ LEAST = 100.0
     kubernetes="writes are slow",
     impact="Every write takes longer than with another leader.",
     runbook=(
-        Step(
+        remedy(
+            Procedure.MOVE_LEADER,
             "Move leadership to the best member, and compare after some minutes.",
-            "etcdctl --endpoints {leader_url} move-leader {best_follower_id}",
         ),
     ),
 )
@@ -80,7 +80,7 @@ def _by_disk(window: Window, lead: str, limits: Limits) -> Finding | None:
             window.evidence(best, WAL_FSYNC, round(seen[best].value, 4), name="wal_fsync_p90"),
         ),
         confidence=0.85,
-        next_test=f"etcdctl move-leader {best}, then compare the fsync latencies",
+        next_test=f"etcdscope move-leader {best}, then compare the fsync latencies",
     )
 
 

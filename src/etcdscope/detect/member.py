@@ -44,13 +44,12 @@ from etcdscope.detect.facts.nodes import bindings
 from etcdscope.detect.facts.reachability import peer_evidence, peer_reachability
 from etcdscope.detect.facts.recovery import was_silent
 from etcdscope.detect.facts.shutdown import log_may_tell, shut_down_gracefully
-from etcdscope.detect.facts.snapshot import save_before
 from etcdscope.detect.facts.voters import voters
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.logs import SELF_REMOVED
 from etcdscope.model.reading import Failure, TargetHealth
-from etcdscope.model.repair import Rejoin
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     MEMBER_LIST,
     OOM_KILLS,
@@ -88,12 +87,7 @@ JUST_BACK = 2.0
     runbook=(
         Step("Find out why it stopped.", "journalctl -u etcd -n 50   # on the host of {member}"),
         Step("Start it again, with its data directory as it is.", "systemctl start etcd"),
-        save_before("replace it"),
-        Rejoin(
-            "Only if its disk is lost: remove the member, then add it as a new one.",
-            "etcdctl --endpoints {endpoints} member remove {member_id}",
-            when="its disk is lost",
-        ),
+        remedy(Procedure.REPLACE_MEMBER, "Only if its disk is lost, replace the member:"),
     ),
 )
 def member_down(window: Window, limits: Limits) -> Iterator[Finding]:

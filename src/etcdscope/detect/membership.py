@@ -11,6 +11,7 @@ from etcdscope.detect.facts.voters import voters
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import Procedure, offer_fix, remedy
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     MEMBER_LIST,
@@ -45,19 +46,17 @@ CUT_FOR = 30.0
     kubernetes="no margin",
     impact="It counts for the quorum but cannot vote: the cluster tolerates fewer failures.",
     runbook=(
+        offer_fix(Procedure.REMOVE_MEMBER),
         Step("Start it with the peer URL of `member add` and --initial-cluster-state=existing."),
-        Step(
+        remedy(
+            Procedure.REMOVE_MEMBER,
             "Or remove it. That needs a quorum: without one, start it first.",
-            "etcdctl --endpoints {endpoints} member remove {member_id}",
         ),
         Step(
             "If there is no quorum and it can never start, recover from the member that runs.",
             "etcdscope explain election-without-end",
         ),
-        Step(
-            "Next time, add it as a learner first.",
-            "etcdctl member add NAME --learner --peer-urls=…",
-        ),
+        remedy(Procedure.ADD_LEARNER, "Next time, add it as a learner first."),
     ),
 )
 def member_never_started(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -101,15 +100,10 @@ def _tolerates_one(window: Window) -> bool:
     kubernetes="no membership changes",
     impact="The new member does not count for the quorum, and no other learner can be added.",
     runbook=(
+        offer_fix(Procedure.PROMOTE),
         Step("Check that the learner runs and reaches the leader's peer port."),
-        Step(
-            "Promote it once it has caught up.",
-            "etcdctl --endpoints {leader_url} member promote {member_id}",
-        ),
-        Step(
-            "Or remove it and start over.",
-            "etcdctl --endpoints {endpoints} member remove {member_id}",
-        ),
+        remedy(Procedure.PROMOTE),
+        remedy(Procedure.REMOVE_MEMBER, "Or remove it and start over."),
     ),
 )
 def learner_stuck(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -287,8 +281,9 @@ def member_list_stale(window: Window, limits: Limits) -> Iterator[Finding]:
     impact='etcd refuses the next learner ("too many learner members in cluster"), so a new'
     " control-plane node that joins as a learner fails.",
     runbook=(
-        Step("Promote the learner.", "etcdctl --endpoints {leader_url} member promote {member_id}"),
-        Step("Or remove it.", "etcdctl --endpoints {endpoints} member remove {member_id}"),
+        offer_fix(Procedure.PROMOTE),
+        remedy(Procedure.PROMOTE),
+        remedy(Procedure.REMOVE_MEMBER, "Or remove it."),
     ),
 )
 def learners_at_maximum(window: Window, limits: Limits) -> Iterator[Finding]:

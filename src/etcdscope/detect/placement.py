@@ -18,13 +18,13 @@ from etcdscope.detect.facts.nodes import (
     said,
     stacked,
 )
-from etcdscope.detect.facts.snapshot import save_before
 from etcdscope.model.addresses import hosts, is_address
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import listed
 from etcdscope.model.incident import Step
 from etcdscope.model.kubernetes import ETCD, Node, Nodes, StaticPod
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import MEMBER_LIST
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBE_PODS, KUBERNETES
 from etcdscope.model.window import Window
@@ -50,10 +50,10 @@ def _had_node(window: Window, member: Member) -> bool:
     " not healthy'.",
     runbook=(
         Step("Check whether the machine still exists; its node may have been deleted by mistake."),
-        save_before("remove the member"),
-        Step(
+        remedy(Procedure.SAVE_SNAPSHOT, "If you must remove the member, save a snapshot first."),
+        remedy(
+            Procedure.REMOVE_MEMBER,
             "If it is gone for good and the other members are healthy, remove the member.",
-            "etcdctl --endpoints {endpoints} member remove {member_id}",
         ),
         Step("If it is up, make its kubelet register again.", "systemctl restart kubelet"),
     ),

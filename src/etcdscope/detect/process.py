@@ -39,6 +39,7 @@ from etcdscope.model.finding import (
 )
 from etcdscope.model.formatting import duration, share
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     HEARTBEAT_SEND_FAILURES,
     PEER_SENT_FAILURES,
@@ -82,10 +83,7 @@ CATCHES_UP = 8.0
             "cat /sys/fs/cgroup/$(cut -d: -f3 /proc/$(pidof etcd)/cgroup | head -1)/cpu.stat",
         ),
         Step("Raise the CPU limit, or move other CPU-heavy processes to another host."),
-        Step(
-            "Until then, move leadership to another member.",
-            "etcdctl --endpoints {leader_url} move-leader {best_follower_id}",
-        ),
+        remedy(Procedure.MOVE_LEADER_AWAY, "Until then, move leadership to another member."),
     ),
 )
 def cpu_starved(window: Window, limits: Limits) -> Iterator[Finding]:

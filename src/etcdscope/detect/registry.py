@@ -11,6 +11,7 @@ from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut
 from etcdscope.model.formatting import mib, roughly
 from etcdscope.model.incident import Step
 from etcdscope.model.keyspace import EVENTS, REQUEST_LIMIT, Cell, KeyspaceCount
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import DB_BYTES, QUOTA_BYTES, REGISTRY
 from etcdscope.model.window import Window
 
@@ -102,7 +103,7 @@ def _mostly_in(last: KeyspaceCount, resource: str) -> str:
     impact="They use up space for ever, since no API shows or deletes them. If somebody creates the"
     " definition again, they reappear.",
     runbook=(
-        Step("Save a snapshot first.", "etcdctl --endpoints {leader_url} snapshot save before.db"),
+        remedy(Procedure.SAVE_SNAPSHOT, "Save a snapshot first."),
         Step(
             "Create the CustomResourceDefinition again, delete the objects through the API, then"
             " the definition."

@@ -5,13 +5,14 @@ from itertools import pairwise
 
 from etcdscope.detect.causality import EVER, SLOW_REQUESTS, anywhere, same
 from etcdscope.detect.detector import detector, present
-from etcdscope.detect.facts.database import DEFRAGMENT, full_in, together
+from etcdscope.detect.facts.database import full_in, together
 from etcdscope.detect.facts.keyspace import owner
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import mib, roughly
 from etcdscope.model.incident import Step
 from etcdscope.model.numbers import whole
+from etcdscope.model.remedy import Procedure, offer_fix, remedy
 from etcdscope.model.signal import (
     ALARMS,
     DB_BYTES,
@@ -39,11 +40,8 @@ from etcdscope.model.window import Window
     impact="The whole cluster refuses writes; only reads and deletes work. In Kubernetes, nothing"
     " can be deployed and node leases expire.",
     runbook=(
-        *DEFRAGMENT,
-        Step(
-            "Disarm the alarm; etcd does not do it itself.",
-            "etcdctl --endpoints {endpoints} alarm disarm",
-        ),
+        offer_fix(Procedure.RECLAIM_SPACE),
+        remedy(Procedure.RECLAIM_SPACE),
         Step(
             "Delete what filled the database, through its own API, or raise the quota on all"
             " members, to 8 GiB at most."
@@ -155,7 +153,8 @@ def _alarms(window: Window, member: str) -> tuple[Alarm, ...]:
     kubernetes="quota fills up",
     impact="None now. When the quota is full, the cluster refuses every write.",
     runbook=(
-        *DEFRAGMENT,
+        offer_fix(Procedure.DEFRAGMENT),
+        remedy(Procedure.SHRINK),
         Step("If it stays as full, delete data that nobody needs, or raise --quota-backend-bytes."),
     ),
 )
@@ -217,7 +216,7 @@ FREED_LATELY = 600.0
     explains=(same("quota-near", before=EVER),),
     kubernetes="quota fills up",
     impact="None now. Free pages count towards the quota, and etcd does not return them by itself.",
-    runbook=DEFRAGMENT[-1:],
+    runbook=(offer_fix(Procedure.DEFRAGMENT), remedy(Procedure.DEFRAGMENT)),
 )
 def db_fragmented(window: Window, limits: Limits) -> Iterator[Finding]:
     """Most of a member's database file is free pages.
@@ -277,10 +276,8 @@ TIMES_SMALLEST = 2.0
     impact="When this member's quota is full, the whole cluster refuses writes, although the others"
     " have plenty of space.",
     runbook=(
-        Step(
-            "Defragment the large one.",
-            "etcdctl --endpoints {endpoint} --command-timeout=5m defrag",
-        ),
+        offer_fix(Procedure.DEFRAGMENT),
+        remedy(Procedure.DEFRAGMENT),
         Step("Set the same --quota-backend-bytes on all members."),
     ),
 )

@@ -10,12 +10,11 @@ from collections.abc import Iterator
 from etcdscope.detect.causality import EVER, LINKS, LOSS, anywhere, same, touching
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.leader import SETTLED, has_quorum, leader
-from etcdscope.detect.facts.snapshot import save_before
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import listed
 from etcdscope.model.incident import Step
-from etcdscope.model.repair import Rejoin
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import LINEARIZABLE_OK, MEMBER_LIST, RAFT_STATE, RAFT_TERM
 from etcdscope.model.window import Window
 
@@ -39,11 +38,7 @@ from etcdscope.model.window import Window
             "cp -a DATA_DIR DATA_DIR.split-$(date +%s)   # on {member}",
         ),
         Step("Do not reconnect the two before: the leader with the higher term deposes the other."),
-        save_before("replace it"),
-        Rejoin(
-            "Remove the member, then add it again with an empty data directory.",
-            "etcdctl --endpoints {leader_url} member remove {member_id}",
-        ),
+        remedy(Procedure.REPLACE_MEMBER, "Then replace it:"),
     ),
 )
 def split_brain(window: Window, limits: Limits) -> Iterator[Finding]:

@@ -10,13 +10,9 @@ from etcdscope.model.finding import Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.kubernetes import Leases
 from etcdscope.model.printable import shell_word
-from etcdscope.model.signal import CURRENT_REVISION_LONG
 from etcdscope.model.signal_kubernetes import KUBE_LEASES
 from etcdscope.model.window import Window
 
-# Paginated lists and watches that reconnect still need a revision of minutes ago; the API server
-# compacts what is five minutes old.
-NEEDED_FOR = 600.0
 Values = Mapping[str, str]
 
 
@@ -45,16 +41,8 @@ def _stale_node(window: Window) -> str:
 
 
 def _of_cluster(window: Window, dialled: Values) -> dict[str, str]:
-    lead = leader(window)
-    followers = [dialled[m.id] for m in window.members if m.id in dialled and m.id != lead]
-    best = next((m.id for m in window.voters if m.id != lead and window.reachable(m.id)), "")
-    return _known(
-        endpoints=",".join(dialled.values()),
-        leader_url=dialled.get(lead, ""),
-        best_follower_id=best,
-        old_revision=_old_revision(window),
-        followers_first=" ".join([*followers, *([dialled[lead]] if lead in dialled else [])]),
-    )
+    leader_url = dialled.get(leader(window), "")
+    return _known(endpoints=",".join(dialled.values()), leader_url=leader_url)
 
 
 def _of_member(member: Member, url: str) -> dict[str, str]:
@@ -71,17 +59,6 @@ def _of_member(member: Member, url: str) -> dict[str, str]:
 
 def _known(**values: str) -> dict[str, str]:
     return {name: value for name, value in values.items() if value}
-
-
-def _old_revision(window: Window) -> str:
-    """Return the highest revision that is safe to compact; empty if not known."""
-    seen = [
-        point.value
-        for m in window.members
-        for point in window.points(m.id, CURRENT_REVISION_LONG, over=2 * NEEDED_FOR)
-        if point.at <= window.now - NEEDED_FOR and isinstance(point.value, (int, float))
-    ]
-    return f"{max(seen):.0f}" if seen else ""
 
 
 def _parts(of: str, url: str) -> Values:
@@ -115,8 +92,7 @@ def of_subject(subject: Subject, known: Mapping[str, Mapping[str, str]]) -> Fill
 
 def for_commands(values: Mapping[str, str]) -> Fillings:
     """Return those values that a shell only reads."""
-    words = {n: text.split(" ") if n == "followers_first" else [text] for n, text in values.items()}
-    return Fillings({name: values[name] for name in values if all(map(shell_word, words[name]))})
+    return Fillings({name: value for name, value in values.items() if shell_word(value)})
 
 
 def fill_step(step: Step, values: Mapping[str, str]) -> Step:

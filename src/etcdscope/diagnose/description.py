@@ -4,15 +4,21 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from etcdscope.detect.detector import Detector
-from etcdscope.diagnose.blanks import for_commands, of_subject
+from etcdscope.diagnose.blanks import Values, fill_step, for_commands, of_subject
 from etcdscope.diagnose.ranking import ranked
 from etcdscope.diagnose.tracks import Group, detector_of
 from etcdscope.model.finding import BlindSpot, Finding
 from etcdscope.model.incident import Incident, Step
 from etcdscope.model.records import replace
+from etcdscope.model.remedy import Remedy
 
-# Returns a runbook with the commands that fit the way in which etcd runs.
-Fit = Callable[[tuple[Step, ...]], tuple[Step, ...]]
+# Returns a detector's runbook as it is printed, given the values for its blanks.
+Fit = Callable[[tuple[Step, ...], Values], tuple[Step, ...]]
+
+
+def as_written(steps: tuple[Step, ...], blanks: Values) -> tuple[Step, ...]:
+    """Fill the blanks and leave out the procedures, for callers that print no runbook."""
+    return tuple(fill_step(step, blanks) for step in steps if not isinstance(step, Remedy))
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +33,8 @@ class Context:
     interval: float = 0.0  # seconds between two scrapes, where only Prometheus reads the members
     # Returns a finding's impact on Kubernetes. It depends on the other fields only.
     also: Callable[[Finding], str] = field(default=lambda _: "", compare=False)
-    fit: Fit = field(default=lambda steps: steps, compare=False)
+    render: Fit = field(default=as_written, compare=False)
+    fit: object = field(default=None, compare=False)
 
 
 def described(
@@ -49,10 +56,7 @@ def described(
         alternatives=instead.alternatives,
         test=test,
         impact=_impact(detector.impact, context.also(root)),
-        runbook=tuple(
-            Step(step.say.format_map(blanks), step.run.format_map(in_commands))
-            for step in context.fit(detector.runbook)
-        ),
+        runbook=context.render(detector.runbook, blanks),
         # Members that were removed meanwhile keep their names.
         names={**incident.names, **context.names},
     )

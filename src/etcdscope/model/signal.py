@@ -310,6 +310,7 @@ CURRENT_REVISION_LONG = _long(CURRENT_REVISION)
 # --- network and raft: flags, snapshots, advertised URLs ---------------------------------------
 FLAGS = _raftvars(FACT, "flags")
 PLACE = _raftvars(WORD, "place", keep=LONGER)
+DATA_DIR = _raftvars(WORD, "data_dir", keep=LONGER)
 SNAPSHOTS_SENT = _counter_15m("snapshots_sent", "etcd_network_snapshot_send_success", by="To")
 SNAPSHOT_SEND_FAILURES = _counter_15m(
     "snapshot_send_failures", "etcd_network_snapshot_send_failures", by="To"

@@ -13,6 +13,7 @@ import msgspec
 from msgspec import Struct
 
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import Procedure, Remedy, offer_fix
 from etcdscope.reference.entries import (
     AlertEntry,
     CodeEntry,
@@ -61,10 +62,13 @@ def signals() -> dict[str, str]:
 def steps(
     texts: Iterable[str], replaces: Mapping[str, OwnSteps] = MappingProxyType({})
 ) -> tuple[Step, ...]:
-    """Return steps by their texts. "@name" is a shared one, or what ``replaces`` has for it."""
+    """Return steps by their texts. "@name" is a shared one, or what ``replaces`` has for it.
+
+    A procedure stays one ``Remedy``, which ``runbooks.advice`` expands.
+    """
     found = list[Step]()
     for text in texts:
-        if text.startswith("@"):
+        if text.startswith("@") and text[1:] in _shared():
             own = replaces[name] if (name := text[1:]) in replaces else _shared()[name]
             others = {one: said for one, said in replaces.items() if one != name}
             found += steps((own,) if isinstance(own, str) else own, others)
@@ -80,9 +84,19 @@ def brief(entry: Entry) -> str:
 
 
 def step(text: str) -> Step:
-    """Return a step by its text: "A sentence. $ the command"."""
-    sentence, _, command = text.partition(" $ ")
-    return Step(sentence, command)
+    """Return a step by its text: "A sentence. $ the command".
+
+    "@procedure[/platform] [argument]" stands for the command or for the whole step.
+    "@fix procedure" offers the etcdscope command that runs a procedure.
+    """
+    sentence, _, command = ("", "", text) if text.startswith("@") else text.partition(" $ ")
+    if not command.startswith("@"):
+        return Step(sentence, command)
+    name, _, argument = command[1:].partition(" ")
+    if name == "fix":
+        return offer_fix(Procedure(argument))
+    name, _, platform = name.partition("/")
+    return Remedy(sentence, procedure=Procedure(name), argument=argument, platform=platform)
 
 
 @cache

@@ -23,7 +23,8 @@ _Steps = Annotated[
     tuple[_Text, ...],
     Meta(
         description="What to do, in order: 'A sentence. $ the command', or '@name' for a step"
-        " that steps.toml shares."
+        " that steps.toml shares. A remedy is '@procedure' or 'A sentence. $ @procedure', with a"
+        " name from model/remedy.py."
     ),
 ]
 _Version = Annotated[

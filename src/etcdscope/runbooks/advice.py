@@ -23,7 +23,7 @@ def _with_placeholders(step: Step) -> Step:
     return Step(step.say, fill(step.run, {}))
 
 
-def advise(  # noqa: PLR0913
+def advise(
     written: Iterable[Step],
     platform: str = "",
     cluster: ClusterState = UNKNOWN_CLUSTER,
@@ -74,7 +74,7 @@ def _expanded(
         say = ""
     if plan.refusal:
         yield Step(plan.refusal + " Resolve that before you go on." * bool(blocked))
-    yield from map(Step, plan.warnings)
+    yield from map(Step, plan.warnings if plan.actions else plan.notes)
     yield from render_actions(plan.actions, cluster, adapter, say)
 
 

@@ -28,6 +28,9 @@ from etcdscope.runbooks.restore import plan_file_restore, plan_restore
 from etcdscope.runbooks.snapshot import plan_all_snapshots, plan_member_snapshot, plan_snapshot
 from etcdscope.runbooks.space import RECENT_REVISIONS, plan_defragmentation, plan_reclaim
 
+_Planners = Mapping[Procedure, Callable[[], Plan]]
+_NO_FREE_PAGES = Plan(notes=("No member has enough free pages for a defragmentation to help.",))
+
 
 def plan_of(
     procedure: Procedure,
@@ -42,11 +45,11 @@ def plan_of(
         named = cluster.member(argument) or MemberFacts(id=argument, node=argument)
     learner = named if named in cluster.members else _as_learner(named)
     where = (cluster, member, platform)
-    plans: Mapping[Procedure, Callable[[], Plan]] = {
+    plans: _Planners = {
         Procedure.RECLAIM_SPACE: lambda: _reclaim(cluster),
         Procedure.SHRINK: lambda: _reclaim(replace(cluster, alarms=cluster.alarms or ())),
         Procedure.COMPACT: lambda: _compaction(cluster),
-        Procedure.DEFRAGMENT: lambda: plan_defragmentation(cluster),
+        Procedure.DEFRAGMENT: lambda: _unless_empty(plan_defragmentation(cluster)),
         Procedure.DISARM: lambda: with_refusal(Plan((Disarm(),)), cluster),
         Procedure.DISARM_CORRUPT: lambda: Plan((CLEAR_CORRUPT,)),
         Procedure.SAVE_SNAPSHOT: lambda: plan_snapshot(cluster, platform, argument, besides=member),
@@ -76,9 +79,13 @@ def _as_learner(member: MemberFacts) -> MemberFacts:
     return replace(member, id=member.id or "LEARNER_ID", is_learner=True)
 
 
+def _unless_empty(plan: Plan) -> Plan:
+    return plan if plan.actions else _NO_FREE_PAGES
+
+
 def _reclaim(cluster: ClusterState) -> Plan:
     """Return the plan that ``fix`` runs, after a snapshot of the history that it discards."""
-    plan = plan_reclaim(cluster)
+    plan = _unless_empty(plan_reclaim(cluster))
     if not any(action.destroys_data for action in plan.actions):
         return plan
     return replace(plan, actions=(*plan_snapshot(cluster).actions, *plan.actions))

@@ -45,7 +45,7 @@ def command_of(action: Action, cluster: ClusterState, platform: str) -> Step:  #
             return _defragment(action, cluster)
         case Disarm():
             return Step(
-                "When every database is below its quota, disarm the NOSPACE alarm. This command"
+                "Disarm the alarm NOSPACE once every database is below its quota. This command"
                 " changes nothing under a CORRUPT alarm, which etcdctl would clear too.",
                 f'alarms=$({_ETCDCTL} alarm list) && ! echo "$alarms" | grep CORRUPT'
                 f" && {DISARM_ALL}",

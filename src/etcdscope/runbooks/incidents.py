@@ -3,9 +3,13 @@
 from collections.abc import Mapping
 from typing import Final
 
+from etcdscope.detect.facts.place import place
 from etcdscope.diagnose.blanks import Fillings, fill_step
+from etcdscope.diagnose.cluster_state import cluster_state
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import ClusterState, MemberFacts
+from etcdscope.model.remedy import Remedy
+from etcdscope.model.window import Window
 
 _DATA_DIR: Final = (
     "DATA_DIR is etcd's data directory: see --data-dir in `ps -o args -C etcd`, or data-dir in the"
@@ -13,7 +17,14 @@ _DATA_DIR: Final = (
 )
 
 
-def fit_to(
+def fit_to(window: Window, steps: tuple[Step, ...], blanks: Mapping[str, str]) -> tuple[Step, ...]:
+    """Return a detector's runbook for the cluster that a window shows."""
+    planned = any(isinstance(step, Remedy) for step in steps)
+    cluster = cluster_state(window) if planned else ClusterState()
+    return cause_runbook(place(window), cluster, steps, blanks)
+
+
+def cause_runbook(
     platform: str, cluster: ClusterState, steps: tuple[Step, ...], blanks: Mapping[str, str]
 ) -> tuple[Step, ...]:
     """Return a detector's runbook as it is printed. ``blanks`` are those of its subject."""

@@ -29,7 +29,7 @@ from etcdscope.runbooks.snapshot import plan_snapshot
 _SPARE: Final = Precondition.QUORUM_WITHOUT_MEMBER
 _OTHERWISE: Final = (
     "Without such a majority, stop here. Never replace a cluster's only member. Send the next"
-    " commands to a healthy member."
+    " etcdctl commands to a healthy member."
 )
 _RESTORE_INSTEAD: Final = Manual(
     "If its data is lost or damaged, restore the newest snapshot instead.",

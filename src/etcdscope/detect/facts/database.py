@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Sequence
 
 from etcdscope.model.finding import CLUSTER, Finding
-from etcdscope.model.incident import Step
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     DB_BYTES,
@@ -20,24 +19,6 @@ from etcdscope.model.window import Sample, Window, once
 FINE_EVERY = 3.0
 # A trend of no more seconds is over when a compaction frees most of the file.
 BURST = 60.0
-DEFRAGMENT = (
-    Step(
-        "Save a snapshot: compacting discards the history.",
-        "etcdctl --endpoints {leader_url} snapshot save backup.db",
-    ),
-    Step(
-        "Compact up to the revision of ten minutes ago: watches and lists still need later ones. If"
-        " you do not know it, note the present revision and wait ten minutes.",
-        "etcdctl --endpoints {leader_url} compact {old_revision}",
-    ),
-    Step(
-        "Defragment one member at a time, the leader last. Start any that is down first: a member"
-        " serves nothing meanwhile.",
-        # etcdctl gives up after 5 s by default while etcd goes on: the next member must wait.
-        "for e in {followers_first}; do etcdctl --endpoints $e --command-timeout=5m defrag"
-        " || break; sleep 10; done",
-    ),
-)
 
 
 def together(window: Window, found: Sequence[Finding]) -> Iterator[Finding]:

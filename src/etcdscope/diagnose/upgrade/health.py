@@ -3,11 +3,12 @@
 from collections.abc import Iterable, Iterator
 
 from etcdscope.diagnose.upgrade.releases import REQUIRED, dotted
-from etcdscope.diagnose.upgrade.seen import answering, endpoints, labels, leader_url, oldest
+from etcdscope.diagnose.upgrade.seen import answering, endpoints, labels, oldest
 from etcdscope.diagnose.upgrade.steps import save
 from etcdscope.model.finding import Severity
 from etcdscope.model.formatting import measured, roughly
 from etcdscope.model.incident import Incident, Level, Step
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.upgrade import Check, UpgradeFacts
 
 # Warnings that prevent an upgrade: a member is missing, or data may differ.
@@ -125,12 +126,11 @@ def learners(facts: UpgradeFacts) -> Iterator[Check]:
     if not found:
         return
     names = labels(facts, [m.id for m in found])
-    where = f"etcdctl --endpoints {leader_url(facts)} member"
     # Older releases write a promotion only to the v2 store, which 3.6 no longer reads.
     needed = REQUIRED[3, 6]
     early = oldest(facts) < needed <= facts.release
     when = f"all members run {dotted(needed)} or later, and " * early + "it has caught up"
-    promote = (Step(f"Promote {m.name} once {when}.", f"{where} promote {m.id}") for m in found)
+    promote = (remedy(Procedure.PROMOTE, f"Promote {m.name} once {when}.", m.id) for m in found)
     yield Check(
         "learners",
         Level.CRITICAL if len(found) > 1 else Level.WARNING,
@@ -141,9 +141,10 @@ def learners(facts: UpgradeFacts) -> Iterator[Check]:
 
 
 def _remove_learner(facts: UpgradeFacts, member: str) -> Step:
-    return Step(
+    return remedy(
+        Procedure.REMOVE_LEARNER,
         f"Or remove the learner {labels(facts, [member])}, if it is no longer needed.",
-        f"etcdctl --endpoints {leader_url(facts)} member remove {member}",
+        member,
     )
 
 
@@ -180,4 +181,4 @@ def backup(facts: UpgradeFacts) -> Iterator[Check]:
     else:
         what = "No known backup; set --backup FILE or --snapshot FILE"
     level = Level.CRITICAL if found else Level.UNKNOWN
-    yield Check("backup", level, what, steps=(save(facts),))
+    yield Check("backup", level, what, steps=(save("upgrade"),))

@@ -75,7 +75,7 @@ def _report(facts: UpgradeFacts) -> UpgradeReport:
         facts.at,
         tuple(map(dotted, releases)),
         checks,
-        (save(facts), *install(facts, facts.release)) if ready else (),
+        (save(dotted(facts.release)), *install(facts, facts.release)) if ready else (),
         tuple(_notes(facts)),
         facts.blind_spots,
     )

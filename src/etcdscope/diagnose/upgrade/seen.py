@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable
 
 from etcdscope.model.formatting import called, listed
 from etcdscope.model.incident import MemberState
+from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.printable import shell_word
 from etcdscope.model.upgrade import UpgradeFacts
 from etcdscope.model.version import Version, version_of
@@ -11,6 +12,21 @@ from etcdscope.model.version import Version, version_of
 
 def answering(facts: UpgradeFacts) -> tuple[MemberState, ...]:
     return tuple(member for member in facts.verdict.members if member.reachable)
+
+
+def planning_state(facts: UpgradeFacts) -> ClusterState:
+    """Return the cluster for the procedures. Earlier steps start the members that are down."""
+    members = tuple(
+        MemberFacts(
+            id=m.id,
+            name=m.name,
+            endpoint=m.endpoint,
+            is_learner=m.is_learner,
+            up=m.reachable or None,
+        )
+        for m in facts.verdict.members
+    )
+    return ClusterState(members=members, complete=True, leader_id=facts.verdict.leader or None)
 
 
 def versions(facts: UpgradeFacts) -> dict[str, Version]:

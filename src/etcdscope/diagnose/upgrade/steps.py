@@ -1,16 +1,18 @@
 """Steps that several checks of an upgrade share."""
 
 from etcdscope.diagnose.upgrade.releases import dotted
-from etcdscope.diagnose.upgrade.seen import endpoints, leader_url, versions
+from etcdscope.diagnose.upgrade.seen import endpoints, versions
 from etcdscope.model.cluster import Role
 from etcdscope.model.incident import MemberState, Step
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.upgrade import UpgradeFacts
 from etcdscope.model.version import Version
 
 
-def save(facts: UpgradeFacts) -> Step:
-    run = f"etcdctl --endpoints {leader_url(facts)} snapshot save backup.db"
-    return Step("Take a snapshot, to restore if the new version fails.", run)
+def save(before: str) -> Step:
+    """Return the step for a snapshot that is named after the change that follows it."""
+    say = "Take a snapshot, to restore if the new version fails."
+    return remedy(Procedure.SAVE_SNAPSHOT, say, f"before-{before}")
 
 
 def set_flags(facts: UpgradeFacts) -> Step:

@@ -58,7 +58,11 @@ def backwards(facts: UpgradeFacts) -> Check:
         "downgrade",
         Level.CRITICAL,
         f"{refuses} before the downgrade is prepared",
-        steps=(save(facts), *(BACK_TO_34 if minor == (3, 4) else _prepare(facts, name)), *back),
+        steps=(
+            save("downgrade"),
+            *(BACK_TO_34 if minor == (3, 4) else _prepare(facts, name)),
+            *back,
+        ),
     )
 
 
@@ -185,7 +189,7 @@ def _go(facts: UpgradeFacts, release: Version) -> tuple[Step, ...]:
     again = Step("Wait some minutes, then check again.", _again(dotted(facts.release[:2])))
     if facts.auth_on and _rolls_from_34(facts) and release[:2] == (3, 5):  # `auth` has the steps
         return (again,)
-    return (save(facts), *install(facts, release), again)
+    return (save(dotted(release)), *install(facts, release), again)
 
 
 def _rolls_from_34(facts: UpgradeFacts) -> bool:
@@ -217,7 +221,7 @@ def auth(facts: UpgradeFacts) -> Iterator[Check]:
         (AUTH_ENTRIES,),
         (
             Step("Plan a short outage. Do not change users, roles or passwords until its end."),
-            save(facts),
+            save("3.5-with-auth"),
             Step("Stop all members, install the binary of 3.5, and start all members."),
         ),
         before="3.5",

@@ -1,0 +1,181 @@
+"""The printed commands repair real clusters, without any change to their text."""
+
+import asyncio
+from contextlib import asynccontextmanager
+from itertools import dropwhile
+
+import pytest
+import pytest_asyncio
+from tests.deadline import HANG_S
+from tests.live.watched import WatchedLab
+from tests.runbooks.terminal import Terminal
+
+from etcdscope.app.live import watch
+from etcdscope.app.settings import Settings
+from etcdscope.diagnose.cluster_state import cluster_state
+from etcdscope.etcd.settings import Access, Security
+from etcdscope.model.plan import Disarm, Plan
+from etcdscope.runbooks.render import render
+from etcdscope.runbooks.restore import plan_restore
+from etcdscope.runbooks.snapshot import plan_snapshot
+from etcdscope_lab.cluster import Lab, LabSpec
+from etcdscope_lab.spec import MIB
+
+pytestmark = [pytest.mark.etcd, pytest.mark.no_retry, pytest.mark.asyncio(loop_scope="module")]
+
+CLUSTERS = [
+    pytest.param(("3.5", True), id="3.5 with mutual TLS and authentication"),
+    pytest.param(
+        ("3.4", True), id="3.4 with mutual TLS and authentication", marks=pytest.mark.slow
+    ),
+    pytest.param(("3.5", False), id="3.5", marks=pytest.mark.slow),
+    pytest.param(("3.4", False), id="3.4", marks=pytest.mark.slow),
+]
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module", params=CLUSTERS)
+async def terminal(request, tmp_path_factory):
+    version, secured = request.param
+    spec = LabSpec(
+        version=version,
+        network="loopback",
+        tls=secured,
+        auth=secured,
+        quota_bytes=16 * MIB,
+        election_ms=2000,  # a busy machine must not change the leader that a command names
+    )
+    async with Lab.start(spec) as lab:
+        terminal = Terminal(lab, tmp_path_factory.mktemp("terminal"))
+        await terminal.etcdctl("put /kept/key value")
+        yield terminal
+
+
+@asynccontextmanager
+async def agent(lab):
+    """Watch the cluster; yield once all members are known and healthy."""
+    files, security = lab.certificates, Security()
+    if files:
+        security = Security(files.ca, files.cert, files.key, user="root", password=lab.password)
+    watched = WatchedLab(lab)
+    settings = Settings(access=Access(tuple(lab.endpoints), security), data_dir=None)
+    task = asyncio.create_task(watch(settings, watched.publish))
+
+    def knows_all():
+        members = cluster_state(watched.state.window).members if watched.state else ()
+        return sum(all((m.healthy, m.data_dir, m.version, m.quota_bytes)) for m in members) == 3
+
+    try:
+        assert await watched.until(knows_all) is not None
+        yield watched
+    finally:
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+
+
+async def state_of(lab):
+    async with agent(lab) as watched:
+        return cluster_state(watched.state.window)
+
+
+async def runbook_of(watched, cause, *, leader=True):
+    """Return the steps of the incident, after any election has ended."""
+
+    def runbooks():
+        elected = cluster_state(watched.state.window).leader
+        settled = not leader or (elected and elected.up)
+        return [one.runbook for one in watched.serious if one.cause == cause and settled]
+
+    assert await watched.until(runbooks) is not None, watched.serious
+    return runbooks()[0]
+
+
+def beginning_at(words, steps):
+    rest = list(dropwhile(lambda step: words not in step.say, steps))
+    assert rest, steps
+    return rest
+
+
+async def assert_works(terminal, voters=3):
+    for member in (one for one in terminal.lab.members if one.running):
+        await terminal.etcdctl("put /written now", member.client_url)
+        assert (
+            await terminal.etcdctl("get --prefix /kept", member.client_url) == "/kept/key\nvalue\n"
+        )
+    listed = (await terminal.etcdctl("member list")).splitlines()
+    assert [(", started, " in row, row.endswith("false")) for row in listed] == [
+        (True, True)
+    ] * voters
+
+
+async def test_the_steps_for_a_lost_member_replace_it(terminal):
+    lab = terminal.lab
+    lost = lab.member(await lab.leader())
+    async with agent(lab) as watched:
+        await lost.kill()
+        runbook = await runbook_of(watched, "member-down")
+
+    await terminal.follow(beginning_at("Only if its disk is lost", runbook))
+
+    await assert_works(terminal)
+    assert lost.member_id not in await terminal.etcdctl("member list")
+    assert list(lost.data_dir.glob("member.old-*/snap/db"))
+
+
+async def test_the_steps_of_a_restore_bring_the_snapshot_back(terminal):
+    cluster = await state_of(terminal.lab)
+    await terminal.follow(render(plan_snapshot(cluster, name="drill"), cluster))
+    (snapshot,) = terminal.directory.glob("drill-*.db")
+    await terminal.etcdctl("del /kept/key")
+    await terminal.etcdctl("put /kept/later value")
+
+    await terminal.follow(render(plan_restore(cluster, snapshot=snapshot.name), cluster))
+
+    await assert_works(terminal)
+    assert all(list(one.data_dir.glob("member.old-*/snap/db")) for one in terminal.lab.members)
+
+
+async def test_the_steps_for_nospace_end_the_write_outage(terminal):
+    """After the replacement: a new member would replay these writes, and raise the alarm again."""
+    put = f"head -c 1000000 /dev/zero | etcdctl --endpoints {terminal.lab.endpoints[0]} put /big"
+    async with asyncio.timeout(HANG_S):
+        while "database space exceeded" not in (await terminal.run(put))[1]:
+            pass
+    async with agent(terminal.lab) as watched:
+        runbook = await runbook_of(watched, "quota-exhausted")
+
+    await terminal.follow(runbook)
+
+    assert runbook[0].run.startswith("etcdscope fix --endpoints ")
+    assert (await terminal.run(put))[0] == 0
+    await assert_works(terminal)
+
+
+async def test_the_printed_disarm_leaves_a_corrupt_alarm(terminal):
+    cluster = await state_of(terminal.lab)
+    (disarm,) = render(Plan((Disarm(),)), cluster)
+    raised_by = str(int(cluster.members[0].id, 16))
+    await terminal.lab.call(
+        "maintenance/alarm", member="m1", action="ACTIVATE", alarm="CORRUPT", memberID=raised_by
+    )
+
+    code, _ = await terminal.run(disarm.run)
+
+    assert "CORRUPT" in await terminal.etcdctl("alarm disarm")
+    assert code != 0
+
+
+@pytest.mark.slow
+async def test_the_steps_for_a_lost_quorum_recover_the_survivor(terminal):
+    """This test comes last: it leaves a cluster of one."""
+    lab = terminal.lab
+    async with agent(lab) as watched:
+        for lost in lab.members[:2]:
+            await lost.kill()
+        runbook = await runbook_of(watched, "quorum-lost", leader=False)
+
+    for step in beginning_at("Only if a majority is lost for good", runbook):
+        await terminal.follow([step])
+        if "start etcd" in step.run:
+            await lab.ready()
+
+    await assert_works(terminal, voters=1)
