@@ -2,6 +2,7 @@ from datetime import datetime
 
 import pytest
 
+from etcdscope.cli.prometheus import span
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.moments import parse_moment
@@ -51,3 +52,8 @@ def test_a_time_without_a_zone_is_local():
 def test_an_ambiguous_or_impossible_time_is_refused(text):
     with pytest.raises(SettingsError, match="is not a time"):
         parse_moment(text, "--from", AT)
+
+
+def test_replay_takes_the_range_of_a_grafana_url():
+    assert span(None, "1769010112000", "1769826600000") == (1769010112, AT)
+    assert span("1w", None, "2026-01-31 02:30:00 UTC") == (AT - 604800, AT)
