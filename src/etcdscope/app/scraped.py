@@ -16,6 +16,7 @@ from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.model.signal import SERVER_ID
 from etcdscope.prometheus.client import PrometheusClient
+from etcdscope.runbooks.incidents import fit_to
 from etcdscope.scraped import ScrapedJudge
 from etcdscope.sources.prometheus.alerts import fired, of
 from etcdscope.sources.prometheus.clusters import ScrapedCluster, described, grouping
@@ -50,7 +51,7 @@ async def look_back(
             report = ClusterReport(
                 cluster.name, grouping(cluster), start, end, alerts=of(cluster, alerts)
             )
-            state = State(DETECTORS, settings.limits, name=cluster.name)
+            state = State(DETECTORS, settings.limits, fit_to=fit_to, name=cluster.name)
             judge = ScrapedJudge(cluster, state, past=True)
             async for span in source.readings(cluster, start, end):
                 for _, events in judge.judge(span):
@@ -116,7 +117,9 @@ async def check_scraped(settings: Settings) -> Checked:
     assert settings.prometheus
     assert settings.scraped
     began = time()
-    judge = ScrapedJudge(settings.scraped, State(DETECTORS, settings.limits, name=settings.name))
+    judge = ScrapedJudge(
+        settings.scraped, State(DETECTORS, settings.limits, fit_to=fit_to, name=settings.name)
+    )
     async with PrometheusClient(settings.prometheus.access) as client:
         source = PrometheusHistory(client, settings.prometheus.scope)
         async for span in source.readings(settings.scraped, began - LATELY, began):

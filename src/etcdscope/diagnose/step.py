@@ -8,7 +8,6 @@ from msgspec import Struct, field
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.facts.apiservers import serving
 from etcdscope.detect.facts.health import missing_evidence
-from etcdscope.detect.facts.place import place
 from etcdscope.detect.facts.recovery import recovering
 from etcdscope.detect.facts.scrapes import without_scrapes
 from etcdscope.detect.polling import (
@@ -22,7 +21,7 @@ from etcdscope.detect.runner import judge
 from etcdscope.detect.scrape_catalog import from_scrapes
 from etcdscope.detect.unseen import cluster_unobserved
 from etcdscope.diagnose.blanks import blanks
-from etcdscope.diagnose.description import Context
+from etcdscope.diagnose.description import Context, as_written
 from etcdscope.diagnose.impact import in_kubernetes
 from etcdscope.diagnose.incidents import OpenIncident, Tracking, follow
 from etcdscope.diagnose.persist import persist
@@ -59,8 +58,8 @@ CALM_AFTER = 10.0
 # In trouble detectors pause for this share of the time since then: no more is added to a detection.
 BACKOFF = 0.1
 
-# Returns a runbook with the commands of a place (``model/place.py``).
-FitTo = Callable[[str, tuple[Step, ...]], tuple[Step, ...]]
+# Returns a runbook as it is printed for the cluster in a window, given the values for its blanks.
+FitTo = Callable[[Window, tuple[Step, ...], Mapping[str, str]], tuple[Step, ...]]
 # By source and subject: the blind spot, since when, and whether it was reported.
 KnownSpots = Mapping[tuple[str, Subject], tuple[BlindSpot, float, bool]]
 
@@ -92,7 +91,7 @@ class State(Struct, frozen=True):
     context: Context = field(default_factory=lambda: Context("unknown", {}, {}))
     triggers: Mapping[Hashable, float] = field(default_factory=dict)
     fast_polling: bool = False
-    fit_to: FitTo = lambda _, steps: steps
+    fit_to: FitTo = lambda _, steps, blanks: as_written(steps, blanks)
     polled_at: float = 0.0
 
     @property
@@ -325,5 +324,5 @@ def _context(window: Window, state: State, unseen: tuple[BlindSpot, ...]) -> Con
         recovering=recovering(window),
         interval=window.interval,
         also=partial(in_kubernetes, window),
-        fit=partial(state.fit_to, place(window)),
+        render=partial(state.fit_to, window),
     )
