@@ -7,7 +7,7 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State, step
 from etcdscope.fleet import Publish
 from etcdscope.model.finding import Limits
-from etcdscope.paste.runbooks import fit_to
+from etcdscope.runbooks.incidents import fit_to
 
 
 async def replay(path: Path, publish: Publish, limits: Mapping[str, Limits] | None = None) -> str:

@@ -1,6 +1,5 @@
 """`upgrade`: observes a cluster as `check` does, asks what an upgrade needs beyond that, judges."""
 
-import re
 from asyncio import gather
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AsyncExitStack
@@ -16,6 +15,7 @@ from etcdscope.clock import SystemClock
 from etcdscope.detect.facts.nodes import fact, pods
 from etcdscope.detect.facts.place import place
 from etcdscope.diagnose.upgrade.judge import judge
+from etcdscope.diagnose.upgrade.seen import planning_state
 from etcdscope.etcd.answers import Status
 from etcdscope.etcd.bolt.file import FileError
 from etcdscope.etcd.client import EtcdClient
@@ -24,7 +24,7 @@ from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.settings import Security
 from etcdscope.etcd.stored_members import stored_members
-from etcdscope.model.incident import MemberState, Step
+from etcdscope.model.incident import MemberState
 from etcdscope.model.kubernetes import ETCD, BackupJob, BackupSnapshot
 from etcdscope.model.place import BITNAMI, DOCKER, KOPS, place_by_flags
 from etcdscope.model.records import replace
@@ -39,8 +39,8 @@ from etcdscope.model.upgrade import (
 )
 from etcdscope.model.version import Version
 from etcdscope.model.window import Window
-from etcdscope.paste.place import fitted
 from etcdscope.reference import places, step
+from etcdscope.runbooks.advice import advise
 from etcdscope.sources.hashes import DENIED
 from etcdscope.sources.pages import page_url
 from etcdscope.sources.procfs.files import Files
@@ -61,7 +61,6 @@ if TYPE_CHECKING:
 OBSERVE = 8.0
 # A CronJob that saved etcd within this time has made a fresh backup.
 RECENT = 24 * 3600.0
-_BLANK = re.compile(r"\{(\w*node)\}")
 
 
 async def upgrade(
@@ -100,13 +99,10 @@ async def upgrade(
 
 def with_deployment(facts: UpgradeFacts, name: str = "") -> UpgradeFacts:
     """Add how etcd runs: in the place of that name, else by its command line, else by systemd."""
-    entry = places()[_place(facts, name)]
-    commands = replace(entry, flags="")  # the checks say that in a step of their own
-
-    def fit(steps: tuple[Step, ...]) -> tuple[Step, ...]:
-        done = fitted(steps, commands)
-        return tuple(Step(s.say, _BLANK.sub(lambda blank: blank[1].upper(), s.run)) for s in done)
-
+    platform = _place(facts, name)
+    entry = places()[platform]
+    # The checks say in a step of their own where flags are set.
+    fit = partial(advise, platform=platform, cluster=planning_state(facts), explains_flags=False)
     install = tuple(map(step, entry.install))
     return replace(facts, deployment=Deployment(entry.flags, install, entry.rolls, fit, entry.sets))
 

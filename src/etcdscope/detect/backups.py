@@ -9,6 +9,7 @@ from etcdscope.model.formatting import roughly
 from etcdscope.model.incident import Step
 from etcdscope.model.kubernetes import BackupJob, BackupSnapshot
 from etcdscope.model.numbers import whole
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import DB_IN_USE_BYTES
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_BACKUP_JOBS
 from etcdscope.model.window import Window
@@ -28,8 +29,8 @@ MIN_BYTES = 4 * 2.0**20
     kubernetes="no backup",
     impact="None now. If the quorum is lost, all writes since the last good backup are lost.",
     runbook=(
-        Step("Take a snapshot now.", "etcdctl --endpoints {endpoint} snapshot save backup.db"),
-        Step("Check it.", "etcdutl snapshot status backup.db -w table"),
+        remedy(Procedure.SAVE_SNAPSHOT, "Take a snapshot now."),
+        Step("Check it.", "etcdutl snapshot status SNAPSHOT -w table"),
         Step("Find out why the job fails.", "kubectl get jobs -A | grep -i etcd"),
     ),
 )
