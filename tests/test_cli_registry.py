@@ -136,7 +136,7 @@ def test_what_was_printed_before_is_compared_with_a_file(
         (["--rate", "fast"], 64, "write 20MB"),
         (["--rate=-5MB"], 64, "write 20MB"),
         (["--endpoints", "127.0.0.1:1"], 1, "127.0.0.1:1 refuses connections"),
-        ([str(HERE / "snapshot.db.zst")], 1, "run unzstd first"),
+        ([str(HERE)], 64, "has no member/snap/db"),
         ([str(HERE / "README.md")], 1, "is not an etcd database"),
         ([str(HERE / "expected.json")], 64, "neither a database nor --json output"),
         (["diff", "1h", "now", "--data-dir", "/nope"], 1, "/nope"),

@@ -235,7 +235,7 @@ def with_backup_read(
     try:
         theirs = read(Path(facts.backup.path)).learners
     except (FileError, OSError):
-        note = f"{facts.backup.path} may be damaged or from another cluster; decrypt or unpack it"
+        note = f"{facts.backup.path} may be from another cluster, or damaged; decrypt or unpack it"
         return replace(facts, unread=(*facts.unread, note))
     if not theirs or any(member.id in theirs for member in facts.verdict.members):
         return facts

@@ -17,12 +17,12 @@ from etcdscope.inputs.packed import unpacked_chunks
 NO_CHECKSUM: Final = "has no checksum: it is cut off, or a copy of a member's database"
 _SECTOR_BYTES: Final = 512  # every page size is a multiple of it, and the trailer is not
 _UNFINISHED: Final = re.compile(r"^\.|\.(part|partial|tmp)$")
-_PACKED: Final = re.compile(r"(\.(gz|bz2|xz|zstd?|zip|lz4|7z|age|gpg|enc))+$")
+_PACKED: Final = re.compile(r"(\.(gz|bz2|xz|zstd?|zip|lz4|7z|age|gpg|enc)){1,3}$")
 _DATABASE_NAME: Final = re.compile(r"(?<!^thumbs)\.(db|snap|snapshot)$")
 # k3s, RKE and many scripts end the name with a time and give it no extension.
-_BACKUP_NAME: Final = re.compile(
-    r"^(snapshot|backup|db)$|(snapshot|backup|etcd|on-demand)(?!.*\.(log|sha)).*\d\dz?$"
-)
+_BACKUP_WORD: Final = re.compile(r"snapshot|backup|etcd|on-demand")
+_ENDS_WITH_TIME: Final = re.compile(r"\d\dz?$")
+_COMPANION: Final = re.compile(r"\.(log|sha\d)")
 
 
 class TrailerCheck(NamedTuple):
@@ -40,7 +40,10 @@ def is_unfinished(name: str) -> bool:
 def has_snapshot_name(name: str) -> bool:
     """Return whether a file counts as a backup even if it is empty or its start is damaged."""
     stem = _PACKED.sub("", name.lower())
-    return bool(_DATABASE_NAME.search(stem) or _BACKUP_NAME.search(stem))
+    if stem in ("snapshot", "backup", "db") or _DATABASE_NAME.search(stem):
+        return True
+    dated = _BACKUP_WORD.search(stem) and _ENDS_WITH_TIME.search(stem)
+    return bool(dated) and not _COMPANION.search(stem)
 
 
 def has_snapshot_content(file: IO[bytes]) -> bool:

@@ -39,7 +39,9 @@ def parse_duration(text: str, where: str, *, allow_zero: bool = False) -> float:
     """Return seconds. ``where`` names the flag or setting. Errors: SettingsError."""
     seconds = duration_or_none(text)
     if seconds is None:
-        raise SettingsError(f"{where} {text} is not a duration; use 30s, 1m30s, 12h or 7d.")
+        raise SettingsError(
+            f"{where} {text} is not a duration; use 10s or 1m30s (units: ms, s, m, h, d, w)."
+        )
     if not seconds and not allow_zero:
         raise SettingsError(f"{where} {text} must be greater than zero.")
     return seconds

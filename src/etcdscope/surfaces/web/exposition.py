@@ -150,11 +150,12 @@ def _dropped(states: Iterable[State], *, openmetrics: bool) -> Iterator[Metric]:
 
     In OpenMetrics a counter ``x_total`` also reserves the name ``x``, so there it has no type.
     """
-    rows, name = _worst(states, SINK_DROPPED), "etcdscope_sink_dropped_total"
+    rows, name = [*_worst(states, SINK_DROPPED)], "etcdscope_sink_dropped_total"
     family = UnknownMetricFamily if openmetrics else CounterMetricFamily
     means = "Notifications that a receiver will never get."
     yield _filled(family(name, means, labels=("sink",)), rows)
-    yield _gauge("etcdscope_sink_dropped", f"Deprecated: use {name}.", ("sink",), rows)
+    if rows:
+        yield _gauge("etcdscope_sink_dropped", f"Deprecated: use {name}.", ("sink",), rows)
 
 
 def _worst(states: Iterable[State], signal: Signal) -> Rows:
