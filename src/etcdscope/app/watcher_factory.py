@@ -27,7 +27,7 @@ from etcdscope.fleet import (
     SharedParts,
 )
 from etcdscope.model.reading import Observation
-from etcdscope.paste.runbooks import fit_to
+from etcdscope.runbooks.incidents import fit_to
 from etcdscope.store.keyspace_counts import KeyspaceCounts
 from etcdscope.store.locations import EtcdLocations
 
