@@ -4,8 +4,9 @@ import pytest
 from tests.detect.windows import Away, ago, refused, timing_out, window
 
 from etcdscope.detect.facts.voters import voters
+from etcdscope.diagnose.incidents import OpenIncident
 from etcdscope.diagnose.verdict import agreed, in_doubt, verdict
-from etcdscope.model.finding import Severity, Subject
+from etcdscope.model.finding import CLUSTER, Severity, Subject
 from etcdscope.model.incident import Incident, Level
 from etcdscope.model.signal import ASKED_EVERY, COMMITTED_INDEX, LEADER, LINEARIZABLE_OK, RAFT_LEAD
 from etcdscope.model.window import Window
@@ -132,3 +133,12 @@ def test_a_member_stops_counting_as_soon_as_it_is_reported_as_cut_off():
     )
 
     assert verdict(window(LED | {"m3": {RAFT_LEAD: ["", ""]}}), [cut_off]).margin == 0
+
+
+def test_a_recovering_incident_no_longer_says_that_writes_fail():
+    lost = Incident(
+        "", "", "quorum-lost", CLUSTER, Severity.CRITICAL, "", 1, 0, 0, impact="Writes fail."
+    )
+
+    assert OpenIncident(lost, frozenset()).shown.impact == "Writes fail."
+    assert "fail" not in OpenIncident(lost, frozenset(), recovers="m2 catches up").shown.impact

@@ -278,7 +278,8 @@ def _may_pass(state: State, window: Window, now: Verdict) -> bool:
     if since is not None and window.now - since >= patience:
         return False
     pending = any(f.severity > Severity.INFO for f in state.judged.findings)
-    return pending or any(m.reachable for m in now.members) or serving(window)
+    answers = any(m.reachable for m in now.members) or serving(window)
+    return pending or (answers and not unpolled(window))
 
 
 def _lacks_scrapes(state: State) -> bool:

@@ -189,6 +189,13 @@ def test_late_scrapes_are_followed_and_their_delay_is_shown(since):
     assert not seen.opened
 
 
+def test_one_late_member_does_not_delay_the_others():
+    seen = Watched(Store(delay=lambda member, *_: 120 if member == "m3" else 0), 100)
+
+    assert max(seen.verdicts) > 90
+    assert seen.last.sentence.endswith("Prometheus has no recent scrape of m3.")
+
+
 def test_an_incident_stays_open_while_its_series_are_missing():
     seen = Watched(Store(outage=0, delay=missing("m2 m3", 60)), 200)
 

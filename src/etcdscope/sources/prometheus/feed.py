@@ -11,6 +11,7 @@ from math import inf
 from statistics import median_low
 from typing import Final
 
+from etcdscope.model.cluster import quorum
 from etcdscope.model.reading import Reading
 from etcdscope.model.records import replace
 from etcdscope.sources.prometheus.clusters import ScrapedCluster, Target
@@ -62,7 +63,8 @@ class ClusterFeed:
 
     def silent_for(self, target: Target, now: float) -> float:
         """Return for how many seconds the target's scrapes have been overdue."""
-        due = self._positions[target.instance].at + SILENT_AFTER * self.interval + self.delay
+        position = self._positions[target.instance]
+        due = position.at + SILENT_AFTER * self.interval + max(self.delay, position.delay)
         return max(now - due, 0.0)
 
     def wanted(self, target: Target, now: float) -> Target:
@@ -88,7 +90,8 @@ class ClusterFeed:
         if new:
             grace = SILENT_AFTER * self.interval
             delays = (one.delay for one in positions if one.at + one.delay + grace > now)
-            self.delay = max(delays, default=0.0)
+            # A minority that is late must not delay the incidents that the others show.
+            self.delay = max(sorted(delays)[: quorum(len(positions))], default=0.0)
         self.polled = now
         return Span(now - self.delay, self.interval, self._released(now), delay=self.delay)
 
