@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 from etcdscope.model.formatting import listed, size
 from etcdscope.model.incident import Step
 from etcdscope.model.regex import regex
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.version import DEFAULT_QUOTA
 from etcdscope.paste.outputs.rows import Printed, Row, bytes_in, healthy_rows, rows_of
 
@@ -55,9 +56,9 @@ def _quota(_error: str, outputs: Sequence[Printed]) -> CrossCheck | None:
     reasons = ["space was freed after the error", "a member that is not in this output is full"]
     steps = [
         Step("Check the size of every member.", "etcdctl endpoint status --cluster -w table"),
-        Step(
+        remedy(
+            Procedure.DISARM,
             "If all are far below their quota, clear the alarm. It never clears by itself.",
-            "etcdctl alarm disarm",
         ),
     ]
     if not quota:

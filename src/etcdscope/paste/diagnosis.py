@@ -1,6 +1,7 @@
 """Chooses, among all that a text shows, the trouble that is the cause, and says what to do."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct, field
@@ -9,6 +10,7 @@ from etcdscope.etcd.logs.wrappings import BEFORE, CLIENT, parse
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
 from etcdscope.model.logs import ENDING
+from etcdscope.model.plan import ClusterState
 from etcdscope.model.records import replace
 from etcdscope.model.regex import regex
 from etcdscope.paste.aftermath import hides_recoveries, runs_after
@@ -21,14 +23,14 @@ from etcdscope.paste.folds import readings
 from etcdscope.paste.marks import unmarked
 from etcdscope.paste.narration import cluster_size, says_most_fail, without_mentions
 from etcdscope.paste.outputs.rows import Printed
-from etcdscope.paste.place import fitted, place_of, relocated, with_placeholders, without_removal
+from etcdscope.paste.place import place_of, relocated
 from etcdscope.paste.placeholders import values_in, with_values
 from etcdscope.paste.queries import with_samples
 from etcdscope.paste.ranks import EVERYDAY, HARMLESS, LASTING, PASSED, WORTH, Trouble
 from etcdscope.paste.situations import Match, command, sentence
 from etcdscope.paste.transcripts import newest, outputs_in, with_cleared_alarms
 from etcdscope.paste.troubles import troubles
-from etcdscope.reference import brief, situations, steps
+from etcdscope.reference import brief, places, situations, steps
 from etcdscope.reference.entries import (
     Entry,
     ErrorEntry,
@@ -36,6 +38,7 @@ from etcdscope.reference.entries import (
     PlaceEntry,
     SituationEntry,
 )
+from etcdscope.runbooks.advice import CLUSTER_OF_ONE, UNKNOWN_CLUSTER, advise
 
 # An unknown line weighs as much as a trouble of this rank: a panic, or another serious line.
 _UNKNOWN_END: Final = 75
@@ -65,7 +68,7 @@ _MOST_FAIL: Final = (
     ),
 )
 _LAST_RESORT: Final = ("Only if it does not start any more:", "@data-keep-copy", "@restore")
-_SEVERAL, _ALONE, _REJOINED = "@with-majority", "@without-majority", "@rejoin-add"
+_SEVERAL, _ALONE = "@with-majority", "@without-majority"
 
 
 class ShownLine(NamedTuple):
@@ -92,6 +95,7 @@ class Diagnosis(Struct, frozen=True, kw_only=True):
     isnt: str = ""
     lines: tuple[ShownLine, ...] = ()
     steps: tuple[Step, ...] = ()
+    written: tuple[Step, ...] = ()  # the steps before their procedures were expanded
     sure: Literal["certain", "likely", "possible"] = "certain"
     instead: Mapping[str, str] = field(default_factory=dict)
     others: Mapping[str, str] = field(default_factory=dict)
@@ -149,13 +153,13 @@ def _with_input(
     """Compare the answer with etcdctl's outputs, and put the text's values into its commands."""
     error = "\n".join(line.whole for line in main.lines)
     if not answer.harmless and (check := cross_check(answer.name, error, outputs)):
-        answer = _with_check(answer, check, place_of(evidence)[1])
+        answer = _with_check(answer, check)
     values = values_in(evidence, outputs, main, answer.place)
     return replace(answer, steps=with_values(answer.steps, values))
 
 
-def _with_check(answer: Diagnosis, check: CrossCheck, place: PlaceEntry | None) -> Diagnosis:
-    first = with_placeholders(check.steps, place)
+def _with_check(answer: Diagnosis, check: CrossCheck) -> Diagnosis:
+    first = advise(check.steps, answer.place)
     usual = tuple(step for step in answer.steps if step not in first)
     if not check.contradicts:
         return replace(answer, says=f"{answer.says} {check.says}", steps=first + usual)
@@ -214,10 +218,11 @@ def _explained(
     found: list[Trouble], unknown: tuple[ShownLine, ...], evidence: PastedText, members: int = 0
 ) -> Diagnosis:
     main, members = found[0], members or cluster_size(evidence)
-    name, place = place_of(evidence)
+    name = place_of(evidence)[0]
     entry, values = main.worded()
     values = {**values, "entry": main.what.name}
-    runbook = relocated(_runbook(entry, place, members), evidence)
+    written, fill = _runbook(entry, places().get(name), members), partial(_filled, values=values)
+    runbook = relocated(advise(written, name, _cluster(entry, members), filled=fill), evidence)
     caveat, first = _caveat(main, evidence)
     runbook = (Step(first), *runbook) if first and runbook else runbook
     return Diagnosis(
@@ -227,7 +232,8 @@ def _explained(
         because=entry.because,
         isnt=entry.is_not,
         lines=tuple(_shown(main.lines, evidence, main)),
-        steps=tuple(Step(sentence(one.say, values), command(one.run, values)) for one in runbook),
+        steps=tuple(runbook),
+        written=tuple(map(fill, written)),
         sure=_sure(main),
         instead=entry.instead if main.rank != PASSED else {},
         others=dict(_others(main, found[1:])),
@@ -291,13 +297,20 @@ def _runbook(entry: Entry, place: PlaceEntry | None, members: int) -> tuple[Step
         if members == 1 and entry.several and alone:
             texts.insert(len(entry.steps), _ONLY_MEMBER)
     if members == 1 and _SEVERAL in texts:
-        rest = texts[texts.index(_REJOINED) + 1 :] if _ALONE in texts else _LAST_RESORT
+        rest = texts[texts.index(_ALONE) :] if _ALONE in texts else _LAST_RESORT
         before = (one for one in texts[: texts.index(_SEVERAL)] if one != "@others-healthy")
         texts = [*before, _ONLY_MEMBER, *("@no-other-data" if t == _ALONE else t for t in rest)]
-    done = fitted(steps(texts, place.replaces if place else {}), place)
+    return steps(texts, place.replaces if place else {})
+
+
+def _cluster(entry: Entry, members: int) -> ClusterState:
     # A stranger is a cluster of one, and is removed from the other cluster.
     stranger = isinstance(entry, SituationEntry) and entry.check == "stranger"
-    return without_removal(done) if members == 1 and not stranger else done
+    return CLUSTER_OF_ONE if members == 1 and not stranger else UNKNOWN_CLUSTER
+
+
+def _filled(step: Step, values: Mapping[str, str]) -> Step:
+    return replace(step, say=sentence(step.say, values), run=command(step.run, values))
 
 
 def _others(main: Trouble, rest: list[Trouble]) -> Iterator[tuple[str, str]]:
@@ -336,7 +349,7 @@ def _not_understood(
         says="etcdscope does not know the most serious message in this text.",
         understood=False,
         lines=unknown,
-        steps=with_placeholders(steps(("@cluster-status", "@read-the-log")), place_of(evidence)[1]),
+        steps=advise(steps(("@cluster-status", "@read-the-log")), place_of(evidence)[0]),
         sure="possible",
         others=dict(_others(Trouble(0, Match("", ()), []), found)),
         place=place_of(evidence)[0],

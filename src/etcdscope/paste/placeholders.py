@@ -22,6 +22,7 @@ _DATA_DIR: Final = regex(
     r"(?:\bdata-dir[= ]|ETCD_DATA_DIR=\"?|^data dir = )(/[\w.@/\-]++)(?=$|[,\"]| -| [\w\-]++=)"
     r"|(?<=[\s=(\"])(/[\w.@/\-]{1,200}?)/member/snap\b"
 )
+_JOINS: Final = regex(r"member add NAME|member promote \$")
 _DIALED: Final = regex(r"dial tcp ([\w.\-]{1,255}+):(\d{1,5})\b")
 _URL: Final = regex(r"https?://(?!localhost|127\.|0\.)[\w.\-]{1,255}+:2379\b")
 _ENDPOINT: Final = regex(r"(?:https?://)?[\w.\-]++:\d++")
@@ -50,7 +51,7 @@ def _command(step: Step, values: Mapping[str, str]) -> str:
     def value(placeholder: str) -> str:
         verb, space, name = placeholder.rpartition(" ")
         explained = name in step.say  # the sentence says which value to choose
-        elsewhere = name == "PEER_URL" and "member add NAME" not in step.run
+        elsewhere = name == "PEER_URL" and not _JOINS.search(step.run)
         if placeholder not in values or explained or elsewhere:
             return placeholder
         return verb + space + values[placeholder]

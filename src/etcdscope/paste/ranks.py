@@ -29,7 +29,9 @@ CONSEQUENCE: Final = 30
 # From this rank on a trouble may last without another line, as an alarm does.
 LASTING: Final = 80
 OFTEN: Final = 20  # lines
-_DISCARDS: Final = frozenset({"@rejoin-remove", "@restore", "@restore-newest-data"})
+_DISCARDS: Final = frozenset(
+    {"@replace-member", "@replace-diverged", "@remove-node", "@restore", "@restore-newest-data"}
+)
 
 
 class Trouble(NamedTuple):

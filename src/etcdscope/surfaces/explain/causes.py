@@ -3,6 +3,7 @@
 import inspect
 from collections.abc import Callable, Iterable
 from functools import cache
+from itertools import filterfalse, islice
 from types import CodeType, FunctionType
 
 from rich.text import Text
@@ -10,13 +11,16 @@ from rich.text import Text
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.scrape_catalog import OF_ETCDSCOPE, beyond_scrapes
+from etcdscope.diagnose.blanks import fill_step
 from etcdscope.diagnose.causes import TABLE as CAUSES
 from etcdscope.diagnose.lookalikes import look_alikes
 from etcdscope.model.formatting import count
 from etcdscope.model.incident import Step
+from etcdscope.model.plan import ClusterState
 from etcdscope.model.regex import regex
+from etcdscope.model.remedy import Remedy
 from etcdscope.model.signal import Signal
-from etcdscope.paste.runbooks import fit_to
+from etcdscope.runbooks.incidents import cause_runbook
 from etcdscope.surfaces.explain.page import ManualPage
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, line
 
@@ -140,16 +144,9 @@ def _manual(known: Detector) -> tuple[str, dict[str, str]]:
     return " ".join(sentence.split()), facts
 
 
-class _Blanks(dict[str, str]):
-    def __missing__(self, key: str) -> str:
-        return key.upper()
-
-
 def runbook(known: Detector, place: str = "") -> tuple[Step, ...]:
     """Return the runbook with placeholders in capitals, such as MEMBER."""
-    blanks = _Blanks()
-    steps = fit_to(place, known.runbook) if place else known.runbook
-    return tuple(Step(s.say.format_map(blanks), s.run.format_map(blanks)) for s in steps)
+    return cause_runbook(place, ClusterState(), known.runbook, {})
 
 
 def runbook_in(place: str, cause: str) -> tuple[Step, ...]:
@@ -159,7 +156,13 @@ def runbook_in(place: str, cause: str) -> tuple[Step, ...]:
 
 def first_steps(causes: Iterable[str]) -> tuple[Step, ...]:
     by_id = {detector.id: detector for detector in DETECTORS}
-    return tuple(step for cause in causes for step in runbook(by_id[cause])[:1])
+    manual = (filterfalse(_is_offer, by_id[cause].runbook) for cause in causes)
+    first = (step for steps in manual for step in islice(steps, 1))
+    return tuple(step if isinstance(step, Remedy) else fill_step(step, {}) for step in first)
+
+
+def _is_offer(step: Step) -> bool:
+    return isinstance(step, Remedy) and step.automatic
 
 
 def _sorted(names: Iterable[str]) -> tuple[str, ...]:

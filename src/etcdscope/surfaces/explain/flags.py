@@ -7,6 +7,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.regex import regex
 from etcdscope.reference import flags, messages, situations, terms
 from etcdscope.reference.entries import FlagEntry
+from etcdscope.runbooks.advice import advise
 from etcdscope.surfaces.explain.messages import line_page
 from etcdscope.surfaces.explain.page import ManualPage, entry_page
 
@@ -62,8 +63,8 @@ def _page(name: str) -> ManualPage | None:
     page = entry_page(entry, f"--{name}", "flag", "etcd", facts, see=entry.see)
     if refusal is None:
         return page
-    runbook = (*page.runbook, Step("If etcd does not know the flag:", ""), *refusal.runbook)
-    return replace(page, runbook=runbook, see=(*page.see, refusal.name))
+    written = (*page.written, Step("If etcd does not know the flag:", ""), *refusal.written)
+    return replace(page, runbook=advise(written), written=written, see=(*page.see, refusal.name))
 
 
 def _default(value: str | dict[str, str]) -> str:

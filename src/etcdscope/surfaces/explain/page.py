@@ -46,6 +46,7 @@ class ManualPage(Struct, frozen=True):
     see: tuple[str, ...] = ()
     lines: tuple[str, ...] = ()
     platforms: tuple[str, ...] = ()
+    written: tuple[Step, ...] = ()  # the runbook before its procedures were expanded
 
     @property
     def clears_etcd(self) -> bool:
@@ -55,7 +56,7 @@ class ManualPage(Struct, frozen=True):
     def object(self) -> dict[str, object]:
         """Return the output of ``explain --json``, without empty fields."""
         found = structs.asdict(self) | {"runbook": list(map(structs.asdict, self.runbook))}
-        return {name: value for name, value in found.items() if value}
+        return {name: value for name, value in found.items() if value and name != "written"}
 
 
 def releases(since: str | None, until: str | None) -> str:
@@ -73,9 +74,12 @@ def entry_page(
 ) -> ManualPage:
     """Return the page of an entry of ``reference``, without empty facts."""
     from etcdscope.reference import steps  # the page of a cause does not need it
+    from etcdscope.runbooks.advice import advise
 
+    written = more.pop("runbook", None) or steps(entry.steps)
     of_entry: dict[str, Any] = {
-        "runbook": steps(entry.steps),
+        "runbook": advise(written),
+        "written": written,
         "because": entry.because,
         "isnt": entry.is_not,
         "causes": entry.causes,

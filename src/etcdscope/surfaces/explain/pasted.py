@@ -8,11 +8,11 @@ from etcdscope.model.records import replace
 from etcdscope.model.regex import regex
 from etcdscope.paste.diagnosis import Diagnosis, ShownLine, described, diagnose
 from etcdscope.paste.evidence import PastedText
-from etcdscope.paste.place import with_placeholders
 from etcdscope.paste.questions import asked, question, question_beside
 from etcdscope.paste.situations import sentence
 from etcdscope.paste.troubles import OF_BYSTANDER
 from etcdscope.reference import brief, messages, places, situations
+from etcdscope.runbooks.advice import advise
 from etcdscope.surfaces.explain.page import NOT_KNOWN, RUNS_IN, TROUBLE, ManualPage
 from etcdscope.surfaces.explain.uneventful import as_remark, is_headless_stack
 
@@ -52,7 +52,8 @@ def pasted(evidence: PastedText) -> ManualPage | None:
 
 def situation_page(name: str) -> ManualPage:
     """Return the page of a situation that somebody asks for by its name."""
-    return replace(_page(described(name)), facts={"Note": _WITHOUT_TEXT})
+    found = described(name)
+    return replace(_page(found), facts={"Note": _WITHOUT_TEXT}, written=found.written)
 
 
 def question_page(evidence: PastedText) -> ManualPage | None:
@@ -102,7 +103,7 @@ def with_alert(found: ManualPage, evidence: PastedText) -> ManualPage:
 def _page(found: Diagnosis) -> ManualPage:
     runbook = found.steps
     if not runbook and found.name in messages():
-        runbook = with_placeholders(_borrowed(found.name), places().get(found.place))
+        runbook = advise(_borrowed(found.name), found.place)
     facts = {
         "Sure": _sure(found) if found.understood else "",
         "Cut off": _CUT * found.cut,
@@ -143,7 +144,7 @@ def _borrowed(name: str) -> tuple[Step, ...]:
     from etcdscope.surfaces.explain.messages import message_page
 
     page = message_page(name)
-    return page.runbook if page else ()
+    return page.written if page else ()
 
 
 def _counted(shown: ShownLine) -> str:

@@ -44,11 +44,12 @@ def placed(page: ManualPage, name: str) -> ManualPage:
     if not name:
         note = _unknown(commands)
         return replace(page, facts={**page.facts, COMMANDS: note}) if note else page
-    from etcdscope.paste.place import with_placeholders
+    from etcdscope.runbooks.advice import advise
 
     place = places()[name]
     own = {steps([f"@{one}"])[0]: steps([f"@{one}"], place.replaces) for one in place.replaces}
-    runbook = with_placeholders((new for one in page.runbook for new in own.get(one, [one])), place)
+    written = page.written or page.runbook
+    runbook = advise((new for one in written for new in own.get(one, [one])), name)
     return replace(page, runbook=runbook, facts={**page.facts, RUNS_IN: place.means})
 
 
