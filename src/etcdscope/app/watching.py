@@ -22,7 +22,7 @@ from etcdscope.model.protocols import Clock, LoopClock, Source
 from etcdscope.model.reading import Observation
 from etcdscope.model.signal import PLACE
 from etcdscope.model.window import Window
-from etcdscope.paste.runbooks import fit_to
+from etcdscope.runbooks.incidents import fit_to
 from etcdscope.sources.certificates import CertificatesSource
 from etcdscope.sources.hashes import HashesSource, hash_targets
 from etcdscope.sources.host import HostSource

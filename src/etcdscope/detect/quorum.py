@@ -32,7 +32,7 @@ from etcdscope.model.formatting import host, listed
 from etcdscope.model.incident import Step
 from etcdscope.model.kubernetes import ETCD
 from etcdscope.model.reading import Failure, TargetHealth
-from etcdscope.model.repair import Recover
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     LEADER,
@@ -67,15 +67,7 @@ _STILL_SERVES = "if it has a leader, the cluster still serves there. Do not rest
             "Start one of the missing members. If its disk is intact, this is enough.",
             "systemctl start etcd   # on the host of a missing member",
         ),
-        Step(
-            "Before you try anything else, copy the data of a surviving member.",
-            "cp -a DATA_DIR DATA_DIR.before-$(date +%s)",
-        ),
-        Recover(
-            "Only if a majority of disks is lost: restore from the member with the highest"
-            " term and index. Writes that only the others had are lost. These are the steps.",
-            "etcdscope explain no-quorum",
-        ),
+        remedy(Procedure.RECOVER_QUORUM),
     ),
 )
 def quorum_lost(window: Window, limits: Limits) -> Iterator[Finding]:

@@ -15,6 +15,7 @@ from etcdscope.model.place import place_by_flags
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import (
+    DATA_DIR,
     FLAGS,
     LEAD_TRANSFEREE,
     PLACE,
@@ -45,6 +46,7 @@ _ROLES = {
 # may hold secrets.
 KEPT_FLAGS = frozenset({"heartbeat-interval", "election-timeout", "pre-vote"})
 _FILE = "config-file"
+_DATA_DIR = re.compile(r"\0--?data-dir[=\0]([^\0]{1,255})(?![^\0])")
 _PLAIN = re.compile(r"[a-z0-9.]{1,16}")
 
 
@@ -74,7 +76,7 @@ class RaftStatus(msgspec.Struct):
 
 
 class Vars(msgspec.Struct):
-    """The page; of ``cmdline`` only raft's settings are kept."""
+    """The page; of ``cmdline`` only raft's settings and the data directory are kept."""
 
     # null until raft runs
     raft: RaftStatus | None = msgspec.field(name="raft.status")
@@ -153,6 +155,9 @@ def settings(cmdline: Sequence[str]) -> Iterator[Observation]:
         yield Observation(FLAGS, tuple(dict(found).items()))  # the last one counts
     if place := place_by_flags(cmdline):
         yield Observation(PLACE, place)
+    directories = _DATA_DIR.findall("\0".join(cmdline))
+    if directories and _FILE not in dict(found):  # with a file, etcd ignores its flags
+        yield Observation(DATA_DIR, directories[-1])
 
 
 def member_id(member: str) -> str:
