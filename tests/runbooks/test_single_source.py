@@ -14,8 +14,8 @@ REMEDY = re.compile(
     r"\betcd(?:ctl|utl)(?: --?[\w-]+(?:[ =]\S+)?)* (?:snapshot (?:save|restore)|defrag|compact"
     r"|move-leader|member (?:add|remove|promote)|alarm disarm)\b"
     r"|\btalosctl [^;|]*(?:etcd (?:snapshot|defrag|remove-member|alarm disarm)|--recover-from)"
-    r"|etcd-snapshot save|(?:k3s|rke2) server [^;|]*--cluster-reset|k0s (?:etcd leave|backup|restore)"
-    r"|kubectl delete node"
+    r"|etcd-snapshot save|(?:k3s|rke2) server [^;|]*--cluster-reset"
+    r"|k0s (?:etcd leave|backup|restore)|kubectl delete node"
 )
 # These entries show how to reach etcdctl inside a particular image.
 EXEMPT = {"etcd-operator-lost-quorum", "image-has-no-shell"}

@@ -49,3 +49,11 @@ def test_the_json_is_that_of_the_schema(case: str) -> None:
 
     Draft202012Validator(schema()).validate(msgspec.json.decode(msgspec.json.encode(reported)))
     assert reported["ready"] is (case == "ready")
+
+
+def test_each_snapshot_of_an_upgrade_has_a_file_of_its_own() -> None:
+    report = judge(replace(READY, verdict=running("3.4.20"), release=(3, 7, 0)))
+    steps = (*report.steps, *(step for check in report.checks for step in check.steps))
+    saves = [step.run for step in steps if "snapshot save" in step.run]
+
+    assert len(set(saves)) == len(saves) > 1

@@ -33,7 +33,9 @@ AUTH_STEADY = 11.0
 SPLIT_SHOWS = SETTLED + 3.0
 REPLACE = (
     remedy(Procedure.SAVE_ALL_MEMBERS, "Save a snapshot of every member first, the wrong one too."),
-    remedy(Procedure.REPLACE_DIVERGED, "Only if you know that {member} has the wrong data:"),
+    remedy(
+        Procedure.REPLACE_DIVERGED, "Only if you know which member has the wrong data, replace it:"
+    ),
 )
 
 

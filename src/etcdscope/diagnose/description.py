@@ -34,7 +34,6 @@ class Context:
     # Returns a finding's impact on Kubernetes. It depends on the other fields only.
     also: Callable[[Finding], str] = field(default=lambda _: "", compare=False)
     render: Fit = field(default=as_written, compare=False)
-    fit: object = field(default=None, compare=False)
 
 
 def described(

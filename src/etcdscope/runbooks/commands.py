@@ -107,7 +107,10 @@ def _save(action: SaveSnapshot, platform: str) -> Step:
 
 
 def _promote(action: Promote) -> Step:
-    say = "Promote {label} to a voter. etcd refuses that until it has caught up."
+    say = (
+        "Promote {label} to a voter. etcd refuses that until it has caught up. With authentication,"
+        " the request must go to the leader."
+    )
     if action.member.id:
         return Step(say, f"{_ETCDCTL} member promote {{member_id}}")
     return Step(say, f"until {_ETCDCTL} member promote {_NEW_ID}; do sleep 5; done")

@@ -72,6 +72,8 @@ def _values(action: Action, cluster: ClusterState, member: MemberFacts) -> dict[
     # A member that is added again is still listed here, under its former ID.
     former = (one for one in cluster.members if one.peer_url and one.peer_url == member.peer_url)
     contact = healthy_voter(cluster, besides=next(former, member))
+    if member_of(action) and not (member.id or member.peer_url):
+        contact = MemberFacts()  # any member may turn out to be the broken one
     values = command_values(cluster, member, contact)
     if isinstance(action, MoveLeader):  # an earlier action may have moved leadership already
         values["leader_url"] = shell_word(action.leader.endpoint)

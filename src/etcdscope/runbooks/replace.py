@@ -32,11 +32,11 @@ _OTHERWISE: Final = (
     " etcdctl commands to a healthy member."
 )
 _RESTORE_INSTEAD: Final = Manual(
-    "If its data is lost or damaged, restore the newest snapshot instead.",
+    "If its data is lost or damaged, restore the cluster from a snapshot instead.",
     "etcdscope explain asked-how-to-restore",
 )
 _QUORUM_FIRST: Final = Manual(
-    "Bring the other members back first. If they are lost for good, recover the quorum.",
+    "Bring the missing members back first. If they are lost for good, recover the quorum.",
     "etcdscope explain no-quorum",
 )
 CLEAR_CORRUPT: Final = Manual(
@@ -54,9 +54,14 @@ def plan_replacement(
 
     ``diverged``: its data differs, so that a CORRUPT alarm is assumed unless the alarms are known.
     """
-    if reason := _objection(_SPARE, cluster, member):
-        advice = _RESTORE_INSTEAD if cluster.single and not member.is_learner else _QUORUM_FIRST
-        return Plan((advice,), f"Do not replace {member.label}. {reason}")
+    # If the reader has yet to find out which member it is, at least one must be dispensable.
+    candidates = cluster.voters if member not in cluster.members and cluster.voters else (member,)
+    reasons = [_objection(_SPARE, cluster, one) for one in candidates]
+    if all(reasons):
+        others_fail = any(one.healthy is False for one in cluster.voters if one != member)
+        lost = others_fail or (member.up is False and not cluster.single)
+        advice = _QUORUM_FIRST if lost else _RESTORE_INSTEAD
+        return Plan((advice,), f"Do not replace {member.label}. {reasons[0]}")
     corrupt = diverged if cluster.alarms is None else bool(cluster.has_alarm(CORRUPT))
     actions = (
         *_check_others(cluster, member, platform, by_hash=diverged or corrupt),

@@ -1,0 +1,49 @@
+"""The first report of an incident has the plan that fits the cluster at that moment."""
+
+from pathlib import Path
+
+import pytest
+from tests.scenarios.replay import GRAIN, _calm
+from tests.scenarios.story import read
+
+from etcdscope.model.records import replace
+from etcdscope.runbooks.incidents import fit_to
+
+pytestmark = pytest.mark.replay
+
+
+def first_runbooks(name):
+    """Return the text of the runbook with which each cause of a scenario is first reported."""
+    story = read(Path(__file__).parents[1] / "scenarios" / f"{name}.txt")
+    replay = _calm(story.members, tuple(story.settings.items()), story.flags, 0).forked()
+    replay.state = replace(replay.state, fit_to=fit_to)
+    replay.run(round(story.end / GRAIN) + 1, story.events)
+    incidents = (event.incident for event in reversed(replay.reported) if event.incident)
+    return {i.cause: "\n".join(f"{s.say} $ {s.run}" for s in i.runbook) for i in incidents}
+
+
+@pytest.mark.parametrize(
+    ("scenario", "cause", "expected", "absent"),
+    [
+        (
+            "double-quota-near-and-leader-killed",
+            "member-down",
+            "m2:2379 member remove a1",
+            "m1:2379",
+        ),
+        ("split-brain", "split-brain", "m1:2379 member remove a3", "m3:2379"),
+        (
+            "alarm-corrupt",
+            "alarm-corrupt",
+            "No member can join while it is active",
+            "etcdscope fix",
+        ),
+        ("data-diverged-of-two", "data-diverged", "asked-how-to-restore", "systemctl stop"),
+        ("kubernetes-quorum-lost", "quorum-lost", "/etcd.kept-$(date +%s)   # on m1", "DATA_DIR"),
+    ],
+)
+def test_the_first_report_has_the_right_plan(scenario, cause, expected, absent):
+    runbook = first_runbooks(scenario)[cause]
+
+    assert expected in runbook
+    assert absent not in runbook
