@@ -191,6 +191,11 @@ def test_no_step_removes_a_member_without_a_condition() -> None:
     assert [say for say in removals if not CONDITION.search(say)] == []
 
 
+def test_the_cause_of_a_situation_is_a_detector() -> None:
+    assert {entry.cause for entry in situations().values()} - CAUSES == {""}
+    assert situations()["disk-slow"].cause == situations()["metrics-show-slow-disk"].cause != ""
+
+
 def test_a_situation_has_a_name_of_its_own_and_patterns_that_compile() -> None:
     assert not situations().keys() & (messages().keys() | CAUSES)
     for entry in situations().values():

@@ -222,6 +222,9 @@ class SituationEntry(TroubleEntry, frozen=True):
     stands in brackets is left out if the group found nothing.
     """
 
+    cause: Annotated[
+        str, Meta(description="The id of the detector that finds the same fault, if there is one.")
+    ] = ""
     lines: Annotated[
         _Patterns,
         Meta(
