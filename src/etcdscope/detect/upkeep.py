@@ -57,8 +57,8 @@ LEADER_BLOCKED = 5.0
     " member wait.",
     runbook=(
         Step(
-            "Next time move leadership first. Defragment one member at a time, the leader last.",
-            "etcdctl --endpoints {leader_url} move-leader {best_follower_id}",
+            "Next time use this command. It takes one member at a time, and never the leader.",
+            "etcdscope defrag --endpoints {endpoints}",
         ),
     ),
 )
@@ -256,9 +256,7 @@ NOTED_OF_QUOTA = 0.02
             "ss -tnp state established '( sport = :{client_port} )'   # on the host of {member}",
         ),
         Step("Stop it or give it more bandwidth. Take snapshots from a follower."),
-        Step(
-            "Defragment afterwards.", "etcdctl --endpoints {endpoint} --command-timeout=5m defrag"
-        ),
+        Step("Defragment afterwards.", "etcdscope defrag --endpoints {endpoints}"),
     ),
 )
 def read_transaction_long(window: Window, limits: Limits) -> Iterator[Finding]:

@@ -7,11 +7,11 @@ from msgspec import Struct
 
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.maintenance_calls import ever_requested
-from etcdscope.detect.facts.snapshot import save_before
 from etcdscope.model.defrag_defects import DEFRAG_DEFECTS, DefragDefect
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.formatting import listed
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import AUTH_ON, MEMBER_LIST, VERSION
 from etcdscope.model.version import LOSES_WRITES, Version, version_of
 from etcdscope.model.window import Window
@@ -143,7 +143,7 @@ DEFECTS = (
     impact="None until the defect occurs.",
     runbook=(
         Step("Upgrade to the newest patch of this minor version, one member at a time."),
-        Step("Save a snapshot first.", "etcdctl --endpoints {leader_url} snapshot save backup.db"),
+        remedy(Procedure.SAVE_SNAPSHOT, "Save a snapshot first."),
     ),
 )
 def version_known_bad(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -191,10 +191,11 @@ def version_known_bad(window: Window, limits: Limits) -> Iterator[Finding]:
     " quorum.",
     runbook=(
         Step("Do not upgrade to 3.7 before they are removed."),
-        save_before("remove any"),
-        Step(
+        remedy(Procedure.SAVE_SNAPSHOT, "If you must remove any, save a snapshot first."),
+        remedy(
+            Procedure.REMOVE_MEMBER,
             "Remove each of them by its id, and no other member.",
-            "etcdctl --endpoints {leader_url} member remove MEMBER_ID",
+            "MEMBER_ID",
         ),
     ),
 )
