@@ -31,6 +31,7 @@ from etcdscope.detect.facts.round_trips import (
 from etcdscope.detect.facts.traffic import receives_less
 from etcdscope.model.finding import Alternative, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     COMMITTED_INDEX,
@@ -86,9 +87,9 @@ def _applies(window: Window, member: str) -> bool:
             "If the latency is permanent: set --heartbeat-interval to one round trip and"
             " --election-timeout to at least ten, the same on all members. Restart them one by one."
         ),
-        Step(
+        remedy(
+            Procedure.MOVE_LEADER,
             "Move leadership to the member with the lowest latency to the others.",
-            "etcdctl --endpoints {leader_url} move-leader {best_follower_id}",
         ),
     ),
 )

@@ -11,6 +11,7 @@ from etcdscope.detect.facts.shutdown import shut_down_gracefully, stops_within
 from etcdscope.detect.facts.voters import without_leader_for
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     DISCONNECT,
     LEAD_TRANSFEREE,
@@ -158,10 +159,7 @@ def leader_changed(window: Window, limits: Limits) -> Iterator[Finding]:
     impact="Each election stops writes for a second or more. Controllers lose their leases.",
     runbook=(
         Step("Check disk, CPU and network of the member that keeps losing leadership."),
-        Step(
-            "Move leadership to a healthy member.",
-            "etcdctl --endpoints {leader_url} move-leader {best_follower_id}",
-        ),
+        remedy(Procedure.MOVE_LEADER, "Move leadership to a healthy member."),
     ),
 )
 def leader_flapping(window: Window, limits: Limits) -> Iterator[Finding]:
