@@ -104,6 +104,7 @@ def _page(found: Diagnosis) -> ManualPage:
     runbook = found.steps
     if not runbook and found.name in messages():
         runbook = advise(_borrowed(found.name), found.place)
+    cause = situations()[found.name].cause if found.name in situations() else ""
     facts = {
         "Sure": _sure(found) if found.understood else "",
         "Cut off": _CUT * found.cut,
@@ -121,6 +122,7 @@ def _page(found: Diagnosis) -> ManualPage:
         runbook=runbook,
         because=found.because,
         isnt=found.isnt,
+        causes=(cause,) if cause else (),
         instead=found.instead,
         lines=tuple(map(_counted, found.lines)),
     )
