@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from itertools import count, cycle
 from pathlib import Path
+from string import ascii_lowercase
 
 RECORDED = Path(__file__).parents[1] / "tests" / "recorded" / "logs"
 START = datetime(2026, 3, 1, tzinfo=UTC)
@@ -42,7 +43,8 @@ def _varied(line: str, at: datetime, draw: random.Random) -> str:
         return at.isoformat(old[2], "microseconds")[: 26 if old[3] else 19].replace("-", old[1])
 
     def key(old: re.Match[str]) -> str:
-        return f"{old[1]}/registry/{draw.choice(RESOURCES)}/default/{draw.randbytes(6).hex()}"
+        name = "".join(draw.choices(ascii_lowercase, k=12))
+        return f"{old[1]}/registry/{draw.choice(RESOURCES)}/default/{name}"
 
     line = _KEY.sub(key, _TIME.sub(stamp, line))
     return _MILLISECONDS.sub(lambda old: f"{float(old[0]) * draw.uniform(0.9, 1.1):.6f}", line)

@@ -6,7 +6,7 @@ from etcdscope.model.regex import regex
 
 # Each fits a line as etcd wrote it, and as it is parsed.
 _IS: Final = r'(?:=|":\[?")'
-_NAME: Final = regex(rf'(?:an etcd server.{{0,4000}}?[ "]name{_IS}|(?:^|embed: )name = )([\w.\-]+)')
+_NAME: Final = regex(rf'(?:\A(?>.*?an etcd server).*?[ "]name{_IS}|(?:^|embed: )name = )([\w.\-]+)')
 _DIRECTORY: Final = regex(rf'[ "]data-dir{_IS}([^\s"]+)')
 _ADDRESS: Final = regex(rf'advertise-peer-urls{_IS}\w+://(?!local|127\.|0\.|\[:)([^\s",]+)')
 # k3s and RKE2 first run a copy of the data, and give a member a new suffix whenever it joins.

@@ -25,7 +25,7 @@ _DATA_DIR: Final = regex(
 _JOINS: Final = regex(r"member add NAME|member promote \$")
 _DIALED: Final = regex(r"dial tcp ([\w.\-]{1,255}+):(\d{1,5})\b")
 _URL: Final = regex(r"https?://(?!localhost|127\.|0\.)[\w.\-]{1,255}+:2379\b")
-_ENDPOINT: Final = regex(r"(?:https?://)?[\w.\-]++:\d++")
+_ENDPOINT: Final = regex(r"^(?:https?://)?[\w.\-]++:\d++")
 _OWN_NAME: Final = regex(r"^starting an etcd server.*? name=(\S++)")
 _OWN_PEER_URL: Final = regex(r"^starting an etcd server.*? initial-advertise-peer-urls=(\S++)")
 # Elsewhere the log shows a path in a container, and commands need the one on the host.

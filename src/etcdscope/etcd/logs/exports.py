@@ -42,7 +42,7 @@ _MESSAGE_COLUMNS: Final = (
     "content",
 )
 _TIME_COLUMNS: Final = ("ts", "time", "timestamp", "_time", "date", "datetime", "tsns")
-_ORIGIN_COLUMNS: Final = regex(r"(?:\w++[._])?(?:(pod)|host|node|instance)(?:[._]?name)?")
+_ORIGIN_COLUMNS: Final = regex(r"^(?:\w+[._])?(?:(pod)|host|node|instance)(?:[._]?name)?")
 
 
 def restored(chunks: Iterable[bytes]) -> Iterator[bytes]:
@@ -100,23 +100,25 @@ _decode_first = json.JSONDecoder(strict=False).raw_decode
 
 
 def _record_at(text: str, at: int) -> tuple[str, int]:
-    """Return the record or the plain line that begins at an offset, and its end."""
+    """Return the record or the plain text that begins at an offset, and its end."""
+    invalid = 0  # characters that are not tried again, which would take quadratic time
     # A decoding error takes time in proportion to the text, so most attempts get a short one.
     for limit in (_HEAD_BYTES, _MAX_RECORD_CHARS) if text[at] in '{"' else ():
         try:
             record, length = _decode_first(text[at : at + limit])
         except json.JSONDecodeError as error:
+            invalid = error.pos
             if error.pos > limit // 2 or error.msg.startswith("Unterminated"):
                 continue
         except (ValueError, RecursionError):
-            pass
+            invalid = limit
         else:
             if isinstance(record, dict):
                 return _compact(record), at + length
             if not text.startswith((":", " :"), at + length):  # else a field of a truncated record
                 return record.rstrip("\n"), at + length
         break
-    end = text.find("\n", at) + 1 or len(text)
+    end = text.rfind("\n", at, at + invalid) + 1 or text.find("\n", at) + 1 or len(text)
     return text[at:end].rstrip(), end
 
 

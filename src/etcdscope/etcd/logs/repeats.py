@@ -34,7 +34,7 @@ _PREFIX: Final = (
     rb'[^/"\n]*+/|/[^/"\n]*+/|/?\w++[/:.\-](?![^"\n]*/)|[^"\n]*+))'
 )
 _KEY: Final = regex(_PREFIX + rb'[^"\n]*+(?:(" range_end:)\\++"[^"\n]*+)?')
-_TRACED_KEYS: Final = (regex(rb"\{range_begin:[^;\n]*+;[^;\n]*+"), regex(rb"\{key:[^;\n\"]*+;"))
+_TRACED_KEYS: Final = (regex(rb"\{range_begin:[^;\n]*+;?[^;\n]*+"), regex(rb"\{key:[^;\n\"]*+"))
 # Patterns for the fields of an event. One that begins with fixed words is found much faster.
 _DURATIONS: Final = tuple(
     regex(words + rb"\W{1,6}+(\d++(?:\.\d++)?+)(?=(?:m|n|\xc2\xb5)?s)")
@@ -49,7 +49,7 @@ _CLIENTS: Final = (regex(rb"remote\W++([\w.:\]]+):\d"),)
 _PREFIXES: Final = (regex(_PREFIX),)
 _TERMS: Final = (regex(rb"term\W++(\d++)"),)
 _STEP: Final = regex(rb"\(duration: (\d++(?:\.\d++)?+)(?=(?:m|n|\xc2\xb5)?s\))")
-_UNIT: Final = regex(rb"[^s]*+s")
+_UNIT: Final = regex(rb"[^s]{0,2}s")
 _TIMES: Final = (
     regex(rb'"ts\W++([\d\-]{10}T[\d:]{8})'),
     regex(rb"\n(?:raft)?([\d/\-]{10}[T ][\d:]{8})"),
