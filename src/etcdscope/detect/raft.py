@@ -9,6 +9,7 @@ from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.refusals import REFUSAL_GAP
 from etcdscope.detect.facts.replication import LEVELS, replication_lag
 from etcdscope.detect.facts.round_trips import beyond_cpu, read_waits
+from etcdscope.model import thresholds
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import (
@@ -37,7 +38,7 @@ RECENT = 3.0
     "apply-lag",
     needs=(COMMITTED_INDEX, APPLIED_INDEX),
     over=5.0,
-    limits={"warning": REFUSAL_GAP // 5, "critical": REFUSAL_GAP},
+    limits={"warning": thresholds.APPLY_LAG_ENTRIES, "critical": REFUSAL_GAP},
     eases={"warning": 0.5},
     opens_after=1.0,
     explains=(

@@ -6,6 +6,7 @@ from statistics import median
 from etcdscope.detect.facts.cpu import LATE, from_memory, shows_lack
 from etcdscope.detect.facts.liveness import own_stall
 from etcdscope.detect.facts.member_lists import is_new
+from etcdscope.model import thresholds
 from etcdscope.model.finding import RuledOut
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import WAL_FSYNC, Signal
@@ -14,8 +15,7 @@ from etcdscope.model.window import Quantile, Window
 
 # Fewer fsyncs than this say nothing about a disk.
 ENOUGH = 3
-# etcd's documentation: the p99 of a good disk is under 10 ms; over 100 ms is bad.
-SLOW = 0.1
+SLOW = thresholds.FSYNC_SLOW_SECONDS
 # Seconds; two scrapes at the normal interval.
 SPAN = 6.0
 # If most samples of three scrapes in a row are slow, that is no hiccup.

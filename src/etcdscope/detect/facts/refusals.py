@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from etcdscope.detect.facts.counters import mean, steady, usual
+from etcdscope.model import thresholds
 from etcdscope.model.finding import Evidence, Limits, Severity
 from etcdscope.model.grpc_codes import BY_METRIC_NAME, Code
 from etcdscope.model.reading import Failure
@@ -18,9 +19,7 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.window import Window
 
-# etcd itself refuses proposals beyond this gap ("too many requests"):
-# maxGapBetweenApplyAndCommitIndex in server/etcdserver/v3_server.go.
-REFUSAL_GAP = 5_000
+REFUSAL_GAP = thresholds.APPLY_REFUSAL_ENTRIES
 # etcdscope's own calls may also fail, on a learner always. It calls these methods at most this
 # often per second.
 OURS = 2.5
