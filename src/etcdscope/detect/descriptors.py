@@ -7,6 +7,7 @@ from msgspec import Struct
 from etcdscope.detect.causality import LOSS, anywhere, same
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts import logs
+from etcdscope.model import thresholds
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import FDS_LIMIT, FDS_USED, PROC_FDS, PROC_FDS_LIMIT, Signal
@@ -39,7 +40,7 @@ class Descriptors(Struct, frozen=True):
     needs=(FDS_USED,),
     # etcd's own log warns at 80 % (monitorFileDescriptor in server/etcdserver/metrics.go), but
     # checks only every ten minutes.
-    limits={"share": 0.8},
+    limits={"share": thresholds.DESCRIPTORS_NEAR_SHARE},
     eases={"share": 0.9},
     closes_after=4.0,
     single=True,
