@@ -16,6 +16,7 @@ from etcdscope.detect.facts.disk import (
     lately,
     untimed,
 )
+from etcdscope.model import thresholds
 from etcdscope.model.finding import Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
@@ -56,7 +57,7 @@ def compacted(window: Window, member: str, over: float) -> bool:
     over=5.0,
     # etcd's documentation wants a p99 under 25 ms; etcd-mixin alerts at ten times that. etcd
     # commits every 100 ms, so a commit of 250 ms delays writes.
-    limits={"warning": 0.25, "critical": 2.0},
+    limits={"warning": thresholds.COMMIT_SLOW_SECONDS, "critical": 2.0},
     eases={"warning": 0.5},  # one bucket of the histogram
     opens_after=1.0,
     closes_after=4.0,

@@ -7,6 +7,7 @@ from etcdscope.detect.causality import EVER, SLOW_REQUESTS, anywhere, same
 from etcdscope.detect.detector import detector, present
 from etcdscope.detect.facts.database import full_in, together
 from etcdscope.detect.facts.keyspace import owner
+from etcdscope.model import thresholds
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import mib, roughly
@@ -144,7 +145,7 @@ def _alarms(window: Window, member: str) -> tuple[Alarm, ...]:
     "quota-near",
     needs=(DB_BYTES, QUOTA_BYTES),
     # At 80 % there is time to act during the day, at 95 % there is not.
-    limits={"warning": 0.80, "critical": 0.95},
+    limits={"warning": thresholds.QUOTA_NEAR_SHARE, "critical": 0.95},
     eases={"warning": 0.97, "critical": 0.98},
     opens_after=1.0,
     closes_after=5.0,
@@ -208,7 +209,12 @@ FREED_LATELY = 600.0
     # etcd-mixin's 100 MB. etcd uses free pages again, so they matter only if the file is near its
     # quota: info below a quarter of it, a warning above half. In between it is a warning, unless
     # the pages were freed lately; then a defragmentation is probably next.
-    limits={"in_use": 0.5, "of_quota": 0.05, "harmless": 0.25, "harmful": 0.5},
+    limits={
+        "in_use": thresholds.FRAGMENTED_IN_USE_SHARE,
+        "of_quota": 0.05,
+        "harmless": 0.25,
+        "harmful": 0.5,
+    },
     eases={"in_use": 1.2, "of_quota": 0.8},
     opens_after=3.0,
     closes_after=3.0,
@@ -259,7 +265,7 @@ def _fragmented(window: Window, limits: Limits) -> Iterator[Finding]:
 # A rolling defragmentation, or a rolling restart with another quota, takes less.
 ROUND = 600.0
 # Sizes always differ by a few pages; twice the size means that one was not defragmented.
-TIMES_SMALLEST = 2.0
+TIMES_SMALLEST = thresholds.UNEVEN_FILES_RATIO
 
 
 @detector(
@@ -303,7 +309,7 @@ def _sizes_differ(window: Window, limits: Limits) -> Iterator[Finding]:
     large = max(sizes, key=lambda m: sizes[m])
     small = min(sizes.values())
     quota = window.number(large, QUOTA_BYTES)
-    if not quota or not small or min(used) < 0.7 * max(used):
+    if not quota or not small or min(used) < thresholds.SAME_DATA_SHARE * max(used):
         return
     if sizes[large] <= limits["times"] * small or sizes[large] - small < limits["of_quota"] * quota:
         return
