@@ -26,6 +26,7 @@ from etcdscope.detect.facts.voters import (
     voters,
     without_leader_for,
 )
+from etcdscope.model import thresholds
 from etcdscope.model.cluster import tolerance
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity
 from etcdscope.model.formatting import host, listed
@@ -387,7 +388,7 @@ def voters_even(window: Window, limits: Limits) -> Iterator[Finding]:
 @detector(
     "voters-too-many",
     # etcd's FAQ: seven at most; every further voter slows down writes.
-    limits={"info": 7.0},
+    limits={"info": float(thresholds.MAX_VOTERS)},
     opens_after=2.0,
     closes_after=1.0,
     impact="Writes are slower: each one waits for a majority of all voters.",
