@@ -33,7 +33,11 @@ if TYPE_CHECKING:
 
 _BAR: Final = 16
 
-bench = App(name="bench", version_flags=())
+bench = App(
+    name="bench",
+    version_flags=(),
+    help_epilogue="Exit code: 0 pass, 2 fail, 3 inconclusive or not started.",
+)
 
 
 @Parameter(name="*", group=OUTPUT)
@@ -94,7 +98,7 @@ def load_test(
     """Measure how fast a cluster is, and name its bottleneck.
 
     The test writes to etcd, so it shows its plan and asks first. With --agent, that agent shows the
-    result on its page. Exit code: 0 pass, 2 fail, 3 inconclusive or not started.
+    result on its page.
     """
     from etcdscope.app.bench import execute, prepare
     from etcdscope.loadtest.runner import result_of
@@ -140,8 +144,7 @@ def disk(
 ) -> int:
     """Test whether a disk is fast enough for etcd. Needs no etcd.
 
-    It appends to a temporary file of 64 MB, as etcd does to its write-ahead log. Exit code: 0 pass,
-    2 fail, 3 inconclusive or not started.
+    It appends to a temporary file of 64 MB, as etcd does to its write-ahead log.
     """
     from etcdscope.loadtest.disk import measure_disk
 
@@ -212,7 +215,7 @@ def _described(plan: "LoadPlan") -> str:
         f"  Workload  {options.workload}: {load}",
         f"  Keys      under {options.prefix}, on a lease, deleted afterwards",
         f"  Database  grows by {growth}, to {share(plan.quota_share, 1)} of the quota",
-        "            The next compaction frees that space; only a defrag shrinks the file.",
+        "            Compaction frees that space, but only a defrag shrinks the file.",
         "",
     )
     return "".join(f"{one_line(line)}\n" for line in lines)

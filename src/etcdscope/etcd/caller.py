@@ -19,7 +19,7 @@ from etcdscope.etcd.errors import EtcdError, PasswordWithheldError
 from etcdscope.etcd.failures import etcd_error
 from etcdscope.etcd.gateway import Gateway
 from etcdscope.etcd.http2 import Http2Connection
-from etcdscope.etcd.login import Login
+from etcdscope.etcd.login import EtcdLogin
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.proto import Message, Method, method
 from etcdscope.etcd.settings import Security
@@ -81,7 +81,7 @@ class Caller:
         self._channel = Channel(endpoint, security, most_bytes, dial_seconds)
         self._gateway = Gateway(endpoint, security, most_bytes)
         self._gateway_until = 0.0
-        self._login = Login(self._authenticate)
+        self._login = EtcdLogin(self._authenticate)
 
     @property
     def transport(self) -> str:

@@ -13,7 +13,7 @@ LONGEST_PAUSE_SECONDS: Final = 120.0
 _NO_QUORUM: Final = ("no leader", "leader changed", "timed out", "deadline exceeded")
 
 
-class Login:
+class EtcdLogin:
     """Obtains a token in a task that outlives the call that needed it.
 
     A login needs a quorum, and on a busy member it takes longer than a poll may.

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from etcdscope.model.bench import ADVERTISED_RATE, BenchResult, LatencySummary, unit_of
-from etcdscope.model.formatting import count, day, duration
+from etcdscope.model.formatting import count, day, duration, listed
 from etcdscope.model.incident import Level
 from etcdscope.model.json_schemas import schema_of
 
@@ -41,7 +41,7 @@ def remarks(result: BenchResult) -> Iterator[str]:
     if result.unsent:
         yield f"Requests that were still waiting to be sent at the end: {count(result.unsent)}."
     if result.baseline and result.baseline.differences:
-        yield f"The baseline has a different {', '.join(result.baseline.differences)}."
+        yield f"The baseline has a different {listed(result.baseline.differences)}."
     yield from result.notices
 
 
