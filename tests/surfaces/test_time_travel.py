@@ -13,12 +13,13 @@ from tests.surfaces.watching import BEGAN, LEADS, readings
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State, step
+from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.logs import LogEvent
 from etcdscope.model.protocols import Evaluation
-from etcdscope.model.reading import Observation, Reading
+from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace
-from etcdscope.model.signal import LOG_EVENT
+from etcdscope.model.signal import LOG_EVENT, MEMBER_LIST
 from etcdscope.model.source import SourceName
 from etcdscope.store.archive import Archive
 from etcdscope.store.history import History
@@ -234,3 +235,17 @@ async def test_lanes_are_read_from_the_history(kept: Kept) -> None:
         span[0] <= run.begin < run.end <= span[1] for lane in found.lanes for run in lane.runs
     )
     assert [(mark.kind, mark.id) for mark in found.marks] == [("incident", OVER.id)]
+
+
+def test_a_past_state_lists_the_members_although_all_were_down():
+    url = "http://127.0.0.1:2379"
+    members = (Member("a1", "m1", (), (url,)),)
+    listed = (Observation(MEMBER_LIST, MemberList(members, linearizable=True)),)
+    up = Reading(SourceName.MEMBERS, url, 100.0, member="a1", observations=listed)
+    down = Reading(SourceName.MEMBERS, url, 103.0, failure=Failure.REFUSED)
+
+    state = time_travel.rebuilt(
+        State(()), [Evaluation(100.0, (up,)), Evaluation(103.0, (down,))], (), 104.0
+    )
+
+    assert [(member.name, member.reachable) for member in state.verdict.members] == [("m1", False)]

@@ -62,7 +62,13 @@ def rebuilt(
 ) -> State:
     """Return the state at a time by evaluating the readings before it. Takes about 50 ms."""
     readings = [reading for evaluation in evaluations for reading in evaluation.readings]
-    window = slide(Window(began=evaluations[0].now), readings, at)
+    # Take the member list as of when it was last read: that of a stopped member is not trusted.
+    lists = (
+        n for n, r in enumerate(readings, 1) if r.source is SourceName.MEMBERS and not r.failure
+    )
+    cut = max(lists, default=0)
+    window = slide(Window(began=evaluations[0].now), readings[:cut], at)
+    window = slide(window, readings[cut:], at)
     judged = judge(start.detectors, window, start.limits)
     return _as_then(replace(start, judged=judged), window, incidents)
 
