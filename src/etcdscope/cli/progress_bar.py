@@ -17,11 +17,20 @@ def bar(what: str, unit: str) -> Iterator[Callable[[int, int], None]]:
         DownloadColumn,
         MofNCompleteColumn,
         Progress,
+        ProgressColumn,
+        Task,
         TextColumn,
         TimeRemainingColumn,
     )
+    from rich.text import Text
 
-    amount = DownloadColumn() if unit == "bytes" else MofNCompleteColumn()
+    counter = DownloadColumn() if unit == "bytes" else MofNCompleteColumn()
+
+    class Amount(ProgressColumn):
+        def render(self, task: Task) -> Text:
+            return counter.render(task) if task.total or task.completed else Text()
+
+    amount = Amount()
     columns = (
         TextColumn("{task.description}", markup=False),
         BarColumn(),
