@@ -32,8 +32,12 @@ from etcdscope.store.stored_types import STORED_TYPES
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.web.server import serving
 
-# The first release stored these, but no detector or view uses them.
-RETIRED_FIELDS = {"kubernetes.Apis": {"resources"}, "kubernetes.Health": {"live"}}
+# Earlier releases stored these, but no detector or view uses them.
+RETIRED_FIELDS = {
+    "kubernetes.Apis": {"resources"},
+    "kubernetes.Health": {"live"},
+    "repair.Rejoin": {"when"},
+}
 
 
 @pytest.fixture(params=["single", "fleet"])

@@ -47,7 +47,6 @@ from etcdscope.model.persisted import (
 )
 from etcdscope.model.reading import Failure, Histogram
 from etcdscope.model.remedy import Procedure, Remedy
-from etcdscope.model.repair import Recover, Rejoin
 from etcdscope.model.source import SourceName
 
 STORED_TYPES: Final[Mapping[str, type[Any]]] = {
@@ -104,14 +103,14 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "reading.Histogram": Histogram,
     "remedy.Procedure": Procedure,
     "remedy.Remedy": Remedy,
-    "repair.Recover": Recover,
-    "repair.Rejoin": Rejoin,
     "source.SourceName": SourceName,
 }
 # Names that an earlier release wrote. They are only read.
 FORMER_TYPES: Final[Mapping[str, type[Any]]] = {
     "incident.Effect": Event,
     "incident.EffectKind": EventKind,
+    "repair.Recover": Step,
+    "repair.Rejoin": Step,
 }
 # Attributes that were renamed, with the name that they keep in files.
 STORED_FIELDS: Final[Mapping[type[Any], Mapping[str, str]]] = {
