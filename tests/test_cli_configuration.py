@@ -98,6 +98,20 @@ def test_a_mistake_is_reported_with_its_line_and_key(path, text, line, complaint
     assert "secret" not in printed
 
 
+@pytest.mark.parametrize(
+    ("line", "hint"),
+    [
+        ("user =\xa0'a'", "non-breaking"),
+        ("user = “a”", "quotes"),
+        ("```", "fence"),
+        ("user: a", "YAML"),
+    ],
+)
+def test_a_syntax_error_from_copying_names_its_cause(path, line, hint):
+    with pytest.raises(SettingsError, match=f"line 7.*{hint}"):
+        loaded(path, f"{TWO}{line}\n")
+
+
 def test_matchers_that_leave_somebody_unnotified_are_warnings(path, capsys):
     matchers = "matchers = 'cluster=a, taem!=db, cause=member-dwon'"
     path.write_text(f"{TWO}[receivers.x]\n{HOOK}{matchers}")

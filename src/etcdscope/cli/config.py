@@ -80,6 +80,8 @@ def _checked(path: Path, *, syntax_only: bool) -> ConfigCheck:
                 listen_address(settings.listen, settings.token)
             except ListenError as error:
                 raise SettingsError(str(error)) from None
+    if not file.text.strip():
+        warnings = (*warnings, "the file is empty.")
     return ConfigCheck(
         valid=True,
         warnings=warnings,

@@ -125,11 +125,15 @@ def read(path: Path | None) -> Configuration:
 
     try:
         text = read_text(path, MAX_BYTES)
-        raw = tomllib.loads(text)
     except OSError as error:
         raise SettingsError(f"--config {path}: {reason_of(error)}; give a TOML file.") from None
+    try:
+        raw = tomllib.loads(text)
     except (ValueError, RecursionError) as error:
-        raise SettingsError(f"--config {path} is not TOML: {error}.") from None
+        from etcdscope.cli.toml_lines import syntax_hint
+
+        hint = syntax_hint(text, str(error))
+        raise SettingsError(f"--config {path} is not TOML: {error}{hint}.") from None
     file = Configuration(path=path, text=text)
     with file.locating():
         known(raw, also=SECTIONS)
@@ -250,6 +254,8 @@ def _limits(cause: str, table: Table) -> dict[str, float]:
     for name, value in table.items():
         keys = ("limits", cause, name)
         _among(f"limits.{cause}.{name}: there is no such limit", keys, defaults[cause])
+        if value == "":
+            continue
         limits[name] = converted(value, float, keys)
         if math.isnan(limits[name]):
             raise WrongKeyError(f"in limits.{cause}.{name}: nan is not a threshold.", keys)

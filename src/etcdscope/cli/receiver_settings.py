@@ -26,8 +26,8 @@ from etcdscope.model.records import replace
 from etcdscope.sinks.matchers import (
     BUILT_IN_LABELS,
     CAUSE_LABELS,
-    all_match,
     parse_matchers,
+    selects_cluster,
 )
 from etcdscope.sinks.named import NamedReceiver
 from etcdscope.sinks.receivers import ReceiverOptions, receivers
@@ -148,16 +148,10 @@ def routing_warnings(settings: "Settings") -> Iterator[str]:
 
 
 def _unrouted(settings: "Settings") -> list[str]:
-    of_incidents = {*BUILT_IN_LABELS} - {"cluster"}
-    routes = [
-        [matcher for matcher in queue.matchers if matcher.name not in of_incidents]
-        for receiver in settings.receivers
-        for queue in receiver.queues(SystemClock())
-        if queue.wants
-    ]
+    queues = (queue for one in settings.receivers for queue in one.queues(SystemClock()))
+    routes = [queue.matchers for queue in queues if queue.wants]
     return [
         one.name
         for one in settings.clusters
-        if one.name
-        and not any(all_match(route, {**one.labels, "cluster": one.name}) for route in routes)
+        if one.name and not any(selects_cluster(route, one.name, one.labels) for route in routes)
     ]

@@ -190,6 +190,8 @@ def _create(agent: AgentFlags, new: NewSilence) -> SilencesObject:
             f"still sent because of {', '.join(incident.passes)}" if incident.passes else "silenced"
         )
         notice(f"{state}: {incident.cluster}: {incident.summary}")
+    if not one.selects_cluster:
+        notice("warning: these matchers select none of the agent's clusters.")
     if not created.durable:
         notice("the agent has no working data directory, so a restart loses this silence.")
     return created

@@ -1,10 +1,26 @@
-"""Finds the line of a key in a TOML file, which tomllib does not report."""
+"""What tomllib does not report: the line of a key, and the reason for a syntax error."""
 
+import re
 import tomllib
 from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import Any, Final
+
+_HINTS: Final = {
+    "\xa0": "replace the non-breaking space with an ordinary one",
+    "[“”‘’]": "replace the typographic quotes with straight ones",
+    r"^\s*+```": "remove the Markdown fence",
+    r"^\s*+[\w-]++:": "write KEY = VALUE, since this is not YAML",
+    r"\\": "put text with backslashes between single quotes",
+}
+
+
+def syntax_hint(text: str, error: str) -> str:
+    """Return advice to append to an error of tomllib. It never quotes the line."""
+    at = re.search(r"at line (\d+)", error)
+    line = text.split("\n")[int(at[1]) - 1] if at else ""
+    return next((f"; {hint}" for pattern, hint in _HINTS.items() if re.search(pattern, line)), "")
 
 
 def line_of(text: str, keys: Sequence[str]) -> int | None:

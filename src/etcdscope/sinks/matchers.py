@@ -52,6 +52,12 @@ def all_match(matchers: Iterable[LabelMatcher], labels: Mapping[str, str]) -> bo
     return all(matcher.matches(labels) for matcher in matchers)
 
 
+def selects_cluster(matchers: Iterable[LabelMatcher], name: str, labels: Mapping[str, str]) -> bool:
+    """Return whether the name and the labels of a cluster allow its incidents to match."""
+    of_cluster = (m for m in matchers if m.name == "cluster" or m.name not in BUILT_IN_LABELS)
+    return all_match(of_cluster, {**labels, "cluster": name})
+
+
 def parse_matchers(texts: Iterable[str]) -> tuple[LabelMatcher, ...]:
     """Parse texts with one or several matchers each. Errors: ``SettingsError``."""
     matchers = []

@@ -1,12 +1,16 @@
 """What a receiver is sent: an event, with the labels of its cluster and a link."""
 
 from collections.abc import Mapping
+from typing import Final
 from urllib.parse import quote
 
 from msgspec import Struct, field
 
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.records import replace
+
+# What the page, the API and /metrics call a cluster without a name.
+UNNAMED: Final = "default"
 
 
 class NotificationThread(Struct, frozen=True):
@@ -43,7 +47,7 @@ def incident_url(external_url: str, cluster_name: str, incident_id: str) -> str:
     """Return the address of an incident on the agent's page; empty without ``--external-url``."""
     if not external_url:
         return ""
-    cluster, incident = quote(cluster_name or "default", safe=""), quote(incident_id, safe="")
+    cluster, incident = quote(cluster_name or UNNAMED, safe=""), quote(incident_id, safe="")
     return f"{external_url.rstrip('/')}/#/c/{cluster}/incident/{incident}"
 
 

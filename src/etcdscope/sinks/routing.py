@@ -15,8 +15,9 @@ from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.printable import shortened
 from etcdscope.model.records import replace
 from etcdscope.sinks.deliver import ReceiverQueue, encoded
-from etcdscope.sinks.matchers import all_match
+from etcdscope.sinks.matchers import all_match, selects_cluster
 from etcdscope.sinks.notification import (
+    UNNAMED,
     Notification,
     NotificationThread,
     closing_event,
@@ -80,6 +81,12 @@ class Router:
         for tracked in self._open.values():
             if all_match(silence.matchers, self._labels_of(tracked)):
                 yield tracked, silence.unnamed(self._protected(tracked))
+
+    def selects_any_cluster(self, silence: Silence) -> bool:
+        return any(
+            selects_cluster(silence.matchers, name or UNNAMED, labels)
+            for name, labels in self._labels.items()
+        )
 
     def resume(self, incidents: Sequence[Incident], *, complete: bool) -> None:
         """Continue with the incidents of the previous run. ``complete``: there are no others."""

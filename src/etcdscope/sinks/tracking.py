@@ -9,7 +9,7 @@ from msgspec import Struct, field
 
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, Incident
-from etcdscope.sinks.notification import Notification
+from etcdscope.sinks.notification import UNNAMED, Notification
 from etcdscope.sinks.silences import PROTECTED_CAUSES, QUORUM_LOST
 
 # One expired certificate may hide hundreds of clusters. That is one problem.
@@ -58,7 +58,7 @@ class TrackedIncident(Struct):
         incident, subject = self.incident, self.incident.subject
         member = subject.name if subject.kind == "member" else ""
         return {
-            "cluster": self.cluster or incident.cluster,
+            "cluster": self.cluster or UNNAMED,
             "cluster_id": incident.cluster,
             "cause": incident.cause,
             "alertname": incident.cause,

@@ -2,8 +2,8 @@
 
 import logging
 import re
-import threading
 from collections.abc import Iterator, Sequence
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -56,18 +56,15 @@ class AppriseOptions:
             yield ReceiverQueue(sink, timeout=TIMEOUT_SECONDS, pages=True, destination=url)
 
 
-class _LastWarning(logging.Handler):
-    """Keeps Apprise's last warning in each thread: it logs why it failed, with secrets."""
-
-    def __init__(self) -> None:
-        super().__init__(logging.WARNING)
-        self.of_thread = threading.local()
+class _Collector(logging.Handler):
+    """Keeps the warnings of the current delivery: Apprise logs why it failed, with secrets."""
 
     def emit(self, record: logging.LogRecord) -> None:
-        self.of_thread.text = record.getMessage()
+        _warnings.get([]).append(record.getMessage())
 
 
-_warning: Final = _LastWarning()
+_warnings: Final = ContextVar[list[str]]("warnings")
+_collector: Final = _Collector(logging.WARNING)
 
 
 def _service(url: str, number: int) -> "apprise.Apprise":
@@ -79,7 +76,7 @@ def _service(url: str, number: int) -> "apprise.Apprise":
         ) from None
     for name in ("apprise", "urllib3"):
         logging.getLogger(name).propagate = False
-        logging.getLogger(name).addHandler(_warning)
+        logging.getLogger(name).addHandler(_collector)
     service = apprise.Apprise(asset=apprise.AppriseAsset(app_id="etcdscope", async_mode=False))
     if not service.add(url):
         raise SettingsError(f"--apprise: URL number {number} is not a valid Apprise URL.")
@@ -97,6 +94,7 @@ class AppriseSink:
         await in_thread(lambda: self._notify(messages))
 
     def _notify(self, messages: Sequence[Notification]) -> None:
+        _warnings.set(["the service did not accept it"])
         for message in messages:
             heading = one_line(f"{title(message)} (cluster {message.cluster_title})", 250)
             closed = message.kind is EventKind.CLOSED
@@ -107,7 +105,7 @@ class AppriseSink:
                 body_format="text",
             )
             if not sent:
-                reason = getattr(_warning.of_thread, "text", "the service did not accept it")
+                reason = _warnings.get()[-1]
                 hidden = one_line(without_secrets(reason, self._secrets), 200)
                 raise DeliveryError(f"{self.name} failed: {hidden}")
 

@@ -112,7 +112,7 @@ class EmailOptions:
 
 def _addresses(option: str, text: str) -> list[str]:
     found = [address for _, address in getaddresses([text])]
-    if not (found and text.isprintable() and all(map(_ADDRESS.fullmatch, found))):
+    if not (found and text.isprintable() and all(_ADDRESS.fullmatch(one) for one in found)):
         raise SettingsError(f"{option} {one_line(text, 100)} is not an e-mail address.")
     return found
 

@@ -51,8 +51,13 @@ class FederatedSilences:
         """Merge an agent's copy. A silence has expired only when it has on every agent."""
         key = self._federation.key
         incidents = [replace(one, cluster=key(agent, one.cluster)) for one in silence.incidents]
-        latest = known if known and known.ends_at > silence.ends_at else silence
-        return replace(latest, incidents=(*(known.incidents if known else ()), *incidents))
+        if known is None:
+            return replace(silence, incidents=tuple(incidents))
+        return replace(
+            max(known, silence, key=lambda one: one.ends_at),
+            selects_cluster=known.selects_cluster or silence.selects_cluster,
+            incidents=(*known.incidents, *incidents),
+        )
 
 
 async def _ask(

@@ -51,7 +51,10 @@ class MatchedIncident(Struct, frozen=True, kw_only=True):
 
 
 class SilenceObject(Struct, frozen=True, kw_only=True):
-    """A silence. Only an active one has ``incidents``."""
+    """A silence. Only an active one has ``incidents``.
+
+    ``selects_cluster``: false if it fits none of the clusters, as after a typing error.
+    """
 
     id: str
     state: SilenceState
@@ -60,6 +63,7 @@ class SilenceObject(Struct, frozen=True, kw_only=True):
     ends_at: float
     comment: str
     created_by: str
+    selects_cluster: bool
     incidents: tuple[MatchedIncident, ...]
 
 
@@ -180,6 +184,7 @@ def _shown(silence: Silence, outbox: Outbox) -> SilenceObject:
         ends_at=silence.ends_at,
         comment=silence.comment,
         created_by=silence.created_by,
+        selects_cluster=outbox.router.selects_any_cluster(silence),
         incidents=tuple(
             MatchedIncident(
                 cluster=tracked.cluster or ONLY,

@@ -69,6 +69,7 @@ function Row({ silence, onExpire }) {
       <code>${silence.matchers.join(", ")}</code>
       <p>${silence.comment}</p>
       <p class="faint tnum">${silence.state} · ${when(silence.starts_at)} to ${when(silence.ends_at)}${silence.created_by && ` · ${silence.created_by}`}</p>
+      ${onExpire && !silence.selects_cluster && html`<p class="wrong">These matchers select none of the clusters.</p>`}
       ${silence.incidents.map((one) => html`<p key=${one.cluster + one.incident}>
         ${one.passes.length ? `Still sent because of ${one.passes.join(", ")}: ` : "Silenced: "}
         <a href=${link(["c", one.cluster, "incident", one.incident])}>${one.summary}</a> <span class="faint">${one.cluster}</span>
