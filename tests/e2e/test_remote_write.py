@@ -99,6 +99,28 @@ async def test_an_agent_without_a_disk_reads_its_history_from_prometheus(
     assert not second.run.events("opened"), "the incident goes on"
 
 
+@pytest.mark.slow
+async def test_prometheus_shows_one_leader_soon_after_an_election(tmp_path, unused_tcp_port):
+    async def only_leader(url, other_than=""):
+        async with asyncio.timeout(HANG_S):  # without stale markers it takes five minutes
+            while True:
+                found = await query(url, 'etcdscope_history_raft_state{value="leader"}')
+                if len(found) == 1 and found[0]["metric"]["member"] != other_than:
+                    return found[0]["metric"]["member"]
+                await asyncio.sleep(0.5)
+
+    async with (
+        Lab.start(LabSpec(members=3, network="loopback")) as lab,
+        prometheus(tmp_path, unused_tcp_port, {}) as url,
+        agent(",".join(lab.endpoints), "--remote-write", f"{url}/api/v1/write") as served,
+    ):
+        first = await only_leader(url)
+        await lab.fault("kill", "leader")
+        await only_leader(url, other_than=first)
+
+    assert "dropped" not in str(served.run)
+
+
 async def until_incident(url: str) -> None:
     """Wait until Prometheus has three samples of an incident: a rate needs two."""
     async with asyncio.timeout(HANG_S):

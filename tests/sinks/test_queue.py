@@ -4,9 +4,11 @@ import shutil
 import subprocess
 import sys
 import time
+from contextlib import closing
 from pathlib import Path
 from threading import Event
 
+import apsw
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
@@ -280,3 +282,13 @@ class FullJournal(QueueFile):
         if self.full:
             raise QueueFileError("cannot write queue.db: the disk is full")
         super().write(*changes)  # type: ignore[arg-type]
+
+
+def test_a_file_of_a_newer_format_is_refused_and_left_alone(tmp_path):
+    with closing(apsw.Connection(str(tmp_path / "queue.db"))) as newer:
+        newer.pragma("user_version", 99)
+
+        with pytest.raises(QueueFileError, match="a newer etcdscope wrote it in format 99"):
+            QueueFile(tmp_path / "queue.db")
+
+        assert newer.pragma("user_version") == 99

@@ -1,0 +1,47 @@
+"""A silence is created and ended in Chromium, on a real agent with a real incident."""
+
+import pytest
+from tests.e2e.agents import agent
+from tests.e2e.test_on_call import THREE, sees_members
+from tests.page.conftest import PHONE
+
+from etcdscope_lab.cluster import Lab
+
+pytestmark = [pytest.mark.etcd, pytest.mark.browser, pytest.mark.asyncio(loop_scope="session")]
+
+COMMENT = "<b>new disk</b> for @all"
+
+
+@pytest.mark.parametrize("token", ["", pytest.param("write", marks=pytest.mark.slow)])
+async def test_an_incident_is_silenced_and_the_silence_is_expired(pages, token):
+    async with (
+        Lab.start(THREE) as lab,
+        agent(",".join(lab.endpoints), ETCDSCOPE_WRITE_TOKEN=token) as served,
+        pages.at(served.url + "/") as look,
+    ):
+        page = look.page
+        await sees_members(served, 3)
+        await lab.fault("kill", "follower")
+        await page.locator(".headline .cause", has_text="member-down").wait_for()
+
+        await page.get_by_role("link", name="Silence", exact=True).click()
+        await page.get_by_label("Comment").fill(COMMENT)
+        await page.get_by_role("button", name="Create silence").click()
+        if token:
+            await page.get_by_label("Write token").fill(token)
+            await page.get_by_role("button", name="Create silence").click()
+        await look.sees(COMMENT, 'cause="member-down"', "Silenced:")
+        assert not await look.barriers()
+        await page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
+        assert await look.sideways() <= 0
+
+        await look.go("#/c/default/incidents")
+        await look.sees("open, silenced")
+        await look.go("#/c/default")
+        await look.sees("Silenced until")
+        await page.get_by_role("link", name="Silenced until").click()
+        await page.get_by_role("button", name="Expire").click()
+        await look.sees("No silences.")
+
+        (silence,) = (await served.ask("/silences"))["silences"]
+        assert (silence["state"], silence["comment"]) == ("expired", COMMENT)
