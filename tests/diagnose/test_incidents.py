@@ -386,7 +386,10 @@ def test_effect_belongs_to_the_cause_in_its_evidence() -> None:
 def test_commands_name_the_node_and_fit_the_place() -> None:
     following = Following()
     following.context = replace(
-        following.context, fit=lambda steps: (Step(steps[0].say, "kubectl describe node {node}"),)
+        following.context,
+        render=lambda steps, blanks: as_written(
+            (Step(steps[0].say, "kubectl describe node {node}"),), blanks
+        ),
     )
     following.see(replace(DOWN, subject=Subject("node", "worker-7")))
 
