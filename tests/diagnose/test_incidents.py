@@ -3,6 +3,7 @@
 import pytest
 from tests.diagnose.detectors import CATALOG, Following, T, detector, finding
 
+from etcdscope.diagnose.description import as_written
 from etcdscope.diagnose.incidents import CALMED, OpenIncident, Tracking
 from etcdscope.diagnose.tracks import FORGOTTEN
 from etcdscope.model.finding import Evidence, Finding, Severity, Subject
