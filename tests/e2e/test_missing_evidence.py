@@ -11,6 +11,7 @@ from tests.e2e.commands import run, running
 from tests.e2e.prometheus import prometheus, query
 from tests.kubernetes.server import TOKEN
 from tests.kubernetes.stacked import authority, kubeconfig
+from tests.sinks.fakes import receiving
 
 from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.errors import KubernetesError
@@ -82,22 +83,35 @@ async def test_nospace_shows_through_an_api_server_that_stays_ready(tmp_path, un
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("spec", "flags", "reason"),
+    ("spec", "login", "reason"),
     [
-        ({"tls": True}, (), "the server's certificate is not trusted"),
-        ({"auth": True}, ("--user", "root:outdated"), "the credentials are rejected"),
+        ({"tls": True}, "", "the server's certificate is not trusted"),
+        ({"auth": True}, 'user = "root:outdated"', "the credentials are rejected"),
     ],
 )
-async def test_a_cluster_that_cannot_be_evaluated_is_a_warning(tmp_path, spec, flags, reason):
-    (config := tmp_path / "config.toml").write_text("[limits.cluster-unobserved]\nwarning = 8\n")
+async def test_clusters_that_cannot_be_evaluated_page_once(tmp_path, spec, login, reason):
+    def pages():
+        sent = (json.loads(request.body)["event"] for request in receiver.requests)
+        return [e for e in sent if (e["event"], e.get("cause")) == ("opened", "cluster-unobserved")]
+
+    config = tmp_path / "config.toml"
     async with (
         Lab.start(LabSpec(members=1, version="3.5", network="loopback", **spec)) as lab,
-        running("watch", "--endpoints", lab.endpoints[0], "--config", config, *flags) as watch,
+        receiving() as receiver,
     ):
-        await watch.until(lambda: watch.events("opened", cause="cluster-unobserved"))
+        cluster = f"endpoints = {json.dumps(lab.endpoints)}\n{login}\n"
+        limits = "[limits.cluster-unobserved]\nwarning = 8\n"
+        config.write_text(f"[clusters.a]\n{cluster}[clusters.b]\n{cluster}{limits}")
+        flags = ("--listen", "127.0.0.1:0", "--config", config, "--webhook", receiver.url)
+        async with running("serve", *flags) as agent:
+            await agent.until(lambda: len(agent.events("opened", cause="cluster-unobserved")) == 2)
+            async with asyncio.timeout(HANG_S):
+                while not pages():  # noqa: ASYNC110
+                    await asyncio.sleep(0.2)
+            await agent.end()
 
-    (opened,) = watch.events("opened", cause="cluster-unobserved")
-    assert (opened["severity"], opened["evidence"][0]["value"]) == ("warning", reason)
+    (page,) = pages()
+    assert (page["severity"], page["evidence"][0]["value"]) == ("warning", reason)
 
 
 @pytest.mark.slow
