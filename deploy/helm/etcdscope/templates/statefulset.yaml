@@ -15,7 +15,7 @@ spec:
       labels:
         {{- include "etcdscope.selector" . | nindent 8 }}
       annotations:
-        # The agent reads its configuration when it starts.
+        # A restart also applies the keys that a reload cannot, such as workers.
         checksum/config: {{ toToml .Values.config | sha256sum }}
     spec:
       serviceAccountName: {{ include "etcdscope.name" . }}
