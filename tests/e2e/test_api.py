@@ -205,7 +205,7 @@ def with_real_names(whole: dict[str, Any], incidents: list[str]) -> dict[str, An
         for operation in path.values():
             for one in operation.get("parameters", ()):
                 if one["in"] == "path":
-                    known = {"enum": real[one["name"]]}
+                    known = {"enum": real.get(one["name"], ["unknown"])}
                     one["schema"] = {"anyOf": [known, known, known, one["schema"]]}
     return whole
 
