@@ -187,8 +187,8 @@ def test_peer_that_only_one_side_calls_inactive_uses_the_fallback_path(
     seen = window(
         {
             "m1": leads(),
-            "m2": followed(60) | {ACTIVE_PEERS: {"m3": here}},
-            "m3": followed(60) | {ACTIVE_PEERS: {"m2": there}},
+            "m2": followed(200) | {ACTIVE_PEERS: {"m3": here}},
+            "m3": followed(200) | {ACTIVE_PEERS: {"m2": there}},
         }
     )
 
@@ -198,7 +198,8 @@ def test_peer_that_only_one_side_calls_inactive_uses_the_fallback_path(
 @pytest.mark.parametrize(
     ("lasts", "back_for", "told"),
     [
-        pytest.param(100, 130, [("m2>m3", "warning")], id="all was well when it began"),
+        pytest.param(100, 230, [("m2>m3", "warning")], id="all was well when it began"),
+        pytest.param(8, 38, [("m2>m3", "info")], id="an old connection failed after a long cut"),
         pytest.param(100, 105, [], id="five seconds before, the cut was mended"),
         pytest.param(600, 650, [("m2>m3", "info")], id="what was before is forgotten"),
     ],
@@ -255,3 +256,14 @@ def test_followers_that_miss_one_peers_heartbeats_have_lost_each_other(
     seen = window({"m1": leads() | m1, "m2": follows() | m2, "m3": follows() | m3})
 
     assert found(link_one_way, seen) == ([("m2>m3", "warning")] if said else [])
+
+
+@pytest.mark.parametrize(
+    ("cut_for", "back_for", "reported"), [(150, 33, False), (150, 160, True), (15, 50, True)]
+)
+def test_followers_may_reconnect_as_late_as_the_partition_was_long(cut_for, back_for, reported):
+    leaders = ["m3"] * 20 + [""] * 2 * cut_for + ["m1"] * 2 * back_for
+    m3 = follows() | LOSES_ONE | {RAFT_LEAD: leaders}
+    seen = window({"m1": leads() | HEARS_ALL, "m2": follows() | LOSES_ONE, "m3": m3})
+
+    assert found(link_one_way, seen) == ([("m2>m3", "warning")] if reported else [])

@@ -37,15 +37,18 @@ PAGES = {
     "errors-after-an-alarm": ["alarm-corrupt"],
     "follower-still-names-the-dead-leader": ["member-down"],
     "frozen-after-a-restart": ["member-frozen"],
+    "gateway-watches-delay-a-shutdown": [],
     "heavy-loss-stops-a-follower": ["member-isolated link-lossy"],
     "hung-requests-end-after-a-restart": [],
     "isolated-after-a-restart": ["member-isolated"],
+    "large-packets-vanish": ["link-lossy"],
     "late-agent-and-a-dead-member": ["member-down"],
     "late-agent-and-a-shutdown": [],
     "late-agent-and-a-silent-host": ["member-down"],
     "late-agent-and-a-throttled-member": ["member-isolated", "cpu-starved"],
     "learner-joins-and-dies": ["member-down"],
     "learner-starts-late": [],
+    "link-is-cut-while-a-disk-fills": ["link-one-way", "disk-full"],
     "lists-end-before-they-page": [],
     "loss-forces-elections": ["link-lossy"],
     "loss-looks-one-way": ["link-lossy"],
@@ -56,6 +59,7 @@ PAGES = {
     "new-leader-before-the-others-know": [],
     "one-slow-disk-shows-first": ["storage-stalled-together"],
     "partition-heals-one-by-one": ["member-isolated"],
+    "peer-port-is-rejected": ["link-one-way advertised-url-unreachable"],
     "peer-port-refused-before-the-return": ["member-down"],
     "pod-is-removed": [],
     "pod-is-shut-down": [],
@@ -109,3 +113,14 @@ def test_one_trouble_pages_once_with_its_cause(name: str) -> None:
 
     assert state.window.members
     assert [" ".join(dict.fromkeys(one)) for one in causes.values()] == PAGES[name]
+
+
+def test_an_incident_of_leaders_that_freeze_in_turn_reports_the_elections():
+    state, pages = State(DETECTORS), []
+    for evaluation in open_recording(RECORDED / "leaders-freeze-in-turn.recording"):
+        state, events = step(state, evaluation.readings, evaluation.now)
+        pages += [e.incident for e in events if e.incident and e.incident.severity > Severity.INFO]
+
+    assert {(page.id, page.cause) for page in pages} == {(pages[0].id, "member-frozen")}
+    assert pages[-1].summary.startswith("Leadership keeps changing")
+    assert state.incidents[0].summary.startswith("Leadership keeps changing (4 elections).")

@@ -67,6 +67,7 @@ NONE, SYMPTOM, CHANGE = Sequel.NONE, Sequel.SYMPTOM, Sequel.CHANGE
             id="the same clients slow another member down",
         ),
         pytest.param(LOSSY, found("read-index-slow", M3), 0, SYMPTOM, id="reads wait"),
+        pytest.param(LOSSY, found("read-index-slow", M3), 300, SYMPTOM, id="reads still wait"),
         pytest.param(LOSSY, found("cpu-starved", M3), 0, NONE, id="a second fault"),
         pytest.param(
             incident("pre-vote-off", CLUSTER, INFO),

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
+from etcdscope.detect.causality import LINKS, touching
 from etcdscope.detect.detector import detector
 from etcdscope.model.addresses import is_local
 from etcdscope.model.cluster import Member
@@ -9,7 +10,6 @@ from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severit
 from etcdscope.model.incident import Step
 from etcdscope.model.printable import shell_word
 from etcdscope.model.signal import ADVERTISED_STATE, MEMBER_LIST, PORT_STATE, Signal
-from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
 
 # Advertised URLs are probed every ten seconds, peer ports twice a second.
@@ -35,10 +35,13 @@ def urls_to_probe(window: Window, endpoint: str) -> tuple[str, ...]:
     needs=(),
     opens_after=1.0,
     closes_after=10.0,
+    explains=(touching(*LINKS, before=30),),
     impact="Clients that discover endpoints from the member list cannot use this member. Clients"
-    " with a fixed list, such as Kubernetes' API servers, are not affected.",
+    " with a fixed list, such as Kubernetes' API servers, are not affected. With an unreachable"
+    " peer URL, the member may lag and cannot receive snapshots.",
     runbook=(
         Step("Check the advertised URLs.", "etcdctl --endpoints {endpoints} member list"),
+        Step("If they are right, check the firewall of {member}.", "iptables -S; nft list ruleset"),
         Step("If a client URL is wrong: correct --advertise-client-urls of {member}, restart it."),
         Step(
             "If a peer URL is wrong: correct it in the member list."
@@ -111,6 +114,7 @@ def _client(window: Window, member: Member, wrong: Mapping[str, str], alone: boo
         if certain
         else f"Run curl {shell_word(next(iter(wrong)), 'URL')}/health on a client's host: if it"
         " answers, only etcdscope cannot reach the URL.",
+        latent=True,
     )
 
 
@@ -124,10 +128,7 @@ def _peer(window: Window, member: Member) -> Iterator[Finding]:
     # Behind TLS the peer port is only probed while the client port does not answer: older results
     # say nothing of a member that is back.
     fresh = window.last(member.id, PORT_STATE, "peer", within=PEERS_PROBED) is not None
-    status = window.targets_of(member.id).get(SourceName.STATUS)
-    serves_for = window.now - status.since if status and not status.failure else 0.0
-    held = window.held(member.id, PORT_STATE, "refused", "peer", over=min(serves_for, 60.0))
-    refused = fresh and held >= REFUSED_FOR
+    refused = fresh and _peers_refused_for(window, member.id) >= REFUSED_FOR
     if not (local or refused) or not member.peer_urls:
         return
     url = (local or list(member.peer_urls))[0]
@@ -141,6 +142,19 @@ def _peer(window: Window, member: Member) -> Iterator[Finding]:
         ruled_out=(RuledOut("member-down", "it answers etcdscope"),),
         confidence=0.85,
     )
+
+
+def _peers_refused_for(window: Window, member: str) -> float:
+    """Return for how long only its peer port has refused. A probe that timed out proves nothing."""
+    peer = window.points(member, PORT_STATE, "peer", over=60.0)
+    if not (refusals := [p.at for p in peer if p.value == "refused"]):
+        return 0.0
+    client = window.points(member, PORT_STATE, "client", over=60.0)
+    breaks = [p.at for p in peer if p.value == _OPEN]
+    breaks += [p.at for p in client if p.value == "refused"]
+    since = max(breaks, default=0.0)
+    unbroken = [at for at in refusals if at > since]
+    return unbroken[-1] - unbroken[0] if unbroken else 0.0
 
 
 def _normalised(url: str) -> str:

@@ -16,6 +16,8 @@ from etcdscope.detect.facts.links import (
     LED_FOR,
     RECONNECTS,
     RUNBOOK,
+    TCP_WAITS,
+    backs_off,
     link_silence,
     loses_packets,
     replies_lost,
@@ -49,11 +51,8 @@ from etcdscope.model.window import Window
 # rafthttp counts a peer as inactive 5 s after the last message; a restart reconnects at once.
 INACTIVE_FOR = 5.0
 # After a repaired cut etcd may count a peer as inactive for ever, although all streams are back:
-# only a new connection makes it active again. Older than the window this is info.
+# only a new connection makes it active again. Once the window may have lost the cut, this is info.
 REMEMBERED = 590.0
-# TCP doubles its retry interval up to two minutes: after a cut of 150 s a follower had no leader
-# for 65 s more.
-TCP_WAITS = 120.0
 # TCP retries a lost packet after 0.2, 0.4, 0.8 and 1.6 s: over a link that loses a third, one in a
 # hundred packets is lost four times in a row.
 CUT_FOR = 3.0
@@ -334,7 +333,10 @@ def _inactive(window: Window, near: str, far: str) -> Severity | None:
     recent = window.points(far, RAFT_LEAD, over=INACTIVE_FOR)
     if not recent or window.now - recent[0].at < INACTIVE_FOR - 1.5:
         return None
-    return Severity.WARNING if inactive < REMEMBERED else Severity.INFO
+    # An old connection that fails at its next retry marks the peer inactive as well.
+    leftover = any(backs_off(window, m, window.now - inactive) for m in (near, far))
+    cut_forgotten = inactive >= REMEMBERED - 2 * TCP_WAITS
+    return Severity.INFO if leftover or cut_forgotten else Severity.WARNING
 
 
 def _fallback(window: Window, near: str, far: str, severity: Severity) -> Finding:
@@ -369,6 +371,8 @@ def _followers_apart(window: Window, lead: str) -> tuple[str, str] | None:
     if len(apart) != 2 or len(complete) != len(window.members) - 2 or lead in apart:
         return None
     if any(was_behind(window, lead, m, window.now - ago) for m in apart for ago in LAGGED_AGO):
+        return None
+    if any(backs_off(window, m, window.now - settled) for m in apart):
         return None
     return apart[0], apart[1]
 

@@ -94,13 +94,16 @@ def disk_full(window: Window, limits: Limits) -> Iterator[Finding]:
     Source:  statvfs of the data directory; node_filesystem_*; the member's log.
     Means:   Logs, images, snapshots or another tenant fill the disk; or etcd's database does.
     """
-    seen: set[Subject] = set()
+    logged = {found.subject: found for found in _full_by_log(window)}
     for member in window.members:
         found = [s for of in ("wal", "data") if (s := _shortage(window, member.id, of, limits))]
         if not found:
             continue
         worst = max(found, key=lambda s: s.severity)
-        seen.add(Subject.member(member.id))
+        latent = worst.severity < Severity.CRITICAL
+        if latent and Subject.member(member.id) in logged:
+            continue
+        logged.pop(Subject.member(member.id), None)
         yield Finding(
             Subject.member(member.id),
             worst.severity,
@@ -108,9 +111,10 @@ def disk_full(window: Window, limits: Limits) -> Iterator[Finding]:
             worst.evidence,
             ruled_out=(RuledOut("quota-exhausted", "it is the file system, not etcd's quota"),),
             confidence=0.95,
+            latent=latent,
         )
     # Where the host is not watched, or the space was full only between two polls.
-    yield from (found for found in _full_by_log(window) if found.subject not in seen)
+    yield from logged.values()
 
 
 def _full_by_log(window: Window) -> Iterator[Finding]:
@@ -222,6 +226,7 @@ def quota_exceeds_disk(window: Window, limits: Limits) -> Iterator[Finding]:
                 window.evidence(member, DB_BYTES, used, says=f"of {mib(disk)}"),
             ),
             confidence=0.95,
+            latent=True,
         )
 
 

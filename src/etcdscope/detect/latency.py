@@ -49,6 +49,8 @@ UNAPPLIED = 3.0
 UNEVEN = 2
 # A round trip may include this many fsyncs of the leader.
 DISK_TIMES = 3.0
+# Latency alone does not delay the log by so many round trips.
+STALLED_TRIPS = 5.0
 
 
 def _disk_delay(window: Window, lead: str) -> float:
@@ -155,12 +157,22 @@ def _slow_leader(
     followers = [m.id for m in window.voters if window.word(m.id, RAFT_LEAD) == lead != m.id]
     if delays and len(late) <= len(delays) / 2:
         return  # the followers do not lag: the network is not slow
+    if any(_stalls(window, lead, m, trips.quorum) for m in followers):
+        return
     if not any(beyond_cpu(window, trips.quorum, limit, lead, m) for m in followers):
         return
     if not all(disk_and_cpu_fine(window, m, limit) for m in followers):
         return
     whole = Subject.member(lead) if len(followers) > 1 else Subject.link(lead, followers[0])
     yield _slow(window, whole, lead, trips.quorum, limit, known)
+
+
+def _stalls(window: Window, lead: str, member: str, rtt: float) -> bool:
+    """Return whether the follower's log moves in bursts, which means packet loss, not latency."""
+    lag = replication_lag(window, lead, member)
+    if lag and lag.seconds > STALLED_TRIPS * rtt:
+        return True
+    return rtt < LAGS / 2 and count_falls(window, lead, member) > 0
 
 
 def _slow_round_trip(

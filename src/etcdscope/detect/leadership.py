@@ -7,13 +7,12 @@ from etcdscope.detect.causality import EVER, SLOW_REQUESTS, anywhere
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.leader import last_leader, leader_changes
 from etcdscope.detect.facts.maintenance_calls import transfer_requested
-from etcdscope.detect.facts.shutdown import shut_down_gracefully, stops_within
+from etcdscope.detect.facts.shutdown import graceful_shutdowns, shut_down_gracefully, stops_within
 from etcdscope.detect.facts.voters import without_leader_for
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity
 from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
-    DISCONNECT,
     LEAD_TRANSFEREE,
     LIVENESS,
     RAFT_LEAD,
@@ -95,8 +94,8 @@ def planned(window: Window, at: float, old: str) -> bool:
     )
     # A leader that shuts down keeps leading until its open watches have ended.
     stopped = any(
-        p.value == 1 and -stops_within(window, old) < p.at - at < 6.0
-        for p in window.points(old, DISCONNECT, over=FLAP_SPAN)
+        -stops_within(window, old) < left - at < 6.0
+        for left in graceful_shutdowns(window, old, FLAP_SPAN)
     )
     return transferred or stopped or transfer_requested(window, old, at)
 

@@ -19,6 +19,7 @@ from etcdscope.detect.facts.links import (
     FLAT_FOR,
     RETRANSMITS,
     RUNBOOK,
+    link_silence,
     resends_alone,
     retransmit_share,
     tcp_is_clean,
@@ -85,12 +86,15 @@ SPANS = (0.0, 6.0, 12.0, 18.0, 24.0, 30.0)
 WAITS = 0.1
 # Over a lossy link entries arrive within this time; after a longer silence the link was cut.
 SOON = 3.0
+# A lossy link that carries nothing in either direction for longer has been cut.
+STALLS = 20.0
 
 
 @detector(
     "link-lossy",
     needs=(RAFT_LEAD,),
     limits={"flips": 2, "falls": 3},
+    eases={"falls": 2 / 3},
     opens_after=0.5,
     closes_after=15.0,  # lost packets come and go
     fault=True,
@@ -110,7 +114,8 @@ def link_lossy(window: Window, limits: Limits) -> Iterator[Finding]:
              own disk and CPU are fine, and it answers etcdscope quickly. Or it lags or has no
              leader, and its host has retransmitted packets for half a minute. Or its reads wait,
              and its host alone retransmits. Or leaders come and go, while its host alone has
-             retransmitted for half a minute.
+             retransmitted for half a minute. Once found, it lasts while the follower lags or its
+             reads wait, and packets still arrive.
     Source:  progress at /debug/vars of the leader; WAL fsync of the follower; TCP retransmits on
              watched hosts.
     Means:   A bad cable or port, an overloaded switch, or a wrong MTU. etcd's log may blame "clock
@@ -125,17 +130,21 @@ def link_lossy(window: Window, limits: Limits) -> Iterator[Finding]:
         return
     followers = [m.id for m in window.voters if m.id != lead and window.reachable(m.id)]
     lossy = {m: why for m in followers if (why := _lossy(window, lead, m, limits))}
-    if len(lossy) > 1 and len(lossy) == len(followers):
+    if lossy and (limits.eased or len(lossy) == len(followers) > 1):
+        lagging = (
+            "all followers lag" if len(lossy) == len(followers) else "not all followers keep up"
+        )
         yield Finding(
             Subject.member(lead),
             Severity.WARNING,
-            f"Network of leader {window.label(lead)} loses packets: all followers lag",
+            f"Network of leader {window.label(lead)} loses packets: {lagging}",
             tuple(lossy.values()),
             ruled_out=_HEALTHY_FOLLOWER,
             confidence=0.8,
             alternatives=_MAYBE_FULL,
         )
-        return
+        if not limits.eased:  # else the runner keeps the subject that was reported
+            return
     for member, evidence in lossy.items():
         yield Finding(
             Subject.link(lead, member),
@@ -193,8 +202,12 @@ def _keeps_resending(window: Window, member: str) -> bool:
 def _lossy(window: Window, lead: str, member: str, limits: Limits) -> Evidence | None:
     if _is_no_loss(window, lead, member):
         return None
-    if (resends := _resends(window, lead, member)) is not None:
-        return resends
+    if limits.eased:
+        return _still_impaired(window, lead, member) or _falls(window, lead, member, limits)
+    return _resends(window, lead, member) or _lags(window, lead, member, limits)
+
+
+def _lags(window: Window, lead: str, member: str, limits: Limits) -> Evidence | None:
     if was_disconnected(window, member, over=CATCHES_UP):
         return None
     lag = replication_lag(window, lead, member)
@@ -207,6 +220,27 @@ def _lossy(window: Window, lead: str, member: str, limits: Limits) -> Evidence |
         or _flips(window, lead, member, limits)
         or _reads_wait(window, lead, member)
     )
+
+
+def _still_impaired(window: Window, lead: str, member: str) -> Evidence | None:
+    """Return that a link which was found lossy has neither recovered nor been cut.
+
+    As TCP backs off, the bursts by which loss was recognised turn into long stalls.
+    """
+    silence = link_silence(window, lead, member)
+    if min(silence.to_leader, silence.to_member) > STALLS:
+        return None
+    if not _disk_is_fine(window, member, window.now - 10.0):
+        return None
+    name = window.label(member)
+    if lag := replication_lag(window, lead, member):
+        says = f"{name} is {lag.entries:.0f} entries behind"
+        return window.evidence(lead, PROGRESS_MATCH, lag.entries, name="behind", says=says)
+    own, leaders = (window.numbers(m, LINEARIZABLE_SECONDS, over=SPAN) for m in (member, lead))
+    if not own or not leaders or (waits := median(own) - median(leaders)) < WAITS:
+        return None
+    says = f"reads through {name} wait {duration(waits)}"
+    return window.evidence(member, LINEARIZABLE_SECONDS, round(waits, 3), limit=WAITS, says=says)
 
 
 def _only_replies_lost(window: Window, lead: str, member: str, lag: ReplicationLag) -> bool:
@@ -290,7 +324,7 @@ def _falls(window: Window, lead: str, member: str, limits: Limits) -> Evidence |
         return None  # it reads the replies late
     again = retransmit_share(window, (lead, member))
     enough = limits["falls"] - (again >= RETRANSMITS) - resends_alone(window, lead, member)
-    if falls < enough or not _disk_is_fine(window, member, window.now - 10.0):
+    if falls < max(enough, 1) or not _disk_is_fine(window, member, window.now - 10.0):
         return None
     if again < RETRANSMITS and stalled(window, member, FALLS_OVER):
         return None  # its disk was slow then

@@ -45,8 +45,9 @@ JOINED = 180.0
 def member_stopped(window: Window, limits: Limits) -> Iterator[Finding]:
     """A member is shutting down gracefully, probably for a restart or an upgrade.
 
-    Signal:  the member ended etcdscope's HTTP/2 connection with GOAWAY, or closed its client port
-             while its peer port still answered. A crash or a kill closes both at once.
+    Signal:  the member ended etcdscope's HTTP/2 connection with GOAWAY and accepts no new one, or
+             it closed its client port while its peer port still answered. A crash or a kill closes
+             both at once.
     Source:  etcdscope's liveness connection (measured on etcd 3.4.23, 3.5.1 and 3.5.30). Through
              pods, its log.
     Means:   Somebody, or a supervisor, restarts the member. It should be back within a minute,

@@ -1,14 +1,15 @@
 """A trouble that comes and goes stays one incident, until it has stayed away for a while."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from etcdscope.diagnose.causes import SINGLE
 from etcdscope.diagnose.recovery import DISTURBING, NETWORK, STORAGE, SYMPTOMS, overlap
 from etcdscope.diagnose.tracks import Key, Track
-from etcdscope.model.finding import Finding, Severity
+from etcdscope.model.finding import CLUSTER, Finding, Severity
 from etcdscope.model.formatting import elapsed
 from etcdscope.model.incident import Incident
+from etcdscope.model.records import replace
 
 # An incident that returns this soon closes only after as long without a finding. A slow database
 # disk opened ten incidents in 150 s without it.
@@ -21,6 +22,7 @@ LONGEST_CALM: Final = 600.0
 STAYS: Final = 10.0
 # A member that exits again and again is member-restarting.
 PASSING: Final = (DISTURBING | SYMPTOMS | {"member-unreachable"}) - {"member-down"}
+ELECTING: Final = ("leader-flapping", CLUSTER)
 
 
 def recent(closed: Sequence[Incident], now: float) -> tuple[Incident, ...]:
@@ -70,3 +72,17 @@ def waiting(incident: Incident, calm: float) -> str:
     ends = [incident.names.get(m, m) for m in (incident.subject.name, incident.subject.to) if m]
     where = f" on {' and '.join(ends)}" if ends else ""
     return f"{incident.cause}{where} comes and goes; this closes after {elapsed(calm)} without it"
+
+
+def elections(tracks: Mapping[Key, Track], now: float) -> int:
+    """Return the number of recent leader changes while the leader flaps, else 0."""
+    track = tracks.get(ELECTING)
+    evidence = track.finding.evidence if track and track.present(now) else ()
+    return next((int(e.value) for e in evidence if e.signal == "leader_changes"), 0)
+
+
+def with_elections(incident: Incident, count: int) -> Incident:
+    if not count:
+        return incident
+    summary = f"Leadership keeps changing ({count} elections). {incident.summary}"
+    return replace(incident, summary=summary)

@@ -13,13 +13,16 @@ from etcdscope.detect.detector import Detector
 from etcdscope.diagnose.causes import SINGLE, rows
 from etcdscope.diagnose.description import Context, described
 from etcdscope.diagnose.flapping import (
+    ELECTING,
     FLAPS,
     calm_needed,
+    elections,
     goes_round,
     is_again,
     is_news,
     recent,
     waiting,
+    with_elections,
 )
 from etcdscope.diagnose.recovery import (
     NETWORK,
@@ -71,6 +74,7 @@ class OpenIncident(Struct, frozen=True):
     recovers: str = ""  # what is not well yet, although the cause is over
     told: tuple[Key, ...] = ()  # the causes under which it was reported, the latest last
     outage_ended: float = float("-inf")  # when requests worked again; infinite until they do
+    elections: int = 0  # recent leader changes, if its cause forces one after the other
 
     @property
     def cause(self) -> Key:
@@ -86,7 +90,8 @@ class OpenIncident(Struct, frozen=True):
         """Return the incident as people should read it now."""
         said = f"Recovering: {self.recovers}" if self.recovers else self.incident.summary
         impact = RECOVERING_IMPACT if self.recovers else self.incident.impact
-        return replace(self.incident, summary=said, impact=impact, recovering=bool(self.recovers))
+        shown = replace(self.incident, summary=said, impact=impact, recovering=bool(self.recovers))
+        return with_elections(shown, self.elections)
 
 
 class Tracking(Struct, frozen=True):
@@ -136,7 +141,31 @@ def follow(
     ended |= {key: now for one in closed for key in _told(one, catalog)}
     events += [_closed(one, now, context, _ending(one, tracks, now)) for one in closed]
     past = (*recent(tracking.closed, now), *(replace(o.incident, closed_at=now) for o in closed))
-    return Tracking(tracks, tuple(still_open), ended, now, past), events + begun
+    events += begun
+    for index, one in enumerate(still_open):
+        still_open[index], events = _with_elections(one, tracks, events, now, context)
+    return Tracking(tracks, tuple(still_open), ended, now, past), events
+
+
+def _with_elections(
+    one: OpenIncident,
+    tracks: Mapping[Key, Track],
+    events: list[Event],
+    now: float,
+    context: Context,
+) -> tuple[OpenIncident, list[Event]]:
+    """Add to the incident and its events that leadership keeps changing, which is news once."""
+    belongs = (one.elections or ELECTING in one.keys) and one.cause != ELECTING
+    count = elections(tracks, now) if belongs and one.incident.severity > Severity.INFO else 0
+    reported = any(e.incident and e.incident.id == one.incident.id for e in events)
+    if count and not one.elections and not reported:
+        events = [*events, _event(EventKind.CHANGED, now, one.incident, context)]
+    return replace(one, elections=count), [
+        replace(event, incident=with_elections(event.incident, count))
+        if event.incident and event.incident.id == one.incident.id
+        else event
+        for event in events
+    ]
 
 
 def _told(one: OpenIncident, catalog: Mapping[str, Detector]) -> list[Key]:
@@ -208,8 +237,9 @@ def _resumed(
     """Return the open incident that findings with another cause belong to."""
     found = group.root.finding
     for one in before:
-        if one.restored:
-            continue  # its cause may be there still: it is not found again yet
+        latent = one.cause in tracks and tracks[one.cause].finding.latent
+        if one.restored or (latent and found.detector != one.incident.cause):
+            continue  # its cause is not found again yet, or has no effects yet
         if one.dormant:
             if is_again(found, one.incident):
                 return _continued(one, group, now, catalog, context)
@@ -351,7 +381,9 @@ def _continued(
     graded = graded if severity == before.severity else now
     keys = group.keys | _kept(one, planned=planned)
     calm = one.calm or (FLAPS if goes_round(told) and not planned else 0.0)
-    same_one = OpenIncident(incident, keys, now + calm, calm, graded, told=told)
+    same_one = OpenIncident(
+        incident, keys, now + calm, calm, graded, told=told, elections=one.elections
+    )
     return replace(same_one, recovers=group.remains(now), outage_ended=one.outage_ended), events
 
 

@@ -19,6 +19,7 @@ DISTURBING: Final = frozenset(row.cause for row in TABLE if row.effect in (*LOSS
 SYMPTOMS: Final = frozenset((*LOSS, *WRITES, *SLOW_REQUESTS, *KUBERNETES, "errors-rising"))
 # One bad link has many shapes, and another one with each new leader.
 NETWORK: Final = frozenset((*LINKS, "link-saturated", "link-slow", "member-isolated"))
+CUTS: Final = frozenset(("link-one-way", "member-isolated"))
 # Storage that members share stalls for one, then for another, then for all.
 STORAGE: Final = frozenset(("disk-hung", "storage-stalled-together", "wal-fsync-slow"))
 # What a member shows while it recovers: TCP retries, its log catches up, a long fsync returns.
@@ -108,6 +109,8 @@ def sequel(
     milder = planned or pages or found.severity <= incident.severity
     # A note must not hide a member that fails right after its restart.
     lasts = RECONNECTING if planned and found.detector in FAULTS else RECOVERS_FOR
+    if incident.cause in NETWORK and found.detector in SYMPTOMS:
+        lasts = inf  # a bad link may go on unseen: its symptoms never replace it
     if symptom and milder and over_for <= lasts + 3 * interval and not again:
         return Sequel.SYMPTOM
     # A page is not sent as the change of a note about something else.
@@ -152,12 +155,15 @@ def was_told(group: Group, ended: Mapping[Key, float], catalog: Mapping[str, Det
 def may_be_a_repair(incident: Incident, group: Group) -> bool:
     """Return whether a fault of the network has ended, and another has just taken its place.
 
-    After a repair the connections come back one by one.
+    After a repair the connections come back one by one. After heavy loss TCP has backed off so
+    far that the link looks cut for longer.
     """
     new, old = group.root, group.tracks.get((incident.cause, incident.subject))
     ended = old is None or old.last < new.last
     network = {incident.cause, new.finding.detector} <= NETWORK
-    return network and ended and new.last - new.since < RECONNECTING
+    backed_off = incident.cause == "link-lossy" and new.finding.detector in CUTS
+    takes = RECOVERS_FOR if backed_off else RECONNECTING
+    return network and ended and new.last - new.since < takes
 
 
 def may_worsen(cause: Track, effect: Track, now: float) -> bool:

@@ -1,6 +1,7 @@
 """Findings over time, grouped by their common cause."""
 
 from collections.abc import Collection, Mapping, Sequence
+from math import inf
 
 from msgspec import Struct
 
@@ -27,7 +28,7 @@ class Track(Struct, frozen=True):
     it was last found; ``last`` is later while its source is blind, 0 for never since the restart.
     ``interval``: seconds between two scrapes, where only Prometheus reads the members: cause and
     effect may be seen two scrapes apart. ``noted``: when it was last a mere note; what it has
-    become since may have a younger cause.
+    become since may have a younger cause. ``acute``: when it was last more than latent.
     """
 
     finding: Finding
@@ -37,6 +38,7 @@ class Track(Struct, frozen=True):
     observed: float = 0.0
     interval: float = 0.0
     noted: float = 0.0
+    acute: float = -inf
 
     def present(self, now: float) -> bool:
         return now - self.last <= self.holds
@@ -99,7 +101,8 @@ def tracked(
         stood = finding.key in tracks and tracks[finding.key].last == previous
         since = before.since if before and (before.present(now) or stood) else now
         noted = now if finding.severity is Severity.INFO else before.noted if before else 0.0
-        new[finding.key] = Track(finding, since, now, holds, now, interval, noted)
+        acute = now if not finding.latent else before.acute if before else -inf
+        new[finding.key] = Track(finding, since, now, holds, now, interval, noted, acute)
     for finding in unobserved:
         old = tracks.get(finding.key)
         new[finding.key] = replace(new[finding.key], observed=old.observed if old else 0.0)
@@ -211,10 +214,11 @@ def explains(cause: Track, effect: Track, now: float) -> bool:
 def _applies(row: Explanation, cause: Track, effect: Track, now: float) -> bool:
     apart = 2 * cause.interval
     worsened = effect.noted if effect.finding.severity > Severity.INFO else 0.0
+    last = cause.acute if cause.finding.latent and not effect.finding.latent else cause.last
     return (
-        now - cause.last <= row.within + apart
+        now - last <= row.within + apart
         and max(effect.since, worsened) >= cause.since - row.before - apart
         and effect.last - effect.since <= row.lasting
-        and (row.afterwards or effect.since <= cause.last + max(MOMENT, cause.holds))
+        and (row.afterwards or effect.since <= last + max(MOMENT, cause.holds))
         and meet(row.where, cause.finding, effect.finding)
     )

@@ -114,6 +114,7 @@ class Finding(Struct, frozen=True):
     ``alternatives``: causes that the detector cannot exclude; diagnosis ranks them. ``detector``:
     its id, set by the runner. ``traceback``: set if the detector itself crashed.
     ``aftermath``: what a repaired fault leaves behind; it renames no open incident.
+    ``latent``: it does not affect the member yet, like a forecast, so it explains no symptom.
     """
 
     subject: Subject
@@ -127,6 +128,7 @@ class Finding(Struct, frozen=True):
     traceback: str = ""
     alternatives: tuple[Alternative, ...] = ()
     aftermath: bool = False
+    latent: bool = False
 
     @property
     def key(self) -> tuple[str, Subject]:

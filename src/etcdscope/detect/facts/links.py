@@ -45,6 +45,11 @@ RUNBOOK = (
     Step("Test the peer port in both directions.", "nc -vz {peer_host} {peer_port}"),
     Step("Check the peer sockets for retransmits.", "ss -ti '( dport = :2380 or sport = :2380 )'"),
     Step("Check interface errors and firewall rules on both hosts.", "ip -s link; iptables -S"),
+    Step(
+        "Test the MTU from another member; the size is the interface's MTU less 28 (IPv6: 48). If"
+        " only smaller packets get an answer, lower the MTU or fix the tunnel.",
+        "ping -c 3 -M do -s 1472 {peer_host}",
+    ),
 )
 # With 30 % packet loss in one direction a follower may follow without lag for this long.
 FELL_OVER = 60.0
@@ -64,6 +69,9 @@ CLEAN = 0.005
 # After a repair one end may reconnect at once, the other at TCP's next retry: seen after 14 s on
 # etcd 3.5.
 RECONNECTS = 20.0
+# TCP doubles its retry interval up to two minutes: after a cut of 150 s a follower had no leader
+# for 65 s more.
+TCP_WAITS = 120.0
 
 
 class LinkSilence(Struct, frozen=True):
@@ -124,6 +132,19 @@ def was_disconnected(window: Window, member: str, over: float) -> bool:
     follows = (p.at for p in points if p.value not in ("", member))
     times = (*(p.at for p in points[:1]), *follows, window.now)
     return any(b - a > WAS_CUT for a, b in pairwise(times))
+
+
+def backs_off(window: Window, member: str, at: float) -> bool:
+    """Return whether its connections may still have waited for a TCP retry at that time.
+
+    TCP doubles the interval between retries, so after a cut it may wait as long as the cut lasted.
+    """
+    points = window.points(member, RAFT_LEAD)
+    led = [*(p.at for p in points[:1]), *(p.at for p in points if p.value != "")]
+    return any(
+        end - start > WAS_CUT and start <= at <= end + min(end - start, TCP_WAITS)
+        for start, end in pairwise(led)
+    )
 
 
 @once

@@ -1,5 +1,7 @@
 """Graceful shutdowns and process restarts."""
 
+from itertools import pairwise
+
 from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.flags import longest_election_timeout
 from etcdscope.detect.facts.liveness import SILENCE, PortState, own_stall, port_state, silence
@@ -25,6 +27,10 @@ LAST_ANSWER = 1.0
 # An agent that is this late may find both ports closed after a graceful shutdown. It needs a few
 # such delays to read the log.
 TOO_LATE, STALLS = 0.2, 5
+# A process that dies closes both ports within much less than this.
+LINGERS = 1.0
+# The liveness connection and the port probes report one exit within this time of each other.
+SAME_EXIT = 2.0
 
 
 def stops_within(window: Window, member: str) -> float:
@@ -48,11 +54,40 @@ def shut_down_gracefully(window: Window, member: str, within: float = 0.0) -> fl
 
 def _by_connection(window: Window, member: str, within: float) -> float | None:
     point = window.last(member, DISCONNECT, within=within)
+    drained = max(_drains(window, member, within), default=None)
+    if drained and (point is None or point.at < drained + SAME_EXIT):
+        return None if _fell_silent_again(window, member, drained) else drained
     if point is None or _still_runs(window, member, point.at):
         return None
     if _fell_silent_again(window, member, point.at):
         return None
     return point.at if point.value == 1 or _signalled(window, member, point.at) else None
+
+
+@once
+def _drains(window: Window, member: str, over: float) -> list[float]:
+    """Return when it exited after refusing new clients for a while, with its peer port open.
+
+    While etcd waits for watches of the JSON gateway, it keeps its gRPC connections. They end only
+    0.1 s before the peer port closes, which is too short to see from a distance.
+    """
+    if "refused" not in window.values(member, PORT_STATE, "peer", over=over):
+        return []
+    takes = stops_within(window, member)
+    client, peer = (
+        [p for p in window.changes(member, PORT_STATE, port) if p.value != "silent"]
+        for port in ("client", "peer")
+    )
+    exits = []
+    for before, refused in pairwise(client):
+        if (before.value, refused.value) != ("open", "refused"):
+            continue
+        gone = next((p.at for p in peer if p.value == "refused" and p.at >= refused.at), 0.0)
+        lingered = any(p.value == "open" and refused.at + LINGERS <= p.at < gone for p in peer)
+        reopened = any(p.value == "open" and refused.at < p.at < gone for p in client)
+        if lingered and not reopened and window.now - over <= gone < refused.at + takes:
+            exits.append(gone)
+    return exits
 
 
 def _fell_silent_again(window: Window, member: str, closed: float) -> bool:
@@ -107,7 +142,12 @@ def _still_runs(window: Window, member: str, closed: float) -> bool:
 
 def graceful_shutdowns(window: Window, member: str, over: float) -> set[float]:
     """Return when the member shut down gracefully."""
-    return {p.at for p in window.points(member, DISCONNECT, over=over) if p.value == 1}
+    return {
+        p.at
+        for p in window.points(member, DISCONNECT, over=over)
+        if p.value == 1
+        or any(abs(p.at - at) < SAME_EXIT for at in _drains(window, member, over + SAME_EXIT))
+    }
 
 
 def disconnects(window: Window, member: str, over: float) -> list[float]:
