@@ -26,6 +26,8 @@ MOST_IN_FLIGHT: Final = 3_000
 MOST_BYTES_IN_FLIGHT: Final = 32 << 20
 # All requests that become due within one tick are sent with one system call.
 TICK: Final = 0.001
+# From this rate on, ticks are longer: waking up costs more CPU than several requests.
+HIGH_RATE, HIGH_RATE_TICK = 1_000, 0.003
 # While requests wait for earlier ones, precision is of no use.
 BACKLOG_TICK: Final = 0.005
 # Larger batches are split among the members, so that the slowest one always has some.
@@ -78,6 +80,7 @@ class OpenLoop:
         self.errors: Counter[str] = Counter()
         self._workload, self._targets = workload, targets
         self._rate, self._duration = rate, duration
+        self._tick = TICK if rate < HIGH_RATE else HIGH_RATE_TICK
         self._total = max(round(rate * duration), 1)
         self._most_in_flight = min(MOST_IN_FLIGHT, MOST_BYTES_IN_FLIGHT // max(workload.sizes))
         self._in_flight: dict[int, _Request] = {}
@@ -154,7 +157,7 @@ class OpenLoop:
             await self._next_due()
 
     async def _next_due(self) -> None:
-        due, tick = self._sent / self._rate, BACKLOG_TICK if self._sent < self._due else TICK
+        due, tick = self._sent / self._rate, BACKLOG_TICK if self._sent < self._due else self._tick
         while True:
             await asyncio.sleep(min(max(due - self.elapsed, tick), LONGEST_SLEEP))
             if self.stopped or self.elapsed >= due:
