@@ -39,7 +39,7 @@ def test_a_program_knows_every_flag(program: str, series: str) -> None:
     call = re.compile(rf"(?:^|; |&& |\$\(|do |time ){program} ((?:'[^']*'|[^;|&$()'])*)")
     runs = (run.replace("$e", "URL") for run in every_command())
     calls = {found.partition(" -- ")[0] for run in runs for found in call.findall(run)}
-    asked = {one.replace("REVISION", "1") for one in calls if not SKIPPED.search(one)}
+    asked = {re.sub("REVISION|VOTERS", "1", one) for one in calls if not SKIPPED.search(one)}
     # One call for each use of flags: the names of members and pods make no difference.
     by_shape = {tuple(WORDS.findall(one)): one for one in sorted(asked)}
     said = {one: errors(path, *shlex.split(one), "--help") for one in by_shape.values()}
