@@ -89,4 +89,6 @@ def _on_hosts(steps: Sequence[Step], actions: Sequence[Action]) -> Iterator[Step
     for position, (run, names) in enumerate(hosts.items()):
         say = f"Do the same for {listed(names)}." if position else steps[0].say
         local = run and all(names) and not run.startswith(_REMOTE)
+        if local and not position:  # a narrow page hides the end of a long command
+            say += f" Run this on {listed(names)}."
         yield Step(say, f"{run}{COMMENT}on {listed(names)}" if local else run)
