@@ -192,10 +192,13 @@ async def disk_filling(on: Injection) -> None:
 
 
 async def _grow(filler: Path, bytes_per_s: int) -> None:
+    loop = asyncio.get_running_loop()
+    due = loop.time()
     with filler.open("ab") as file, contextlib.suppress(OSError):  # until the disk is full
         while True:
             os.posix_fallocate(file.fileno(), file.seek(0, os.SEEK_END), bytes_per_s)
-            await asyncio.sleep(1.0)
+            due += 1.0  # a busy machine must not lower the rate
+            await asyncio.sleep(due - loop.time())
 
 
 async def _write_until_exit(on: Injection) -> None:
