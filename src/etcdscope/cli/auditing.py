@@ -76,7 +76,7 @@ def audit(
 
 def _of_cluster(cluster: Cluster, policy: "AuditPolicy") -> "AuditReport":
     from etcdscope.app import auditing
-    from etcdscope.cli.registry import bar
+    from etcdscope.cli.progress_bar import bar
 
     settings, notices = settings_of(cluster)
     notice(*notices)
@@ -86,7 +86,7 @@ def _of_cluster(cluster: Cluster, policy: "AuditPolicy") -> "AuditReport":
 
 def _of_file(path: Path, policy: "AuditPolicy") -> "AuditReport":
     from etcdscope.app.auditing import audit_snapshot
-    from etcdscope.cli.registry import bar
+    from etcdscope.cli.progress_bar import bar
 
     try:
         with bar("reading", "bytes") as progress:
