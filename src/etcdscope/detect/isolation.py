@@ -7,7 +7,7 @@ from etcdscope.detect.detector import detector, present
 from etcdscope.detect.facts.cpu import overloaded
 from etcdscope.detect.facts.flags import election_timeout
 from etcdscope.detect.facts.leader import followers_without, has_quorum, leader
-from etcdscope.detect.facts.links import RECONNECTS
+from etcdscope.detect.facts.links import RECONNECTS, TEST_MTU
 from etcdscope.detect.facts.liveness import (
     SILENCE,
     PortState,
@@ -60,6 +60,7 @@ LED_WITHIN = 6.0
     runbook=(
         Step("Test its peer port from another member.", "nc -vz {peer_host} {peer_port}"),
         Step("Check firewall rules and routes of the peer network.", "iptables -S; ip route"),
+        TEST_MTU,
         Step("Until the repair, remove it from the clients' endpoint lists."),
     ),
 )

@@ -41,15 +41,16 @@ ADVANCES = 3
 FAST = 0.1
 # Heartbeats arrive ten times a second; over a lossy link some arrive in any three seconds.
 FLAT_FOR = 2.4
+TEST_MTU = Step(
+    "Test the MTU from another member; the size is the interface's MTU less 28 (IPv6: 48). If"
+    " only smaller packets get an answer, lower the MTU or fix the tunnel.",
+    "ping -c 3 -M do -s 1472 {peer_host}",
+)
 RUNBOOK = (
     Step("Test the peer port in both directions.", "nc -vz {peer_host} {peer_port}"),
     Step("Check the peer sockets for retransmits.", "ss -ti '( dport = :2380 or sport = :2380 )'"),
     Step("Check interface errors and firewall rules on both hosts.", "ip -s link; iptables -S"),
-    Step(
-        "Test the MTU from another member; the size is the interface's MTU less 28 (IPv6: 48). If"
-        " only smaller packets get an answer, lower the MTU or fix the tunnel.",
-        "ping -c 3 -M do -s 1472 {peer_host}",
-    ),
+    TEST_MTU,
 )
 # With 30 % packet loss in one direction a follower may follow without lag for this long.
 FELL_OVER = 60.0
