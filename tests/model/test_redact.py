@@ -1,6 +1,6 @@
 import pytest
 
-from etcdscope.model.redact import without_secrets, without_userinfo
+from etcdscope.model.redact import masked_url, without_secrets
 
 
 @pytest.mark.parametrize(
@@ -19,4 +19,4 @@ def test_known_secrets_are_masked(text, secrets, shown):
 
 
 def test_a_password_with_an_at_sign_is_masked_whole():
-    assert without_userinfo("http://user:p@ss@[host") == "***@[host"
+    assert masked_url("http://user:p@ss@[host") == "***@[host"

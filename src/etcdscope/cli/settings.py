@@ -13,7 +13,7 @@ from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.model.addresses import split_url
 from etcdscope.model.records import replace
-from etcdscope.model.redact import without_userinfo
+from etcdscope.model.redact import masked_url
 
 if TYPE_CHECKING:
     from etcdscope.app.settings import Settings
@@ -103,7 +103,7 @@ def _page_url(flag: str, word: str) -> tuple[str, str]:
         or not (member or "{host}" in url)
     ):
         raise SettingsError(
-            f"{flag} {without_userinfo(word)}: write http://{{host}}:PORT for all members, or"
+            f"{flag} {masked_url(word)}: write http://{{host}}:PORT for all members, or"
             " HOST[:PORT]=URL for the member at that endpoint."
         )
     return member.rpartition("://")[2].rstrip("/").lower(), url
@@ -200,9 +200,7 @@ def _node_exporter(word: str) -> tuple[str, str]:
     name, _, url = word.partition("=")
     parts = split_url(url)
     if not name or parts.scheme not in ("http", "https") or not parts.hostname:
-        raise SettingsError(
-            f"--node-exporter {without_userinfo(word)}: write MEMBER=http://HOST:9100."
-        )
+        raise SettingsError(f"--node-exporter {masked_url(word)}: write MEMBER=http://HOST:9100.")
     return name, url
 
 

@@ -22,7 +22,7 @@ from etcdscope.kubernetes.kubeconfig_files import (
 )
 from etcdscope.model.addresses import host_port, split_url
 from etcdscope.model.records import replace
-from etcdscope.model.redact import without_userinfo
+from etcdscope.model.redact import masked_url
 from etcdscope.net.sessions import PROXY_SCHEMES
 
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
@@ -251,7 +251,7 @@ def _url(value: str, name: str, schemes: tuple[str, ...], where: str) -> str:
     if parts.scheme not in schemes or not parts.hostname:
         forms = " or ".join(f"{scheme}://" for scheme in schemes)
         raise SettingsError(
-            f"{where}: {name} {without_userinfo(url)} is not a URL that starts with {forms}."
+            f"{where}: {name} {masked_url(url)} is not a URL that starts with {forms}."
         )
     return parts.geturl()
 

@@ -67,8 +67,3 @@ def is_local(url: str) -> bool:
     """Return whether the address is loopback or unspecified, so that it means the caller's host."""
     host = host_of(url)
     return is_loopback(host) or is_unspecified(host)
-
-
-def masked(text: str) -> str:
-    """Return what may be shown of a URL that is invalid: all before an @ may be a password."""
-    return f"***@{text.rpartition('@')[2]}" if "@" in text else text

@@ -45,6 +45,6 @@ def without_passwords(line: str) -> str:
     return _PASSWORD.sub(rf"\1\2\3\4{MASK}", line)
 
 
-def without_userinfo(url: str) -> str:
+def masked_url(url: str) -> str:
     """Mask everything before the last @ of a URL that cannot be parsed."""
     return f"{MASK}@{url.rpartition('@')[2]}" if "@" in url else url

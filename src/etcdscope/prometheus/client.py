@@ -19,7 +19,7 @@ from etcdscope.inputs.errors import reason_of
 from etcdscope.inputs.text import read_secret
 from etcdscope.model.addresses import split_url
 from etcdscope.model.reading import Failure
-from etcdscope.model.redact import without_secrets, without_userinfo
+from etcdscope.model.redact import masked_url, without_secrets
 from etcdscope.net.proxies import proxy_for
 from etcdscope.prometheus.errors import PrometheusError, of_status, of_transport
 
@@ -54,9 +54,7 @@ def checked_url(flag: str, url: str) -> str:
     """Return the URL if it is one. Errors: SettingsError."""
     parts = split_url(url)
     if parts.scheme not in ("http", "https") or not parts.hostname:
-        raise SettingsError(
-            f"{flag} {without_userinfo(url)}: write a URL, as in http://prometheus:9090."
-        )
+        raise SettingsError(f"{flag} {masked_url(url)}: write a URL, as in http://prometheus:9090.")
     return url
 
 
