@@ -69,6 +69,7 @@ def helm(*words, values=None):
 
 def chart(values: Mapping[str, Any], name: str = "etcdscope", namespace: str = "watch") -> "Chart":
     """Return the chart as Helm renders it. Errors: Refused."""
+    values = {"image": {"repository": "etcdscope"}, **values}
     dry_run = ("--dry-run=client", "--output=json", f"--namespace={namespace}")
     done = helm("install", name, CHART, *dry_run, values=values)
     if done.returncode:

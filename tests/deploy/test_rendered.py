@@ -293,3 +293,16 @@ def test_notes_name_the_secrets_that_are_to_be_made() -> None:
 def test_chart_refuses_what_must_not_be(values: dict[str, Any], why: str) -> None:
     with pytest.raises(Refused, match=why):
         chart(values)
+
+
+def test_the_chart_has_no_default_image():
+    with pytest.raises(Refused, match="image/repository"):
+        chart({"image": {}})
+
+
+def test_a_write_token_is_mounted_and_named():
+    spec = pod(chart({"token": {"writeKey": "writer"}}).objects)
+    (volume,) = (one for one in spec["volumes"] if one["name"] == "token")
+
+    assert {"key": "writer", "path": "write-token"} in volume["secret"]["items"]
+    assert "--write-token-file=/run/etcdscope/token/write-token" in spec["containers"][0]["args"]

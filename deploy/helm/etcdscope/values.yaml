@@ -2,7 +2,7 @@
 # Secrets that you make. docs/deploy.md tells how.
 
 image:
-  repository: etcdscope
+  repository: "" # required: no image is published, so build and push one (docs/deploy.md)
   tag: "" # the chart's appVersion
   pullPolicy: IfNotPresent
   pullSecrets: []
@@ -29,10 +29,11 @@ config: {}
 # Or a Secret of yours that has it under the key etcdscope.toml, where a webhook's URL is secret.
 configSecret: ""
 
-# Your Secret with what readers of the page and of /metrics must show.
+# Your Secret with the token for the page and /metrics.
 token:
   secret: etcdscope-token
   key: token
+  writeKey: "" # the key of a second token in it, which may also create silences
 
 # Your Secrets with client certificates of etcd. Of one name, its files lie in /run/etcdscope/etcd; of
 # several, in a folder of the Secret's name there. None ([]): etcd asks for no certificate.

@@ -76,11 +76,14 @@ spec:
             - --listen=0.0.0.0:2390
             - --data-dir=/var/lib/etcdscope
             - --token-file=/run/etcdscope/token/token
+            {{- if .Values.token.writeKey }}
+            - --write-token-file=/run/etcdscope/token/write-token
+            {{- end }}
             {{- if gt (int .Values.shards) 1 }}
             - --shard=auto/{{ .Values.shards }}
             {{- end }}
             {{- if (.Values.config.agent).agents }}
-            - --agents-token-file=/run/etcdscope/token/token
+            - --agents-token-file=/run/etcdscope/token/{{ if .Values.token.writeKey }}write-{{ end }}token
             {{- end }}
             {{- range .Values.extraArgs }}
             - {{ . | quote }}
@@ -129,6 +132,9 @@ spec:
             defaultMode: 0440
             items:
               - {key: {{ .Values.token.key }}, path: token}
+              {{- with .Values.token.writeKey }}
+              - {key: {{ . | quote }}, path: write-token}
+              {{- end }}
         {{- if eq (len .Values.etcdClientSecrets) 1 }}
         - name: etcd-client
           secret: {secretName: {{ first .Values.etcdClientSecrets }}, defaultMode: 0440}
