@@ -75,6 +75,11 @@ test-slow: replays browser ## replays and the remaining system tests; needs micr
 	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS) $(SLOW_PROGRAMS)
 	$(PYTEST) -m "system and slow" $(SYSTEM_LANES)
 
+.PHONY: test-etcd
+test-etcd: $(VENV)/dev ## the main faults on another etcd, from PATH or Debian: ETCD=3.6
+	TESTED_ETCD=$(or $(ETCD),$(error name a version, as in ETCD=3.6)) $(PYTEST) $(SYSTEM_LANES) \
+	  tests/live/test_{faults,network,planned,space,tls,newer_etcd}.py
+
 .PHONY: dist
 dist: $(VENV)/runtime ## wheel, source archive and Helm chart, in dist/
 	rm -rf dist

@@ -8,6 +8,8 @@ clock, and whatever tries to fails here. A test that must is marked ``system`` a
 import asyncio
 import gc
 import ipaddress
+import os
+import shutil
 import signal
 import sys
 import time
@@ -17,6 +19,8 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 from tests.virtual_time import VirtualLoop
+
+from etcdscope_lab.spec import HostUnsupported
 
 # How long an example takes says something about the machine, not about the code.
 settings.register_profile(
@@ -28,6 +32,8 @@ signal.signal(signal.SIGHUP, signal.SIG_DFL)
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
 HERE = str(Path(__file__).parent)
+# In CI, the lack of root or Chromium is a failure.
+MAY_SKIP = not os.environ.get("CI")
 PROCESSES = frozenset({"subprocess.Popen", "os.fork", "os.posix_spawn", "os.exec", "os.system"})
 # Who polls for a condition may pause between two looks; who sleeps for longer waits for the clock.
 PAUSE_S = 0.05
@@ -117,6 +123,23 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.get_closest_marker("etcd") or item.get_closest_marker("browser"):
             item.add_marker("system")
+        if item.get_closest_marker("no_retry"):
+            item.add_marker(pytest.mark.flaky(reruns=0))
+        if MAY_SKIP and item.get_closest_marker("browser") and not shutil.which("chromium"):
+            item.add_marker(pytest.mark.skip(reason="needs Chromium"))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item, call):
+    """Report a test as skipped if its fault needs root or a program that this machine lacks."""
+    report = yield
+    error = call.excinfo.value if call.excinfo else None
+    while isinstance(error, ExceptionGroup) and len(error.exceptions) == 1:
+        error = error.exceptions[0]
+    if MAY_SKIP and isinstance(error, HostUnsupported):
+        report.outcome = "skipped"
+        report.longrepr = (str(item.path), item.location[1] + 1, str(error))
+    return report
 
 
 @pytest.hookimpl(wrapper=True)

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
-from tests.live.watched import WatchedLab, watching
+from tests.live.watched import SERIES, WatchedLab, watching
 
 from etcdscope_lab.cluster import LabSpec, LoadSpec
 from etcdscope_lab.spec import MIB
@@ -69,14 +69,14 @@ SPACE = [
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def watched() -> AsyncIterator[WatchedLab]:
-    async with watching(LabSpec(version="3.5", load=LOAD)) as one:
+    async with watching(LabSpec(version=SERIES, load=LOAD)) as one:
         yield one
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def small() -> AsyncIterator[WatchedLab]:
     spec = LabSpec(
-        version="3.5", quota_bytes=64 * MIB, load=LoadSpec(watches=20, leases=2, rate=20)
+        version=SERIES, quota_bytes=64 * MIB, load=LoadSpec(watches=20, leases=2, rate=20)
     )
     async with watching(spec) as one:
         yield one

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 from tests.live.test_faults import Case, breaks_and_heals
-from tests.live.watched import WatchedLab, watching
+from tests.live.watched import SERIES, WatchedLab, watching
 
 from etcdscope_lab.cluster import LabSpec, LoadSpec
 
@@ -21,7 +21,7 @@ CASES = [
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def watched() -> AsyncIterator[WatchedLab]:
     async with watching(
-        LabSpec(version="3.5", load=LoadSpec(watches=20, leases=2, rate=50, reads=0.2))
+        LabSpec(version=SERIES, load=LoadSpec(watches=20, leases=2, rate=50, reads=0.2))
     ) as one:
         yield one
 

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 import pytest_asyncio
-from tests.live.watched import WatchedLab, watching
+from tests.live.watched import SERIES, WatchedLab, watching
 
 from etcdscope.model.incident import Level
 from etcdscope_lab.cluster import LabSpec, LoadSpec
@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def watched() -> AsyncIterator[WatchedLab]:
-    async with watching(LabSpec(version="3.5", load=LoadSpec(rate=50))) as one:
+    async with watching(LabSpec(version=SERIES, load=LoadSpec(rate=50))) as one:
         yield one
 
 

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 from tests.live.test_faults import Case, breaks_and_heals
-from tests.live.watched import WatchedLab, watching
+from tests.live.watched import SERIES, WatchedLab, watching
 
 from etcdscope_lab.cluster import LabSpec, LoadSpec
 from etcdscope_lab.spec import MIB
@@ -22,7 +22,7 @@ CASES = [
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def watched() -> AsyncIterator[WatchedLab]:
     spec = LabSpec(
-        version="3.5",
+        version=SERIES,
         quota_bytes=256 * MIB,
         load=LoadSpec(watches=20, leases=2, rate=50, reads=0.2),
     )

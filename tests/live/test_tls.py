@@ -1,7 +1,7 @@
 """TLS with client certificates, end to end: a verdict, and certificates that end soon."""
 
 import pytest
-from tests.live.watched import watching
+from tests.live.watched import SERIES, watching
 
 from etcdscope.app.checking import check
 from etcdscope.app.settings import Settings
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.etcd
 
 
 async def test_certificates_that_end_within_days_are_reported() -> None:
-    spec = LabSpec(version="3.5", tls=True, certificate_days=2)
+    spec = LabSpec(version=SERIES, tls=True, certificate_days=2)
     async with watching(spec) as watched:
         causes = {i.cause for i in watched.serious}
         worst = max(i.severity for i in watched.serious)

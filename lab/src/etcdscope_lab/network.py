@@ -31,7 +31,7 @@ from etcdscope_lab import cleanup
 from etcdscope_lab.children import run, which
 from etcdscope_lab.distance import Line
 from etcdscope_lab.firewall import restore_argv
-from etcdscope_lab.spec import Distance, LabError, NetworkKind
+from etcdscope_lab.spec import Distance, HostUnsupported, LabError, NetworkKind
 
 CLIENT_PORT: Final = 2379
 PEER_PORT: Final = 2380
@@ -87,10 +87,12 @@ async def open_network(
         kind = "namespaces" if distance or may_make_namespaces() else "loopback"
     if kind == "loopback":
         if distance:
-            raise LabError(NAMESPACES_WANTED.replace("network faults need", "a distance needs"))
+            raise HostUnsupported(
+                NAMESPACES_WANTED.replace("network faults need", "a distance needs")
+            )
         return LoopbackNetwork(lab_id)
     if not may_make_namespaces():
-        raise LabError(NAMESPACES_WANTED)
+        raise HostUnsupported(NAMESPACES_WANTED)
     return await NamespaceNetwork.open(lab_id, Line(lab_id, directory), distance)
 
 
@@ -127,7 +129,7 @@ class LoopbackNetwork:
     async def attach(self, place: int) -> None: ...
 
     async def arm(self) -> None:
-        raise LabError(NAMESPACES_WANTED)
+        raise HostUnsupported(NAMESPACES_WANTED)
 
     async def block(self, place: int, rules: Sequence[Rule]) -> None: ...
 
@@ -260,7 +262,7 @@ def _new_namespace() -> int:
     thread.start()
     thread.join()
     if not held:
-        raise LabError(NAMESPACES_WANTED)
+        raise HostUnsupported(NAMESPACES_WANTED)
     return held[0]
 
 

@@ -18,6 +18,10 @@ class LabError(Exception):
     """The lab cannot do what was requested; one sentence says why and what to do instead."""
 
 
+class HostUnsupported(LabError):
+    """A fault needs root, or a program that this machine lacks."""
+
+
 @dataclass(frozen=True, slots=True)
 class LoadSpec:
     """What the API servers of a Kubernetes cluster ask of all members.

@@ -16,7 +16,7 @@ from etcdscope_lab.gateway import after, encoded
 from etcdscope_lab.injection import Injection, fault
 from etcdscope_lab.member import LabMember
 from etcdscope_lab.network import CLIENT_PORT
-from etcdscope_lab.spec import MIB, LabError
+from etcdscope_lab.spec import MIB, HostUnsupported, LabError
 
 # ---- file descriptors
 
@@ -109,7 +109,7 @@ def _limit_memory(on: Injection, member: LabMember, pid: int) -> None:
         (group / name).write_text(str(int(on.number("bytes"))))
         (group / "cgroup.procs").write_text(str(pid))
     except OSError as error:
-        raise LabError(
+        raise HostUnsupported(
             f"memory-limit cannot create a cgroup ({error}): start the lab as root"
         ) from error
 

@@ -10,7 +10,7 @@ from typing import Final
 from etcdscope_lab.children import end, spawn, which
 from etcdscope_lab.injection import Injection, fault
 from etcdscope_lab.member import LabMember
-from etcdscope_lab.spec import LabError
+from etcdscope_lab.spec import HostUnsupported, LabError
 
 ATTACHED_WITHIN_S: Final = 10.0
 GRACE_S: Final = 5.0
@@ -39,7 +39,7 @@ async def disk_hang(on: Injection) -> None:
 async def _delay_fsync(on: Injection, delay_s: float) -> None:
     strace = which("strace")
     if not strace:
-        raise LabError("disk faults need strace: install the package strace")
+        raise HostUnsupported("disk faults need strace: install the package strace")
     calls = "fsync,fdatasync"
     inject = f"inject={calls}:delay_enter={int(delay_s * 1e6)}"
     for member in on.targets:
@@ -77,7 +77,7 @@ async def _attach(on: Injection, member: LabMember, argv: Sequence[str]) -> None
                     return
                 await asyncio.sleep(0.01)
     said = log.read_text(errors="replace").strip().splitlines() or ["no message"]
-    raise LabError(f"strace could not attach to {member.name}: {said[-1]}; try as root")
+    raise HostUnsupported(f"strace could not attach to {member.name}: {said[-1]}; try as root")
 
 
 @fault("cpu-quota", target="leader", needs="cgroup", fraction=0.05)
@@ -111,7 +111,7 @@ def _throttle(on: Injection, member: LabMember, pid: int) -> None:
             (group / "cpu.max").write_text(f"{quota} {PERIOD_US}")
         (group / "cgroup.procs").write_text(str(pid))
     except OSError as error:
-        raise LabError(
+        raise HostUnsupported(
             f"cpu-quota cannot create a cgroup ({error}): start the lab as root"
         ) from error
 
