@@ -1,0 +1,76 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+    tags: ["v*"]
+  pull_request:
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    # The lab takes programs from Debian, and creates network namespaces and cgroups.
+    container:
+      image: python:3.11-bookworm
+      options: --privileged --init --cgroupns=host
+    steps:
+      - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: apt-get update && apt-get install -y --no-install-recommends iproute2 strace systemd tmux
+      - run: bash .ci/run
+
+  etcd:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { etcd: 3.4.42, python: "3.11" }
+          - { etcd: 3.5.33, python: "3.12" }
+          - { etcd: 3.6.14, python: "3.13" }
+          - { etcd: 3.7.1, python: "3.14" }
+    container:
+      image: python:${{ matrix.python }}-bookworm
+      options: --privileged --init --cgroupns=host
+    env:
+      ETCD: ${{ matrix.etcd }}
+    steps:
+      - uses: actions/checkout@v4
+      - run: apt-get update && apt-get install -y --no-install-recommends iproute2 strace
+      - name: Install the upstream release of etcd
+        working-directory: /tmp
+        run: |
+          name="etcd-v$ETCD-linux-amd64"
+          release="https://github.com/etcd-io/etcd/releases/download/v$ETCD"
+          curl --fail --location --remote-name-all "$release/$name.tar.gz" "$release/SHA256SUMS"
+          sha256sum --check --ignore-missing SHA256SUMS
+          tar --extract --no-same-owner --file "$name.tar.gz"
+          install "$name"/etcd* /usr/local/bin
+      - run: make check
+      - run: make test-etcd
+
+  release:
+    if: github.ref_type == 'tag'
+    needs: [test, etcd]
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v4
+      - run: make dist
+      - name: Check that the tag is the version
+        run: test -f "dist/etcdscope-${GITHUB_REF_NAME#v}.tar.gz"
+      - run: gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --notes-file CHANGELOG.md
+        env:
+          GH_TOKEN: ${{ github.token }}
