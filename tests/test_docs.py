@@ -1,0 +1,74 @@
+"""The manual's links lead somewhere, and its commands parse."""
+
+import re
+import shlex
+from importlib.util import find_spec
+from itertools import takewhile
+from pathlib import Path
+
+import pytest
+from tools import commands_page
+
+from etcdscope.cli.commands import app, extend
+
+ROOT = Path(__file__).parents[1]
+MANUAL = sorted(ROOT.glob("docs/*.md"))
+PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "lab/README.md", *MANUAL]
+CODE_BLOCK = re.compile(r"^ *```.*?\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
+COMMAND = re.compile(r"(?:^ *|\$ |\| |&& |sudo |\w=\S+ )etcdscope ([a-z-].*)", re.MULTILINE)
+
+each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
+
+
+def prose(page):
+    return CODE_BLOCK.sub("", page.read_text())
+
+
+def anchors(page):
+    headings = re.findall(r"^#+ (.*)", prose(page), re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def commands(page):
+    for block in CODE_BLOCK.findall(page.read_text()):
+        for line in COMMAND.findall(block.replace("\\\n", " ")):
+            words = shlex.split(line, comments=True)
+            yield [*takewhile(lambda word: not re.match(r"\d?[|&<>;]", word), words)]
+
+
+@each_page
+def test_links_lead_to_a_file_and_heading(page):
+    for file, anchor in set(re.findall(r"\]\(([\w./-]*)#?([\w-]*)\)", prose(page))):
+        target = page.parent / file if file else page
+        assert target.exists(), file
+        assert not anchor or anchor in anchors(target), f"{file}#{anchor}"
+
+
+@each_page
+def test_named_files_and_modules_exist(page):
+    text = page.read_text()
+    paths = re.findall(r"`((?:src|tests|bench|deploy|lab|tools|docs)/[\w./-]+)`", text)
+    modules = re.findall(r"python -m ((?:bench|tests|tools)\.[\w.]+\w)", text)
+
+    assert [path for path in paths if not (ROOT / path).exists()] == []
+    assert [module for module in modules if not find_spec(module)] == []
+
+
+@each_page
+def test_commands_parse(page):
+    extend()
+    for words in commands(page):
+        assert words[0] in app, words
+        if words[0] != "explain":  # it takes any words, also etcd's flags
+            app.parse_args(words, exit_on_error=False, print_error=False)
+
+
+def test_the_readme_has_commands_and_lists_every_page():
+    readme = ROOT / "README.md"
+
+    assert "check" in {words[0] for words in commands(readme)}
+    assert [page.name for page in MANUAL if f"docs/{page.name}" not in readme.read_text()] == []
+
+
+def test_the_command_reference_is_current():
+    assert commands_page.PAGE.read_text() == commands_page.page(), "run make docs"
