@@ -1,12 +1,12 @@
 """What the host says for other causes, and what of hosts is not seen."""
 
 import pytest
-from tests.detect.test_process import answers, beside
+from tests.detect.families.members.test_process import answers, beside
 from tests.detect.windows import Signals, ago, look, window
 
 from etcdscope.detect.facts.host import cpu_evidence, disk_evidence, foreign_bytes, state_evidence
-from etcdscope.detect.monitor import host_unseen
-from etcdscope.detect.process import cpu_starved
+from etcdscope.detect.families.agent.monitor import host_unseen
+from etcdscope.detect.families.members.process import cpu_starved
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.signal import (
     CGROUP_PRESSURE,

@@ -5,8 +5,10 @@ from collections.abc import Iterator
 import pytest
 from tests.etcd.logs.recorded import FAULTS, NAMES, NOW, lines
 
-from etcdscope.detect import files, peers, requests
 from etcdscope.detect.detector import Detector
+from etcdscope.detect.families.database import files
+from etcdscope.detect.families.links import peers
+from etcdscope.detect.families.workload import requests
 from etcdscope.etcd.logs.reader import Reader, of_member
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.logs import LogEvent

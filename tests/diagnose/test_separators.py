@@ -8,20 +8,20 @@ those of the catalogue's list of look-alikes.
 from functools import cache
 
 import pytest
-from tests.detect.test_history import compacting
-from tests.detect.test_identity import processes
-from tests.detect.test_latency import FAR, TRAILS_150, cluster, leads, rtt
-from tests.detect.test_membership import THREE, lists, publisher
-from tests.detect.test_raft import feeds, reads
+from tests.detect.families.consensus.test_membership import THREE, lists, publisher
+from tests.detect.families.consensus.test_raft import feeds, reads
+from tests.detect.families.database.test_history import compacting
+from tests.detect.families.database.test_identity import processes
+from tests.detect.families.links.test_latency import FAR, TRAILS_150, cluster, leads, rtt
 from tests.detect.windows import Signals, found, window
 from tests.scenarios.replay import effects
 from tests.scenarios.story import parse
 
-from etcdscope.detect.history import compaction_stalled
-from etcdscope.detect.identity import member_id_duplicate
-from etcdscope.detect.latency import link_slow, rtt_metric_misleading
-from etcdscope.detect.membership import member_list_stale, membership_diverged
-from etcdscope.detect.raft import read_index_slow, snapshot_storm
+from etcdscope.detect.families.consensus.membership import member_list_stale, membership_diverged
+from etcdscope.detect.families.consensus.raft import read_index_slow, snapshot_storm
+from etcdscope.detect.families.database.history import compaction_stalled
+from etcdscope.detect.families.database.identity import member_id_duplicate
+from etcdscope.detect.families.links.latency import link_slow, rtt_metric_misleading
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import EventKind
 

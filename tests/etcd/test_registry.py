@@ -21,7 +21,7 @@ from tests.sources.registry.recorded import agrees, expected, snapshot
 
 from etcdscope.clock import SystemClock
 from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.registry import registry_growing
+from etcdscope.detect.families.database.registry import registry_growing
 from etcdscope.detect.runner import judge
 from etcdscope.etcd.client import EtcdClient
 from etcdscope.model.finding import Limits

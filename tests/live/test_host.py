@@ -13,7 +13,7 @@ from tests.live.watched import WatchedLab, watching
 
 from etcdscope.app.checking import check
 from etcdscope.app.settings import Settings
-from etcdscope.detect.disk_sharing import disk_shared
+from etcdscope.detect.families.disks.disk_sharing import disk_shared
 from etcdscope.etcd.settings import Access
 from etcdscope.model.finding import Limits, Severity
 from etcdscope_lab.cluster import LabSpec

@@ -21,7 +21,7 @@ from etcdscope.audit.report import AuditReport, SecretCount, check_of, report_of
 from etcdscope.audit.targets import targets_of, with_local_pids
 from etcdscope.clock import SystemClock
 from etcdscope.detect.facts.leader import leader
-from etcdscope.detect.security import certificate_expiring
+from etcdscope.detect.families.members.security import certificate_expiring
 from etcdscope.diagnose.step import State
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.kubernetes.errors import KubernetesError

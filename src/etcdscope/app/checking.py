@@ -16,7 +16,7 @@ from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.liveness import is_up
 from etcdscope.detect.facts.nodes import apiservers, nodes
 from etcdscope.detect.facts.sources import DENIED
-from etcdscope.detect.quorum import SILENT_FOR, cluster_unreachable
+from etcdscope.detect.families.consensus.quorum import SILENT_FOR, cluster_unreachable
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import in_doubt, is_unobserved, unpolled
 from etcdscope.diagnose.verdict import verdict as verdict_of

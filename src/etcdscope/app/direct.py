@@ -8,7 +8,7 @@ from typing import Final
 from etcdscope.app.checking import check
 from etcdscope.app.settings import Settings
 from etcdscope.app.watching import open_engine
-from etcdscope.detect.unseen import cluster_unobserved
+from etcdscope.detect.families.agent.unseen import cluster_unobserved
 from etcdscope.diagnose.step import State
 from etcdscope.engine import Deliver
 from etcdscope.fleet import RunningEngine

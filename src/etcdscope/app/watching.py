@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
 from etcdscope.app.auxiliary import backups_of, stopped_logs
 from etcdscope.app.settings import Settings
-from etcdscope.detect.advertised import urls_to_probe
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.facts.distance import fastest_response
+from etcdscope.detect.families.links.advertised import urls_to_probe
 from etcdscope.diagnose.step import IDLE_INTERVAL, State
 from etcdscope.engine import TICK, Deliver, Engine
 from etcdscope.etcd.clients import LONGEST_SECONDS, Clients

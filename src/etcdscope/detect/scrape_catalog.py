@@ -9,36 +9,23 @@ from functools import cache, partial
 from math import ceil
 from typing import Final
 
-from etcdscope.detect import (
-    backend,
-    clients,
-    cuts,
-    descriptors,
-    disk,
-    forecast,
-    hang,
-    history,
-    isolation,
-    leadership,
-    leases,
-    member,
-    monitor,
-    planned,
-    quorum,
-    raft,
-    reads,
-    requests,
-    restarts,
-    space,
-    split,
-    unseen,
-    upkeep,
-    versions,
-    writes,
-)
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector, Judge
 from etcdscope.detect.facts.scrapes import RESTARTS_WITHIN
+from etcdscope.detect.families.agent import monitor, unseen
+from etcdscope.detect.families.consensus import leadership, quorum, raft, split
+from etcdscope.detect.families.database import forecast, history, space
+from etcdscope.detect.families.disks import backend, disk, hang, upkeep
+from etcdscope.detect.families.links import cuts
+from etcdscope.detect.families.members import (
+    descriptors,
+    isolation,
+    member,
+    planned,
+    restarts,
+    versions,
+)
+from etcdscope.detect.families.workload import clients, leases, reads, requests, writes
 from etcdscope.detect.scrapes import cluster, members, storage
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName

@@ -10,6 +10,7 @@ from etcdscope.detect.facts.apiservers import serving
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.recovery import recovering
 from etcdscope.detect.facts.scrapes import without_scrapes
+from etcdscope.detect.families.agent.unseen import cluster_unobserved
 from etcdscope.detect.polling import (
     TRIGGERS_FOR,
     falls_silent_at,
@@ -19,7 +20,6 @@ from etcdscope.detect.polling import (
 )
 from etcdscope.detect.runner import judge
 from etcdscope.detect.scrape_catalog import from_scrapes
-from etcdscope.detect.unseen import cluster_unobserved
 from etcdscope.diagnose.blanks import blanks
 from etcdscope.diagnose.description import Context, as_written
 from etcdscope.diagnose.impact import in_kubernetes

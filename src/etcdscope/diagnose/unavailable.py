@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from etcdscope.detect.unseen import cluster_unobserved
+from etcdscope.detect.families.agent.unseen import cluster_unobserved
 from etcdscope.diagnose.step import State
 from etcdscope.model.incident import Incident
 from etcdscope.model.reading import Failure, Reading

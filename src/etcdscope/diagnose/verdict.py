@@ -13,7 +13,7 @@ from etcdscope.detect.facts.round_trips import peer_rtt
 from etcdscope.detect.facts.scrapes import DELAYED, overdue, scrape_problem, without_scrapes
 from etcdscope.detect.facts.unknown import rejected_login
 from etcdscope.detect.facts.voters import GONE, voters
-from etcdscope.detect.unseen import cluster_unobserved
+from etcdscope.detect.families.agent.unseen import cluster_unobserved
 from etcdscope.diagnose.recovery import DISTURBING
 from etcdscope.model.cluster import Member, Role, tolerance
 from etcdscope.model.finding import Severity

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from etcdscope.detect.versions import DEFECTS
+from etcdscope.detect.families.members.versions import DEFECTS
 from etcdscope.diagnose.upgrade.releases import ADVISED, NEWEST, REQUIRED, between, dotted, path
 from etcdscope.diagnose.upgrade.seen import endpoints, labels, leader_url, newest, oldest, versions
 from etcdscope.diagnose.upgrade.steps import install, save

@@ -1,0 +1,1 @@
+"""etcdscope's own problems and blind spots."""

@@ -1,0 +1,1 @@
+"""Quorum, leadership, membership and Raft's progress."""

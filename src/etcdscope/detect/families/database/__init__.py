@@ -1,0 +1,1 @@
+"""Size, contents, integrity and backups of the database."""

@@ -1,0 +1,1 @@
+"""Slow, hung, shared and full disks."""

@@ -1,0 +1,1 @@
+"""API servers, nodes and the pods of the control plane."""

@@ -1,0 +1,1 @@
+"""Members' processes and hosts, and planned work on them."""

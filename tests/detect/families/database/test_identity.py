@@ -1,0 +1,148 @@
+"""Whether the cluster, its members and its data are still those that they were."""
+
+import pytest
+from tests.detect.windows import NOW, Signals, ago, found, refused, window
+
+from etcdscope.detect.families.database.identity import (
+    RESTORE_REPORTED_FOR,
+    data_dir_empty,
+    identity_changed,
+    member_id_duplicate,
+    revision_rewound,
+)
+from etcdscope.model.persisted import IdentityChange, KnownMember, PersistedState
+from etcdscope.model.records import replace
+from etcdscope.model.signal import CLUSTER_ID, COMMITTED_INDEX, PROCESS_AT
+from etcdscope.model.window import Window
+
+
+def remembering(*changes: IdentityChange) -> Window:
+    return replace(window(), persisted=PersistedState(cluster="c1", changes=changes))
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        pytest.param((), [], id="nothing"),
+        pytest.param(
+            (IdentityChange("revision", NOW - 5, "", 900.0, 100.0),),
+            [("cluster", "critical")],
+            id="lower",
+        ),
+        pytest.param(
+            (IdentityChange("index", NOW - 5, "", 900.0, 20.0),),
+            [("cluster", "info")],
+            id="only the raft index began anew, as with --bump-revision",
+        ),
+        pytest.param(
+            (IdentityChange("revision", NOW - RESTORE_REPORTED_FOR - 1, "", 900.0, 100.0),),
+            [],
+            id="long ago",
+        ),
+    ],
+)
+def test_rewound_revision_is_reported_for_an_hour(
+    changes: tuple[IdentityChange, ...], expected: list[tuple[str, str]]
+) -> None:
+    assert found(revision_rewound, remembering(*changes)) == expected
+
+
+def test_restore_reports_the_new_cluster_id() -> None:
+    (finding,) = revision_rewound(
+        remembering(
+            IdentityChange("cluster", NOW - 5, "", "c1", "c2"),
+            IdentityChange("revision", NOW - 3, "", 900.0, 100.0),
+        )
+    )
+
+    assert finding.summary.endswith("3 s ago: revision fell from 900 to 100, new cluster id c2")
+
+
+def empty(
+    cluster: str = "c9", index: float = 4.0, listed: bool = False, alone: bool = False
+) -> Window:
+    """Return a window in which somebody else has answered at the URL of m3 for two seconds."""
+    stranger: Signals = {CLUSTER_ID: ago((2, cluster), (0.1, cluster)), COMMITTED_INDEX: index}
+    seen = window(
+        {"m1": {CLUSTER_ID: "c1"}, "z": stranger},
+        members="m1 m2 m3 z" if listed else "m1 m2 m3",
+        away={"m1": refused(4), "m2": refused(4)} if alone else {},
+    )
+    before = KnownMember("m3", "m3", (), ("http://m3:2379",), index=500.0)
+    return replace(
+        seen,
+        endpoints={**seen.endpoints, "http://m3:2379": "z"},
+        persisted=PersistedState(cluster="c1", members=(before,)),
+    )
+
+
+@pytest.mark.parametrize(
+    ("seen", "expected"),
+    [
+        pytest.param(empty(), [("m3", "critical")], id="a new cluster with a few entries"),
+        pytest.param(empty(index=400.0), [], id="it has nearly as much: another cluster, not none"),
+        pytest.param(empty(cluster="c1"), [], id="the same cluster: it was replaced"),
+        pytest.param(empty(listed=True), [], id="the others know it"),
+        pytest.param(empty(alone=True), [], id="the others were stopped before: a restore"),
+        pytest.param(window(), [], id="nobody is remembered"),
+    ],
+)
+def test_member_that_lost_its_data_is_named(seen: Window, expected: list[tuple[str, str]]) -> None:
+    assert found(data_dir_empty, seen) == expected
+
+
+@pytest.mark.parametrize(
+    ("change", "summary"),
+    [
+        pytest.param(
+            IdentityChange("cluster", NOW - 5, "", "c1", "c2"),
+            "Cluster id changed from c1 to c2",
+            id="cluster",
+        ),
+        pytest.param(
+            IdentityChange("member", NOW - 5, "m2", "b1", "m2"),
+            "Member id of m2 changed from b1 to m2",
+            id="member",
+        ),
+        pytest.param(
+            IdentityChange("certificate", NOW - 5, "m2", "a" * 64, "b" * 64, "peer"),
+            "m2 has a new certificate on its peer port (bbbbbbbbbbbb, was aaaaaaaaaaaa)",
+            id="certificate",
+        ),
+    ],
+)
+def test_change_of_identity_is_info(change: IdentityChange, summary: str) -> None:
+    (finding,) = identity_changed(remembering(change))
+
+    assert (finding.summary, str(finding.severity)) == (summary, "info")
+    assert not identity_changed(remembering(replace(change, at=NOW - 61)))
+
+
+# --- who is who ----------------------------------------------------------------------------------
+
+
+def processes(*seen: tuple[str, float, float]) -> Signals:
+    """Return processes by endpoint: when each started and was last heard, in seconds ago."""
+    return {PROCESS_AT: {url: ago((heard, NOW - started)) for url, started, heard in seen}}
+
+
+@pytest.mark.parametrize(
+    ("told", "expected"),
+    [
+        pytest.param(processes(("a", 900, 1)), [], id="one"),
+        pytest.param(
+            processes(("a", 900, 1), ("b", 900, 2)), [], id="two addresses of one process"
+        ),
+        pytest.param(
+            processes(("a", 900, 5), ("b", 60, 5)), [("m1", "critical")], id="two processes at once"
+        ),
+        pytest.param(processes(("a", 900, 70), ("b", 60, 1)), [], id="it moved to another address"),
+        pytest.param(
+            processes(("a", 900, 61), ("b", 60, 1)), [], id="within what clocks may be apart"
+        ),
+    ],
+)
+def test_two_processes_with_one_id_are_not_one_process_with_two_addresses(
+    told: Signals, expected: list[tuple[str, str]]
+) -> None:
+    assert found(member_id_duplicate, window({"m1": told})) == expected

@@ -1,0 +1,154 @@
+"""Whether etcd gets the CPU that it needs."""
+
+import pytest
+from tests.detect.windows import Signals, ago, found, window
+
+from etcdscope.detect.families.members.process import cpu_starved
+from etcdscope.model.signal import (
+    CONNECT_SECONDS,
+    CPU_PERIODS,
+    CPU_PERIODS_THROTTLED,
+    LOOP_LAG,
+    PEER_SENT_FAILURES,
+    PORT_STATE,
+    PROCESS_CPU,
+    RAFT_STATUS_SECONDS,
+    STATUS_SECONDS,
+)
+from etcdscope.model.window import Window
+
+
+def answers(seconds: float, count: int = 6) -> Signals:
+    """Return a member whose answers from memory take so long."""
+    return {
+        STATUS_SECONDS: [seconds] * count,
+        RAFT_STATUS_SECONDS: [seconds] * count,
+        PROCESS_CPU: ago((5.1, 1.0), (0.1, 1.1)),
+        CONNECT_SECONDS: [0.0001] * 4,
+        PORT_STATE: {"client": "open"},
+    }
+
+
+def since(seconds: float) -> Signals:
+    """Return late answers for so long, and one from before half a minute of silence."""
+    ages = [seconds - i / 2 for i in range(int(2 * seconds))]
+    return {RAFT_STATUS_SECONDS: ago((seconds + 30.0, 0.4), *((age, 0.4) for age in ages))}
+
+
+def beside(m2: Signals, rest: float = 0.002, own: Signals | None = None) -> Window:
+    return window({"m1": answers(rest), "m2": m2, "m3": answers(rest), "": own or {}})
+
+
+@pytest.mark.parametrize(
+    ("seen", "said"),
+    [
+        pytest.param(beside(answers(0.015)), False, id="at the limit"),
+        pytest.param(beside(answers(0.016)), True, id="just past it"),
+        pytest.param(beside(answers(0.016), rest=0.006), False, id="not three times the others"),
+        pytest.param(
+            beside(answers(0.4) | {RAFT_STATUS_SECONDS: [0.002] * 6}), False, id="its disk is slow"
+        ),
+        pytest.param(beside(answers(0.4), rest=0.03), False, id="all are a little late"),
+        pytest.param(beside(answers(0.4, count=1)), False, id="too few looks"),
+        pytest.param(beside(answers(0.4), own={LOOP_LAG: [0.3]}), False, id="it may be we"),
+        pytest.param(
+            beside(answers(0.4) | {CONNECT_SECONDS: [0.3] * 4}), False, id="the way there is slow"
+        ),
+        pytest.param(
+            beside(answers(0.4) | {CONNECT_SECONDS: [0.12] * 4}), True, id="the way there is long"
+        ),
+        pytest.param(
+            beside(
+                answers(0.6) | {CONNECT_SECONDS: [0.14] * 4, STATUS_SECONDS: [0.32, 0.14, 0.17]}
+            ),
+            False,
+            id="a long way has lost a packet",
+        ),
+        pytest.param(
+            beside(answers(0.4) | {PORT_STATE: {"client": "refused"}}), False, id="it is gone"
+        ),
+        pytest.param(
+            beside(answers(0.4) | {PORT_STATE: {"client": ago((3, "refused"), (0.1, "open"))}}),
+            False,
+            id="it has just started",
+        ),
+        pytest.param(beside(answers(0.4) | since(7.0)), False, id="it was frozen: it catches up"),
+        pytest.param(beside(answers(0.4) | since(9.0)), True, id="it had the time to"),
+    ],
+)
+def test_member_lacks_cpu_if_only_its_answers_from_memory_are_slow(
+    seen: Window, said: bool
+) -> None:
+    assert found(cpu_starved, seen) == ([("m2", "warning")] if said else [])
+
+
+@pytest.mark.parametrize(("own_lag", "starved"), [(0.01, ["m1", "m2", "m3"]), (0.3, [])])
+def test_all_members_lack_cpu_if_they_are_very_late_and_etcdscope_is_not(
+    own_lag: float, starved: list[str]
+) -> None:
+    seen = beside(answers(0.4), rest=0.1, own={LOOP_LAG: [own_lag]})
+
+    assert found(cpu_starved, seen) == [(member, "warning") for member in starved]
+
+
+LATE = {STATUS_SECONDS: [0.05, 0.002] * 3, RAFT_STATUS_SECONDS: [0.002] * 6}
+
+
+@pytest.mark.parametrize(
+    ("periods", "said"),
+    [
+        pytest.param((50, 40), True, id="throttled most of the time"),
+        pytest.param((50, 20), False, id="less"),
+        pytest.param((0, 0), False, id="not limited"),
+    ],
+)
+def test_throttled_member_lacks_cpu_with_fewer_late_answers(
+    periods: tuple[int, int], said: bool
+) -> None:
+    limited: Signals = {
+        CPU_PERIODS: ago((5.1, 0.0), (0.1, float(periods[0]))),
+        CPU_PERIODS_THROTTLED: ago((5.1, 0.0), (0.1, float(periods[1]))),
+    }
+
+    seen = beside(answers(0.002) | LATE | limited, rest=0.03)
+
+    assert found(cpu_starved, seen) == ([("m2", "warning")] if said else [])
+
+
+THROTTLED: Signals = {
+    CPU_PERIODS: ago((5.1, 0.0), (0.1, 50.0)),
+    CPU_PERIODS_THROTTLED: ago((5.1, 0.0), (0.1, 40.0)),
+}
+OFTEN_LATE: Signals = {
+    STATUS_SECONDS: [0.09, 0.002] * 3,
+    RAFT_STATUS_SECONDS: [0.09, 0.002, 0.002] * 2,
+}
+
+
+@pytest.mark.parametrize(
+    ("signals", "says"),
+    [
+        (answers(0.4) | THROTTLED, "answers from memory take 400 ms"),
+        (answers(0.002) | LATE | THROTTLED, "the kernel throttles it in 80 % of periods"),
+        (answers(0.002) | OFTEN_LATE, "42 % of its answers from memory take over 15 ms"),
+    ],
+)
+def test_lack_of_cpu_quotes_what_is_abnormal(signals: Signals, says: str) -> None:
+    assert [f.summary for f in cpu_starved(beside(signals))] == [f"m2 lacks CPU: {says}"]
+
+
+def test_single_member_is_compared_with_the_limit_only() -> None:
+    assert found(cpu_starved, window({"m1": answers(0.4)}, members="m1")) == [("m1", "warning")]
+
+
+@pytest.mark.parametrize(
+    ("unsent", "ruled_out"),
+    [
+        pytest.param({}, True, id="no message failed"),
+        pytest.param({PEER_SENT_FAILURES: {"m1": ago((9, 0.0), (1, 5.0))}}, False, id="some did"),
+    ],
+)
+def test_lossy_link_is_ruled_out_if_no_message_failed(unsent: Signals, ruled_out: bool) -> None:
+    (finding,) = cpu_starved(beside(answers(0.4) | unsent))
+
+    assert ("link-lossy" in {r.cause for r in finding.ruled_out}) is ruled_out
