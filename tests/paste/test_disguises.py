@@ -14,9 +14,9 @@ from tests.paste.test_outputs import OUTPUTS
 from tests.paste.test_whole_logs import start_of
 
 from etcdscope.etcd.logs.wrappings import of_row
-from etcdscope.paste.marks import unmarked
+from etcdscope.paste.cleanup.joined_lines import parted
+from etcdscope.paste.cleanup.markup import unmarked
 from etcdscope.paste.outputs.reader import printed
-from etcdscope.paste.runs import parted
 
 LOGS = ("01", "03", "06", "13", "16", "20", "24", "30", "32", "45")
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from tests.paste.test_cases import answer, steps
 
-from etcdscope.paste.origins import split
+from etcdscope.paste.reading.origins import split
 
 FOLDER = Path(__file__).parents[1] / "recorded" / "k3s"
 HEALED = {

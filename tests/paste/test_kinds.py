@@ -11,7 +11,7 @@ from tests.paste.advice import variants
 from tests.paste.test_cases import answer, steps
 
 from etcdscope.cli.pasting import explained
-from etcdscope.paste.ranks import PASSED
+from etcdscope.paste.ranking.ranks import PASSED
 from etcdscope.reference import places, situations
 from etcdscope.reference.entries import Variant
 

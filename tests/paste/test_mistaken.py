@@ -5,7 +5,7 @@ import json
 import pytest
 from tests.paste.test_cases import answer, path, steps
 
-from etcdscope.paste.cuts import closed_json
+from etcdscope.paste.cleanup.truncation import closed_json
 from etcdscope.reference import messages
 from etcdscope.surfaces.explain.page import COMMANDS
 

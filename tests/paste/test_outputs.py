@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from etcdscope.paste.diagnosis import diagnose
-from etcdscope.paste.evidence import PastedText
 from etcdscope.paste.outputs.reader import printed
+from etcdscope.paste.reading.evidence import PastedText
 
 FOLDER = Path(__file__).parents[1] / "recorded" / "etcdctl"
 

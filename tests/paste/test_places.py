@@ -8,8 +8,8 @@ import pytest
 from tests.paste.test_cases import answer, steps
 
 from etcdscope.cli import MISUSED, main
-from etcdscope.paste.evidence import PastedText
-from etcdscope.paste.place import shown_place
+from etcdscope.paste.platform import shown_place
+from etcdscope.paste.reading.evidence import PastedText
 from etcdscope.reference import places
 from etcdscope.reference import steps as written
 from etcdscope.runbooks.advice import advise

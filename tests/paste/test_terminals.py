@@ -10,7 +10,7 @@ from tests.paste.test_cases import answer
 
 from etcdscope.cli.pasting import explained
 from etcdscope.paste.diagnosis import diagnose
-from etcdscope.paste.origins import OriginSorter, split
+from etcdscope.paste.reading.origins import OriginSorter, split
 
 FOLDER = Path(__file__).parents[1] / "recorded" / "terminals"
 

@@ -9,7 +9,7 @@ from tests.paste.test_cases import answer, steps
 from tests.paste.test_kinds import KINDS
 
 from etcdscope.cli import pasting
-from etcdscope.paste.causality import SYMPTOMS
+from etcdscope.paste.ranking.causality import SYMPTOMS
 from etcdscope.reference import errors, messages, situations
 from etcdscope.surfaces.explain.rendering import short_page
 from etcdscope.surfaces.explain.summary import summary

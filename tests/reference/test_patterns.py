@@ -7,7 +7,7 @@ from tests.growth import SQUARE, growth
 from tests.paste.test_cases import FOLDER
 
 from etcdscope.etcd.logs.messages import expanded
-from etcdscope.paste.evidence import PastedText
+from etcdscope.paste.reading.evidence import PastedText
 from etcdscope.reference import messages, places, situations
 from etcdscope.reference.patterns import Patterns, literals
 

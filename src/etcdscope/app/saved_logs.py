@@ -3,8 +3,8 @@
 from collections.abc import Callable, Collection, Iterator
 from itertools import chain, count
 
-from etcdscope.paste.evidence import PastedText
-from etcdscope.paste.origins import OriginSorter
+from etcdscope.paste.reading.evidence import PastedText
+from etcdscope.paste.reading.origins import OriginSorter
 from etcdscope.sources.logs.offline import SavedLog, named, text_of
 from etcdscope.surfaces.explain.page import ManualPage
 from etcdscope.surfaces.explain.pasted import pasted

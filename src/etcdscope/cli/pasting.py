@@ -149,7 +149,7 @@ def explained(
     text = _sentences(others)
     if not files:
         return answer_text(text, runs_in, host)
-    from etcdscope.paste.origins import OriginSorter
+    from etcdscope.paste.reading.origins import OriginSorter
 
     evidence = OriginSorter()
     for file in _oldest_first(files):

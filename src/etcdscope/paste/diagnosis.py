@@ -13,23 +13,23 @@ from etcdscope.model.logs import ENDING
 from etcdscope.model.plan import ClusterState
 from etcdscope.model.records import replace
 from etcdscope.model.regex import regex
-from etcdscope.paste.aftermath import hides_recoveries, runs_after
-from etcdscope.paste.bystanders import bystanders
-from etcdscope.paste.causality import cause_first
-from etcdscope.paste.cross_checks import CrossCheck, cross_check
-from etcdscope.paste.evidence import HEAD, PastedText, SeenLine
+from etcdscope.paste.cleanup.markup import unmarked
+from etcdscope.paste.cleanup.query_results import with_samples
+from etcdscope.paste.cleanup.wrapped_lines import readings
 from etcdscope.paste.excerpts import excerpt
-from etcdscope.paste.folds import readings
-from etcdscope.paste.marks import unmarked
-from etcdscope.paste.narration import cluster_size, says_most_fail, without_mentions
+from etcdscope.paste.matching.situations import Match, command, sentence
+from etcdscope.paste.matching.transients import hides_recoveries, runs_after
+from etcdscope.paste.outputs.cross_checks import CrossCheck, cross_check
 from etcdscope.paste.outputs.rows import Printed
-from etcdscope.paste.place import place_of, relocated
+from etcdscope.paste.outputs.transcripts import newest, outputs_in, with_cleared_alarms
 from etcdscope.paste.placeholders import values_in, with_values
-from etcdscope.paste.queries import with_samples
-from etcdscope.paste.ranks import EVERYDAY, HARMLESS, LASTING, PASSED, WORTH, Trouble
-from etcdscope.paste.situations import Match, command, sentence
-from etcdscope.paste.transcripts import newest, outputs_in, with_cleared_alarms
-from etcdscope.paste.troubles import troubles
+from etcdscope.paste.platform import place_of, relocated
+from etcdscope.paste.ranking.candidates import troubles
+from etcdscope.paste.ranking.causality import cause_first
+from etcdscope.paste.ranking.ranks import EVERYDAY, HARMLESS, LASTING, PASSED, WORTH, Trouble
+from etcdscope.paste.reading.evidence import HEAD, PastedText, SeenLine
+from etcdscope.paste.reading.narration import cluster_size, says_most_fail, without_mentions
+from etcdscope.paste.reading.unrelated_lines import bystanders
 from etcdscope.reference import brief, places, situations, steps
 from etcdscope.reference.entries import (
     Entry,
@@ -128,7 +128,7 @@ def diagnose(evidence: PastedText) -> Diagnosis | None:
     if not (of_etcd or evidence.concerns_etcd or outputs):
         unknown = []
     if outputs:
-        from etcdscope.paste.weighing import with_outputs  # noqa: PLC0415  # logs need none
+        from etcdscope.paste.ranking.weighing import with_outputs  # noqa: PLC0415  # logs need none
 
         found = with_outputs(outputs, found, evidence)
     found = cause_first(found)

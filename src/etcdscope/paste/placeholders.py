@@ -11,9 +11,9 @@ from etcdscope.model.addresses import hosts, is_loopback
 from etcdscope.model.incident import Step
 from etcdscope.model.logs import ENDING
 from etcdscope.model.regex import regex
-from etcdscope.paste.evidence import PastedText
 from etcdscope.paste.outputs.rows import Printed, healthy_rows, rows_of
-from etcdscope.paste.ranks import Trouble
+from etcdscope.paste.ranking.ranks import Trouble
+from etcdscope.paste.reading.evidence import PastedText
 
 _PLACEHOLDER: Final = regex(r"(?<![\w$])(?:member (?:add|update|promote) )?[A-Z][A-Z_]++(?![\w=])")
 # Only such values are inserted: a placeholder may be inside quotes, where quoting would not work.

@@ -229,7 +229,7 @@ class SituationEntry(TroubleEntry, frozen=True):
         _Patterns,
         Meta(
             description="The trouble is there if one of them fits a line. None: code finds it, in"
-            " paste/verdicts.py."
+            " paste/outputs/verdicts.py."
         ),
     ] = ()
     also: Annotated[
@@ -241,7 +241,10 @@ class SituationEntry(TroubleEntry, frozen=True):
         Meta(description="A line that one of them fits counts for no pattern of this entry."),
     ] = ()
     check: Annotated[
-        str, Meta(description="A function of paste/checks.py that must agree; it may add values.")
+        str,
+        Meta(
+            description="A function of paste/matching/checks.py that must agree; it may add values."
+        ),
     ] = ""
     last_start: Annotated[
         bool, Meta(description="Its patterns see only the lines since etcd last started.")
@@ -269,7 +272,7 @@ class SituationEntry(TroubleEntry, frozen=True):
         tuple[_Text, ...],
         Meta(
             description="How people ask for it: 'defrag NOT shrink|smaller'. Each term must begin"
-            " a word of the question; _ is a space; capitals are synonyms of paste/questions.py."
+            " a word of the question; _ is a space; capitals are synonyms of paste/matching/questions.py."
             " The most terms win, then the rank."
         ),
     ] = ()

@@ -6,7 +6,7 @@ from itertools import pairwise
 from typing import Final
 
 from etcdscope.model.regex import regex
-from etcdscope.paste.margins import without_margin
+from etcdscope.paste.cleanup.prefixes import without_margin
 from etcdscope.paste.outputs.responses import read_fields, read_json
 from etcdscope.paste.outputs.rows import Kind, Printed, Row, WholeRow
 from etcdscope.paste.outputs.simple import read_simple

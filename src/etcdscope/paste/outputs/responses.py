@@ -7,7 +7,7 @@ from typing import Any, Final
 import msgspec
 
 from etcdscope.model.regex import regex
-from etcdscope.paste.cuts import closed_json
+from etcdscope.paste.cleanup.truncation import closed_json
 from etcdscope.paste.outputs.rows import Kind, Printed, Row, as_cell, started
 
 _HEADER: Final = {"clusterid", "id", "revision", "raft_term"}

@@ -4,7 +4,7 @@ import re
 from typing import Final
 
 from etcdscope.model.regex import regex
-from etcdscope.paste.cuts import without_half_index
+from etcdscope.paste.cleanup.truncation import without_half_index
 from etcdscope.paste.outputs.rows import HEX, Kind, Printed, Row
 
 # People mask parts of an address before they paste it: 10.*.*.1, <host>.

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from etcdscope.model.regex import regex
-from etcdscope.paste.cuts import without_half_index
+from etcdscope.paste.cleanup.truncation import without_half_index
 from etcdscope.paste.outputs.rows import HEX, Kind, Printed, Row, as_cell, started
 
 _BY_COLUMNS: Final[tuple[tuple[set[str], Kind], ...]] = (

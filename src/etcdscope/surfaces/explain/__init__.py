@@ -49,7 +49,7 @@ def _as_pasted(text: str) -> ManualPage | None:
 
     if text in errors():
         return None
-    from etcdscope.paste.evidence import PastedText
+    from etcdscope.paste.reading.evidence import PastedText
     from etcdscope.surfaces.explain.pasted import pasted
 
     found = pasted(PastedText.of(text))

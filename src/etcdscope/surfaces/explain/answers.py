@@ -10,7 +10,7 @@ from etcdscope.surfaces.explain.relevance import KUBERNETES, platforms_in
 from etcdscope.surfaces.explain.summary import PROBLEM_KINDS
 
 if TYPE_CHECKING:
-    from etcdscope.paste.evidence import PastedText
+    from etcdscope.paste.reading.evidence import PastedText
 
 # More words are no name, but a text.
 _FEW_WORDS: Final = 12
@@ -37,7 +37,7 @@ def answer_text(text: str, runs_in: str = "", host: Path | None = None) -> Manua
     otherwise = _place_of(host)
     if page and not (page.kind == TROUBLE and (runs_in or otherwise)):
         return _with_platforms(_with_commands(page, runs_in, otherwise), text, runs_in or otherwise)
-    from etcdscope.paste.origins import split
+    from etcdscope.paste.reading.origins import split
 
     return answer_pasted(split(text), runs_in, host)
 
@@ -46,7 +46,7 @@ def answer_pasted(
     evidence: "PastedText", runs_in: str = "", host: Path | None = None
 ) -> ManualPage | None:
     """Return the trouble that a text shows, else what it mentions, else how to go on."""
-    from etcdscope.paste.place import shown_place
+    from etcdscope.paste.platform import shown_place
     from etcdscope.surfaces.explain.placing import as_guess, with_unit
 
     shown, guessed = (runs_in, False) if runs_in else shown_place(evidence)
@@ -129,7 +129,7 @@ def _chosen(evidence: "PastedText") -> ManualPage | None:
 
 
 def _mistyped(text: str) -> ManualPage | None:
-    from etcdscope.paste.cuts import corrected
+    from etcdscope.paste.cleanup.truncation import corrected
 
     page = explain(meant := corrected(text))
     return page and replace(page, facts={"Read as": meant, **page.facts})

@@ -7,10 +7,10 @@ from etcdscope.model.incident import Step
 from etcdscope.model.records import replace
 from etcdscope.model.regex import regex
 from etcdscope.paste.diagnosis import Diagnosis, ShownLine, described, diagnose
-from etcdscope.paste.evidence import PastedText
-from etcdscope.paste.questions import asked, question, question_beside
-from etcdscope.paste.situations import sentence
-from etcdscope.paste.troubles import OF_BYSTANDER
+from etcdscope.paste.matching.questions import asked, question, question_beside
+from etcdscope.paste.matching.situations import sentence
+from etcdscope.paste.ranking.candidates import OF_BYSTANDER
+from etcdscope.paste.reading.evidence import PastedText
 from etcdscope.reference import brief, messages, places, situations
 from etcdscope.runbooks.advice import advise
 from etcdscope.surfaces.explain.page import NOT_KNOWN, RUNS_IN, TROUBLE, ManualPage

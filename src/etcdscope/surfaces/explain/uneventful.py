@@ -10,8 +10,8 @@ from etcdscope.model.incident import Step
 from etcdscope.model.logs import UNKNOWN
 from etcdscope.model.records import replace
 from etcdscope.model.regex import regex
-from etcdscope.paste.evidence import PastedText
-from etcdscope.paste.narration import reports_outage
+from etcdscope.paste.reading.evidence import PastedText
+from etcdscope.paste.reading.narration import reports_outage
 from etcdscope.surfaces.explain.page import NOT_KNOWN, NOT_UNDERSTOOD, TROUBLE, ManualPage
 
 _ELSEWHERE = (

@@ -1,0 +1,1 @@
+"""Undoes what terminals, chats and other programs do to a text."""

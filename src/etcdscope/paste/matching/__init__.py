@@ -1,0 +1,1 @@
+"""Finds the entries of ``reference`` that match the lines."""

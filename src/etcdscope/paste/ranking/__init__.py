@@ -1,0 +1,1 @@
+"""Ranks the problems that a text shows, the cause first."""

@@ -1,0 +1,86 @@
+"""Puts a cause before its symptom when a text shows both.
+
+Ranks measure how serious a finding is by itself. A peer URL of localhost is a minor risk, and a
+failed join is serious; in one text, the first is the reason for the second.
+"""
+
+from collections.abc import Mapping
+from typing import Final
+
+from etcdscope.paste.ranking.ranks import HARMLESS, Trouble
+
+_JOIN_FAILS: Final = (
+    "join-timed-out",
+    "join-gets-no-member-list",
+    "join-reaches-nobody",
+    "member-list-not-fetched",
+    "kubeadm-learner-not-started",
+    "learner-not-in-sync",
+    "k3s-join-waits",
+)
+_CHANGE_REFUSED: Final = (
+    "membership-change-refused",
+    "member-change-timed-out",
+    "etcdserver: unhealthy cluster",
+)
+_NO_LEADER: Final = ("no-quorum", "election-without-end", "cannot-announce-itself")
+_TOO_SLOW: Final = (
+    "apiserver-waited-for-etcd",
+    "controller-gave-up-its-lease",
+    "heartbeats-late",
+    "leader-replaced",
+    "leaders-change",
+    "request-timed-out",
+    "requests-slow",
+    "restarted-by-probe",
+    "small-requests-slow",
+)
+_CLIENT_DIALS_IN_VAIN: Final = (
+    "connection refused",
+    "client-has-no-endpoint",
+    "join-meets-dead-member",
+    "kubeadm-waits-for-etcd",
+    "patroni-lost-etcd",
+)
+_TOO_MANY_LEARNERS: Final = (
+    "etcdserver: too many learner members in cluster",
+    "learner-joins-already",
+)
+
+SYMPTOMS: Final[Mapping[str, tuple[str, ...]]] = {
+    "only-member-cannot-grow": _JOIN_FAILS,
+    "stored-peer-url-is-default": _JOIN_FAILS,
+    "peer-url-is-localhost": _JOIN_FAILS + _NO_LEADER,
+    "peer-url-is-client-url": _JOIN_FAILS + _NO_LEADER,
+    "setting-lists-a-local-peer": _JOIN_FAILS + _NO_LEADER,
+    "setting-names-client-port-for-peers": _JOIN_FAILS + _NO_LEADER,
+    "client-url-is-loopback": _CLIENT_DIALS_IN_VAIN,
+    "client-url-is-peer-url": _CLIENT_DIALS_IN_VAIN,
+    "client-url-without-host": _CLIENT_DIALS_IN_VAIN,
+    "quorum-unstarted": _NO_LEADER + _CHANGE_REFUSED,
+    "member-unstarted": _CHANGE_REFUSED,
+    "member-never-announced": _CHANGE_REFUSED,
+    "endpoint-down": _CHANGE_REFUSED,
+    "learner-unstarted": (*_TOO_MANY_LEARNERS, "learner-not-in-sync"),
+    "learner-listed": _TOO_MANY_LEARNERS,
+    "disk-slow": _TOO_SLOW,
+    "fio-says-slow": _TOO_SLOW,
+    "metrics-show-slow-disk": _TOO_SLOW,
+    "metrics-show-far-peer": _TOO_SLOW,
+    "member-applies-late": ("etcdserver: too many requests",),
+}
+
+
+def cause_first(found: list[Trouble]) -> list[Trouble]:
+    """Move the finding that explains the first one to the front, with the rank of that symptom.
+
+    A finding in etcdctl's output has no lines of its own, so it quotes those of the symptom.
+    """
+    if not found or found[0].rank < HARMLESS:
+        return found
+    symptom = found[0]
+    for cause in found[1:]:
+        if cause.rank >= HARMLESS and symptom.what.name in SYMPTOMS.get(cause.what.name, ()):
+            promoted = cause._replace(rank=symptom.rank, lines=cause.lines or symptom.lines)
+            return [promoted, *(one for one in found if one is not cause)]
+    return found

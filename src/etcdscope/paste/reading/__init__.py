@@ -1,0 +1,1 @@
+"""Reads a text of any length, and keeps the lines that matter."""
