@@ -16,10 +16,10 @@ from itertools import count, pairwise
 
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.channel import MAX_ANSWER_BYTES
-from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.mvcc import prefix_end
 from etcdscope.etcd.settings import Security
+from etcdscope.net.endpoint import parse_endpoint
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.programs import find
 

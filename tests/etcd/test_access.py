@@ -17,12 +17,12 @@ from etcdscope.cli.access import Cluster
 from etcdscope.cli.settings import access_of
 from etcdscope.etcd.clients import Clients
 from etcdscope.etcd.discovery import endpoints
-from etcdscope.etcd.endpoint import Endpoint
 from etcdscope.etcd.errors import EtcdError, SettingsError
 from etcdscope.etcd.settings import Security
 from etcdscope.etcd.tls import client_context
 from etcdscope.etcd.triage import second_opinion
 from etcdscope.model.reading import Failure
+from etcdscope.net.endpoint import Endpoint
 from etcdscope.sources.pages import UrlTemplates, page_url
 
 

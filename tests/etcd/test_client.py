@@ -11,13 +11,13 @@ from tests.etcd.writer import Writer
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.certificates import presented_certificate
 from etcdscope.etcd.client import EtcdClient
-from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.mvcc import prefix_end
 from etcdscope.etcd.proto import method
 from etcdscope.etcd.settings import Security
 from etcdscope.model.reading import Failure
+from etcdscope.net.endpoint import parse_endpoint
 from etcdscope_lab.certificates import Certificates
 
 pytestmark = pytest.mark.etcd

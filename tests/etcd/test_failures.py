@@ -28,13 +28,13 @@ from tests.etcd.servers import (
 from etcdscope.etcd import tls
 from etcdscope.etcd.channel import Channel
 from etcdscope.etcd.client import EtcdClient
-from etcdscope.etcd.endpoint import Endpoint
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.failures import failure_of
 from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.proto import Message, method
 from etcdscope.etcd.settings import Security
 from etcdscope.model.reading import Failure
+from etcdscope.net.endpoint import Endpoint
 from etcdscope.sources.tcp_probe import probe_port
 from etcdscope_lab.certificates import Certificates
 

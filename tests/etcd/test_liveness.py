@@ -9,13 +9,13 @@ from tests.deadline import HANG_S
 from tests.etcd.conftest import Pki, Start, security
 from tests.etcd.servers import close_at_once, free_port, hang, saying, serving
 
-from etcdscope.etcd.endpoint import Endpoint, parse_endpoint
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.http2 import Http2Connection
-from etcdscope.etcd.http_connection import dial
 from etcdscope.etcd.liveness import Disconnect, LivenessConnection, connect, dial_seconds
 from etcdscope.etcd.settings import Security
 from etcdscope.model.reading import Failure
+from etcdscope.net.endpoint import Endpoint, parse_endpoint
+from etcdscope.net.http2 import Http2Connection
+from etcdscope.net.http_connection import dial
 
 SETTINGS = b"\0\0\0\4\0\0\0\0\0"
 PING = b"\0\0\x08\6\0\0\0\0\0" + b"12345678"

@@ -11,12 +11,12 @@ from tests.etcd.servers import grpc_server
 
 from etcdscope.app.access import EtcdRoute
 from etcdscope.etcd.clients import Clients
-from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.errors import EtcdError, PasswordWithheldError
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.proto import Message, method
 from etcdscope.etcd.settings import Access, Security
 from etcdscope.model.reading import Failure
+from etcdscope.net.endpoint import parse_endpoint
 from etcdscope.sources.kubernetes.discovery import Found
 
 TLS, PLAIN = "https://10.0.0.1:2379", "http://10.0.0.2:2379"

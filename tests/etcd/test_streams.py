@@ -13,12 +13,12 @@ from tests.etcd.servers import free_port, serving
 
 from etcdscope.etcd.caller import Caller, OutcomeUnknownError
 from etcdscope.etcd.channel import MAX_ANSWER_BYTES, framed
-from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.http2 import BULK_WINDOW
 from etcdscope.etcd.proto import message
 from etcdscope.etcd.settings import Security
 from etcdscope.model.reading import Failure
+from etcdscope.net.endpoint import parse_endpoint
+from etcdscope.net.http2 import BULK_WINDOW
 
 
 def caller_of(url):

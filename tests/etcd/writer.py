@@ -7,8 +7,8 @@ from typing import Self
 import grpc.aio
 
 from etcdscope.etcd.channel import MAX_ANSWER_BYTES
-from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.proto import Message, message, method
+from etcdscope.net.endpoint import parse_endpoint
 
 
 class Writer:

@@ -30,12 +30,9 @@ from etcdscope.etcd.bolt.file import FileError
 from etcdscope.etcd.certificates import read_certificate
 from etcdscope.etcd.channel import MAX_ANSWER_BYTES, message_of
 from etcdscope.etcd.config_file import file_settings
-from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.errors import EtcdError, SettingsError
 from etcdscope.etcd.gateway import Gateway
 from etcdscope.etcd.http import HttpAnswer
-from etcdscope.etcd.http2 import Http2Connection
-from etcdscope.etcd.http_connection import FragmentedAnswerError, HttpConnection, LongAnswerError
 from etcdscope.etcd.mvcc import GarbledError
 from etcdscope.etcd.proto import message, method
 from etcdscope.etcd.settings import Security
@@ -48,6 +45,9 @@ from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import HASHED, MEMBER_LIST
 from etcdscope.model.source import SourceName
+from etcdscope.net.endpoint import parse_endpoint
+from etcdscope.net.http2 import Http2Connection
+from etcdscope.net.http_connection import FragmentedAnswerError, HttpConnection, LongAnswerError
 from etcdscope.prometheus.client import PrometheusAccess, PrometheusClient
 from etcdscope.prometheus.errors import PrometheusError
 from etcdscope.scraped import ScrapedJudge

@@ -5,10 +5,10 @@ import asyncio
 import hpack
 from tests.etcd.test_http2 import HEADERS, LAST, SETTINGS, WINDOW, Wire, number
 
-from etcdscope.etcd.http2 import Http2Connection, frame
 from etcdscope.loadtest import generator
 from etcdscope.loadtest.options import LoadOptions
 from etcdscope.loadtest.workloads import workload_of
+from etcdscope.net.http2 import Http2Connection, frame
 
 SUCCESS = hpack.Encoder().encode([("grpc-status", "0", True)])
 

@@ -6,12 +6,12 @@ from dataclasses import dataclass, field
 import pytest
 from tests.sources.fakes import ENDPOINT, value, values
 
-from etcdscope.etcd.endpoint import Endpoint
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.liveness import Disconnect
 from etcdscope.etcd.settings import Security
 from etcdscope.model import signal as s
 from etcdscope.model.reading import Failure
+from etcdscope.net.endpoint import Endpoint
 from etcdscope.sources.liveness import LONG_PAUSE_SECONDS, PAUSE_SECONDS, LivenessSource
 
 PEER = "http://10.0.0.1:2380"

@@ -7,9 +7,9 @@ from tests.deadline import HANG_S
 from tests.sources.fakes import values
 from tests.sources.test_probe import listening
 
-from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.settings import Security
 from etcdscope.model import signal as s
+from etcdscope.net.endpoint import parse_endpoint
 from etcdscope.sources.ports import MOST_URLS, AdvertisedSource, PortsSource
 from etcdscope.sources.tcp_probe import advertised_port, probe_port
 

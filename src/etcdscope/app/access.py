@@ -13,7 +13,6 @@ from msgspec import Struct
 
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.clients import Clients
-from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.settings import DEFAULT_ENDPOINTS, Access, Security
@@ -22,6 +21,7 @@ from etcdscope.model.kubernetes import ETCD, StaticPod
 from etcdscope.model.persisted import EtcdLocation
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
+from etcdscope.net.endpoint import parse_endpoint
 from etcdscope.sources.tcp_probe import probe_port
 from etcdscope.store.locations import EtcdLocations
 

@@ -14,9 +14,9 @@ from etcdscope.audit.policy import AuditPolicy
 from etcdscope.audit.probes import PortFacts, PortProber
 from etcdscope.audit.report import Assessment, AuditCheck, check_of, unknown
 from etcdscope.audit.targets import AuditTarget
-from etcdscope.etcd.endpoint import Endpoint
 from etcdscope.model.addresses import host_of, is_loopback
 from etcdscope.model.records import replace
+from etcdscope.net.endpoint import Endpoint
 from etcdscope.sources.ports import MOST_URLS
 from etcdscope.sources.tcp_probe import advertised_port
 from etcdscope.threads import in_thread

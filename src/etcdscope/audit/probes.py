@@ -10,12 +10,12 @@ from msgspec import Struct
 from etcdscope.audit.tls_version import accepts_up_to
 from etcdscope.etcd.certificates import presented_certificate
 from etcdscope.etcd.client import EtcdClient
-from etcdscope.etcd.endpoint import Endpoint
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.failures import etcd_error
 from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.settings import Security
 from etcdscope.model.reading import Failure
+from etcdscope.net.endpoint import Endpoint
 from etcdscope.sources.start_options import asked_options
 
 T = TypeVar("T")

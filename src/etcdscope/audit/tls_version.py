@@ -8,7 +8,7 @@ import asyncio
 import os
 from typing import Final
 
-from etcdscope.etcd.endpoint import Endpoint
+from etcdscope.net.endpoint import Endpoint
 
 _WIRE: Final = {"1.1": b"\x03\x02", "1.2": b"\x03\x03"}
 _ALERT, _HANDSHAKE, _SERVER_HELLO, _PROTOCOL_VERSION = 21, 22, 2, 70

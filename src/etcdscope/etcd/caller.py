@@ -14,11 +14,9 @@ from typing import Self, TypeVar
 
 from etcdscope.etcd.answers import hex_id
 from etcdscope.etcd.channel import Channel, Metadata, as_etcd_errors
-from etcdscope.etcd.endpoint import Endpoint, is_endpoint, parse_endpoint
 from etcdscope.etcd.errors import EtcdError, PasswordWithheldError
 from etcdscope.etcd.failures import etcd_error
 from etcdscope.etcd.gateway import Gateway
-from etcdscope.etcd.http2 import Http2Connection
 from etcdscope.etcd.login import EtcdLogin
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.proto import Message, Method, method
@@ -28,6 +26,8 @@ from etcdscope.etcd.triage import second_opinion
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.redact import without_secrets
+from etcdscope.net.endpoint import Endpoint, is_endpoint, parse_endpoint
+from etcdscope.net.http2 import Http2Connection
 
 # How long the gateway is used before gRPC is tried again.
 GATEWAY_SECONDS = 300.0

@@ -15,14 +15,15 @@ from urllib.parse import unquote
 from google.protobuf.message import DecodeError
 from msgspec import Struct
 
-from etcdscope.etcd import http2, tls
-from etcdscope.etcd.endpoint import Endpoint
+from etcdscope.etcd import tls
 from etcdscope.etcd.failures import etcd_error, failure_of, of_status, status_name
-from etcdscope.etcd.http_connection import FragmentedAnswerError, LongAnswerError
 from etcdscope.etcd.proto import Message, Method
 from etcdscope.etcd.settings import Security
 from etcdscope.model.numbers import whole
 from etcdscope.model.reading import Failure
+from etcdscope.net import http2
+from etcdscope.net.endpoint import Endpoint
+from etcdscope.net.http_connection import FragmentedAnswerError, LongAnswerError
 
 # etcd limits requests (1.5 MiB), not answers, such as a page of a few thousand large values.
 MAX_ANSWER_BYTES = 64 << 20

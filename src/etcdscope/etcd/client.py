@@ -7,7 +7,6 @@ from etcdscope.etcd import answers, mvcc
 from etcdscope.etcd.answers import HashKV, Membership, ResponseHeader, Status
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.channel import MAX_ANSWER_BYTES
-from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.failures import IS_GRPC_PROXY, etcd_error
 from etcdscope.etcd.mvcc import RangePage, Stored
@@ -15,6 +14,7 @@ from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.proto import Message
 from etcdscope.etcd.settings import Security
 from etcdscope.model.reading import Failure
+from etcdscope.net.endpoint import parse_endpoint
 
 _NONE = Security()
 # etcd advises seven members; each takes connections and a dozen polls.

@@ -5,9 +5,9 @@ from collections.abc import Callable
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.channel import MAX_ANSWER_BYTES
 from etcdscope.etcd.client import Calls, EtcdClient
-from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.settings import Access
+from etcdscope.net.endpoint import parse_endpoint
 
 # A poll's deadline, unless the user sets a timeout.
 LONGEST_SECONDS = 1.0

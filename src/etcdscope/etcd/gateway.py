@@ -3,13 +3,13 @@
 import json
 import re
 
-from etcdscope.etcd.endpoint import Endpoint
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.failures import etcd_error, of_message, status_name
 from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.proto import Message, Method
 from etcdscope.etcd.settings import Security
 from etcdscope.model.reading import Failure
+from etcdscope.net.endpoint import Endpoint
 
 MAX_VARS_BYTES = 1 << 20
 _MEMBER_ID = re.compile(rb'"raft\.status": ?\{"id":"([0-9a-f]{1,16})"')

@@ -13,21 +13,21 @@ from urllib.parse import quote, unquote_to_bytes
 from msgspec import Struct
 
 from etcdscope.etcd import tls
-from etcdscope.etcd.endpoint import Endpoint
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.failures import etcd_error, failure_of
-from etcdscope.etcd.http_connection import (
+from etcdscope.etcd.settings import Security
+from etcdscope.etcd.triage import second_opinion, speaks_tls
+from etcdscope.model.addresses import split_url, without_userinfo
+from etcdscope.model.reading import Failure
+from etcdscope.net.endpoint import Endpoint
+from etcdscope.net.gzip_reader import GZIP, PIECE_BYTES, GzipReader
+from etcdscope.net.http_connection import (
     FragmentedAnswerError,
     HttpConnection,
     LongAnswerError,
     RawAnswer,
     dial,
 )
-from etcdscope.etcd.settings import Security
-from etcdscope.etcd.triage import second_opinion, speaks_tls
-from etcdscope.etcd.unpacking import GZIP, PIECE_BYTES, GzipReader
-from etcdscope.model.addresses import split_url, without_userinfo
-from etcdscope.model.reading import Failure
 
 # Idle connections are closed after three of the slowest polls, so those to former endpoints end.
 IDLE_SECONDS = 15.0

@@ -14,12 +14,13 @@ from typing import Self
 
 from msgspec import Struct
 
-from etcdscope.etcd import http2, tls
-from etcdscope.etcd.endpoint import Endpoint, parse_endpoint
+from etcdscope.etcd import tls
 from etcdscope.etcd.failures import errno_of, etcd_error, failure_of
-from etcdscope.etcd.http_connection import FragmentedAnswerError
 from etcdscope.etcd.settings import Security
 from etcdscope.model.reading import Failure
+from etcdscope.net import http2
+from etcdscope.net.endpoint import Endpoint, parse_endpoint
+from etcdscope.net.http_connection import FragmentedAnswerError
 
 _FLOODS = "it sends too many frames on a quiet connection"
 # To connect, and until the server has greeted.

@@ -6,7 +6,7 @@ wants the password.
 
 from collections.abc import Iterable
 
-from etcdscope.etcd.endpoint import Endpoint
+from etcdscope.net.endpoint import Endpoint
 
 _MOST_VOTERS = 7
 

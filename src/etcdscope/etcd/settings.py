@@ -7,10 +7,10 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.paths import expand_path
+from etcdscope.net.endpoint import parse_endpoint
 
 DEFAULT_ENDPOINTS = "127.0.0.1:2379"  # as etcdctl
 # Flags that etcdctl has as well; each has an ETCDCTL_* variable.

@@ -7,10 +7,10 @@ from msgspec import field
 
 from etcdscope.etcd.channel import PREFIX_BYTES, as_etcd_errors, check_status, decoded, framed
 from etcdscope.etcd.failures import etcd_error
-from etcdscope.etcd.http2 import BULK_WINDOW, Http2Connection, Http2Stream
-from etcdscope.etcd.http_connection import LongAnswerError
 from etcdscope.etcd.proto import Message, Method
 from etcdscope.model.reading import Failure
+from etcdscope.net.http2 import BULK_WINDOW, Http2Connection, Http2Stream
+from etcdscope.net.http_connection import LongAnswerError
 
 
 class _Inbox(Http2Stream):

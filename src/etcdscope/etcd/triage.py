@@ -7,11 +7,11 @@ import ssl
 from datetime import UTC, datetime
 
 from etcdscope.etcd import tls
-from etcdscope.etcd.endpoint import Endpoint
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.failures import etcd_error, failure_of
 from etcdscope.etcd.settings import Security
 from etcdscope.model.reading import Failure
+from etcdscope.net.endpoint import Endpoint
 
 _ALPN = ("http/1.1",)
 _ANSWER_BYTES = 4096

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING
 
-from etcdscope.etcd.unpacking import GZIP, PIECE_BYTES, GzipReader
+from etcdscope.net.gzip_reader import GZIP, PIECE_BYTES, GzipReader
 
 if TYPE_CHECKING:
     import aiohttp

@@ -14,11 +14,11 @@ from urllib.parse import unquote
 
 from msgspec import Struct
 
-from etcdscope.etcd.http2 import BULK_WINDOW, Http2Connection, Http2Stream
-from etcdscope.etcd.http_connection import LongAnswerError
 from etcdscope.loadtest.histogram import LatencyHistogram, LatencyTimeline
 from etcdscope.loadtest.workloads import EVENT, RequestKind, Workload
 from etcdscope.model.bench import BenchStep
+from etcdscope.net.http2 import BULK_WINDOW, Http2Connection, Http2Stream
+from etcdscope.net.http_connection import LongAnswerError
 
 # etcd rejects the writes of all clients once 5,000 committed entries wait to be applied. So
 # the generator stays within this many requests of the oldest one that has no response.

@@ -1,1 +1,1 @@
-"""What the HTTP clients of Kubernetes, Prometheus and the receivers share."""
+"""HTTP/1.1 and HTTP/2 connections, endpoints and proxies."""

@@ -10,9 +10,9 @@ from etcdscope.etcd import tls
 from etcdscope.etcd.failures import etcd_error, failure_of
 from etcdscope.etcd.http import HttpAnswer
 from etcdscope.etcd.settings import Security
-from etcdscope.etcd.unpacking import GZIP, GzipReader
 from etcdscope.model.addresses import split_url
 from etcdscope.model.reading import Failure
+from etcdscope.net.gzip_reader import GZIP, GzipReader
 from etcdscope.net.sessions import new_session, proxy_errors, proxy_failure
 from etcdscope.prometheus.errors import PrometheusError
 

@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Awaitable, Callable
 
 from etcdscope.etcd.certificates import PresentedCertificate, own_certificate, presented_certificate
-from etcdscope.etcd.endpoint import Endpoint, parse_endpoint
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.settings import Security
 from etcdscope.model.cluster import Certificate
@@ -12,6 +11,7 @@ from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import CERTIFICATE, CERTIFICATE_END
 from etcdscope.model.source import SourceName
+from etcdscope.net.endpoint import Endpoint, parse_endpoint
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.tcp_probe import advertised_port
 from etcdscope.threads import in_thread

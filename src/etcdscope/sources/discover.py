@@ -5,7 +5,6 @@ from functools import lru_cache
 
 from msgspec import Struct
 
-from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.etcd.failures import IS_GRPC_PROXY
 from etcdscope.model.addresses import host_of, is_loopback, is_unspecified
@@ -13,6 +12,7 @@ from etcdscope.model.cluster import Member
 from etcdscope.model.reading import Failure
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
+from etcdscope.net.endpoint import parse_endpoint
 
 
 class EndpointChoice(Struct, frozen=True):

@@ -6,11 +6,11 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from ipaddress import ip_address
 
-from etcdscope.etcd.endpoint import parse_endpoint
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.source import SourceName
+from etcdscope.net.endpoint import parse_endpoint
 from etcdscope.sources.node_exporter import Exporter
 from etcdscope.sources.pages import Pages
 from etcdscope.sources.poll import Poll

@@ -5,7 +5,6 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Protocol
 
-from etcdscope.etcd.endpoint import Endpoint, parse_endpoint
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.liveness import Disconnect, connect
 from etcdscope.etcd.settings import Security
@@ -13,6 +12,7 @@ from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import DISCONNECT, LIVENESS, PORT_STATE
 from etcdscope.model.source import SourceName
+from etcdscope.net.endpoint import Endpoint, parse_endpoint
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.tcp_probe import advertised_port
 

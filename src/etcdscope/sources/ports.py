@@ -5,13 +5,13 @@ import ssl
 from collections.abc import Callable, Iterator, Sequence
 
 from etcdscope.etcd import tls
-from etcdscope.etcd.endpoint import Endpoint, parse_endpoint
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.settings import Security
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import ADVERTISED_STATE, CONNECT_SECONDS, HANDSHAKE_SECONDS, PORT_STATE
 from etcdscope.model.source import SourceName
+from etcdscope.net.endpoint import Endpoint, parse_endpoint
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.tcp_probe import TcpProbe, advertised_port, probe_port
 

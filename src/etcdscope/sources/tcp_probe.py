@@ -10,9 +10,9 @@ from time import perf_counter
 
 from msgspec import Struct
 
-from etcdscope.etcd.endpoint import Endpoint, parse_endpoint
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.etcd.failures import errno_of
+from etcdscope.net.endpoint import Endpoint, parse_endpoint
 
 
 class TcpProbe(Struct, frozen=True):

@@ -8,8 +8,8 @@ from statistics import median
 
 from etcdscope.etcd.answers import Status
 from etcdscope.etcd.client import EtcdClient
-from etcdscope.etcd.endpoint import is_endpoint
 from etcdscope.etcd.errors import EtcdError
+from etcdscope.net.endpoint import is_endpoint
 
 # One fast answer means little on a busy machine.
 TIMES = 3

@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from etcdscope.etcd.http_connection import BYTES_A_PIECE, FREE_PIECES, FragmentedAnswerError
+from etcdscope.net.http_connection import BYTES_A_PIECE, FREE_PIECES, FragmentedAnswerError
 
 # Frames and packets. An answer has six frames; a server pings every few seconds at most.
 PIECES_A_REQUEST, PIECES_A_SECOND = 50, 3

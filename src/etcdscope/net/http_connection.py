@@ -9,8 +9,8 @@ from typing import Final, TypeVar, cast
 import httptools
 from msgspec import Struct, field
 
-from etcdscope.etcd.endpoint import Endpoint
 from etcdscope.model.addresses import is_address
+from etcdscope.net.endpoint import Endpoint
 
 Speaker = TypeVar("Speaker", bound=asyncio.Protocol)
 

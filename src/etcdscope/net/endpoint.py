@@ -5,7 +5,7 @@ import re
 
 from msgspec import Struct
 
-from etcdscope.etcd.errors import SettingsError
+from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.addresses import host_port
 
 _NAME = re.compile(r"(?!-)[A-Za-z0-9_-]{1,63}(?<!-)")

@@ -15,9 +15,9 @@ from typing import Final, cast
 import hpack
 from msgspec import Struct, field
 
-from etcdscope.etcd.endpoint import Endpoint
-from etcdscope.etcd.frame_budget import IN_FLIGHT, FrameBudget
-from etcdscope.etcd.http_connection import FragmentedAnswerError, LongAnswerError, dial
+from etcdscope.net.endpoint import Endpoint
+from etcdscope.net.frame_budget import IN_FLIGHT, FrameBudget
+from etcdscope.net.http_connection import FragmentedAnswerError, LongAnswerError, dial
 
 # At level DEBUG it logs every header, tokens too.
 logging.getLogger("hpack").setLevel(logging.WARNING)
