@@ -24,7 +24,7 @@ from pathlib import Path
 
 import aiohttp
 
-from bench.books import WITHOUT_PROC, cpu_seconds, resident_mb
+from bench.process_usage import WITHOUT_PROC, cpu_seconds, resident_mb
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.spec import LabSpec, LoadSpec
 

@@ -22,7 +22,7 @@ from pathlib import Path
 import aiohttp
 
 from bench.api import agent
-from bench.books import cpu_seconds, resident_mb
+from bench.process_usage import cpu_seconds, resident_mb
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.spec import LabSpec, LoadSpec
 

@@ -30,7 +30,7 @@ from itertools import pairwise
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from bench.books import cpu_seconds, kb
+from bench.process_usage import cpu_seconds, kb
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.programs import find
 from etcdscope_lab.spec import LabSpec, LoadSpec

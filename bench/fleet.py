@@ -30,7 +30,7 @@ from tests.e2e.agents import Agent, Receiver, configured
 from tests.e2e.prometheus import prometheus, query
 from tests.etcd.servers import free_port
 
-from bench.books import cpu_seconds, resident_mb
+from bench.process_usage import cpu_seconds, resident_mb
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.spec import LabSpec
 

@@ -27,7 +27,7 @@ from pathlib import Path
 
 from tests.etcd.writer import Writer
 
-from bench.books import kb
+from bench.process_usage import kb
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.programs import find
 

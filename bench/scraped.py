@@ -29,8 +29,8 @@ import cramjam
 import zstandard
 from tests.etcd.servers import free_port
 
-from bench.books import cpu_seconds, resident_mb
-from etcdscope.cli.garbage import collect
+from bench.process_usage import cpu_seconds, resident_mb
+from etcdscope.cli.gc_tuning import collect
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import FLEET_IDLE_INTERVAL, State
 from etcdscope.model.incident import Event, EventKind

@@ -33,13 +33,13 @@ from tests.deadline import until
 from tests.e2e.agents import Agent, Receiver, configured
 from tests.etcd.servers import free_port
 
-from bench.books import peak_mb, resident_mb
 from bench.faults.facts import SERIOUS, Notice, Sighting
 from bench.faults.observer import notice
 from bench.faults.score import Score, score
 from bench.faults.specs import cluster
 from bench.faults.table import FAULTS
 from bench.faults.trial import Schedule, Stand, take_before, warm_up
+from bench.process_usage import peak_mb, resident_mb
 from bench.watcher import Line
 from etcdscope import __version__
 from etcdscope.etcd.logs.quantities import duration

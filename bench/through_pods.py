@@ -19,7 +19,7 @@ from tests.e2e.agents import configured
 from tests.e2e.commands import run
 from tests.kubernetes.stacked import kubelets, kubernetes, only_in_pods
 
-from bench.books import cpu_seconds, peak_mb
+from bench.process_usage import cpu_seconds, peak_mb
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 
 SPEC: Final = LabSpec(

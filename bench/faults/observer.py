@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Protocol
 
-from bench.books import WITHOUT_PROC, cpu_seconds, resident_mb
 from bench.faults.facts import Cost, Notice, Seen, Sighting
 from bench.faults.node_exporter import exporting
+from bench.process_usage import WITHOUT_PROC, cpu_seconds, resident_mb
 from bench.watcher import Line, Watcher, watching
 from etcdscope import __version__
 from etcdscope_lab.cluster import Lab

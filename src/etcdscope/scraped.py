@@ -13,9 +13,9 @@ from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
+from etcdscope.sources.prometheus.cluster_tracker import ClusterTracker
 from etcdscope.sources.prometheus.clusters import ScrapedCluster
 from etcdscope.sources.prometheus.history import Span
-from etcdscope.sources.prometheus.together import ClusterTracker
 
 # The members are scraped at different moments of an interval; trouble is judged soon.
 TIMES_AN_INTERVAL = 3

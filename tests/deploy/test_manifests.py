@@ -11,7 +11,7 @@ from tests.deploy.objects import CHART, DEPLOY, KUSTOMIZE, ROOT, objects_in
 
 from etcdscope import __version__
 from etcdscope.cli.configuration import known, read
-from etcdscope.cli.serving import Agent
+from etcdscope.cli.serve import Agent
 from etcdscope.sinks.receivers import receivers
 
 CONFIGURATIONS = sorted(DEPLOY.rglob("etcdscope*.toml"))

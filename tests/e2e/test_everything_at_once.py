@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 
 import pytest
-from bench.books import cpu_seconds, peak_mb
+from bench.process_usage import cpu_seconds, peak_mb
 from tests.app.hostile import hostile_member, idle_connections, keep_logging, twenty_clusters
 from tests.deadline import HANG_S
 from tests.e2e.agents import Agent, configured

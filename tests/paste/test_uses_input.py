@@ -8,7 +8,7 @@ import pytest
 from tests.paste.test_cases import answer, steps
 from tests.paste.test_kinds import KINDS
 
-from etcdscope.cli import pasting
+from etcdscope.cli import explain_input
 from etcdscope.paste.ranking.causality import SYMPTOMS
 from etcdscope.reference import errors, messages, situations
 from etcdscope.surfaces.explain.rendering import short_page
@@ -224,7 +224,7 @@ def test_the_summary_has_kubernetes_only_if_the_text_has(error):
 
 def test_other_branches_need_verbose_and_json_has_them_all(capsys):
     def printed(*flags):
-        assert pasting.answer(pasting.parse_arguments([crash(), *flags])) == 0
+        assert explain_input.answer(explain_input.parse_arguments([crash(), *flags])) == 0
         return capsys.readouterr().out
 
     short = printed()

@@ -107,7 +107,7 @@ def _failed(words: Sequence[str], otherwise: int = FAILED) -> int:
 
 def _run(words: list[str]) -> int:
     if words[:1] == ["explain"]:
-        from etcdscope.cli.pasting import answer, parse_arguments
+        from etcdscope.cli.explain_input import answer, parse_arguments
 
         if found := parse_arguments(words[1:]):
             try:
@@ -124,7 +124,7 @@ def _run(words: list[str]) -> int:
                 return check_plainly(flags)
         return _parse(words or ["--help"])
     except Exception as error:
-        from etcdscope.cli.complaints import complaint, leaves
+        from etcdscope.cli.errors import complaint, leaves
         from etcdscope.surfaces.outlet import is_of_output
 
         if all(map(is_of_output, errors := [*leaves(error)])):

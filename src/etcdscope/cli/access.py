@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from cyclopts import Group, Parameter
 
-from etcdscope.cli.log import open_log
+from etcdscope.cli.logging_setup import open_log
 from etcdscope.cli.output import Colour, write
 from etcdscope.inputs.errors import SettingsError, reason_of
 from etcdscope.inputs.paths import expand_path

@@ -8,7 +8,7 @@ import os
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
-from etcdscope.cli.log import open_log
+from etcdscope.cli.logging_setup import open_log
 from etcdscope.cli.output import Colour, write, write_json
 
 if TYPE_CHECKING:

@@ -18,15 +18,15 @@ COMMANDS = {
         "watching:check": "Checks a cluster once: verdict, evidence, exit code.",
         "watching:watch": "Reports incidents as they open, change and close.",
         "top:top": "Shows clusters, members and incidents on one screen.",
-        "serving:serve": "Runs the agent: history, notifications, web page, API.",
+        "serve:serve": "Runs the agent: history, notifications, web page, API.",
         "silence:silence": "Adds, lists and expires the silences of an agent.",
     },
     "Diagnose": {
-        "learning:explain": "Explains what you paste: logs, errors, alerts, metrics.",
-        "reading:logs": "Summarizes log files: elections, slow disks and requests.",
+        "explain:explain": "Explains what you paste: logs, errors, alerts, metrics.",
+        "logs:logs": "Summarizes log files: elections, slow disks and requests.",
         "registry:registry": "Shows what fills the database, live or in a snapshot.",
         "watching:replay": "Finds past incidents in Prometheus or a recording.",
-        "reporting:report": "Writes a post-mortem or an availability report.",
+        "report:report": "Writes a post-mortem or an availability report.",
     },
     "Operate": {
         "operations:fix": "Fixes NOSPACE, fragmentation or a slow leader.",
@@ -36,9 +36,9 @@ COMMANDS = {
     },
     "Validate": {
         "bench:bench": "Measures a cluster or a disk, and names the bottleneck.",
-        "auditing:audit": "Audits security: TLS, access, files, CVEs, Secrets.",
+        "audit:audit": "Audits security: TLS, access, files, CVEs, Secrets.",
         "backup:backup": "Saves snapshots and verifies that they can be restored.",
-        "upgrading:upgrade": "Checks whether a cluster is ready for another version.",
+        "upgrade:upgrade": "Checks whether a cluster is ready for another version.",
     },
     "Set up": {
         "config:config": "Checks a configuration file, or prints its JSON Schema.",
@@ -46,7 +46,7 @@ COMMANDS = {
         "rules:rules": "Prints alerting rules for Prometheus, or audits yours.",
         "grafana:dashboard": "Prints dashboards for Grafana.",
         "mcp:mcp": "Serves read-only tools to AI assistants (MCP).",
-        "learning:completion": "Prints the completion script of a shell.",
+        "explain:completion": "Prints the completion script of a shell.",
     },
 }
 FLAGS = Group("Flags", sort_key=9)
@@ -76,7 +76,7 @@ for _position, (_heading, _commands) in enumerate(COMMANDS.items()):
             f"{_PACKAGE}.{_function}", name=_name, sort_key=_order, group=_group, help=_help
         )
 app.command(
-    f"{_PACKAGE}.learning:install_completion",
+    f"{_PACKAGE}.explain:install_completion",
     name="--install-completion",
     group=FLAGS,
     help="Installs completion of commands and flags.",

@@ -9,7 +9,7 @@ import threading
 from collections.abc import Coroutine
 from typing import Any, TypeVar
 
-from etcdscope.cli.garbage import collect
+from etcdscope.cli.gc_tuning import collect
 
 Result = TypeVar("Result")
 TERMINATED, HUNG_UP = 143, 129

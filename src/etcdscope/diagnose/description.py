@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from etcdscope.detect.detector import Detector
-from etcdscope.diagnose.blanks import Values, fill_step, for_commands, of_subject
+from etcdscope.diagnose.placeholders import Values, fill_step, for_commands, of_subject
 from etcdscope.diagnose.ranking import ranked
 from etcdscope.diagnose.tracks import Group, detector_of
 from etcdscope.model.finding import BlindSpot, Finding

@@ -20,11 +20,11 @@ from etcdscope.detect.polling import (
 )
 from etcdscope.detect.runner import judge
 from etcdscope.detect.scrape_catalog import from_scrapes
-from etcdscope.diagnose.blanks import blanks
 from etcdscope.diagnose.description import Context, as_written
 from etcdscope.diagnose.impact import in_kubernetes
 from etcdscope.diagnose.incidents import OpenIncident, Tracking, follow
 from etcdscope.diagnose.persist import persist
+from etcdscope.diagnose.placeholders import blanks
 from etcdscope.diagnose.unobserved import awaiting_poll, unobserved
 from etcdscope.diagnose.verdict import cluster_id, is_unobserved, just_silent, unpolled, verdict
 from etcdscope.model.cluster import tolerance

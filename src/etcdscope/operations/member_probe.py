@@ -11,7 +11,7 @@ from etcdscope.etcd.answers import Status
 from etcdscope.etcd.client import EtcdClient
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.reading import Failure
-from etcdscope.sources.questions import KEY, path_works
+from etcdscope.sources.probe_key import KEY, path_works
 
 # Through a pod, a request has no deadline of its own.
 PROBE_SECONDS: Final = 8.0

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from typing import Final
 
 from etcdscope.detect.facts.place import place
-from etcdscope.diagnose.blanks import Fillings, fill_step
 from etcdscope.diagnose.cluster_state import cluster_state
+from etcdscope.diagnose.placeholders import Fillings, fill_step
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.remedy import Remedy

@@ -14,7 +14,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal import MEMBER_LIST
 from etcdscope.model.source import SourceName
 from etcdscope.sources.poll import Poll
-from etcdscope.sources.questions import KEY, path_works
+from etcdscope.sources.probe_key import KEY, path_works
 
 # If a quorum needs longer, the member's own view is used.
 CONFIRM_SECONDS = 1.0

@@ -21,7 +21,7 @@ from etcdscope.model.source import SourceName
 from etcdscope.sources.clock import ClockOffset
 from etcdscope.sources.pages import Pages, UrlLookup, page_url
 from etcdscope.sources.poll import Poll
-from etcdscope.sources.questions import KEY, path_works
+from etcdscope.sources.probe_key import KEY, path_works
 
 # For each request, so that one that hangs does not delay the others.
 REQUEST_TIMEOUT = 1.4

@@ -11,9 +11,9 @@ from rich.text import Text
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.scrape_catalog import OF_ETCDSCOPE, beyond_scrapes
-from etcdscope.diagnose.blanks import fill_step
 from etcdscope.diagnose.causes import TABLE as CAUSES
 from etcdscope.diagnose.lookalikes import look_alikes
+from etcdscope.diagnose.placeholders import fill_step
 from etcdscope.model.formatting import count
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import ClusterState

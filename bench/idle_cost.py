@@ -1,7 +1,7 @@
 """What a calm cluster costs the agent: another commit, this one and Prometheus, side by side.
 
-    python -m bench.calm --before HEAD~5                # 10 clusters for a minute
-    python -m bench.calm --before v0.3 --clusters 20 --seconds 120
+    python -m bench.idle_cost --before HEAD~5                # 10 clusters for a minute
+    python -m bench.idle_cost --before v0.3 --clusters 20 --seconds 120
 
 One real cluster of three members under light load stands for all of them: each agent monitors it
 under many names, with connections, polls and detectors for each. Prometheus scrapes it every second
@@ -19,8 +19,8 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
 
-from bench.books import WITHOUT_PROC, cpu_seconds, resident_mb
 from bench.cost import ETCDSCOPE, process, prometheus
+from bench.process_usage import WITHOUT_PROC, cpu_seconds, resident_mb
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.programs import find
 from etcdscope_lab.spec import LabSpec, LoadSpec

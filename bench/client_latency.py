@@ -1,7 +1,7 @@
 """Which of etcdscope's polls the clients of etcd feel, within one run.
 
-    python -m bench.felt                 # ten minutes with `watch`
-    python -m bench.felt --control       # the same without it: every ratio should be 1
+    python -m bench.client_latency                 # ten minutes with `watch`
+    python -m bench.client_latency --control       # the same without it: every ratio should be 1
 
 ``bench.cost`` compares slices that are seconds apart, and a shared machine changes more in that
 time than a monitor changes it. A calm agent polls at fixed moments of the clock: a burst every half

@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 from cyclopts import Parameter
 
 from etcdscope.cli.access import Output
-from etcdscope.cli.pasting import ExplainArguments, answer
+from etcdscope.cli.explain_input import ExplainArguments, answer
 from etcdscope.etcd.errors import SettingsError
 
 Shell = Literal["bash", "zsh", "fish"]

@@ -3,7 +3,7 @@
 import logging
 import sys
 
-from etcdscope.cli.repeated import CountRepeated
+from etcdscope.cli.repeated_errors import CountRepeated
 from etcdscope.model.printable import json_text, log_record
 
 

@@ -1,7 +1,7 @@
 """Whether an agent blames a healthy cluster for what happens to the agent itself.
 
-    python -m bench.late                        # 20 tries of each kind: about eight minutes
-    python -m bench.late --clusters 1 --tries 8
+    python -m bench.stalled_agent                        # 20 tries of each kind: about eight minutes
+    python -m bench.stalled_agent --clusters 1 --tries 8
 
 Four agents monitor one real cluster, each under as many names. Again and again they are stopped for
 30 s, get a tenth of the CPU that they need for 20 s, or have their clock set by an hour. A false
@@ -22,7 +22,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from bench.books import cpu_seconds
+from bench.process_usage import cpu_seconds
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.spec import LabSpec, LoadSpec
 
