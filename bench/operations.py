@@ -86,7 +86,8 @@ async def fragment(lab: Lab, octets: int) -> None:
 
 async def contents(lab: Lab, prefix: bytes = b"/", endpoint: str = "") -> dict[bytes, int]:
     """Return a hash of each key's value and revision."""
-    found, key = {}, prefix
+    found: dict[bytes, int] = {}
+    key = prefix
     async with caller_of(lab, endpoint) as caller:
         while True:
             page = await caller.unary(

@@ -1,6 +1,6 @@
 """Whether an agent blames a healthy cluster for what happens to the agent itself.
 
-    python -m bench.stalled_agent                        # 20 tries of each kind: about eight minutes
+    python -m bench.stalled_agent    # 20 tries of each kind: about eight minutes
     python -m bench.stalled_agent --clusters 1 --tries 8
 
 Four agents monitor one real cluster, each under as many names. Again and again they are stopped for

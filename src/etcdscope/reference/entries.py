@@ -272,7 +272,8 @@ class SituationEntry(TroubleEntry, frozen=True):
         tuple[_Text, ...],
         Meta(
             description="How people ask for it: 'defrag NOT shrink|smaller'. Each term must begin"
-            " a word of the question; _ is a space; capitals are synonyms of paste/matching/questions.py."
+            " a word of the question; _ is a space; capitals are synonyms of"
+            " paste/matching/questions.py."
             " The most terms win, then the rank."
         ),
     ] = ()

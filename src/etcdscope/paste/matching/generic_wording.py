@@ -37,8 +37,8 @@ _PHRASES: Final[Mapping[str, str]] = {
         "some time": "left since",
         "N seconds": "took later drift slowest stall",
         "N bytes": "size",
-        "N": "applied at commit count current high known lag last less logged low members most nodes"
-        " open rate term",
+        "N": "applied at commit count current high known lag last less logged low members most"
+        " nodes open rate term",
         "a certain release": "least",
         "a resource": "resource kind",
         "tool": "tool",
