@@ -26,7 +26,7 @@ COMMANDS = {
         "logs:logs": "Summarizes log files: elections, slow disks and requests.",
         "registry:registry": "Shows what fills the database, live or in a snapshot.",
         "watching:replay": "Finds past incidents in Prometheus or a recording.",
-        "report:report": "Writes a post-mortem or an availability report.",
+        "history_report:report": "Writes a post-mortem or an availability report.",
     },
     "Operate": {
         "operations:fix": "Fixes NOSPACE, fragmentation or a slow leader.",
