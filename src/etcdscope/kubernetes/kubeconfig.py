@@ -229,13 +229,13 @@ def of_files(paths: list[Path], context: str = "") -> Credentials:
             " supports; use an exec plugin or a token."
         )
     extensions = {str(one.get("name")): one.get("extension") for one in cluster.extensions}
+    server = _url(cluster.server, "server", ("https", "http"), where)
+    authority = "" if server.startswith("http:") else cluster.certificate_authority_data
     return replace(
         _of_user(user, user_home, where),
-        server=_url(cluster.server, "server", ("https", "http"), where),
+        server=server,
         ca_file=_beside(home, cluster.certificate_authority),
-        ca_pem=embedded_pem(
-            cluster.certificate_authority_data, "certificate-authority-data", where
-        ),
+        ca_pem=embedded_pem(authority, "certificate-authority-data", where),
         insecure=cluster.insecure_skip_tls_verify,
         server_name=cluster.tls_server_name,
         proxy=cluster.proxy_url and _url(cluster.proxy_url, "proxy-url", PROXY_SCHEMES, where),
