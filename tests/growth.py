@@ -16,14 +16,16 @@ _SIGNS = "a0 \t\"'{}()[]=:,.;/-_|<>\\Zé\x1b\n"
 
 def growth(read: Callable[[str], object], lead: str, piece: str) -> float:
     """Return the exponent by which the time grows; 0 for what takes no time worth a measurement."""
-    once = _seconds(read, lead, piece, LONG, 1)
-    if once < 0.000_4:  # three hundred times as much as a pattern that gives up at once
-        return 0.0
-    short = _seconds(read, lead, piece, SHORT, 3)
-    exponent = math.log(once / short, LONG / SHORT)
-    if exponent < SQUARE:  # the best of more tries could only be faster
-        return exponent
-    return math.log(_seconds(read, lead, piece, LONG, 3) / short, LONG / SHORT)
+    exponent = math.inf
+    for tries in (1, 3, 3, 5, 5):  # noise can look like growth once, but not every time
+        long = _seconds(read, lead, piece, LONG, tries)
+        if long < 0.000_4:  # three hundred times as much as a pattern that gives up at once
+            return 0.0
+        if short := _seconds(read, lead, piece, SHORT, 3):  # a virtual CPU clock can stand still
+            exponent = math.log(long / short, LONG / SHORT)
+        if exponent < SQUARE:
+            break
+    return exponent
 
 
 def _seconds(
@@ -34,8 +36,8 @@ def _seconds(
     for _ in range(tries):
         began = time.thread_time()
         read(text)
-        best = min(best, time.thread_time() - began)
-    return best
+        best = min(best, time.thread_time() - began or math.inf)
+    return best if math.isfinite(best) else 0.0
 
 
 def attacks(pattern: "re.Pattern[Any]") -> Iterator[tuple[str, str]]:

@@ -2,7 +2,6 @@
 
 import hashlib
 import json
-from pathlib import Path
 
 import jsonschema
 import pytest
@@ -106,9 +105,3 @@ def test_a_restore_names_the_programs_that_it_needs(tmp_path, monkeypatch, capsy
 
     assert main(["backup", "verify", "--restore", str(tmp_path)]) == 3
     assert "etcd and etcdutl on PATH" in capsys.readouterr().err
-
-
-def test_the_committed_schema_is_current():
-    committed = Path(__file__).parents[2] / "schemas/backup.schema.json"
-
-    assert json.loads(committed.read_text()) == schema()

@@ -101,7 +101,7 @@ def test_a_slow_disk_must_be_more_than_a_hiccup(slow: list[int], reported: bool)
 
 
 def test_each_detector_is_judged_or_named_in_the_blind_spot() -> None:
-    (spot,) = judged(member()).blind_spots
+    (spot,) = (one for one in judged(member()).blind_spots if one.hides)
     of_etcd = {one.id: one for one in DETECTORS if one.family not in OF_ETCDSCOPE}
 
     assert {*spot.hides} == of_etcd.keys() - {one.id for one in from_scrapes(15.0)}

@@ -11,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from jsonschema import Draft202012Validator
 
+from etcdscope.backup import results as backup
 from etcdscope.cli.config_schema import config_schema
 from etcdscope.model import contract
 from etcdscope.model.cluster import Role
@@ -125,7 +126,7 @@ def schemas() -> dict[str, str]:
         | {"report.schema.json": report.schema()}
         | {"config.schema.json": config_schema()}
         | registry.schema()
-        | {"audit.schema.json": audit.schema()}
+        | {"audit.schema.json": audit.schema(), "backup.schema.json": backup.schema()}
     )
     return {name: written(schema) for name, schema in known.items()}
 
