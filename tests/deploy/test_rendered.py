@@ -301,7 +301,7 @@ def test_the_chart_has_no_default_image():
 
 
 def test_a_write_token_is_mounted_and_named():
-    spec = pod(chart({"token": {"writeKey": "writer"}}).objects)
+    spec = pod(chart({**FULL, "token": {"writeKey": "writer"}}).objects)
     (volume,) = (one for one in spec["volumes"] if one["name"] == "token")
 
     assert {"key": "writer", "path": "write-token"} in volume["secret"]["items"]

@@ -256,7 +256,7 @@ async def _no_key(place: Place) -> Words:
     return ["--endpoints", "https://127.0.0.1:1", "--cert", place.issue("lonely").cert]
 
 
-@trouble("an authority that is none", r"ca\.pem cannot be loaded: no certificate")
+@trouble("an authority that is none", r"ca\.pem is not a PEM file")
 async def _no_authority(place: Place) -> Words:
     return ["--endpoints", "https://127.0.0.1:1", "--cacert", place.file("ca.pem", "hello\n")]
 
