@@ -111,6 +111,16 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
+def pytest_sessionstart(session):
+    """Give each worker its own share of the CPU.
+
+    Linux divides the CPU among process sessions, and every process of a lab has its own. All
+    workers and their agents together would get only as much as one etcd member.
+    """
+    if hasattr(session.config, "workerinput"):
+        os.setsid()
+
+
 def pytest_configure() -> None:
     """Watch the boundary from the first test on."""
     sys.addaudithook(BOUNDARY.audit)
