@@ -28,7 +28,7 @@ from etcdscope.diagnose.placeholders import blanks
 from etcdscope.diagnose.unobserved import awaiting_poll, unobserved
 from etcdscope.diagnose.verdict import cluster_id, is_unobserved, just_silent, unpolled, verdict
 from etcdscope.model.cluster import tolerance
-from etcdscope.model.finding import SELF, BlindSpot, Limits, Severity, Subject
+from etcdscope.model.finding import SELF, BlindSpot, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident, Judged, Level, Step, Verdict
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.reading import Reading
@@ -181,14 +181,23 @@ def _is_calm(state: State, window: Window) -> bool:
     )
 
 
+def _reported(state: State, now: float) -> list[Finding]:
+    """Return the findings of open incidents, which end only below their eased limits.
+
+    A lossy link works between its stalls, so it stays among them for as long as it is held.
+    """
+    keys = {key for one in state.tracking.open for key in one.keys}
+    held = (t.finding for t in state.tracking.tracks.values() if t.present(now))
+    lossy = (finding for finding in held if finding.detector == "link-lossy")
+    return [finding for finding in (*lossy, *state.judged.findings) if finding.key in keys]
+
+
 def _judged(state: State, window: Window) -> tuple[State, list[Event]]:
     """Run the detectors, and advance incidents, blind spots, triggers and the verdict."""
     now = window.now
     detectors = from_scrapes(window.interval) if window.interval else state.detectors
     standing = {finding.key for finding in state.judged.findings}
-    keys = {key for one in state.tracking.open for key in one.keys}
-    reported = [finding for finding in state.judged.findings if finding.key in keys]
-    judged = judge(detectors, window, state.limits, reported)
+    judged = judge(detectors, window, state.limits, _reported(state, now))
     context = _context(window, state, state.judged.blind_spots)
     catalog = {d.id: d for d in detectors}
     visible = bool(window.members) or not missing_evidence(window)
