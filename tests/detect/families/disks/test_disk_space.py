@@ -8,6 +8,7 @@ from etcdscope.detect.families.disks.disk_space import (
     quota_exceeds_disk,
     snapshot_files_orphaned,
 )
+from etcdscope.detect.runner import judge
 from etcdscope.model.signal import (
     DB_BYTES,
     DB_IN_USE_BYTES,
@@ -71,6 +72,23 @@ def test_room_is_graded_by_what_etcd_needs(m2: Signals, expected: str) -> None:
     seen = window({"m1": free(60 * GIB), "m2": m2})
 
     assert found(disk_full, seen) == ([("m2", expected)] if expected else [])
+
+
+@pytest.mark.parametrize(
+    ("left", "stays"),
+    [
+        pytest.param([*STEADY[:5], STEADY[4], STEADY[4]], True, id="the writer pauses"),
+        pytest.param(STEADY[3:], True, id="polls were missed"),
+        pytest.param([STEADY[-1]] * 7, False, id="the writer has stopped"),
+        pytest.param([*STEADY[:6], STEADY[0]], False, id="space was freed"),
+    ],
+)
+def test_a_reported_forecast_goes_on_at_the_mean_rate(left, stays):
+    reported = disk_full(window({"m2": filling(*STEADY)}))
+    later = window({"m2": filling(*left)})
+
+    assert disk_full(later) == []
+    assert bool(judge([disk_full], later, standing=reported).findings) is stays
 
 
 @pytest.mark.parametrize(

@@ -156,7 +156,7 @@ def _shortage(window: Window, member: str, of: str, limits: Limits) -> Shortage 
     if free < limits["share"] * size and free < limits["warning_bytes"]:
         summary = f"{where} is almost full: {mib(free)} of {mib(size)} left"
         return Shortage(Severity.WARNING, summary, evidence)
-    lasts = None if _copy_fits(window, member, free) else _lasts(window, member, of, free)
+    lasts = None if _copy_fits(window, member, free) else _lasts(window, member, of, free, limits)
     if lasts is not None and lasts < limits["lasts"] and free < 0.5 * size:
         minutes = max(lasts / 60, 1)
         summary = f"{where} will be full in {minutes:.0f} min at this rate: {mib(free)} left"
@@ -170,11 +170,18 @@ def _copy_fits(window: Window, member: str, free: float) -> bool:
     return window.number(member, DEFRAG_INFLIGHT) == 1 and used is not None and used < free
 
 
-def _lasts(window: Window, member: str, of: str, free: float) -> float | None:
-    """Return in how many seconds the disk is full, None if it is not filling steadily."""
+def _lasts(window: Window, member: str, of: str, free: float, limits: Limits) -> float | None:
+    """Return in how many seconds the disk is full, None if it is not filling steadily.
+
+    A forecast that was reported goes on at the mean rate, so that a writer's pause does not end it.
+    """
     points = window.points(member, FS_FREE, of, over=FILLING_OVER)
     numbers = [(p.at, p.value) for p in points if isinstance(p.value, float)]
-    if len(numbers) < 4 or numbers[-1][0] - numbers[0][0] < 0.8 * FILLING_OVER:
+    span = numbers[-1][0] - numbers[0][0] if numbers else 0.0
+    if limits.eased and span:
+        used = numbers[0][1] - numbers[-1][1]
+        return free * span / used if used > 0 else None
+    if len(numbers) < 4 or span < 0.8 * FILLING_OVER:
         return None
     middle = numbers[len(numbers) // 2]
     rates = [
