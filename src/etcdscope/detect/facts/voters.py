@@ -35,6 +35,7 @@ from etcdscope.model.signal import (
     RAFT_COMMIT,
     RAFT_LEAD,
 )
+from etcdscope.model.source import FASTEST
 from etcdscope.model.window import Window, once
 
 # etcd keeps 5,000 entries for members that fall behind (SnapshotCatchUpEntries). A member further
@@ -89,10 +90,19 @@ def _state(  # noqa: PLR0911 - one line a case reads best
         peers = peer_reachability(window, member, failed_by(window, member))
         if peers.reached:
             return "counting"
-        frozen = accepts_connections(window, member) and not fails_handshake(window, member)
-        known = peers.lost or frozen or _missed(window, member)
+        known = peers.lost or _is_frozen(window, member) or _missed(window, member)
         return "gone" if known else "unsure"
     return _as_follower(window, member, lead) if lead and lead != member else "counting"
+
+
+def _is_frozen(window: Window, member: str) -> bool:
+    """Return whether a silent member accepts connections, and has had its time to answer.
+
+    After a slow login the member list comes late, and a port probe ends before the first poll.
+    """
+    polls = (t for source, t in window.targets_of(member).items() if source in FASTEST)
+    polled = window.answered(member) is not None or any(poll.failure for poll in polls)
+    return polled and accepts_connections(window, member) and not fails_handshake(window, member)
 
 
 def _missed(window: Window, member: str) -> bool:

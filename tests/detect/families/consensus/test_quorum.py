@@ -14,6 +14,7 @@ from etcdscope.detect.families.consensus.quorum import (
 from etcdscope.model.finding import Severity
 from etcdscope.model.persisted import KnownMember, PersistedState
 from etcdscope.model.reading import Failure, TargetHealth
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     LINEARIZABLE_OK,
@@ -61,6 +62,16 @@ def test_voter_that_answers_is_not_called_unreachable() -> None:
 
 def test_election_against_a_leader_that_hangs_is_no_lost_quorum() -> None:
     assert quorum_lost(window({"m1": LEADS, "m2": LEADERLESS}, members="m1 m2")) == []
+
+
+def test_voter_is_not_missing_before_its_first_poll_has_ended():
+    away = {"m2": timing_out(None), "m3": refused(None)}
+    polled = window({"m1": LEADS, "m2": OPEN, "m3": CLOSED}, away=away, began=3.0)
+    pending = replace(polled, targets={k: t for k, t in polled.targets.items() if t.member != "m2"})
+
+    assert [one.summary for one in quorum_lost(pending)] == []
+    assert voters(pending).unsure == ("m2",)
+    assert found(quorum_lost, polled) == [("cluster", "critical")]
 
 
 def two_frozen() -> Window:
