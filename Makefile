@@ -18,8 +18,13 @@ SLOW_PROGRAMS := etcd@3.5.16 kube-apiserver@1.34 helm@4 weed actionlint
 PYTEST := $(BIN)/python -m pytest -q
 LANES := -n 2 --dist worksteal
 # System tests mostly wait, so three workers share two cores; a file and its cluster stay in one.
-# A test that fails gets a second try, unless it is marked no_retry. The summary lists each as RERUN.
-SYSTEM_LANES := -n 3 --dist loadfile --reruns 1 -raR
+# A test that fails gets a second try, alone and on a new cluster, unless it is marked no_retry.
+define system_tests
+$(PYTEST) $(1) -n 3 --dist loadfile || {
+  [ $$? = 1 ] && echo "Second try of the tests that failed:" &&
+  $(PYTEST) $(1) -vv --last-failed --last-failed-no-failures none --second-try
+}
+endef
 # Where `make install` puts the commands.
 PREFIX ?= /usr/local
 # Arguments of `make bench-faults`; see docs/benchmarks.md.
@@ -68,17 +73,17 @@ replays: $(VENV)/dev ## all scenarios and recorded incidents; after a change in 
 .PHONY: test
 test: check browser ## check, then real etcd with one fault of each family, and the page in a browser
 	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS)
-	$(PYTEST) -m "system and not slow" $(SYSTEM_LANES)
+	$(call system_tests,-m "system and not slow")
 
 .PHONY: test-slow
 test-slow: replays browser ## replays and the remaining system tests; needs micromamba, mamba or conda
 	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS) $(SLOW_PROGRAMS)
-	$(PYTEST) -m "system and slow" $(SYSTEM_LANES)
+	$(call system_tests,-m "system and slow")
 
 .PHONY: test-etcd
 test-etcd: $(VENV)/dev ## the main faults on another etcd, from PATH or Debian: ETCD=3.6
-	TESTED_ETCD=$(or $(ETCD),$(error name a version, as in ETCD=3.6)) $(PYTEST) $(SYSTEM_LANES) \
-	  tests/live/test_{faults,network,planned,space,tls,newer_etcd}.py
+	export TESTED_ETCD=$(or $(ETCD),$(error name a version, as in ETCD=3.6))
+	$(call system_tests,$(patsubst %,tests/live/test_%.py,faults network planned space tls newer_etcd))
 
 .PHONY: dist
 dist: $(VENV)/runtime ## wheel, source archive and Helm chart, in dist/

@@ -109,6 +109,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="store_true",
         help="write what the core tells now into tests/scenarios/*.txt; review the diff",
     )
+    parser.addoption("--second-try", action="store_true", help="fail the tests marked no_retry")
 
 
 def pytest_sessionstart(session):
@@ -133,8 +134,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.get_closest_marker("etcd") or item.get_closest_marker("browser"):
             item.add_marker("system")
-        if item.get_closest_marker("no_retry"):
-            item.add_marker(pytest.mark.flaky(reruns=0))
         if MAY_SKIP and item.get_closest_marker("browser") and not shutil.which("chromium"):
             item.add_marker(pytest.mark.skip(reason="needs Chromium"))
 
@@ -168,6 +167,8 @@ def pytest_collection() -> Generator[None, object, object]:
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Hold the boundary for unit tests, their fixtures included."""
     BOUNDARY.crossed = None if item.get_closest_marker("system") else []
+    if item.config.getoption("--second-try") and item.get_closest_marker("no_retry"):
+        pytest.fail("this test has failed, and is never retried", pytrace=False)
 
 
 def pytest_sessionfinish() -> None:
