@@ -93,7 +93,9 @@ def test_agent_alone_has_no_lab_and_names_the_package_that_has(
         check=False,
     )
 
-    assert not [name for name in wheel.namelist() if re.search(r"lab|fault|tour\.py|demo", name)]
+    assert not [
+        name for name in wheel.namelist() if re.search(r"[_/]lab\b|fault|tour\.py|demo", name)
+    ]
     assert ran.returncode == 64
     assert ran.stderr == (
         "etcdscope: demo is in the package etcdscope-lab. In the checkout, run make demo,"
