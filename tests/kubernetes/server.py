@@ -239,7 +239,7 @@ class FakeKubernetes:
         if "resourceVersion" not in query:  # then a watch begins with all there is
             for one in self.lists[path]:
                 await _line(response, "ADDED", one)
-        while not cut.is_set():
+        while not cut.is_set() and request.transport and not request.transport.is_closing():
             if version < self.floor:
                 gone = {"kind": "Status", "code": 410, "reason": "Expired", "message": "too old"}
                 await _line(response, "ERROR", gone)
