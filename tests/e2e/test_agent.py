@@ -211,7 +211,7 @@ async def test_an_incident_goes_on_over_a_crash_of_the_agent(lab: Lab, tmp_path:
     assert kinds.count(EventKind.OPENED) == 1
     assert EventKind.VERDICT in {event.kind for event in events}
     assert "committed_index" in signals
-    assert len(evaluations) > 10
+    assert len(evaluations) >= 4  # healthy, down, down after the crash, healthy
 
 
 @pytest.mark.etcd

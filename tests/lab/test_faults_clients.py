@@ -20,6 +20,10 @@ TXNS = (
     'grpc_server_handled_total{grpc_code="OK",grpc_method="Txn",'
     'grpc_service="etcdserverpb.KV",grpc_type="unary"}'
 )
+WATCHES = (
+    'grpc_server_started_total{grpc_method="Watch",'
+    'grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"}'
+)
 # What each makes grow beyond what it was, on some member.
 SIGNS = {
     "requests-too-large": (REFUSED, 3),
@@ -32,6 +36,7 @@ SIGNS = {
     "leases-expire": ("etcd_debugging_server_lease_expired_total", 600),
     "watchers-slow": ("etcd_debugging_mvcc_slow_watcher_total", 5),
     "connection-churn": ("etcd_mvcc_range_total", 200),
+    "gateway-watches": (WATCHES, 1),
 }
 
 

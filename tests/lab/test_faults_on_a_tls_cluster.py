@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 import pytest_asyncio
-from tests.lab.looks import answers, eventually, metric, raft
+from tests.lab.looks import answers, eventually, raft
 
 from etcdscope.etcd.certificates import own_certificate
 from etcdscope_lab.cluster import Lab, LabSpec
@@ -25,12 +25,6 @@ async def lab(shared):
     await shared.ready()
     yield shared
     await shared.heal()
-
-
-async def test_a_gateway_watch_is_held_open(lab):
-    await lab.fault("gateway-watches", "m1")
-
-    await eventually(lambda: metric(lab, "m1", "etcd_debugging_mvcc_watcher_total"))
 
 
 async def test_a_short_certificate_lasts_until_it_is_healed(lab):
