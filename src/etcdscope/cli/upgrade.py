@@ -22,7 +22,7 @@ def upgrade(
     snapshot: Annotated[
         list[Path] | None,
         Parameter(
-            help="Snapshot, member/snap/db or data directory to check as well; may be given again.",
+            help="Snapshot, member/snap/db or data directory to check as well; repeatable.",
             negative="",
         ),
     ] = None,
