@@ -19,7 +19,7 @@ from etcdscope.sinks.receivers.webhook import schema as webhook_schema
 from etcdscope.store.archive import Archive
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.slow, pytest.mark.system]
 
 TOKEN = "kein-wort-davon"
 

@@ -19,7 +19,7 @@ from tests.e2e.commands import run
 from etcdscope.surfaces.view.charts import BY_ID
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.slow, pytest.mark.system]
 
 TOKEN = "kein-wort-davon"
 CLUSTER = "/clusters/default"

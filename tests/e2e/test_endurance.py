@@ -14,7 +14,7 @@ from tests.e2e.agents import Agent, agent
 from tests.e2e.commands import ENVIRONMENT, PROGRAM, Running
 from tests.etcd.servers import free_port, saying, serving
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.slow, pytest.mark.system]
 
 NOWHERE = "127.0.0.1:1"
 # More than the agent accepts, and less than this process may open.

@@ -14,7 +14,7 @@ from tests.e2e.agents import Agent, configured
 
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = pytest.mark.etcd
+pytestmark = [pytest.mark.slow, pytest.mark.etcd]
 
 PEAK_MB = 256 * 1.048576
 # While somebody waits for /healthz, the agent may spend a second on others: of its own CPU, since a

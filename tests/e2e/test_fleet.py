@@ -13,7 +13,7 @@ from tests.e2e.agents import Agent, configured, heard
 
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.slow, pytest.mark.system]
 
 Pair = tuple[Lab, Lab]
 

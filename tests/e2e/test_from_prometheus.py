@@ -14,7 +14,7 @@ from tests.etcd.servers import saying, serving
 
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.system, pytest.mark.etcd]
+pytestmark = [pytest.mark.slow, pytest.mark.system, pytest.mark.etcd]
 
 SPEC = LabSpec(members=3, version="3.5", network="loopback")
 RULES = {

@@ -17,7 +17,7 @@ from tests.kubernetes.stacked import kubelets, kubernetes
 
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.slow, pytest.mark.system]
 
 
 @pytest.fixture

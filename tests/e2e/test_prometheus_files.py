@@ -18,7 +18,12 @@ from etcdscope.surfaces.rules.alerting import RuleSettings, inhibitions
 from etcdscope.surfaces.rules.formats import formatted
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.system, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.system,
+    pytest.mark.etcd,
+    pytest.mark.asyncio(loop_scope="module"),
+]
 
 MUTED = inhibitions(RuleSettings())
 # Rightly: some members are killed three times in these few minutes.

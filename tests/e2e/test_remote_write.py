@@ -20,7 +20,7 @@ from etcdscope.store.remote_write import _message
 from etcdscope.surfaces import grafana
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.system, pytest.mark.etcd]
+pytestmark = [pytest.mark.slow, pytest.mark.system, pytest.mark.etcd]
 
 STEP_S = 5
 OUTAGE_S = 60
@@ -99,7 +99,6 @@ async def test_an_agent_without_a_disk_reads_its_history_from_prometheus(
     assert not second.run.events("opened"), "the incident goes on"
 
 
-@pytest.mark.slow
 async def test_prometheus_shows_one_leader_soon_after_an_election(tmp_path, unused_tcp_port):
     async def only_leader(url, other_than=""):
         async with asyncio.timeout(HANG_S):  # without stale markers it takes five minutes

@@ -14,7 +14,7 @@ from etcdscope.store.archive import Archive
 from etcdscope.store.recording import Recorder, open_recording
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.slow, pytest.mark.system]
 
 SPEC = LabSpec(members=3, version="3.5", network="loopback")
 

@@ -14,7 +14,7 @@ from tests.e2e.terminals import Terminal, terminal
 
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.slow, pytest.mark.system]
 
 
 @pytest.fixture

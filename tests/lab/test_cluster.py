@@ -14,7 +14,7 @@ from etcdscope_lab.cluster import Lab, LabError, LabSpec, LoadSpec
 from etcdscope_lab.queries import status
 from etcdscope_lab.spec import MIB, Distance
 
-pytestmark = pytest.mark.etcd
+pytestmark = [pytest.mark.slow, pytest.mark.etcd]
 
 
 async def test_lab_serves_and_leaves_nothing(tmp_path: Path) -> None:

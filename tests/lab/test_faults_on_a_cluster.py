@@ -26,7 +26,7 @@ from etcdscope_lab.faults import FAULTS
 from etcdscope_lab.queries import status
 from etcdscope_lab.spec import MIB
 
-pytestmark = pytest.mark.etcd
+pytestmark = [pytest.mark.slow, pytest.mark.etcd]
 on_the_shared_loop = pytest.mark.asyncio(loop_scope="module")
 
 

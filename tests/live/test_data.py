@@ -15,7 +15,7 @@ from etcdscope.app.settings import Settings
 from etcdscope.etcd.settings import Access
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 
-pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 
 @dataclass(frozen=True)

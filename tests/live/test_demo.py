@@ -11,7 +11,7 @@ import pytest
 from playwright.async_api import Page, async_playwright
 from tests.e2e.commands import PROGRAM
 
-pytestmark = pytest.mark.etcd
+pytestmark = [pytest.mark.slow, pytest.mark.etcd]
 WORDS = ("demo", "--fast", "--once", "kill", "--plain", "--no-browser", "--color", "never")
 
 

@@ -19,7 +19,7 @@ from etcdscope.model.finding import Limits, Severity
 from etcdscope_lab.cluster import LabSpec
 from etcdscope_lab.spec import MIB
 
-pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 HOST = [
     Case("descriptors", "follower", "file-descriptors-exhausted"),

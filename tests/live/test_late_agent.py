@@ -15,7 +15,7 @@ import pytest
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.spec import LabSpec, LoadSpec
 
-pytestmark = pytest.mark.etcd
+pytestmark = [pytest.mark.slow, pytest.mark.etcd]
 
 CLUSTERS = 20
 ETCDSCOPE = Path(sys.executable).with_name("etcdscope")

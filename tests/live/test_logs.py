@@ -16,7 +16,7 @@ from etcdscope.sources.logs.opened import LogSettings
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.gateway import after, encoded
 
-pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 # etcd says after 100 ms what was asked, and after 300 ms who did; this machine may be quicker.
 QUICK = ("--experimental-warning-apply-duration=20ms",)

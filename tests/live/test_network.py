@@ -9,7 +9,7 @@ from tests.live.watched import SERIES, WatchedLab, watching
 
 from etcdscope_lab.cluster import LabSpec, LoadSpec
 
-pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 CASES = [
     Case("latency", "follower", "link-slow", options={"delay_s": 0.1}),

@@ -10,7 +10,7 @@ from tests.live.watched import SERIES, WatchedLab, watching
 from etcdscope.model.incident import Level
 from etcdscope_lab.cluster import LabSpec, LoadSpec
 
-pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")

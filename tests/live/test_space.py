@@ -10,7 +10,7 @@ from tests.live.watched import SERIES, WatchedLab, watching
 from etcdscope_lab.cluster import LabSpec, LoadSpec
 from etcdscope_lab.spec import MIB
 
-pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 CASES = [
     Case("disk-hang", "leader", "disk-hung", options={"files": "wal"}),

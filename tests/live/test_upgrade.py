@@ -21,7 +21,7 @@ from etcdscope.model.upgrade import UpgradeReport
 from etcdscope.model.version import Version
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 TO_35, TO_36 = (3, 5, 30), (3, 6, 14)
 V2_KEY = "/v2/keys/old/application"

@@ -16,7 +16,7 @@ from tests.page.fake_agent import FakeAgent, fleet
 
 from etcdscope.surfaces.web import assets
 
-pytestmark = [pytest.mark.browser]
+pytestmark = [pytest.mark.slow, pytest.mark.browser]
 in_browser = pytest.mark.asyncio(loop_scope="session")
 
 log = logging.getLogger(__name__)

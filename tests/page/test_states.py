@@ -11,7 +11,7 @@ from tests.page import fake_data, stories
 from tests.page.conftest import PHONE, Pages
 from tests.page.fake_agent import FakeAgent
 
-pytestmark = [pytest.mark.browser, pytest.mark.asyncio(loop_scope="session")]
+pytestmark = [pytest.mark.slow, pytest.mark.browser, pytest.mark.asyncio(loop_scope="session")]
 
 TOKEN = "kein-wört-davon"
 
