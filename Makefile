@@ -18,11 +18,12 @@ SLOW_PROGRAMS := etcd@3.5.16 kube-apiserver@1.34 helm@4 weed actionlint
 PYTEST := $(BIN)/python -m pytest -q
 LANES := -n 2 --dist worksteal
 # System tests mostly wait, so three workers share two cores; a file and its cluster stay in one.
-# A test that fails gets a second try, alone and on a new cluster, unless it is marked no_retry.
+# A test that fails gets a second try, alone and on a new cluster.
+# Those marked no_retry run alone at once, because the faults of other tests slow the whole machine.
 define system_tests
 $(PYTEST) $(1) -n 3 --dist loadfile || {
   [ $$? = 1 ] && echo "Second try of the tests that failed:" &&
-  $(PYTEST) $(1) -vv --last-failed --last-failed-no-failures none --second-try
+  $(PYTEST) $(1) -vv --last-failed --last-failed-no-failures none
 }
 endef
 # Where `make install` puts the commands.
@@ -73,12 +74,14 @@ replays: $(VENV)/dev ## all scenarios and recorded incidents; after a change in 
 .PHONY: test
 test: check browser ## check, then real etcd with one fault of each family, and the page in a browser
 	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS)
-	$(call system_tests,-m "system and not slow")
+	$(PYTEST) -m "no_retry and not slow"
+	$(call system_tests,-m "system and not slow and not no_retry")
 
 .PHONY: test-slow
 test-slow: replays browser ## replays and the remaining system tests; needs micromamba, mamba or conda
 	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS) $(SLOW_PROGRAMS)
-	$(call system_tests,-m "system and slow")
+	$(PYTEST) -m "no_retry and slow"
+	$(call system_tests,-m "system and slow and not no_retry")
 
 .PHONY: test-etcd
 test-etcd: $(VENV)/dev ## the main faults on another etcd, from PATH or Debian: ETCD=3.6

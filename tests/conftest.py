@@ -109,7 +109,6 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         action="store_true",
         help="write what the core tells now into tests/scenarios/*.txt; review the diff",
     )
-    parser.addoption("--second-try", action="store_true", help="fail the tests marked no_retry")
 
 
 def pytest_sessionstart(session):
@@ -167,8 +166,6 @@ def pytest_collection() -> Generator[None, object, object]:
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Hold the boundary for unit tests, their fixtures included."""
     BOUNDARY.crossed = None if item.get_closest_marker("system") else []
-    if item.config.getoption("--second-try") and item.get_closest_marker("no_retry"):
-        pytest.fail("this test has failed, and is never retried", pytrace=False)
 
 
 def pytest_sessionfinish() -> None:

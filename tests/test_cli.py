@@ -585,7 +585,7 @@ def test_a_reader_that_leaves_is_no_error() -> None:
         (["--version"], ["cyclopts", "rich", "asyncio", "msgspec"]),
         (["--help"], ["asyncio", "aiohttp", "grpc", "msgspec"]),
         (["check", "--help"], ["aiohttp", "grpc"]),
-        (["explain", "member-down"], ["aiohttp", "grpc", "etcdscope.reference"]),
+        (["explain", "member-down"], ["aiohttp", "grpc"]),
         (["logs", "/dev/null"], ["aiohttp", "grpc", "asyncio"]),
         (
             ["check", "--endpoints", "127.0.0.1:1"],

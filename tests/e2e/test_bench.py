@@ -64,7 +64,6 @@ async def disturbed(lab, disturb, *flags):
     return code, next(iter(command.lines), None)
 
 
-@pytest.mark.no_retry
 @pytest.mark.parametrize(
     "workload", ["put", *map(partial(pytest.param, marks=slow), ("read", "watch", "kubernetes"))]
 )

@@ -256,7 +256,9 @@ async def test_defrag_under_load_loses_no_write_and_pages_nobody(version):
         await fragment(lab, 20 * MB)
         term = await term_of(lab)
         async with running("watch", *flags_of(lab)) as agent, steady_writes(lab) as writes:
-            await agent.until(lambda: agent.events("verdict"))
+            await agent.until(
+                lambda: any(one["verdict"] == "ok" for one in agent.events("verdict"))
+            )
             result = await command(lab, "defrag", "--yes", "--min-free=1MB", "--pause=2s")
             await agent.until(lambda: len(agent.events("opened", cause="member-defragmented")) == 3)
 
