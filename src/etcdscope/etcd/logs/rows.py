@@ -9,11 +9,12 @@ from typing import Final
 
 from etcdscope.model.regex import regex
 
-_QUOTED: Final = r'"(?:[^"]|"")*+"'
+# Atomic groups, because Python before 3.11.5 mismatches possessive ones such as (?:…)?+.
+_QUOTED: Final = r'"(?>(?:[^"]|"")*)"'
 _TIME: Final = r"""
     (?:\d{4}-\d\d-\d\d[T\ ]|\d{1,4}[/.]\d\d?[/.]\d{2,4}\ |[A-Z][a-z]{2}\ \d\d?,\ \d{4}\ (?:@\ )?)
-    \d\d?:\d\d:\d\d(?:\.\d++|,\d{3}(?!\d))?+(?:\ ?(?:[AP]M|UTC|Z|[+-]\d\d:?\d\d))?+
-    |1\d{9}(?:\d{3}){0,3}+                                                  # since 1970
+    \d\d?:\d\d:\d\d(?>\.\d++|,\d{3}(?!\d)|)(?>\ ?(?:[AP]M|UTC|Z|[+-]\d\d:?\d\d)|)
+    |1\d{9}(?>(?:\d{3}){0,3})                                               # since 1970
 """
 _ROW: Final = regex(
     rf"""
@@ -23,7 +24,9 @@ _ROW: Final = regex(
     re.VERBOSE,
 )
 # The closing quote is missing where the message ends with a line break.
-_CELLS: Final = {separator: regex(rf'"((?:[^"]|"")*+)"?|([^{separator}]++)') for separator in ",;"}
+_CELLS: Final = {
+    separator: regex(rf'"((?>(?:[^"]|"")*))"?|([^{separator}]++)') for separator in ",;"
+}
 
 
 def cells(line: str) -> tuple[str, list[str]]:

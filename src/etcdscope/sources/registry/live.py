@@ -326,8 +326,10 @@ async def _together(work: Iterable[Coroutine[None, None, None]]) -> None:
         async with asyncio.TaskGroup() as group:
             for one in work:
                 group.create_task(one)
-    except* EtcdError as failed:
-        raise next(e for e in failed.exceptions if isinstance(e, EtcdError)) from None
+    except ExceptionGroup as failed:  # before Python 3.11.4, except* would wrap the error again
+        if all(isinstance(error, EtcdError) for error in failed.exceptions):
+            raise failed.exceptions[0] from None
+        raise
 
 
 def joined(ranges: Sequence[KeyRange]) -> list[KeyRange]:
