@@ -14,6 +14,7 @@ from etcdscope_lab.cleanup import MARK
 from etcdscope_lab.spec import LabError, LabSpec, LoadSpec
 
 pytestmark = pytest.mark.etcd
+needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="namespaces and cgroups need root")
 NAME = "test"
 
 
@@ -63,6 +64,7 @@ def wait_until_nothing_is_left(lab_id: str) -> None:
     assert left(lab_id) == NOTHING
 
 
+@needs_root
 def test_lab_lives_between_commands_and_ends_with_down() -> None:
     up = remote.up(LabSpec(load=LoadSpec(watches=20, leases=2, rate=20)), name=NAME)
     assert sorted(member.role for member in up.members) == ["follower", "follower", "leader"]
@@ -101,6 +103,7 @@ def test_lab_that_does_not_come_up_says_why() -> None:
     assert remote.running() == []
 
 
+@needs_root
 def test_nothing_is_left_of_a_daemon_that_was_killed() -> None:
     up = remote.up(
         LabSpec(network="namespaces", load=LoadSpec(watches=20, leases=2, rate=20)), name=NAME
@@ -136,6 +139,7 @@ asyncio.run(hold())
 
 
 @pytest.mark.parametrize("how", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
+@needs_root
 def test_nothing_is_left_of_a_program_that_was_ended(how: signal.Signals) -> None:
     with subprocess.Popen(
         [sys.executable, "-c", HOLD],
