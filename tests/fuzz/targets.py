@@ -32,7 +32,6 @@ from etcdscope.etcd.channel import MAX_ANSWER_BYTES, message_of
 from etcdscope.etcd.config_file import file_settings
 from etcdscope.etcd.errors import EtcdError, SettingsError
 from etcdscope.etcd.gateway import Gateway
-from etcdscope.etcd.http import HttpAnswer
 from etcdscope.etcd.mvcc import GarbledError
 from etcdscope.etcd.proto import message, method
 from etcdscope.etcd.settings import Security
@@ -48,6 +47,7 @@ from etcdscope.model.source import SourceName
 from etcdscope.net.endpoint import parse_endpoint
 from etcdscope.net.http2 import Http2Connection
 from etcdscope.net.http_connection import FragmentedAnswerError, HttpConnection, LongAnswerError
+from etcdscope.net.http_pool import HttpAnswer
 from etcdscope.prometheus.client import PrometheusAccess, PrometheusClient
 from etcdscope.prometheus.errors import PrometheusError
 from etcdscope.scraped import ScrapedJudge

@@ -5,10 +5,10 @@ from dataclasses import dataclass, field
 
 from etcdscope.etcd.answers import Membership, ResponseHeader, Status
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.http import HttpAnswer
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.reading import Observation, Reading, Value
 from etcdscope.model.signal import Signal
+from etcdscope.net.http_pool import HttpAnswer
 
 ENDPOINT = "http://10.0.0.1:2379"
 HEADER = ResponseHeader("cdf818194e3a8c32", "8e9e05c52164694d", 7, 2)

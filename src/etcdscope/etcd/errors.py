@@ -1,4 +1,4 @@
-"""The errors that the other rooms see."""
+"""The errors that the other packages see."""
 
 from etcdscope.inputs.errors import SettingsError as SettingsError  # noqa: PLC0414
 from etcdscope.model.reading import Failure

@@ -36,6 +36,22 @@ class _ClientContext(ssl.SSLContext):
         return super().wrap_bio(incoming, outgoing, server_side, name, session)
 
 
+class ReloadingContext:
+    """A client's TLS context, which is replaced when a certificate file changes."""
+
+    def __init__(self, security: Security) -> None:
+        self._security = security
+        self._context: ssl.SSLContext | None = None
+        self._stamp: Stamp = ()
+
+    def current(self) -> ssl.SSLContext:
+        """Return the same object until a file changes. Errors: EtcdError."""
+        now = stamp(self._security)
+        if self._context is None or now != self._stamp:
+            self._context, self._stamp = client_context(self._security), now
+        return self._context
+
+
 def stamp(security: Security) -> Stamp:
     """Return a value that changes when a certificate file is replaced, touched or deleted."""
     return tuple(_stamp(path) for path in security.files)

@@ -4,14 +4,18 @@ import asyncio
 import contextlib
 import re
 import ssl
+from collections.abc import Awaitable
 from datetime import UTC, datetime
 
 from etcdscope.etcd import tls
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.failures import etcd_error, failure_of
 from etcdscope.etcd.settings import Security
+from etcdscope.model.addresses import without_userinfo
 from etcdscope.model.reading import Failure
 from etcdscope.net.endpoint import Endpoint
+from etcdscope.net.http_connection import FragmentedAnswerError, LongAnswerError
+from etcdscope.net.http_pool import DEFAULT_PORTS, HttpAnswer, InvalidUrlError, server_of
 
 _ALPN = ("http/1.1",)
 _ANSWER_BYTES = 4096
@@ -21,6 +25,35 @@ _TLS_ALERT = b"\x15\x03"  # a TLS server's answer to plain text
 _ALERT_SECONDS = 0.2
 _GO_TLS = b"HTTP request to an HTTPS server"  # the same of a Go server
 _REQUEST = "GET /version HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n"
+# These failures do not show why the connection was closed.
+_UNSURE = {Failure.CLOSED, Failure.TLS_REJECTED}
+
+
+async def triaged(request: Awaitable[HttpAnswer], url: str, security: Security) -> HttpAnswer:
+    """Await an HTTP request, and raise the reason of its failure as an EtcdError."""
+    try:
+        answer = await request
+    except InvalidUrlError as error:
+        raise etcd_error(Failure.NOT_ETCD, without_userinfo(url), str(error)) from None
+    except (OSError, EOFError, ValueError, LongAnswerError, FragmentedAnswerError) as error:
+        raise await _reason(error, server_of(url), security) from None
+    if answer.status == 400 and speaks_tls(answer.body):
+        raise etcd_error(Failure.TLS_MISMATCH, server_of(url).address)
+    return answer
+
+
+async def _reason(error: Exception, server: Endpoint, security: Security) -> EtcdError:
+    where = server.address
+    if isinstance(error, FragmentedAnswerError):
+        return etcd_error(Failure.TOO_LARGE, where, "it sends endless headers or tiny chunks")
+    if isinstance(error, LongAnswerError):
+        return etcd_error(Failure.TOO_LARGE, where, str(error))
+    if not isinstance(error, OSError | EOFError):
+        return etcd_error(Failure.NOT_ETCD, where, str(error))
+    found = failure_of(error, where)
+    if found.failure not in _UNSURE or server.port == DEFAULT_PORTS[server.scheme]:  # no etcd
+        return found
+    return await second_opinion(server, security) or found
 
 
 async def second_opinion(endpoint: Endpoint, security: Security) -> EtcdError | None:

@@ -13,13 +13,15 @@ import msgspec
 
 from etcdscope.etcd.errors import EtcdError, SettingsError
 from etcdscope.etcd.failures import failure_of
-from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.settings import Security
+from etcdscope.etcd.tls import ReloadingContext
+from etcdscope.etcd.triage import triaged
 from etcdscope.inputs.errors import reason_of
 from etcdscope.inputs.text import read_secret
 from etcdscope.model.addresses import split_url
 from etcdscope.model.reading import Failure
 from etcdscope.model.redact import masked_url, without_secrets
+from etcdscope.net.http_pool import HttpPool
 from etcdscope.net.proxies import proxy_for
 from etcdscope.prometheus.errors import PrometheusError, of_status, of_transport
 
@@ -136,7 +138,8 @@ class PrometheusClient:
         headers, most_bytes = self._headers(), min(most_bytes, MAX_BYTES)
         try:
             async with asyncio.timeout(LONGEST_QUERY):
-                answer = await self._http.post(url, sent, max_bytes=most_bytes, headers=headers)
+                request = self._http.post(url, sent, max_bytes=most_bytes, headers=headers)
+                answer = await triaged(request, url, self._access.security)
         except (EtcdError, TimeoutError) as error:
             raise of_transport(failure_of(error, self.where), self.where) from None
         if answer.status != 200:
@@ -188,12 +191,12 @@ class PrometheusClient:
         return headers
 
 
-def _http_client(access: PrometheusAccess) -> "HttpClient | ProxiedHttpClient":
+def _http_client(access: PrometheusAccess) -> "HttpPool | ProxiedHttpClient":
     if proxy := proxy_for(access.url):
         from etcdscope.prometheus.proxied import ProxiedHttpClient  # noqa: PLC0415 - aiohttp is slow to load
 
         return ProxiedHttpClient(access.security, proxy, IDLE_SECONDS)
-    return HttpClient(access.security, idle_seconds=IDLE_SECONDS)
+    return HttpPool(ReloadingContext(access.security).current, IDLE_SECONDS)
 
 
 def _span(start: float, end: float) -> dict[str, str]:

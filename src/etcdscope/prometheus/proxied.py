@@ -8,24 +8,23 @@ import aiohttp
 
 from etcdscope.etcd import tls
 from etcdscope.etcd.failures import etcd_error, failure_of
-from etcdscope.etcd.http import HttpAnswer
 from etcdscope.etcd.settings import Security
 from etcdscope.model.addresses import split_url
 from etcdscope.model.reading import Failure
 from etcdscope.net.gzip_reader import GZIP, GzipReader
+from etcdscope.net.http_pool import HttpAnswer
 from etcdscope.net.sessions import new_session, proxy_errors, proxy_failure
 from etcdscope.prometheus.errors import PrometheusError
 
 
 class ProxiedHttpClient:
-    """Posts like ``HttpClient``. Errors: EtcdError; PrometheusError if the proxy fails."""
+    """Posts like ``HttpPool``. Errors: EtcdError; PrometheusError if the proxy fails."""
 
     def __init__(self, security: Security, proxy: str, idle_seconds: float) -> None:
-        self._security = security
         self._proxy = proxy
         self._idle_seconds = idle_seconds
         self._session: aiohttp.ClientSession | None = None
-        self._stamp, self._context = tls.stamp(security), tls.client_context(security)
+        self._tls = tls.ReloadingContext(security)
 
     async def post(
         self, url: str, body: bytes, *, max_bytes: int, headers: Mapping[str, str]
@@ -34,15 +33,13 @@ class ProxiedHttpClient:
         where = parts.netloc.rpartition("@")[2]
         if "Authorization" in headers:  # it takes precedence over a user in the URL
             url = parts._replace(netloc=where).geturl()
-        if (stamp := tls.stamp(self._security)) != self._stamp:
-            self._stamp, self._context = stamp, tls.client_context(self._security)
         self._session = self._session or new_session(self._idle_seconds, proxy=self._proxy)
         try:
             async with self._session.post(
                 url,
                 data=body,
                 headers={**headers, "Accept-Encoding": "gzip"},
-                ssl=self._context,
+                ssl=self._tls.current(),
                 allow_redirects=False,
             ) as answer:
                 read = await _body(answer, max_bytes, where)

@@ -5,9 +5,9 @@ from functools import lru_cache
 from typing import Protocol
 
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.http import HttpAnswer
 from etcdscope.model.addresses import split_url, without_userinfo
 from etcdscope.model.reading import Failure
+from etcdscope.net.http_pool import HttpAnswer
 
 _ERRORS = {
     401: (Failure.UNAUTHENTICATED, "requires authentication"),

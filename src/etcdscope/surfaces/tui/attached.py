@@ -13,12 +13,13 @@ from urllib.parse import quote
 import msgspec
 
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.http import HttpAnswer, HttpClient
+from etcdscope.etcd.http import HttpClient
 from etcdscope.model import contract, received
 from etcdscope.model.formatting import elapsed
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.records import replace
 from etcdscope.model.reshaping import unix
+from etcdscope.net.http_pool import HttpAnswer
 from etcdscope.surfaces.registry.objects import DiffObject, RegistryObject
 from etcdscope.surfaces.tui.keyspace import KeyspaceStatus
 from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline
