@@ -3,8 +3,8 @@
     python -m bench.client_latency                 # ten minutes with `watch`
     python -m bench.client_latency --control       # the same without it: every ratio should be 1
 
-``bench.cost`` compares slices that are seconds apart, and a shared machine changes more in that
-time than a monitor changes it. A calm agent polls at fixed moments of the clock: a burst every half
+Runs with and without the agent cannot be compared: a shared machine changes more within seconds
+than a monitor changes it. An idle agent polls at fixed moments of the clock: a burst every half
 second, and /metrics in every tenth burst. So the writes just before a burst are writes without us,
 and they see the same machine as those a moment later. What outlasts a burst, such as garbage that
 etcd collects later, counts on both sides: the ratios are lower bounds.
@@ -19,12 +19,15 @@ from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from itertools import groupby
 
-from bench.cost import LOAD, SETTLE_S, WATCH, process, watch
+from bench.monitors import process, watch
 from etcdscope.sources.metrics import MetricsSource
 from etcdscope.sources.raft_status import RaftStatusSource
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.spec import LabSpec, LoadSpec
 
+LOAD = LoadSpec(rate=200)
+# `watch` polls faster during its first ten seconds.
+SETTLE_S = 13.0
 BURST_S = RaftStatusSource.schedule.interval
 SCRAPE_S = MetricsSource.schedule.interval
 # A write that is sent so long before a burst may still meet it.
@@ -77,8 +80,8 @@ async def main() -> None:
     async with Lab.start(LabSpec(asked.members, "3.5", "loopback", load=load)) as lab:
         argv = ("chrt", "--idle", "0") * asked.apart + watch(lab)
         async with nullcontext() if asked.control else process(*argv):
-            calm = time.time() + SETTLE_S[WATCH]
-            await asyncio.sleep(SETTLE_S[WATCH] + asked.seconds)
+            calm = time.time() + SETTLE_S
+            await asyncio.sleep(SETTLE_S + asked.seconds)
             assert lab.load
             writes = [one for one in lab.load.requests() if one[0] > calm]
     print(f"{len(writes)} writes; undisturbed p99: {1000 * p99(writes, undisturbed):.1f} ms")

@@ -22,8 +22,8 @@ from itertools import cycle, repeat
 from pathlib import Path
 from string import ascii_lowercase
 
-from bench.cost import ETCDSCOPE
 from bench.idle_cost import HERE, checkout
+from bench.monitors import ETCDSCOPE
 
 RECORDED = HERE / "tests" / "recorded"
 LONG = 200_000_000  # bytes

@@ -19,7 +19,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
 
-from bench.cost import ETCDSCOPE, process, prometheus
+from bench.monitors import ETCDSCOPE, process, prometheus
 from bench.process_usage import WITHOUT_PROC, cpu_seconds, resident_mb
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.programs import find
