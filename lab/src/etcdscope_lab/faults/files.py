@@ -4,7 +4,7 @@ import asyncio
 import os
 import shutil
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final
 
@@ -14,7 +14,11 @@ from etcdscope_lab.spec import MIB, LabError
 
 _PAGE: Final = 4096
 # Enough to break the checksum of a WAL record.
-_FLIPPED: Final = 64
+_FLIPPED: Final = 4
+# A WAL frame is a length of 7 bytes, one byte of flags, and the record, padded to 8 bytes.
+_FRAME_HEADER: Final = 8
+# A shorter record may consist of its type and checksum alone.
+_RECORD_WITH_DATA: Final = 16
 # etcd exits within a moment when it cannot read a file.
 _EXIT_S: Final = 15.0
 _ROLLBACK_TRIES: Final = 3
@@ -124,15 +128,27 @@ async def _replaced(on: Injection, member: LabMember) -> None:
 
 
 def _flip_wal(data_dir: Path) -> None:
-    """Flip bytes in the written part of the file; the rest is preallocated with zeros."""
+    """Flip bytes in the data of a record, so that its checksum is wrong.
+
+    A damaged length is another fault: etcd 3.5 takes it for a torn write and truncates the file.
+    """
     newest = max((data_dir / "member" / "wal").glob("*.wal"))
     content = newest.read_bytes()
-    written = len(content.rstrip(b"\0"))
-    middle = written // 2
-    flipped = bytes(byte ^ 0xFF for byte in content[middle : middle + _FLIPPED])
+    ends = list(_record_ends(content))
+    end = ends[len(ends) // 2]
     with newest.open("r+b") as file:
-        file.seek(middle)
-        file.write(flipped)
+        file.seek(end - _FLIPPED)
+        file.write(bytes(byte ^ 0xFF for byte in content[end - _FLIPPED : end]))
+
+
+def _record_ends(wal: bytes) -> Iterator[int]:
+    """Yield where each record with data ends. The rest of the file is preallocated with zeros."""
+    frame = 0
+    while length := int.from_bytes(wal[frame : frame + _FRAME_HEADER - 1], "little"):
+        end = frame + _FRAME_HEADER + length
+        if length >= _RECORD_WITH_DATA:
+            yield end
+        frame = end + -end % _FRAME_HEADER
 
 
 def _flip_db(data_dir: Path) -> None:
