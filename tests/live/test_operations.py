@@ -4,7 +4,7 @@ import asyncio
 import json
 import signal
 from datetime import datetime
-from itertools import pairwise
+from itertools import count, pairwise
 
 import jsonschema
 import pytest
@@ -24,6 +24,7 @@ from tests.kubernetes.stacked import kubelets, kubernetes, only_in_pods
 
 from etcdscope.surfaces.operation.objects import schema
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
+from etcdscope_lab.faults.space import FILLER
 from etcdscope_lab.gateway import encoded
 
 pytestmark = [pytest.mark.etcd, pytest.mark.no_retry, pytest.mark.asyncio(loop_scope="module")]
@@ -114,6 +115,20 @@ async def fix_nospace(lab, flags=None):
     assert not await alarms(lab)
 
 
+async def fill_with_live_data(lab):
+    """Raise NOSPACE with data that stays. At the first alarm a third of the file may be free."""
+    await lab.fault("quota")
+    for number in count():
+        await lab.ready()
+        for member in lab.members:
+            await lab.call("maintenance/defragment", member=member.name)
+        if int((await lab.call("maintenance/status"))["dbSize"]) > 0.9 * QUOTA:
+            return
+        for alarm in (await lab.call("maintenance/alarm", action="GET"))["alarms"]:
+            await lab.call("maintenance/alarm", action="DEACTIVATE", **alarm)
+        await fill(lab, FILLER + b"%d/" % number, keys=QUOTA)
+
+
 async def test_one_fix_ends_nospace_and_keeps_every_key():
     async with Lab.start(spec()) as lab:
         await fix_nospace(lab)
@@ -126,8 +141,7 @@ async def test_fix_ends_nospace_with_mutual_tls_and_authentication(lab):
 
 @slow
 async def test_live_data_that_fills_the_quota_is_named_and_left_alone(lab):
-    await lab.fault("quota")
-    await lab.ready()
+    await fill_with_live_data(lab)
 
     result = await refusal(lab, "fix", "--yes")
 
