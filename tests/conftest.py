@@ -9,7 +9,6 @@ import asyncio
 import gc
 import ipaddress
 import os
-import shutil
 import signal
 import sys
 import time
@@ -18,6 +17,7 @@ from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
+from tests.chromium import chromium
 from tests.virtual_time import VirtualLoop
 
 from etcdscope_lab.spec import HostUnsupported
@@ -133,7 +133,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.get_closest_marker("etcd") or item.get_closest_marker("browser"):
             item.add_marker("system")
-        if MAY_SKIP and item.get_closest_marker("browser") and not shutil.which("chromium"):
+        if MAY_SKIP and item.get_closest_marker("browser") and not chromium():
             item.add_marker(pytest.mark.skip(reason="needs Chromium"))
 
 

@@ -28,6 +28,8 @@ pytestmark = [
 MUTED = inhibitions(RuleSettings())
 # Rightly: some members are killed three times in these few minutes.
 REPEATED = {"EtcdMemberRestarting"}
+# Rightly too: other tests write to the same disk.
+SHARED_DISK = {"EtcdWalFsyncSlow"}
 EVERY = {"scrape_interval": "1s", "scrape_timeout": "1s", "evaluation_interval": "1s"}
 
 
@@ -89,7 +91,7 @@ async def until_firing(url: str, alerts: set[str]) -> None:
             while found != alerts:
                 await asyncio.sleep(0.5)
                 firing = await query(url, 'ALERTS{alertstate="firing", severity!="info"}')
-                found = {one["metric"]["alertname"] for one in firing} - REPEATED
+                found = {one["metric"]["alertname"] for one in firing} - REPEATED - SHARED_DISK
                 found -= {t for one in MUTED if one.source in found for t in one.targets}
     except TimeoutError:
         raise AssertionError(f"{found} fire instead of {alerts}") from None

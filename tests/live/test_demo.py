@@ -3,12 +3,12 @@
 import asyncio
 import os
 import re
-import shutil
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 import pytest
 from playwright.async_api import Page, async_playwright
+from tests.chromium import chromium
 from tests.e2e.commands import PROGRAM
 
 pytestmark = [pytest.mark.slow, pytest.mark.etcd]
@@ -20,7 +20,7 @@ async def looking() -> AsyncIterator[tuple[Page, list[str]]]:
     """Open a page in a real browser; gives it, and what it complains of."""
     async with async_playwright() as playwright:
         browser = await playwright.chromium.launch(
-            executable_path=shutil.which("chromium"),
+            executable_path=chromium(),
             args=["--no-sandbox"] if os.geteuid() == 0 else [],
         )
         page = await browser.new_page()

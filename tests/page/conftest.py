@@ -2,7 +2,6 @@
 
 import asyncio
 import re
-import shutil
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
@@ -12,6 +11,7 @@ from typing import Any, Literal
 import pytest_asyncio
 from axe_playwright_python.async_playwright import Axe  # type: ignore[import-untyped]
 from playwright.async_api import Browser, CDPSession, Error, Page, Request, async_playwright
+from tests.chromium import chromium
 from tests.deadline import HANG_S
 
 DESKTOP, PHONE = (1280, 900), (390, 844)
@@ -140,10 +140,9 @@ def _heard(look: OpenPage, kind: str, text: str) -> None:
 @pytest_asyncio.fixture(scope="session", loop_scope="session")
 async def pages() -> AsyncIterator[Pages]:
     """Return what opens pages."""
-    chromium = shutil.which("chromium")
-    assert chromium, "these tests need Debian's chromium: make browser"
+    assert chromium(), "these tests need Debian's chromium: make browser"
     async with async_playwright() as playwright:
-        browser = await playwright.chromium.launch(executable_path=chromium, args=ARGS)
+        browser = await playwright.chromium.launch(executable_path=chromium(), args=ARGS)
         try:
             yield Pages(browser)
         finally:

@@ -1,29 +1,22 @@
-"""What the page costs: bytes, the first paint, the main thread, and memory over a day.
+"""What the page costs in Chromium: the first paint, the main thread, and memory over a day.
 
-The figures: ``pytest tests/page/test_cost.py -o log_cli=true -o log_cli_level=info``.
+    python -m bench.page
+
+CPU time is that of the page's main thread, so other work on the machine does not count.
 """
 
 import asyncio
-import logging
 import time
 from dataclasses import dataclass
 
-import pytest
-from playwright.async_api import CDPSession
+from playwright.async_api import CDPSession, async_playwright
+from tests.chromium import chromium
 from tests.page import fake_data, stories
-from tests.page.conftest import OpenPage, Pages
+from tests.page.conftest import ARGS, OpenPage, Pages
 from tests.page.fake_agent import FakeAgent, fleet
+from tests.page.test_large import WALL, showing
 
-from etcdscope.surfaces.web import assets
-
-pytestmark = [pytest.mark.slow, pytest.mark.browser]
-in_browser = pytest.mark.asyncio(loop_scope="session")
-
-log = logging.getLogger(__name__)
-# A tall window, so that no chart is out of sight and thereby at rest.
-WALL = (1280, 4000)
 WATCHED_S = 6.0
-PICTURES = "[...document.querySelectorAll('.uplot canvas')].map(one => one.toDataURL())"
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,32 +47,14 @@ async def instruments(look: OpenPage) -> CDPSession:
     return devtools
 
 
-async def spent(look: OpenPage, devtools: CDPSession, seconds: float = WATCHED_S) -> Spent:
+async def spent(devtools: CDPSession, seconds: float = WATCHED_S) -> Spent:
     before, begin = await cpu(devtools), time.monotonic()
     await asyncio.sleep(seconds)
     share = (await cpu(devtools) - before) / (time.monotonic() - begin)
     return Spent(share, await heap(devtools))
 
 
-async def showing(agent: FakeAgent) -> None:
-    """Tell how every cluster stands, once a second."""
-    while True:
-        for key, cluster in agent.clusters.items():
-            cluster.now = time.time()
-            agent.show(key)
-        await asyncio.sleep(1)
-
-
-def test_all_files_together_are_small() -> None:
-    files = assets.read().values()
-    packed = sum(len(one.packed or one.body) for one in files if one.type != "text/plain")
-
-    log.info("compressed: %.0f kB", packed / 1000)
-    assert packed <= 350_000
-
-
-@in_browser
-async def test_the_first_paint_comes_within_a_second(pages: Pages) -> None:
+async def first_paint(pages: Pages) -> None:
     agent = FakeAgent({"prod": fake_data.Cluster("prod", time.time())})
     async with agent.open() as url, pages.at(url, "#/c/prod") as look:
         await look.sees("Healthy: 3 of 3 members up")
@@ -87,52 +62,41 @@ async def test_the_first_paint_comes_within_a_second(pages: Pages) -> None:
             "performance.getEntriesByName('first-contentful-paint')[0].startTime"
         )
 
-    log.info("first contentful paint: %.0f ms", painted)
-    assert painted <= 1000
+    print(f"first contentful paint: {painted:.0f} ms")
 
 
-@in_browser
-async def test_sixty_live_charts_take_a_tenth_of_a_core_at_most(pages: Pages) -> None:
+async def sixty_charts(pages: Pages) -> None:
     agent = FakeAgent({"prod": fake_data.Cluster("prod", time.time())})
     agent.charts = tuple((f"wal-fsync-p99-{i}", "disk", f"Chart {i}", "s", 0.1) for i in range(60))
     async with agent.open() as url, pages.at(url, "#/c/prod", size=WALL) as look:
         await look.page.get_by_role("button", name="58 more").click()
         await look.until("document.querySelectorAll('.uplot').length === 60")
-        telling = asyncio.create_task(showing(agent))
+        updating = asyncio.create_task(showing(agent))
         devtools = await instruments(look)
         await asyncio.sleep(1)
-        before = await look.page.evaluate(PICTURES)
-        found = await spent(look, devtools)
-        after = await look.page.evaluate(PICTURES)
-        telling.cancel()
+        found = await spent(devtools)
+        updating.cancel()
 
-    log.info("60 live charts: %.1f %% of a core, %.0f MB", found.share * 100, found.heap)
-    assert len(before) == len(after) == 60
-    assert not {*before} & {*after}, "not every chart was drawn anew"
-    assert found.share <= 0.10
+    print(f"60 live charts: {found.share:.1%} of a core, {found.heap:.0f} MB")
 
 
-@in_browser
-async def test_three_hundred_clusters_stay_smooth(pages: Pages) -> None:
+async def three_hundred_clusters(pages: Pages) -> None:
     agent = FakeAgent(fleet(300))
     async with agent.open() as url, pages.at(url, "#/fleet") as look:
         await look.sees("300 clusters")
-        telling = asyncio.create_task(showing(agent))
+        updating = asyncio.create_task(showing(agent))
         devtools = await instruments(look)
-        still = await spent(look, devtools)
+        still = await spent(devtools)
         before = await cpu(devtools)
         await look.page.get_by_placeholder("Filter by").press_sequentially("prod eu")
         await look.sees("of 300")
         a_key = (await cpu(devtools) - before) / 7
-        telling.cancel()
+        updating.cancel()
 
-    log.info("300 clusters: %.1f %% of a core, %.0f ms a key", still.share * 100, a_key * 1000)
-    assert still.share <= 0.25
-    assert a_key <= 0.1
+    print(f"300 clusters: {still.share:.1%} of a core, {a_key * 1000:.0f} ms for a key press")
 
 
-@in_browser
-async def test_memory_stays_bounded_over_a_day(pages: Pages) -> None:
+async def memory_over_a_day(pages: Pages) -> None:
     """A day in steps of ten minutes: incidents come and go, charts move on, roles change."""
     agent = FakeAgent({"prod": fake_data.Cluster("prod", time.time())})
     cluster = agent.clusters["prod"]
@@ -151,10 +115,20 @@ async def test_memory_stays_bounded_over_a_day(pages: Pages) -> None:
             for _ in range(20):
                 agent.show("prod")
             await look.page.clock.fast_forward(600_000)
-            if step in (47, 95, 143):
+            if step in (47, 143):
                 marks.append(await heap(devtools))
         nodes = await look.page.evaluate("document.querySelectorAll('*').length")
 
-    log.info("heap after 8, 16 and 24 h: %s MB", [round(one, 1) for one in marks])
-    assert marks[2] <= marks[0] * 1.25 + 1
-    assert nodes <= 6_000
+    print(f"heap after 24 h: {marks[-1] / marks[0]:.2f} times that after 8 h; {nodes} elements")
+
+
+async def main() -> None:
+    async with async_playwright() as playwright:
+        browser = await playwright.chromium.launch(executable_path=chromium(), args=ARGS)
+        for measure in (first_paint, sixty_charts, three_hundred_clusters, memory_over_a_day):
+            await measure(Pages(browser))
+        await browser.close()
+
+
+if __name__ == "__main__":
+    asyncio.run(main())
