@@ -17,15 +17,16 @@ PROGRAMS := etcd@3.4 etcd@3.5 etcdctl@3.4 etcdctl@3.5 prometheus@3.5 promtool@3.
 SLOW_PROGRAMS := etcd@3.5.16 kube-apiserver@1.34 helm@4 weed actionlint
 PYTEST := $(BIN)/python -m pytest -q
 LANES := -n 2 --dist worksteal
-# System tests mostly wait, so three workers share two cores; a file and its cluster stay in one.
+# System tests mostly wait, so several workers share two cores; a file and its cluster stay in one.
 # A test that fails gets a second try, alone and on a new cluster.
-# Those marked no_retry run alone at once, because the faults of other tests slow the whole machine.
 define system_tests
-$(PYTEST) $(1) -n 3 --dist loadfile || {
+$(PYTEST) $(1) -n 5 --dist loadfile || {
   [ $$? = 1 ] && echo "Second try of the tests that failed:" &&
   $(PYTEST) $(1) -vv --last-failed --last-failed-no-failures none
 }
 endef
+# Tests marked no_retry run apart from the other system tests, whose faults slow the whole machine.
+NO_RETRY_LANES := -n 2 --dist loadfile
 # Where `make install` puts the commands.
 PREFIX ?= /usr/local
 # Arguments of `make bench-faults`; see docs/benchmarks.md.
@@ -74,13 +75,15 @@ replays: $(VENV)/dev ## all scenarios and recorded incidents; after a change in 
 .PHONY: test
 test: check browser ## check, then real etcd with one fault of each family, and the page in a browser
 	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS)
-	$(PYTEST) -m "no_retry and not slow"
+	$(PYTEST) -m "no_retry and not slow" $(NO_RETRY_LANES)
 	$(call system_tests,-m "system and not slow and not no_retry")
 
 .PHONY: test-slow
-test-slow: replays browser ## replays and the remaining system tests; needs micromamba, mamba or conda
+test-slow: $(VENV)/dev browser ## replays and the remaining system tests; needs micromamba, mamba or conda
 	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS) $(SLOW_PROGRAMS)
-	$(PYTEST) -m "no_retry and slow"
+	$(PYTEST) -m "replay and not system" & replays=$$! # they compute while the next tests wait
+	$(PYTEST) -m "no_retry and slow" $(NO_RETRY_LANES) || { kill $$replays; exit 1; }
+	wait $$replays
 	$(call system_tests,-m "system and slow and not no_retry")
 
 .PHONY: test-etcd
@@ -97,15 +100,15 @@ dist: $(VENV)/runtime ## wheel, source archive and Helm chart, in dist/
 
 .PHONY: browser
 browser: ## Debian's Chromium, in which the page is tested
-	@if command -v chromium >/dev/null; then exit 0; fi
+	@if command -v chromium-headless-shell >/dev/null; then exit 0; fi
 	if ! command -v apt-get >/dev/null || [ "$$(id -u)" != 0 ]; then
-	  echo "chromium is not installed, so the tests of the page will be skipped." >&2
+	  command -v chromium >/dev/null || echo "chromium is not installed, so the tests of the page will be skipped." >&2
 	  exit 0
 	fi
 	echo "installing Debian's chromium, in which the page is tested" >&2
 	export DEBIAN_FRONTEND=noninteractive
 	apt-get update -qq
-	apt-get install -y -qq --no-install-recommends chromium fonts-dejavu-core >/dev/null
+	apt-get install -y -qq --no-install-recommends chromium-headless-shell fonts-dejavu-core >/dev/null
 
 .PHONY: format
 format: $(VENV)/dev ## format the code with ruff

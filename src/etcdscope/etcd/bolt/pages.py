@@ -105,4 +105,4 @@ def elements(
 
 def _check_table(data: bytes, number: int, count: int) -> None:
     if HEADER.size + count * LEAF.size > len(data):
-        raise DamagedPageError(f"page {number} has room for fewer than {count} entries")
+        raise DamagedPageError(f"page {number} is too small for {count} entries")
