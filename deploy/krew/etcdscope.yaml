@@ -8,10 +8,10 @@ spec:
   shortDescription: Reports what is wrong with etcd, why, and what to do
   description: |
     Checks the etcd of a cluster with a kubeconfig alone: quorum, members, disks, quota and API
-    servers. Where etcd wants a certificate that is not at hand, it is asked through its own pods.
+    servers. If you have no client certificate for etcd, the plugin runs etcdctl in etcd's pods.
   caveats: |
     Needs Linux and Python 3.11 or later with its venv module. The first run installs the libraries.
-    Rights that are missing are named with the RBAC rule that gives them.
+    If a permission is missing, the plugin prints the RBAC rule that grants it.
   platforms:
   - selector:
       matchLabels:

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: etcdscope
-description: Watches etcd clusters; tells what goes wrong, why, and what to do, before it is too late
+description: Monitors etcd clusters and reports what is wrong, why, and what to do
 type: application
 version: 0.2.0
 appVersion: 0.2.0

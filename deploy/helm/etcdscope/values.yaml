@@ -1,24 +1,25 @@
-# The agent. Nothing secret belongs here: the chart refuses passwords and tokens, and takes the names of
-# Secrets that you make. docs/deploy.md tells how.
+# Settings of the etcdscope agent. The chart rejects passwords and tokens in this file: store them in Secrets
+# and refer to those by name. See docs/deploy.md.
 
 image:
   repository: "" # required: no image is published, so build and push one (docs/deploy.md)
-  tag: "" # the chart's appVersion
+  tag: "" # defaults to the chart's appVersion
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# Two make a pair on two nodes, each with a history of its own; Alertmanager makes one of what both tell.
+# Set to 2 for high availability. The replicas run on different nodes and keep separate histories.
+# Alertmanager deduplicates their alerts.
 replicas: 1
 
-# From 2 on: so many pods share the clusters, each by --shard. Another release shows them on one page, with
-# config.agent.agents (docs/deploy.md).
+# Number of pods to divide the clusters among (--shard). To see all shards on one web page, install a second
+# release that lists them in config.agent.agents. See docs/deploy.md.
 shards: 1
 
-# etcdscope.toml as YAML: which clusters are watched, limits, and whom to tell. For example:
+# The contents of etcdscope.toml, written as YAML: clusters, thresholds and receivers. For example:
 #   clusters:
 #     prod:
-#       in-cluster: true # Kubernetes says where etcd is, and is watched as well; of another cluster:
-#       # endpoints: ["https://10.0.0.1:2379"] # one is enough, the other members are found
+#       in-cluster: true # discover etcd through Kubernetes and monitor both; for any other etcd, set:
+#       # endpoints: ["https://10.0.0.1:2379"] # one is enough, the other members are discovered
 #       cacert: /run/etcdscope/etcd/ca.crt
 #       cert: /run/etcdscope/etcd/tls.crt
 #       key: /run/etcdscope/etcd/tls.key
@@ -26,46 +27,49 @@ shards: 1
 #     alertmanager: ["http://alertmanager-operated.monitoring:9093"]
 config: {}
 
-# Or a Secret of yours that has it under the key etcdscope.toml, where a webhook's URL is secret.
+# Name of an existing Secret with the key etcdscope.toml. Use it instead of `config` if the configuration
+# contains secrets, such as webhook URLs.
 configSecret: ""
 
-# Your Secret with the token for the page and /metrics.
+# Existing Secret with the bearer token that protects the web page and /metrics.
 token:
   secret: etcdscope-token
   key: token
-  writeKey: "" # the key of a second token in it, which may also create silences
+  writeKey: "" # key of an optional second token in that Secret, which also allows creating silences
 
-# Your Secrets with client certificates of etcd. Of one name, its files lie in /run/etcdscope/etcd; of
-# several, in a folder of the Secret's name there. None ([]): etcd asks for no certificate.
+# Existing Secrets with etcd client certificates. A single Secret is mounted at /run/etcdscope/etcd. Several
+# are mounted at /run/etcdscope/etcd/SECRET_NAME. Set to [] if etcd requires no client certificate.
 etcdClientSecrets: [etcdscope-etcd-client]
 
-# What in-cluster needs: to read nodes, leases, static pods, namespaces, CronJobs and the kinds that there
-# are. Not needed where every cluster has endpoints.
+# Grants the read access that `in-cluster` needs: nodes, leases, static pods, namespaces, CronJobs and
+# APIServices. Not needed if every cluster is configured with endpoints instead.
 rbac:
   create: true
 
-# On control-plane nodes: nearest to etcd.
+# Run the agent on control-plane nodes, close to etcd.
 controlPlane: false
 
 persistence:
-  enabled: true # without, history lives as long as the pod
-  size: 2Gi # 0.3 GB are used for a cluster of three
-  storageClass: "" # the default one
+  enabled: true # if false, the history is lost when the pod is deleted
+  size: 2Gi # the history of a three-member cluster takes 0.3 GB
+  storageClass: "" # empty selects the default storage class
 
-# Measured: 95 MB and 5 % of a core for a cluster of three. No limit of CPU: a throttled monitor sees late.
+# Monitoring a three-member cluster takes 95 MB and 5 % of a core. There is no CPU limit, because throttling
+# delays detection.
 resources:
   requests: {cpu: 200m, memory: 192Mi}
   limits: {memory: 256Mi}
 
 networkPolicy:
   enabled: true
-  # Namespaces that may read: kubectl label namespace monitoring etcdscope/reader=true
+  # Namespaces that may connect to the agent: kubectl label namespace monitoring etcdscope/reader=true
   readers:
     matchLabels: {etcdscope/reader: "true"}
-  # Addresses of etcd's members and of the API servers, such as 10.0.0.0/24; [] is any, by port alone.
+  # Addresses of etcd's members and of the API servers, such as 10.0.0.0/24. An empty list allows their ports
+  # at any address.
   etcdCidrs: []
   apiServerCidrs: []
-  # Whom else it may call: rules as they stand in a NetworkPolicy.
+  # Additional NetworkPolicy egress rules, for example to reach receivers.
   extraEgress: []
 
 serviceMonitor:
@@ -98,5 +102,5 @@ backup:
   keep: 28
   clientSecret: etcdscope-etcd-client # with ca.crt, tls.crt and tls.key; "" without TLS
   envSecret: "" # with AWS_* variables, ETCDCTL_USER and ETCDCTL_PASSWORD
-  serviceAccount: "" # one that has an IAM role, instead of keys
+  serviceAccount: "" # a service account with an IAM role, instead of access keys
   extraArgs: []

@@ -1,4 +1,4 @@
-# The agent and what it may do; an overlay may give another etcdscope.toml. docs/deploy.md tells how.
+# The agent and its permissions. An overlay may replace etcdscope.toml. See docs/deploy.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 labels:

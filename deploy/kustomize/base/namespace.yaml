@@ -3,6 +3,6 @@ kind: Namespace
 metadata:
   name: etcdscope
   labels:
-    # Nothing that needs more than the restricted profile may run beside the agent.
+    # All pods in this namespace must meet the restricted Pod Security Standard.
     pod-security.kubernetes.io/enforce: restricted
     pod-security.kubernetes.io/warn: restricted

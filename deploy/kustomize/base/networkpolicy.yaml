@@ -9,22 +9,22 @@ spec:
     matchLabels: {app.kubernetes.io/name: etcdscope}
   policyTypes: [Ingress, Egress]
   ingress:
-    # Who may read: kubectl label namespace monitoring etcdscope/reader=true
+    # To allow a namespace to connect: kubectl label namespace monitoring etcdscope/reader=true
     - from:
         - namespaceSelector:
             matchLabels: {etcdscope/reader: "true"}
       ports:
         - {port: http, protocol: TCP}
   egress:
-    # etcd and the API servers run in the network of their hosts, where no selector of pods finds them:
-    # only their ports can be named here. Name their addresses too where you know them (ipBlock).
+    # etcd and the API servers use the host network, so a pod selector cannot match them:
+    # this rule restricts only the ports. If you know their addresses, add an ipBlock.
     - ports:
         - {port: 2379, protocol: TCP} # clients
-        - {port: 2380, protocol: TCP} # peers: whether the port lives, and until when its certificate does
-        - {port: 2381, protocol: TCP} # metrics, where they have a port of their own
+        - {port: 2380, protocol: TCP} # peers: to check reachability and certificate expiry
+        - {port: 2381, protocol: TCP} # metrics, if they are served on a separate port
     - ports:
         - {port: 443, protocol: TCP} # the API server through its Service
-        - {port: 6443, protocol: TCP} # and each by itself
+        - {port: 6443, protocol: TCP} # each API server directly
     - ports:
         - {port: 9093, protocol: TCP} # Alertmanager
     - ports:

@@ -1,6 +1,6 @@
-# All that the agent asks of Kubernetes, and it only reads. No Secrets, no ConfigMaps, no wildcards.
-# Of pods, leases and endpoints it sees only those that tell of the control plane; of CronJobs, when
-# etcd was backed up.
+# All permissions of the agent. They are read-only. No Secrets, no ConfigMaps, no wildcards.
+# Access to pods, leases and endpoints is limited to those that show the state of the control plane. CronJobs
+# show when etcd was last backed up.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -28,7 +28,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: etcdscop
 subjects:
   - {kind: ServiceAccount, name: etcdscope, namespace: etcdscope}
 ---
-# Node leases: which kubelets still get through to etcd.
+# Node leases show which kubelets can still write to etcd.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -72,7 +72,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: etcdscope}
 subjects:
   - {kind: ServiceAccount, name: etcdscope, namespace: etcdscope}
 ---
-# Where the API servers are, for clusters that show no static pods.
+# The addresses of the API servers, for clusters without visible static pods.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -6,7 +6,7 @@ metadata:
   labels: {app.kubernetes.io/name: etcdscope}
 spec:
   selector: {app.kubernetes.io/name: etcdscope}
-  # A page stays with the replica, and so with the history, that it began with.
+  # Keep each browser on one replica, because each replica has its own history.
   sessionAffinity: ClientIP
   ports:
     - {name: http, port: 2390, targetPort: http}

@@ -4,5 +4,5 @@ metadata:
   name: etcdscope
   namespace: etcdscope
   labels: {app.kubernetes.io/name: etcdscope}
-# The pod asks for its token by itself; no other pod gets one by accident.
+# The agent's pod requests the token explicitly, so that no other pod mounts it by accident.
 automountServiceAccountToken: false

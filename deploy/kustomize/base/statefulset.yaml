@@ -1,4 +1,4 @@
-# A StatefulSet and not a Deployment: a history has one writer. A Deployment's rolling update starts the
+# A StatefulSet, because only one process may write a history. A Deployment's rolling update starts the
 # new pod beside the old one on the same volume; a StatefulSet ends the old one first, and gives every
 # replica a volume of its own.
 apiVersion: apps/v1
@@ -44,13 +44,13 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          # Measured (docs/benchmarks.md): 95 MB and 5 % of a core for a cluster of three. There is no
-          # limit of CPU: a throttled monitor sees late, and says so (monitor-starved).
+          # Measured (docs/benchmarks.md): 95 MB and 5 % of a core for a three-member cluster. There is no CPU
+          # limit, because throttling delays detection (the agent reports it as monitor-starved).
           resources:
             requests: {cpu: 200m, memory: 192Mi}
             limits: {memory: 256Mi}
-          # /healthz fails where nothing was judged for 10 s. That etcd is in trouble is no reason to
-          # restart what watches it, and does not fail it.
+          # /healthz fails if the agent has evaluated no cluster for 15 s. An etcd outage does not fail the
+          # probe, because restarting the agent would not help.
           startupProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 1
@@ -84,6 +84,6 @@ spec:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
-        # Measured: 29 MB a day for a week, and 3 MB a day for a month: 0.3 GB for a cluster of three.
+        # Measured: 29 MB a day for a week, and 3 MB a day for a month: 0.3 GB for a three-member cluster.
         resources:
           requests: {storage: 2Gi}

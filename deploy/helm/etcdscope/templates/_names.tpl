@@ -26,12 +26,12 @@ labels:
   helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end -}}
 
-{{/* A pair has the same clusters in both pods, shards have each cluster in one. */}}
+{{/* Replicas all monitor the same clusters. With shards, each cluster is monitored by one pod. */}}
 {{- define "etcdscope.pods" -}}
 {{- max (int .Values.replicas) (int .Values.shards) -}}
 {{- end -}}
 
-{{/* Names of what is not in a namespace, or in one that others share, tell of ours. */}}
+{{/* Cluster-scoped objects and those in shared namespaces have the release's namespace in their name. */}}
 {{- define "etcdscope.shared" -}}
 {{- printf "%s-%s" .Release.Namespace (include "etcdscope.name" .) | trunc 63 | trimSuffix "-" -}}
 {{- end -}}

@@ -1,6 +1,6 @@
 {{- if not .Values.configSecret }}
 {{- if not (or .Values.config.clusters (.Values.config.agent).agents) }}
-{{- fail "say what is to be watched: config.clusters (values.yaml shows how), or configSecret" }}
+{{- fail "no cluster to monitor: set config.clusters (see values.yaml) or configSecret" }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap

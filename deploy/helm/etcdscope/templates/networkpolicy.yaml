@@ -24,15 +24,15 @@ spec:
       ports:
         - {port: http, protocol: TCP}
   egress:
-    # etcd and the API servers run in the network of their hosts, where no selector of pods finds them.
+    # etcd and the API servers use the host network, so a pod selector cannot match them.
     - ports:
         - {port: 2379, protocol: TCP} # clients
-        - {port: 2380, protocol: TCP} # peers: whether the port lives, and until when its certificate does
-        - {port: 2381, protocol: TCP} # metrics, where they have a port of their own
+        - {port: 2380, protocol: TCP} # peers: to check reachability and certificate expiry
+        - {port: 2381, protocol: TCP} # metrics, if they are served on a separate port
       {{- include "etcdscope.to" .etcdCidrs }}
     - ports:
         - {port: 443, protocol: TCP} # the API server through its Service
-        - {port: 6443, protocol: TCP} # and each by itself
+        - {port: 6443, protocol: TCP} # each API server directly
       {{- include "etcdscope.to" .apiServerCidrs }}
     - ports:
         - {port: 9093, protocol: TCP} # Alertmanager

@@ -1,4 +1,4 @@
-{{- /* Only of a pair: a budget for one pod would keep its node from being drained, or do nothing. */}}
+{{- /* Only with two replicas: for a single pod, a budget would block node drains or have no effect. */}}
 {{- if gt (int (include "etcdscope.pods" .)) 1 }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget

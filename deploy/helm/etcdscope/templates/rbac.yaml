@@ -25,7 +25,7 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ include "etcdscope.shared" . }}}
 {{ include "etcdscope.subject" . }}
 ---
-# Node leases: which kubelets still get through to etcd.
+# Node leases show which kubelets can still write to etcd.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -67,7 +67,7 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ include "etcdscope.shared" . }}}
 {{ include "etcdscope.subject" . }}
 ---
-# Where the API servers are, for clusters that show no static pods.
+# The addresses of the API servers, for clusters without visible static pods.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -10,7 +10,7 @@ spec:
   clusterIP: None
   publishNotReadyAddresses: true
   {{- else }}
-  # A page stays with the replica, and so with the history, that it began with.
+  # Keep each browser on one replica, because each replica has its own history.
   sessionAffinity: ClientIP
   {{- end }}
   ports:

@@ -2,5 +2,5 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   {{- include "etcdscope.metadata" . | nindent 2 }}
-# The pod asks for its token by itself; no other pod gets one by accident.
+# The agent's pod requests the token explicitly, so that no other pod mounts it by accident.
 automountServiceAccountToken: false

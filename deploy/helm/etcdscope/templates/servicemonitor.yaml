@@ -16,7 +16,7 @@ spec:
     - port: http
       path: /metrics
       interval: {{ .Values.serviceMonitor.interval }}
-      # Series have a label `cluster` of their own.
+      # Keep the `cluster` label that the agent sets.
       honorLabels: true
       authorization:
         credentials: {name: {{ .Values.token.secret }}, key: {{ .Values.token.key }}}

@@ -1,4 +1,4 @@
-# A StatefulSet and not a Deployment: a history has one writer, and every replica a volume of its own.
+# A StatefulSet, because only one process may write a history, so each replica needs its own volume.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -96,8 +96,8 @@ spec:
             capabilities: {drop: [ALL]}
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
-          # /healthz fails where nothing was judged for 10 s. That etcd is in trouble is no reason to
-          # restart what watches it, and does not fail it.
+          # /healthz fails if the agent has evaluated no cluster for 15 s. An etcd outage does not fail the
+          # probe, because restarting the agent would not help.
           startupProbe:
             httpGet: {path: /healthz, port: http}
             periodSeconds: 1

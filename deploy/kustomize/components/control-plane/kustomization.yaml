@@ -1,4 +1,5 @@
-# Runs the agent on a control-plane node: nearest to etcd, and it goes on where workers are cut off.
+# Runs the agent on a control-plane node, close to etcd, so that it keeps working if the worker nodes are cut
+# off.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

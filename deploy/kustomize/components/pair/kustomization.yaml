@@ -1,4 +1,4 @@
-# Two agents, each with a history of its own, on two nodes. Alertmanager makes one of what both tell.
+# Runs two agents on different nodes, each with its own history. Alertmanager deduplicates their alerts.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

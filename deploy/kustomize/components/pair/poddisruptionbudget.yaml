@@ -1,4 +1,4 @@
-# Only of a pair: a budget for one pod would either keep its node from being drained, or do nothing.
+# Only with two replicas: for a single pod, a budget would block node drains or have no effect.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -11,7 +11,7 @@ spec:
     - port: http
       path: /metrics
       interval: 15s
-      # Series have a label `cluster` of their own.
+      # Keep the `cluster` label that the agent sets.
       honorLabels: true
       authorization:
         credentials: {name: etcdscope-token, key: token}

@@ -1,4 +1,4 @@
-# For clusters without a storage class: history lives as long as the pod.
+# For clusters without a storage class: the history is lost when the pod is deleted.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

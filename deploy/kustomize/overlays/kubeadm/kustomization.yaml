@@ -1,4 +1,4 @@
-# One cluster made by kubeadm (etcd as static pods), watched from inside.
+# Monitors the kubeadm cluster that the agent runs in (etcd as static pods).
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
