@@ -20,7 +20,10 @@ if TYPE_CHECKING:
 CLUSTER = Group("Cluster, as in etcdctl", sort_key=10)
 KUBERNETES = Group("Kubernetes", sort_key=15)
 OUTPUT = Group("Output", sort_key=20)
-Json = Annotated[bool, Parameter(help="Print JSON; schemas/ describes it.", negative="")]
+Json = Annotated[
+    bool,
+    Parameter(help="Print the result as JSON, in the format that schemas/ describes.", negative=""),
+]
 LEVELS = Literal["debug", "info", "warning", "error"]
 
 CaCert = Annotated[
@@ -28,7 +31,9 @@ CaCert = Annotated[
 ]
 Cert = Annotated[str | None, Parameter(help="Client certificate.")]
 Key = Annotated[str | None, Parameter(help="Key of the client certificate.")]
-Insecure = Annotated[bool | None, Parameter(help="Accept any server certificate. For tests.")]
+Insecure = Annotated[
+    bool | None, Parameter(help="Do not verify server certificates. Use this only for testing.")
+]
 _Ignored = Annotated[
     str | None, Parameter(show=False, help="Accepted as in etcdctl, and has no effect.")
 ]
@@ -42,8 +47,8 @@ class Cluster:
     endpoints: Annotated[
         list[str] | None,
         Parameter(
-            help="host:port,… of one or more members; the others are discovered. Else"
-            " ETCDCTL_ENDPOINTS, else 127.0.0.1:2379."
+            help="Comma-separated addresses (host:port) of one or more members. The other members"
+            " are discovered. Default: ETCDCTL_ENDPOINTS, or 127.0.0.1:2379."
         ),
     ] = None
     cacert: CaCert = None
@@ -54,7 +59,11 @@ class Cluster:
         Parameter(help="NAME or NAME:PASSWORD; prompts for the password on a terminal."),
     ] = None
     password: Annotated[
-        str | None, Parameter(help="Password of --user; ETCDCTL_PASSWORD keeps it out of ps.")
+        str | None,
+        Parameter(
+            help="Password of --user. Prefer ETCDCTL_PASSWORD, which the process list does not"
+            " show."
+        ),
     ] = None
     password_file: Annotated[
         Path | None, Parameter(help="File with the password of --user. It is read at each login.")
@@ -88,7 +97,7 @@ class Cluster:
     ] = None
     dial_timeout: Annotated[
         str | None,
-        Parameter(help="Timeout for opening a gRPC connection. Default: that of the request."),
+        Parameter(help="Timeout for opening a gRPC connection. Default: the request timeout."),
     ] = None
     http_url: Annotated[
         list[str] | None,
@@ -115,13 +124,17 @@ class Cluster:
     node_exporter: Annotated[
         list[str] | None,
         Parameter(
-            help="MEMBER=URL of the node_exporter on the member's host. Repeatable. Append"
-            " #/PATH where etcd's data directory is not /var/lib/etcd."
+            help="MEMBER=URL of the node_exporter on the member's host. Repeatable. Append #/PATH"
+            " if etcd's data directory is not /var/lib/etcd."
         ),
     ] = None
     backups: Annotated[
         list[Path] | None,
-        Parameter(name="--backup", help="Backup file or directory of them. Repeatable."),
+        Parameter(
+            name="--backup",
+            help="Snapshot file, or directory of snapshots, to check for age and damage."
+            " Repeatable.",
+        ),
     ] = None
     labels: Annotated[dict[str, str] | None, Parameter(parse=False)] = None
     kubernetes: Annotated[
@@ -140,7 +153,7 @@ class Cluster:
     ] = None
     in_cluster: Annotated[
         bool | None,
-        Parameter(group=KUBERNETES, help="Pod's service account; implies --kubernetes."),
+        Parameter(group=KUBERNETES, help="Use the pod's service account; implies --kubernetes."),
     ] = None
     namespace: Annotated[
         str | None,
@@ -152,7 +165,8 @@ class Cluster:
         ),
     ] = None
     config: Annotated[
-        Path | None, Parameter(help="TOML file with clusters, limits and receivers.")
+        Path | None,
+        Parameter(help="Configuration file (TOML) with clusters, thresholds and receivers."),
     ] = None
     cluster: Annotated[str | None, Parameter(help="Name of one cluster in the --config file.")] = (
         None
@@ -207,9 +221,14 @@ def _read_password(path: Path) -> str:
 class Output:
     """Colours and the log."""
 
-    color: Annotated[Colour, Parameter(help="auto honours NO_COLOR and FORCE_COLOR.")] = "auto"
+    color: Annotated[
+        Colour, Parameter(help="When to use color. auto respects NO_COLOR and FORCE_COLOR.")
+    ] = "auto"
     log_level: Annotated[
-        LEVELS | None, Parameter(help="Log level on standard error; warning, for serve info.")
+        LEVELS | None,
+        Parameter(
+            help="Lowest level to log to standard error. Default: warning (info for `serve`)."
+        ),
     ] = None
     log_format: Annotated[Literal["text", "json"], Parameter(help="Log lines as text or JSON.")] = (
         "text"

@@ -41,7 +41,8 @@ if TYPE_CHECKING:
     from etcdscope.prometheus.client import PrometheusAccess
 
 ExternalUrl = Annotated[
-    str | None, Parameter(help="URL under which people reach the page, for links in notifications.")
+    str | None,
+    Parameter(help="URL at which users reach the web page. Used for links in notifications."),
 ]
 
 
@@ -51,26 +52,37 @@ class Agent:
     """The agent, by flags, by ``[agent]`` of the ``--config`` file or by ETCDSCOPE_* variables."""
 
     listen: Annotated[
-        str | None, Parameter(help="host:port of the page and the API. Default: 127.0.0.1:2390.")
+        str | None,
+        Parameter(
+            help="Address (host:port) on which to serve the web page and the API. Default:"
+            " 127.0.0.1:2390."
+        ),
     ] = None
-    token: Annotated[str | None, Parameter(parse=False, help="The token itself.")] = None
+    token: Annotated[
+        str | None, Parameter(parse=False, help="The token, as an alternative to token-file.")
+    ] = None
     token_file: Annotated[
         Path | None,
-        Parameter(help="File with the token that clients must send; required beyond loopback."),
+        Parameter(
+            help="File with the bearer token that clients must send. A token is required unless"
+            " --listen is a loopback address."
+        ),
     ] = None
-    write_token: Annotated[str | None, Parameter(parse=False, help="The write token itself.")] = (
-        None
-    )
+    write_token: Annotated[
+        str | None,
+        Parameter(parse=False, help="The write token, as an alternative to write-token-file."),
+    ] = None
     write_token_file: Annotated[
-        Path | None, Parameter(help="File with a second token, which may also manage silences.")
+        Path | None,
+        Parameter(help="File with a second token, which also allows clients to manage silences."),
     ] = None
     external_url: ExternalUrl = None
     data_dir: Data = None
     history_from: Annotated[
         str | None,
         Parameter(
-            help="URL of the Prometheus that --remote-write fills. Without --data-dir, the agent"
-            " reads its history there."
+            help="URL of the Prometheus that --remote-write sends to. Without --data-dir, the"
+            " agent reads its history from there."
         ),
     ] = None
     registry: Annotated[
@@ -79,7 +91,10 @@ class Agent:
     ] = None
     workers: Annotated[
         int | Literal["auto"] | None,
-        Parameter(help="Number of processes that share the clusters, or auto. Default: 1."),
+        Parameter(
+            help="Number of processes to divide the clusters among, or auto to use all cores."
+            " Default: 1."
+        ),
     ] = None
     shard: Shard = None
     agents: Annotated[
@@ -87,7 +102,8 @@ class Agent:
         Parameter(
             negative="",
             show_default=False,
-            help="URLs of other agents, whose clusters are shown instead of own ones.",
+            help="URLs of other agents. This agent then shows their clusters and monitors none"
+            " itself.",
         ),
     ] = ()
     agents_token: Annotated[
@@ -95,7 +111,9 @@ class Agent:
     ] = None
     agents_token_file: Annotated[
         Path | None,
-        Parameter(help="File with the token of these agents, or one for each in their order."),
+        Parameter(
+            help="File with one token for all --agents, or one token for each, in the same order."
+        ),
     ] = None
 
 

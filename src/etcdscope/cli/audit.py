@@ -28,7 +28,9 @@ def audit(
         list[str] | None,
         Parameter(help="Check id, CIS number or CVE to leave out; repeatable.", negative=""),
     ] = None,
-    strict: Annotated[bool, Parameter(help="Exit 3 if a check is unknown.", negative="")] = False,
+    strict: Annotated[
+        bool, Parameter(help="Exit with code 3 if the result of any check is unknown.", negative="")
+    ] = False,
     min_tls: Annotated[
         Literal["1.2", "1.3"], Parameter(help="Oldest TLS version that ports may accept.")
     ] = "1.2",

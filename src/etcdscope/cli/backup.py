@@ -48,7 +48,7 @@ def verify(
     restore: Annotated[
         bool,
         Parameter(
-            help="Also restore into a throwaway etcd on loopback and compare all keys. Needs etcd"
+            help="Also restore into a temporary etcd on loopback and compare all keys. Needs etcd"
             " and etcdutl on PATH.",
             negative="",
         ),
@@ -60,9 +60,9 @@ def verify(
     json: Json = False,
     output: Output = Output(),
 ) -> int:
-    """Check the SHA-256 and the pages of snapshots from any tool, also packed ones.
+    """Verify the checksum and database pages of snapshots from any tool, plain or compressed.
 
-    Exit code 0: all are sound. 2: one is damaged. 3: one could not be verified, or none was found.
+    Exit code 0: all are intact. 2: one is damaged. 3: one could not be verified, or none was found.
     """
     from etcdscope.backup.restore import find_programs
     from etcdscope.backup.verify import summarize, verify_location

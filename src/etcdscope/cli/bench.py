@@ -46,9 +46,9 @@ class BenchOutputFlags:
     """Where the result goes, and what it is compared with."""
 
     json: Json = False
-    html: Annotated[Path | None, Parameter(help="Also write a page with charts to this file.")] = (
-        None
-    )
+    html: Annotated[
+        Path | None, Parameter(help="Also write an HTML report with charts to this file.")
+    ] = None
     baseline: Annotated[
         Path | None, Parameter(help="Compare with the --json output of an earlier run.")
     ] = None

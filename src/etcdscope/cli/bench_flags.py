@@ -47,7 +47,8 @@ class LoadFlags:
         str, Parameter(help="Each run creates its keys under a random name below this prefix.")
     ] = "/etcdscope-bench/"
     max_bytes: Annotated[
-        str | None, Parameter(help="By how much the database may grow. With --find-max: 500MB.")
+        str | None,
+        Parameter(help="Maximum growth of the database. Default with --find-max: 500MB."),
     ] = None
     quota: Annotated[
         str | None, Parameter(help="etcd's --quota-backend-bytes, if the members do not report it.")

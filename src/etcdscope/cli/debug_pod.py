@@ -22,13 +22,13 @@ class DebugPod:
         bool,
         Parameter(
             show_default=False,
-            help="Where etcd runs in no pod (k3s, Talos) or in one without etcdctl: create a pod on"
-            " each of its nodes to ask it, and delete it at the end.",
+            help="Query etcd through a temporary pod on each etcd node. Use this if etcd does not"
+            " run in a pod (k3s, Talos) or its pod has no etcdctl.",
         ),
     ] = False
     # kubeadm 1.36 runs this one.
     debug_pod_image: Annotated[
-        str, Parameter(help="Image of --debug-pod, with etcd and etcdctl in it.")
+        str, Parameter(help="Image for --debug-pod. It must contain etcd and etcdctl.")
     ] = "registry.k8s.io/etcd:3.6.8-0"
 
     def allowed(self, settings: "Settings") -> "Settings":

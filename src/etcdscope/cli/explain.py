@@ -57,7 +57,7 @@ def explain(
 
 
 def completion(
-    shell: Annotated[Shell, Parameter(help="Shell to print it for.")],
+    shell: Annotated[Shell, Parameter(help="Shell for which to print the script.")],
 ) -> int:
     """Print a completion script: `etcdscope completion bash > /etc/bash_completion.d/etcdscope`."""
     from etcdscope.cli.commands import app, extend

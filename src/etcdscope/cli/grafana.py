@@ -10,13 +10,14 @@ def dashboard(
     board: Annotated[
         Literal["fleet", "cluster", "member", "registry"] | None,
         Parameter(
-            help="All clusters, one cluster, one member, or what Kubernetes stores: as JSON, to"
-            " import in Grafana. Without it: all four as a ConfigMap for Grafana's sidecar."
+            help="Dashboard to print as JSON for import into Grafana. fleet shows all clusters,"
+            " and registry shows what Kubernetes stores. Default: all four, as a ConfigMap for"
+            " Grafana's sidecar."
         ),
     ] = None,
     *,
     runbook_url: Annotated[
-        str, Parameter(help="Beginning of runbook links; the name of the cause is appended.")
+        str, Parameter(help="URL prefix for runbook links; the name of the cause is appended.")
     ] = "",
 ) -> int:
     """Print dashboards for Grafana, which read the metrics that Prometheus scrapes from etcd."""

@@ -23,7 +23,7 @@ _FORMATS: Final = {".html": "html", ".htm": "html", ".json": "json"}
 def report(
     incident: Annotated[
         str | None,
-        Parameter(help='An incident\'s id, a cause for its latest incident, or "last".'),
+        Parameter(help='An incident\'s id, a cause (selects its latest incident), or "last".'),
     ] = None,
     /,
     *,
@@ -41,15 +41,18 @@ def report(
     ] = None,
     format_: Annotated[
         Literal["markdown", "html", "json"] | None,
-        Parameter(name="--format", help="Default: by the ending of --output, else markdown."),
+        Parameter(
+            name="--format",
+            help="Output format. Default: taken from the extension of --output, or markdown.",
+        ),
     ] = None,
     timezone: Annotated[str, Parameter(help="Time zone to print, e.g. Europe/Berlin.")] = "UTC",
     json: Json = False,
 ) -> None:
-    """Write a report from an agent's history, which may keep running.
+    """Write a report from an agent's history. The agent can keep running.
 
-    With an incident: its post-mortem timeline. Without: availability, incidents by cause, database
-    growth and open risks of a period.
+    If you name an incident, the report is its post-mortem timeline. Otherwise it covers a period:
+    availability, incidents by cause, database growth and open risks.
     """
     import msgspec
 

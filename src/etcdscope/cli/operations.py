@@ -21,7 +21,11 @@ if TYPE_CHECKING:
     from etcdscope.app.settings import Settings
 
 Pause = Annotated[
-    str, Parameter(help="Pause after each member, in which clients recover. Not during NOSPACE.")
+    str,
+    Parameter(
+        help="Time to wait after each member, so that clients can recover. Ignored during a"
+        " NOSPACE alarm."
+    ),
 ]
 UnsafeVersion = Annotated[
     bool,
@@ -30,7 +34,7 @@ UnsafeVersion = Annotated[
         negative="",
     ),
 ]
-Observe = Annotated[str, Parameter(help="How long to observe the disks first.")]
+Observe = Annotated[str, Parameter(help="How long to measure disk latency before making the plan.")]
 
 
 @Parameter(name="*")
@@ -41,7 +45,7 @@ class ExecutionFlags:
     yes: Yes = False
     dry_run: DryRun = False
     timeout: Annotated[
-        str, Parameter(help="Limit for one action, and for the wait until a member has caught up.")
+        str, Parameter(help="Timeout for each action, and for a member to catch up.")
     ] = "10m"
     json: Json = False
 
@@ -67,7 +71,8 @@ def defrag(
 ) -> int:
     """Defragment the members that have enough free pages, one at a time.
 
-    Moves leadership away first, and waits until each member has caught up. Shows the plan and asks.
+    Moves leadership away first, and waits until each member has caught up. Shows the plan and asks
+    for confirmation.
 
     Exit codes: 0 done or nothing to do, 2 refused or failed, 3 could not evaluate.
     """
@@ -93,7 +98,7 @@ def move_leader(
     cluster: Cluster = Cluster(),
     output: Output = Output(),
 ) -> int:
-    """Transfer leadership to a voter that is caught up. Any member's endpoint will do.
+    """Transfer leadership to a voter that is caught up. Works with any member's endpoint.
 
     Exit codes: 0 done or nothing to do, 2 refused or failed, 3 could not evaluate.
     """
@@ -123,7 +128,7 @@ def fix(
     """Diagnose the cluster, and fix what etcd's API can fix.
 
     That is NOSPACE, a stale alarm, fragmentation, and a leader with a slow disk. Shows the plan and
-    asks. Work on hosts is printed, never executed.
+    asks for confirmation. Work on hosts is printed, never executed.
 
     Exit codes: 0 done or nothing to do, 2 refused or failed, 3 could not evaluate.
     """
@@ -145,12 +150,16 @@ def ok_to_stop(
     member: Annotated[str, Parameter(help="Name, id, host or Kubernetes node of the member.")],
     /,
     *,
-    wait: Annotated[str, Parameter(help="How long to wait for a yes, e.g. 5m.")] = "0s",
+    wait: Annotated[
+        str, Parameter(help="How long to wait until the member can be stopped safely, e.g. 5m.")
+    ] = "0s",
     json: Json = False,
     cluster: Cluster = Cluster(),
     output: Output = Output(),
 ) -> int:
-    """Check whether the other voters form a healthy, caught-up quorum. Changes nothing.
+    """Check whether a member can be stopped safely. Changes nothing.
+
+    The other voters must form a quorum that is healthy and caught up.
 
     Exit codes: 0 the member can be stopped, 2 it cannot, 3 could not evaluate.
     """

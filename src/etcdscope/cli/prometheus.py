@@ -39,15 +39,16 @@ class Prometheus:
     prometheus: Annotated[
         str | None,
         Parameter(
-            help="URL of a Prometheus, Thanos, Mimir or VictoriaMetrics that scrapes etcd. Its"
-            " clusters are found by themselves."
+            help="URL of a Prometheus, Thanos, Mimir or VictoriaMetrics that scrapes etcd."
+            " Clusters are discovered automatically."
         ),
     ] = None
     selector: Annotated[
-        str, Parameter(help="Labels of the members that are meant, such as 'cluster=\"prod\"'.")
+        str, Parameter(help="Label selector for the members to read, such as 'cluster=\"prod\"'.")
     ] = ""
     cluster_label: Annotated[
-        str, Parameter(help="Label that names a cluster; else cluster, if there is one.")
+        str,
+        Parameter(help="Label that contains the cluster name. Default: `cluster`, if it exists."),
     ] = ""
     tenant: Annotated[str, Parameter(help="Tenant of Mimir or Thanos (X-Scope-OrgID).")] = ""
     prometheus_token_file: Annotated[

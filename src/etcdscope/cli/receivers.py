@@ -29,14 +29,19 @@ receivers = App(name="receivers", help="Sends a test notification to receivers."
 def send_test(
     name: Annotated[
         str | None,
-        Parameter(help="A [receivers.NAME] of the file, or a kind such as slack. Default: all."),
+        Parameter(
+            help="Name of a receiver in the configuration file, or a type such as slack. Default:"
+            " all."
+        ),
     ] = None,
     /,
     *,
     config: Annotated[Path | None, Parameter(help="The agent's configuration file.")] = None,
     open_for: Annotated[
         str,
-        Parameter(name="--for", help="How long the example stays open; a pager may need a minute."),
+        Parameter(
+            name="--for", help="How long the test incident stays open; a pager may need a minute."
+        ),
     ] = "0s",
     url: Annotated[ExternalUrl, Parameter(name="--external-url")] = None,
     flags: Receivers = NONE_GIVEN,

@@ -38,10 +38,11 @@ def registry(
     *what: Annotated[
         str,
         Parameter(
-            help="Snapshot (also packed), etcd's data directory or its member/snap/db; the live"
-            " cluster by default. Or diff A B, each a"
-            " file, earlier --json output, live, or with --data-dir a time: 24h (ago), now;"
-            " of several clusters, 24h@NAME."
+            help="A snapshot (plain or compressed), an etcd data directory or its member/snap/db"
+            " file. Default: the live cluster. Use `diff A B` to compare two of these: such a"
+            " file, saved --json output, the word `live` or, with --data-dir, a time such as"
+            " `now` or `24h` (ago). If the agent monitors several clusters, select one with"
+            " `24h@NAME`."
         ),
     ],
     json: Json = False,
@@ -59,7 +60,8 @@ def registry(
         str, Parameter(help="Maximum read rate from a member, per second; 0 is unlimited.")
     ] = "200MB",
     data_dir: Annotated[
-        Path | None, Parameter(help="Data directory of an agent, for times of diff.")
+        Path | None,
+        Parameter(help="Data directory of an agent, from which `diff` reads past key counts."),
     ] = None,
     cluster: Cluster = Cluster(),
     output: Output = Output(),
@@ -68,7 +70,7 @@ def registry(
 
     The live cluster is read page by page from the least busy follower, with serializable reads.
     With a kubeconfig alone, the API server's own counts are shown: no namespaces, no objects.
-    Ctrl-C stops early and shows what was counted. etcd may have the file open.
+    Ctrl-C stops early and shows what was counted. A database file can be read while etcd uses it.
     """
     output.open_log()
     if json and csv:

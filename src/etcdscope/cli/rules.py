@@ -15,23 +15,29 @@ if TYPE_CHECKING:
 
 
 def rules(
-    *what: Annotated[str, Parameter(help="Nothing, or audit FILE … to check the rules you have.")],
+    *what: Annotated[
+        str,
+        Parameter(
+            help="Use `audit FILE …` to check existing rules. Without arguments, rules are printed."
+        ),
+    ],
     format_: Annotated[
         Literal["prometheus", "prometheusrule", "mixin", "alertmanager"],
         Parameter(
             name="--format",
-            help="A rule file, an object for the Prometheus operator, a Jsonnet mixin, or the"
+            help="Output format: a rule file, an object for the Prometheus operator, a Jsonnet"
+            " mixin, or the"
             " inhibit_rules for Alertmanager that mute effects while their cause is reported.",
         ),
     ] = "prometheus",
     selector: Annotated[
-        str, Parameter(help="What selects etcd's series, as in PromQL.")
+        str, Parameter(help="PromQL label selector for etcd's series.")
     ] = 'job=~".*etcd.*"',
     cluster_labels: Annotated[
-        str, Parameter(help="Labels that together tell your clusters apart.")
+        str, Parameter(help="Labels that together identify a cluster.")
     ] = "cluster,namespace,job",
     runbook_url: Annotated[
-        str, Parameter(help="Beginning of runbook links; the name of the cause is appended.")
+        str, Parameter(help="URL prefix for runbook links; the name of the cause is appended.")
     ] = "",
     json: Annotated[bool, Parameter(help="Print an audit as JSON.", negative="")] = False,
     output: Output = Output(),
@@ -39,7 +45,7 @@ def rules(
     """Print alerting rules for Prometheus, or audit existing ones: etcdscope rules audit FILE.
 
     The rules keep clusters apart and need only the metrics that etcd exposes by default. An audit
-    ends with exit code 1 if it has remarks or cannot read some rules.
+    exits with code 1 if it finds problems or cannot read some rules.
     """
     if what:
         if what[0] != "audit" or len(what) == 1:

@@ -33,11 +33,15 @@ LOCAL_AGENT: Final = AgentFlags()
 DURATION: Final = "1h"
 Matchers = Annotated[
     str,
-    Parameter(help="Such as cluster=prod or 'cause=~\"member-.*\"'. A bare first word is a cause."),
+    Parameter(
+        help="Matchers that select incidents, such as cluster=prod or 'cause=~\"member-.*\"'. A"
+        " first argument without an operator is read as a cause."
+    ),
 ]
 Comment = Annotated[str, Parameter(name=("--comment", "-c"), help="Why the silence exists.")]
 Author = Annotated[
-    str | None, Parameter(name=("--author", "-a"), help="Who created it. Default: your user name.")
+    str | None,
+    Parameter(name=("--author", "-a"), help="Author of the silence. Default: your user name."),
 ]
 AsJson = Annotated[bool, Parameter(negative="", help="Print the API's response as JSON.")]
 _FOR: Final = ("--for", "--duration", "-d")
@@ -48,17 +52,19 @@ def add(
     *matchers: Matchers,
     comment: Comment,
     duration: Annotated[
-        str | None, Parameter(name=_FOR, help=f"Its length. Default: {DURATION}.")
+        str | None, Parameter(name=_FOR, help=f"Duration of the silence. Default: {DURATION}.")
     ] = None,
-    start: Annotated[str | None, Parameter(help="When it starts. Default: now.")] = None,
-    end: Annotated[str | None, Parameter(help="When it ends, such as 2026-01-31T06:00.")] = None,
+    start: Annotated[str | None, Parameter(help="When the silence starts. Default: now.")] = None,
+    end: Annotated[
+        str | None, Parameter(help="When the silence ends, such as 2026-01-31T06:00.")
+    ] = None,
     author: Author = None,
     json: AsJson = False,
     agent: AgentFlags = LOCAL_AGENT,
 ) -> int:
     """Create a silence and print its id.
 
-    A lost quorum or corrupt data is sent all the same, unless a matcher names that cause.
+    A lost quorum or corrupt data is still reported, unless a matcher names that cause.
     """
     if duration and end:
         raise SettingsError("Give either --for or --end.")
@@ -77,7 +83,7 @@ def add(
 
 @silence.command(name=("list", "query"))
 def list_silences(
-    *matchers: Annotated[str, Parameter(help="List only silences with such matchers.")],
+    *matchers: Annotated[str, Parameter(help="List only silences with these matchers.")],
     expired: Annotated[bool, Parameter(negative="", help="List expired silences instead.")] = False,
     quiet: Annotated[
         bool, Parameter(name=("--quiet", "-q"), negative="", help="Print only ids.")
@@ -119,7 +125,11 @@ def expire(
 def run_silenced(
     *words: Annotated[str, Parameter(show=False)],
     duration: Annotated[
-        str, Parameter(name=_FOR, help="The longest that it lasts, even if this process is killed.")
+        str,
+        Parameter(
+            name=_FOR,
+            help="Maximum duration of the silence. It also applies if this process is killed.",
+        ),
     ] = DURATION,
     comment: Comment = "",
     author: Author = None,

@@ -43,7 +43,8 @@ def top(
         Parameter(help="Show the clusters of a running agent, e.g. http://127.0.0.1:2390."),
     ] = None,
     token_file: Annotated[
-        Path | None, Parameter(help="File with the agent's token; else ETCDSCOPE_TOKEN.")
+        Path | None,
+        Parameter(help="File with the agent's token. Default: the value of ETCDSCOPE_TOKEN."),
     ] = None,
     data_dir: Data = None,
     record: Record = None,
@@ -52,7 +53,7 @@ def top(
     debug_pod: DebugPod = DebugPod(),
     output: Output = Output(),
 ) -> int:
-    """Show clusters, members and incidents on one screen, now and back in time."""
+    """Show clusters, members and incidents on one screen, live or at a past time."""
     _needs_a_screen(os.environ)
     output.open_log()
     _apply_colour_flag(output)

@@ -18,7 +18,10 @@ if TYPE_CHECKING:
 
 def upgrade(
     *,
-    to: Annotated[str, Parameter(help="Version to upgrade to: 3.5, 3.6, 3.7, or a release.")],
+    to: Annotated[
+        str,
+        Parameter(help="Version to upgrade to: 3.5, 3.6, 3.7, or a patch release such as 3.6.14."),
+    ],
     snapshot: Annotated[
         list[Path] | None,
         Parameter(
@@ -28,7 +31,9 @@ def upgrade(
     ] = None,
     runs_in: Annotated[
         str | None,
-        Parameter(help="How etcd runs, if the cluster does not show it: kubeadm, statefulset, …"),
+        Parameter(
+            help="Platform that runs etcd, such as kubeadm or statefulset, if it is not detected."
+        ),
     ] = None,
     json: Json = False,
     cluster: Cluster = Cluster(),
@@ -36,7 +41,7 @@ def upgrade(
 ) -> int:
     """Check whether a cluster is ready for another version of etcd. Changes nothing.
 
-    Exit code 0 ready, 1 ready with warnings, 2 not ready, 3 could not judge.
+    Exit code 0 ready, 1 ready with warnings, 2 not ready, 3 could not evaluate.
     """
     from etcdscope.app.upgrading import upgrade as judge
     from etcdscope.reference import not_a_place

@@ -42,7 +42,8 @@ if TYPE_CHECKING:
 Shard = Annotated[
     str | None,
     Parameter(
-        help="i/n: monitor only share i of n, from 0/n; auto/n: the pod's ordinal in a StatefulSet."
+        help="Monitor only one shard of the clusters: 0/3 is the first of three. auto/3 takes the"
+        " index from the pod's ordinal in a StatefulSet."
     ),
 ]
 
@@ -59,7 +60,10 @@ def check(
     debug_pod: DebugPod = DebugPod(),
     output: Output = Output(),
 ) -> int:
-    """Check every member once. Exit code 0 ok, 1 warning, 2 critical, 3 unknown."""
+    """Check every member once, and print the cluster's health with the evidence.
+
+    Exit codes: 0 healthy, 1 warning, 2 critical, 3 unknown.
+    """
     from etcdscope.app.checking import check as check_cluster
 
     output.open_log()
@@ -133,17 +137,23 @@ def replay(
     from_: Annotated[
         str | None,
         Parameter(
-            name="--from", group=PROMETHEUS, help="Start: 2026-01-31T02:30, Unix time or now-6h."
+            name="--from",
+            group=PROMETHEUS,
+            help="Start of the period: 2026-01-31T02:30, Unix time or now-6h.",
         ),
     ] = None,
-    to: Annotated[str | None, Parameter(group=PROMETHEUS, help="End. Default: now.")] = None,
+    to: Annotated[
+        str | None, Parameter(group=PROMETHEUS, help="End of the period. Default: now.")
+    ] = None,
     html: Annotated[
-        Path | None, Parameter(group=PROMETHEUS, help="Also write a page to send to others.")
+        Path | None, Parameter(group=PROMETHEUS, help="Also write the report to this HTML file.")
     ] = None,
     prometheus: Prometheus = Prometheus(),
     login: Login = Login(),
     json: Json = False,
-    config: Annotated[Path | None, Parameter(help="TOML file with limits.")] = None,
+    config: Annotated[
+        Path | None, Parameter(help="Configuration file (TOML) from which to read thresholds.")
+    ] = None,
     output: Output = Output(),
 ) -> int:
     """Diagnose past incidents from a recording or from the metrics in a Prometheus.

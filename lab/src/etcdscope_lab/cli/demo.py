@@ -24,21 +24,29 @@ if TYPE_CHECKING:
 def demo(
     *,
     fast: Annotated[
-        bool, Parameter(help="Do not pause for reading: takes about a minute.", negative="")
+        bool,
+        Parameter(
+            help="Skip the pauses for reading. The demo then takes about a minute.", negative=""
+        ),
     ] = False,
     once: Annotated[
-        str | None, Parameter(help="Only one fault: kill, freeze, isolate, slow or quorum.")
+        str | None, Parameter(help="Inject only this fault: kill, freeze, isolate, slow or quorum.")
     ] = None,
-    plain: Annotated[bool, Parameter(help="Print lines, even on a terminal.", negative="")] = False,
+    plain: Annotated[
+        bool,
+        Parameter(
+            help="Print plain lines instead of the live view, even on a terminal.", negative=""
+        ),
+    ] = False,
     browser: Annotated[
         bool, Parameter(help="Open the page in the desktop's browser.", negative="--no-browser")
     ] = True,
     listen: Annotated[
-        str, Parameter(help="Address of the page; port 0 takes a free one.")
+        str, Parameter(help="Address of the web page. Port 0 selects a free port.")
     ] = "127.0.0.1:0",
     output: Output = Output(),
 ) -> int:
-    """Start a cluster on this machine, break it in five ways, watch live; takes three minutes."""
+    """Start a local cluster, inject five faults and show each diagnosis. Takes three minutes."""
     from etcdscope.surfaces.console import open_console, print_lines
     from etcdscope_lab.tour import FAST, SLOW
     from etcdscope_lab.tour_text import summary

@@ -23,19 +23,31 @@ def up(
     ] = None,
     network: Annotated[
         Literal["auto", "loopback", "namespaces"],
-        Parameter(help="Network faults need namespaces, and namespaces need root."),
+        Parameter(
+            help="How the members are connected. Network faults need namespaces, which require"
+            " root."
+        ),
     ] = "auto",
     tls: Annotated[
-        bool, Parameter(help="Use TLS, with certificates of its own.", negative="")
+        bool, Parameter(help="Use TLS with generated certificates.", negative="")
     ] = False,
     quota: Annotated[str | None, Parameter(help="Database quota, e.g. 64MiB.")] = None,
     load: Annotated[
-        float, Parameter(help="Writes per second, beside watches and leases; 0: no load.")
+        float,
+        Parameter(
+            help="Writes per second, in addition to watches and leases. 0 disables all load."
+        ),
     ] = 50.0,
     distance: Annotated[
-        str, Parameter(help="Delay between this host and the members, in ms each way, e.g. 60+20.")
+        str,
+        Parameter(
+            help="One-way delay between this host and the members, in ms. 60+20 means 60 ms with"
+            " 20 ms of jitter."
+        ),
     ] = "",
-    loss: Annotated[float, Parameter(help="Packets lost on that way, in percent.")] = 0.0,
+    loss: Annotated[
+        float, Parameter(help="Packet loss between this host and the members, in percent.")
+    ] = 0.0,
     name: LabName = "default",
     json: Json = False,
     output: Output = Output(),
