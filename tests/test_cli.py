@@ -575,6 +575,13 @@ def test_a_reader_that_leaves_is_no_error() -> None:
     assert not err
 
 
+@pytest.mark.parametrize("command", ["check", "fix", "ok-to-stop", "audit", "upgrade"])
+def test_the_help_of_a_command_has_its_exit_codes(command, capsys):
+    assert main([command, "--help"]) == 0
+
+    assert "Exit code" in capsys.readouterr().out
+
+
 # --- what is not imported --------------------------------------------------------------------
 
 

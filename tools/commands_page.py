@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from cyclopts import App, Argument
 
-from etcdscope.cli.commands import OF_THE_LAB, app
+from etcdscope.cli.commands import OF_THE_LAB, app, use_docstring
 
 PAGE = Path(__file__).parents[1] / "docs" / "commands.md"
 HEAD = """\
@@ -71,7 +71,10 @@ def page() -> str:
 
     blocks = [HEAD]
     for name, command in commands():
-        blocks += [f"## {name}", inspect.cleandoc(command.help).partition("\n\n")[0]]
+        use_docstring(command)
+        blocks += [f"## {name}", inspect.cleandoc(command.help)]
+        if command.help_epilogue:
+            blocks.append(command.help_epilogue)
         rows = [line for group in groups[name] for line in group.rows]
         common = [group for group in shared.values() if set(group.rows) <= set(rows)]
         if own := [line for line in rows if not any(line in group.rows for group in common)]:

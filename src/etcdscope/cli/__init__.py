@@ -138,11 +138,14 @@ def _run(words: list[str]) -> int:
 def _parse(words: list[str]) -> int:
     from cyclopts import CycloptsError
 
-    from etcdscope.cli.commands import app, extend
+    from etcdscope.cli.commands import app, extend, use_docstring
 
     try:
         if words[0] not in app or words[0] in HELP:
             extend(words[0])
+        if any(word in HELP for word in words):
+            _, commands, _ = app.parse_commands([word for word in words if word not in HELP])
+            use_docstring(commands[-1])
         result = app(words)
     except CycloptsError as error:
         return _complain(_misuse(error), _failed(words, MISUSED), _help_of(words))

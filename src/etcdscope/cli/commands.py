@@ -84,6 +84,16 @@ app.command(
 app.command(f"{_PACKAGE}.agents:worker", name="worker", show=False)
 
 
+def use_docstring(command: App) -> None:
+    """Make a command's own help show its docstring instead of its summary.
+
+    The summaries let `etcdscope --help` list the commands without importing them, but cyclopts
+    prefers them to the docstrings everywhere.
+    """
+    if command.default_command:
+        command.help = None
+
+
 def extend(word: str = "") -> None:
     """Add the commands of other distributions; complain if the one that has ``word`` is missing."""
     _add_installed()
