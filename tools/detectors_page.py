@@ -110,9 +110,11 @@ def _page() -> Iterator[str]:
     yield from (
         "# What etcdscope finds",
         "",
-        "Made from the detectors by `make docs`; change them in `src/etcdscope/detect/`, not here.",
+        "Generated from the detectors by `make docs`; change them in `src/etcdscope/detect/`, not"
+        " here.",
         "`etcdscope explain ID` prints such a page, with the causes and effects of the finding.",
-        "An incident fills in the member or the address where this page has a word in capitals.",
+        "Words in capitals are placeholders, which an incident replaces with the member or"
+        " address.",
         "",
     )
     for chapter in CHAPTERS:

@@ -46,10 +46,11 @@ def monitor_starved(window: Window, limits: Limits) -> Iterator[Finding]:
     """etcdscope itself gets too little CPU.
 
     Signal:  for how long its event loop was late between two evaluations, as the median of the last
-             ten seconds; and for which share of them, without the longest delay.
+             ten seconds; and the share of those seconds in which it was late, excluding the longest
+             delay.
     Source:  etcdscope.
     Means:   Missing answers may be etcdscope's own fault, so it does not report them as a member's.
-             It polls less, except who leads and whether members respond.
+             It polls less often, except for leadership and liveness.
     Next:    Give the agent more CPU, or fewer clusters.
     """
     lags = window.numbers("", LOOP_LAG, over=RECENT)
@@ -152,7 +153,7 @@ def store_failing(window: Window, limits: Limits) -> Iterator[Finding]:
     Signal:  seconds since the last successful write while data waits.
     Source:  etcdscope's own store.
     Means:   The disk is full or read-only. etcdscope counts what it could not store.
-    Next:    Make room on the disk; etcdscope then continues by itself.
+    Next:    Free up space on the disk; etcdscope then continues by itself.
     """
     seconds = window.number("", STORE_FAILING)
     if seconds is not None and (severity := limits.graded(seconds)):
@@ -245,8 +246,9 @@ def password_withheld(window: Window, limits: Limits) -> Iterator[BlindSpot]:
     Signal:  an address from the member list without TLS, although the configured endpoints have it,
              or one that answers with the id of no known member.
     Source:  Cluster.MemberList, /debug/vars.
-    Means:   Whoever listens there or on the way could read the password. Calls that need no user
-             work; for those that fail, monitor-permission-denied reports the same reason.
+    Means:   Whoever listens at that address or on the network path could read the password. Calls
+             that need no user work; for those that fail, monitor-permission-denied reports the same
+             reason.
     Next:    Correct --advertise-client-urls of the member, or add its address to --endpoints.
     """
     for member in window.members:
@@ -300,7 +302,7 @@ def log_unreadable(window: Window, limits: Limits) -> Iterator[BlindSpot]:
             yield _blind(target, "" if target.failure is Failure.CLOSED else remedy)
 
 
-@detector("registry-uncounted", impact="etcdscope cannot tell which resources fill the database.")
+@detector("registry-uncounted", impact="etcdscope cannot report which resources fill the database.")
 def registry_uncounted(window: Window, limits: Limits) -> Iterator[BlindSpot]:
     """etcdscope could not count the keys (a blind spot).
 
@@ -329,7 +331,7 @@ def host_unseen(window: Window, limits: Limits) -> Iterator[BlindSpot]:
 
     Signal:  polls that found neither the member's process on this machine nor a node_exporter.
     Source:  /proc, node_exporter.
-    Means:   etcdscope does not judge memory, disk space, throttling and other writers there.
+    Means:   etcdscope does not check memory, disk space, throttling and other writers there.
     Next:    Set --node-exporter MEMBER=URL, or run etcdscope on that host as root.
     """
     polled = {

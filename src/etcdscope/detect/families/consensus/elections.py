@@ -102,7 +102,8 @@ def _rolling(window: Window) -> bool:
     runbook=(
         Step("Measure the round trips between the hosts of all members, with ping."),
         Step(
-            "Set --election-timeout to ten of the longest round trips, but not under 1000 (ms), the"
+            "Set --election-timeout to ten times the longest round trip, but not under 1000 (ms),"
+            " the"
             " same on all members. Restart them one by one."
         ),
         Step("If it was raised because leaders changed too often, look for a slow disk or CPU."),

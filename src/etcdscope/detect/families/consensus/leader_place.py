@@ -43,8 +43,8 @@ def leader_misplaced(window: Window, limits: Limits) -> Iterator[Finding]:
     Signal:  the p90 of the leader's WAL fsyncs over two minutes compared with the best voter's; its
              zone compared with the zone of a quorum of the others.
     Source:  /metrics; zones of the nodes in the Kubernetes API.
-    Means:   Chance: etcd does not choose its leader by speed. Every write waits for the leader's
-             disk and for its network to a quorum.
+    Means:   This happens by chance: etcd does not choose its leader by speed. Every write waits for
+             the leader's disk and for its network to a quorum.
     """
     lead = leader(window)
     if not lead or window.held(lead, LEADER, lead) < LED_FOR:

@@ -74,7 +74,7 @@ _STILL_SERVES = "if it has a leader, the cluster still serves there. Do not rest
 def quorum_lost(window: Window, limits: Limits) -> Iterator[Finding]:
     """The cluster has lost its quorum and cannot commit any write.
 
-    Signal:  voters of the last known member list that answer etcdscope or their peers, less the
+    Signal:  voters of the last known member list that answer etcdscope or their peers, minus the
              quorum. Or a voter is missing, and the others elect no leader.
     Source:  all sources; raft.status of the remaining members confirms that there is no leader.
     Means:   No write is possible until one voter is back.
@@ -312,7 +312,7 @@ def _vanished(window: Window) -> bool:
 def quorum_margin_zero(window: Window, limits: Limits) -> Iterator[Finding]:
     """The cluster works, but tolerates no further failure.
 
-    Signal:  reachable voters that are caught up, less the quorum, is zero.
+    Signal:  reachable voters that are caught up, minus the quorum, is zero.
     Source:  all sources; the leader's progress shows which voters are caught up.
     Means:   If one more voter fails, every write stops.
     Not:     a cluster of one member, which never tolerates a failure; the verdict reports that.
@@ -364,7 +364,8 @@ def voters_even(window: Window, limits: Limits) -> Iterator[Finding]:
     Signal:  voters in the member list; learners do not count.
     Source:  Cluster.MemberList.
     Means:   Four voters tolerate one failure, as three do, but need three to agree.
-    Not:     a cluster that grows from one voter to three: two are a note for ten minutes.
+    Not:     a cluster that grows from one voter to three: two voters are reported as info for ten
+             minutes.
     Next:    Often somebody added a member before removing the old one, or the new member never
              started.
     """

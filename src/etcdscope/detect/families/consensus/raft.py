@@ -58,8 +58,8 @@ RECENT = 3.0
 def apply_lag(window: Window, limits: Limits) -> Iterator[Finding]:
     """The member applies committed entries more slowly than they arrive.
 
-    Signal:  the committed index less the applied index, in entries, as the minimum of five seconds,
-             so that a single burst does not count.
+    Signal:  the committed index minus the applied index, in entries, as the minimum over five
+             seconds, so that a single burst does not count.
     Source:  Maintenance.Status of every member (etcd >= 3.4).
     Means:   Linearizable reads wait. Past 5,000 entries etcd refuses writes.
     Next:    Look for slow backend commits, a defragmentation, or one very large transaction.
@@ -246,7 +246,7 @@ def _commits(window: Window) -> float:
 def read_index_slow(window: Window, limits: Limits) -> Iterator[Finding]:
     """Linearizable reads are slow or fail, while serializable ones are fast.
 
-    Signal:  how much longer a linearizable read takes than a serializable one, as the minimum of
+    Signal:  how much longer a linearizable read takes than a serializable one, as the minimum over
              five seconds; or a linearizable read without answer for three seconds.
     Source:  etcdscope's reads. Two metrics mislead here: slow_read_indexes_total counts timeouts
              and misses most slow rounds, and slow_apply_total also counts slow reads.

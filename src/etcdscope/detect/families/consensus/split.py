@@ -37,7 +37,10 @@ from etcdscope.model.window import Window
             "Keep a copy of its data: its writes exist nowhere else.",
             "cp -a DATA_DIR DATA_DIR.split-$(date +%s)   # on {member}",
         ),
-        Step("Do not reconnect the two before: the leader with the higher term deposes the other."),
+        Step(
+            "Do not reconnect the two sides until then: the leader with the higher term deposes"
+            " the other."
+        ),
         remedy(Procedure.REPLACE_MEMBER, "Then replace it:"),
     ),
 )

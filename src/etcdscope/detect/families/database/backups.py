@@ -42,7 +42,7 @@ def backup_stale(window: Window, limits: Limits) -> Iterator[Finding]:
     Source:  the files of --backup; cronjobs of the Kubernetes API.
     Means:   The backup job fails, its target disk is full, or its certificate has expired.
     Not:     a schedule longer than a day: a backup may be twice its period old. A suspended job is
-             reported as suspended. Without backup files and CronJobs etcdscope does not judge
+             reported as suspended. Without backup files and CronJobs etcdscope does not check
              backups.
     """
     newest = window.fact(BACKUPS, BACKUP, BackupSnapshot)

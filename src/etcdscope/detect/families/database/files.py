@@ -51,7 +51,7 @@ def wal_corrupt(window: Window, limits: Limits) -> Iterator[Finding]:
     Signal:  the member's last process ended with a WAL error, and the member has not answered
              since.
     Source:  etcd's log: a checksum mismatch, or records that do not fit together.
-    Means:   Bytes on the disk decayed or were overwritten. A torn last record alone is repaired by
+    Means:   Data on the disk was corrupted or overwritten. A torn last record alone is repaired by
              etcd.
     Next:    Search the kernel's log of that host for I/O and memory errors.
     """
@@ -75,7 +75,7 @@ def backend_corrupt(window: Window, limits: Limits) -> Iterator[Finding]:
              since.
     Source:  etcd's log: a panic in bbolt, an invalid database, or a file that does not fit the
              snapshot.
-    Means:   Pages on the disk decayed, or the disk lost confirmed writes in a power failure.
+    Means:   Pages on the disk were corrupted, or the disk lost confirmed writes in a power failure.
     Not:     another process that holds the file; etcd then waits and does not exit.
     Next:    Run bbolt check on the stopped member's file, and on a fresh snapshot of another
              member.
@@ -129,11 +129,11 @@ def raft_state_rolled_back(window: Window, limits: Limits) -> Iterator[Finding]:
         same("backend-corrupt", "disk-full", "raft-state-rolled-back", "wal-corrupt", before=EVER),
     ),
     kubernetes="one API server",
-    impact="The member stays down until somebody mends the reason: another start does not help. The"
+    impact="The member stays down until somebody fixes the cause: another start does not help. The"
     " cluster tolerates one failure less.",
     runbook=(
         Step(
-            "Read what the error means and how to mend it.",
+            "Read what the error means and how to fix it.",
             "journalctl -u etcd -n 100 | etcdscope explain   # on the host of {member}",
         ),
         Step("Compare its flags with the member list.", "etcdctl member list -w table"),

@@ -55,7 +55,7 @@ def quota_forecast(window: Window, limits: Limits) -> Iterator[Finding]:
     """At its present growth the database will soon reach its quota.
 
     Signal:  the trend of the file size since it last shrank, and of the lowest size in use, over
-             periods of 25 s to 12 h. A trend is extended to four times its period, and to ten
+             periods of 25 s to 12 h. A trend is extrapolated to four times its period, and to ten
              minutes if the growth is steady.
     Source:  Maintenance.Status, etcd_server_quota_backend_bytes.
     Means:   The finding gives the time left as a range. It ends when the growth ends.

@@ -288,7 +288,7 @@ def cluster_id_mixed(window: Window, limits: Limits) -> Iterator[Finding]:
              answer and that its peers refuse.
     Source:  Maintenance.Status; etcd's log.
     Means:   A member was bootstrapped anew, or the endpoint list mixes clusters.
-    Next:    etcdscope watches the cluster with the most endpoints.
+    Next:    etcdscope monitors the cluster with the most endpoints.
     """
     yield from _strangers(window)
     by_id: dict[str, list[str]] = {}

@@ -54,7 +54,7 @@ def quota_exhausted(window: Window, limits: Limits) -> Iterator[Finding]:
 
     Signal:  the NOSPACE alarm. The size in use compared with the file size shows whether data or
              free pages fill the quota.
-    Source:  Status.errors, Maintenance.Alarm.
+    Source:  Status.errors.
     Means:   The cluster is read-only until somebody compacts, defragments and disarms the alarm.
     """
     raised = [m for m in window.judgeable if _nospace(window, m)]

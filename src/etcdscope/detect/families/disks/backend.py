@@ -74,10 +74,12 @@ def compacted(window: Window, member: str, over: float) -> bool:
         remedy(Procedure.MOVE_LEADER_AWAY, "If this member leads, move leadership to another one."),
         remedy(Procedure.DEFRAGMENT, "If the time is mostly spill, defragment:"),
         Step(
-            "Mostly write: measure the disk that holds the database.",
+            "If the time is mostly write, measure the disk that holds the database.",
             "iostat -xd 1 5   # on the host of {member}",
         ),
-        Step("Mostly rebalance: wait for the compaction, or delete in smaller steps."),
+        Step(
+            "If the time is mostly rebalance, wait for the compaction, or delete in smaller steps."
+        ),
     ),
 )
 def backend_commit_slow(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -87,8 +89,8 @@ def backend_commit_slow(window: Window, limits: Limits) -> Iterator[Finding]:
              the slowest phase of the commit: spill, write or rebalance.
     Source:  etcd_disk_backend_commit_duration_seconds, etcd_disk_wal_fsync_duration_seconds,
              etcd_debugging_disk_backend_commit_{spill,write,rebalance}_duration_seconds.
-    Means:   Spill: a large free-list. Write: a slow disk under the file db. Rebalance: many
-             deletes.
+    Means:   A slow spill phase points to a large freelist, a slow write phase to a slow disk under
+             the database file, and a slow rebalance phase to many deletes.
     """
     for member in window.judgeable:
         commit = lately(window, member, BACKEND_COMMIT, 0.9, limits["warning"])

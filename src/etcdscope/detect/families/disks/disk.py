@@ -241,7 +241,7 @@ _OR_CPU = Alternative("cpu-starved", 0.2, "requests that need no disk are slow a
 def storage_stalled_together(window: Window, limits: Limits) -> Iterator[Finding]:
     """The WAL disks of a quorum are slow at the same time.
 
-    Signal:  a median WAL fsync over the limit on at least a quorum, while these members answer
+    Signal:  a median WAL fsync over the threshold on at least a quorum, while these members answer
              quickly from memory, or for ten seconds if no lack of CPU shows; or several disks hang,
              and no quorum is left.
     Source:  etcd_disk_wal_fsync_duration_seconds; latencies of Maintenance.Status and /debug/vars.

@@ -60,9 +60,9 @@ def disk_hung(window: Window, limits: Limits) -> Iterator[Finding]:
     """The member's disk does not respond.
 
     Signal:  raft's applied index stands still and no fsync completes, while /debug/vars still
-             answers. And its commit index is ahead; or raft follows another leader than
-             Maintenance.Status names, or one that stepped down long ago; or it leads, has new
-             entries and sends nothing.
+             answers. In addition, one of these holds: its commit index is ahead; or raft follows
+             another leader than Maintenance.Status names, or one that stepped down long ago; or it
+             leads, has new entries and sends nothing.
     Source:  raft.status at /debug/vars, which raft's own goroutine serves. WAL writes, ticks and
              the indexes of Status share another goroutine (server/etcdserver/raft.go).
     Means:   A device, a multipath or a network volume hangs. The others replace a hung leader after

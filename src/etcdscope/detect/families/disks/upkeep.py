@@ -65,7 +65,8 @@ LEADER_BLOCKED = 5.0
 def defrag_blocking(window: Window, limits: Limits) -> Iterator[Finding]:
     """A member is being defragmented: it answers nothing that needs its database.
 
-    Signal:  etcd's own flag, and how long linearizable reads through the member have waited.
+    Signal:  etcd's metric for a running defragmentation, and how long linearizable reads through
+             the member have waited.
     Source:  etcd_disk_defrag_inflight; etcdscope's reads.
     Means:   Planned work, reported as info. A leader that is blocked for seconds blocks all writes.
     """
@@ -263,7 +264,7 @@ def read_transaction_long(window: Window, limits: Limits) -> Iterator[Finding]:
     """A read transaction of the database has been open for a minute or more.
 
     Signal:  the number of open read transactions never falls to the one that etcd always holds, and
-             the member uses more and more space beyond the others.
+             the member's size in use keeps growing beyond that of the others.
     Source:  etcd_mvcc_db_open_read_transactions, Maintenance.Status.
     Means:   A slow snapshot, a stuck backup, or a huge range. A snapshot is planned work: info,
              until it has cost a tenth of the quota.

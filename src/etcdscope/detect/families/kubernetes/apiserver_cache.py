@@ -87,15 +87,15 @@ def _stored_elsewhere(window: Window) -> frozenset[tuple[str, str]]:
     ),
 )
 def apiserver_view_differs(window: Window, limits: Limits) -> Iterator[Finding]:
-    """An API server reports other facts about etcd than etcd itself.
+    """What an API server reports about etcd differs from what etcd reports.
 
     Signal:  a revision in its watch cache that no member has reached; far fewer objects than the
              other API servers have, at another revision; a database size that no member has;
              resources that it cannot count (-1).
     Source:  API server /metrics; Maintenance.Status of the members.
-    Means:   The API server uses another etcd than the watched one, or this etcd was restored from a
-             backup while the API server ran (critical). Counts fail where etcd does not answer the
-             API server.
+    Means:   The API server uses a different etcd from the monitored one, or this etcd was restored
+             from a backup while the API server ran (critical). Counts fail where etcd does not
+             answer the API server.
     """
     for endpoint in apiservers(window):
         finding = (

@@ -173,11 +173,11 @@ def _pod_fails(window: Window, endpoint: str) -> bool:
 def apiserver_etcd_slow(window: Window, limits: Limits) -> Iterator[Finding]:
     """An API server waits long for etcd.
 
-    Signal:  the p99 latency of requests for single objects as the API server measures it, beside
-             etcd's own latencies: linearizable reads, WAL fsync, backend commit.
+    Signal:  the p99 latency of requests for single objects as the API server measures it, compared
+             with etcd's own latencies: linearizable reads, WAL fsync, backend commit.
     Source:  API server /metrics; probes and /metrics of etcd.
     Means:   If etcd itself is quick, the network or the API server is slow. If etcd is slow as
-             well, its own incident names the cause. Where etcd is not watched, it may be either.
+             well, its own incident names the cause. Where etcd is not monitored, it may be either.
     Not:     lists, whose latency grows with their size; they are not counted. Requests that hung
              while the API server was without etcd, and end after its return.
     """
@@ -295,7 +295,7 @@ def apiserver_writes_failing(window: Window, limits: Limits) -> Iterator[Finding
              that failed. Critical if no other API server accepts writes.
     Source:  API server /metrics.
     Means:   etcd usually refuses writes or does not answer: no quorum, no leader, or a full quota.
-             Where etcd is not watched, this is how its failure shows.
+             Where etcd is not monitored, this is how its failure shows.
     Not:     conflicts (409), rejections by webhooks (4xx) and throttling (429); they are not
              counted.
     """
@@ -332,7 +332,7 @@ def apiserver_writes_failing(window: Window, limits: Limits) -> Iterator[Finding
     closes_after=35.0,
     impact="Only events are slow or lost: kubectl describe and alerts on events miss them.",
     runbook=(
-        Step("Watch the etcd of --etcd-servers-overrides as a cluster of its own."),
+        Step("Monitor the etcd of --etcd-servers-overrides as a separate cluster."),
         Step("In an emergency its data may be deleted: events live for only an hour."),
     ),
 )

@@ -164,7 +164,7 @@ def node_not_ready(window: Window, limits: Limits) -> Iterator[Finding]:
              nor etcd is the cause. If the lease has expired, the kubelet or its host is gone. A
              warning if an etcd member runs on the node and it is not just joining, otherwise info.
     Not:     a control-plane node whose API server restarts: kubeadm's kubelet uses no other one.
-             That is a note, until apiserver-unready reports the API server.
+             That is reported as info until apiserver-unready reports the API server.
     """
     known = nodes(window)
     if known is None:

@@ -66,7 +66,7 @@ def member_without_node(window: Window, limits: Limits) -> Iterator[Finding]:
     Means:   If the member is down: its node was deleted without `member remove`. If it is up: the
              Node object was deleted while kubelet and etcd run on.
     Not:     an etcd outside of Kubernetes, where no member matches a node; a member that is being
-             removed, which may take two minutes; names that only DNS knows.
+             removed, which may take two minutes; names that can be matched only through DNS.
     """
     if not stacked(window) or nodes(window) is None:
         return
@@ -117,7 +117,7 @@ def _names(known: Nodes | None) -> str:
 def node_without_member(window: Window, limits: Limits) -> Iterator[Finding]:
     """A control-plane node has no etcd member.
 
-    Signal:  a node with the role, which no member matches by address, pod or name.
+    Signal:  a node with the control-plane role, which no member matches by address, pod or name.
     Source:  nodes of the Kubernetes API compared with Cluster.MemberList.
     Means:   A join failed half-way, or somebody removed the member and kept the node.
     Not:     a node that is just joining, which may take five minutes; an etcd outside of

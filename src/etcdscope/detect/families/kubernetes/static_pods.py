@@ -205,7 +205,7 @@ def liveness_kill_loop(window: Window, limits: Limits) -> Iterator[Finding]:
     """The kubelet keeps restarting etcd, because its liveness probe fails.
 
     Signal:  restarts of the etcd container whose last run ended by SIGTERM (exit code 0 or 143) or
-             by SIGKILL after the grace period (137), and not for want of memory; the path and the
+             by SIGKILL after the grace period (137), and not for lack of memory; the path and the
              timeouts of its probe.
     Source:  pods of kube-system in the Kubernetes API.
     Means:   /health asks for a linearizable read and for no alarms. So when the quorum is lost, the

@@ -98,9 +98,9 @@ def _applies(window: Window, member: str) -> bool:
 def link_slow(window: Window, limits: Limits) -> Iterator[Finding]:
     """The network between the leader and other members is slow compared with raft's timeouts.
 
-    Signal:  how much longer linearizable reads take than serializable ones, as the minimum of five
-             seconds, compared with a tenth of the election timeout (from its flag, else the default
-             of 1 s). Under writes the follower's log lags by the same time.
+    Signal:  how much longer linearizable reads take than serializable ones, as the minimum over
+             five seconds, compared with a tenth of the election timeout (from its flag, else the
+             default of 1 s). Under writes the follower's log lags by the same time.
     Source:  etcdscope's reads, progress at /debug/vars of the leader; never etcd's own RTT metric.
     Means:   A stretched cluster, a detour or a tunnel. Info if the latency was always there and the
              election timeout may have been raised where etcdscope cannot see it.

@@ -117,7 +117,7 @@ def link_lossy(window: Window, limits: Limits) -> Iterator[Finding]:
              retransmitted for half a minute. Once found, it lasts while the follower lags or its
              reads wait, and packets still arrive.
     Source:  progress at /debug/vars of the leader; WAL fsync of the follower; TCP retransmits on
-             watched hosts.
+             monitored hosts.
     Means:   A bad cable or port, an overloaded switch, or a wrong MTU. etcd's log may blame "clock
              drift", which is wrong.
     Not:     a follower that catches up after a restart, whose lag shrinks.

@@ -44,8 +44,9 @@ FRESH = 12.0
 def clock_skewed(window: Window, limits: Limits) -> Iterator[Finding]:
     """The clock of a member is wrong.
 
-    Signal:  the least possible offset of the Date header in its answers. The clocks that agree and
-             are the majority, etcdscope's own included, count as right.
+    Signal:  the smallest clock offset that is consistent with the Date header of the member's
+             responses. The reference is the majority of clocks that agree, including etcdscope's
+             own.
     Source:  HTTP Date of /version (whole seconds, narrowed down over a minute); adjtimex.
     Means:   Time synchronisation is broken, or a virtual machine resumed with an old clock.
     """

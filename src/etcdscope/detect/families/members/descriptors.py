@@ -67,7 +67,7 @@ def file_descriptors_exhausted(window: Window, limits: Limits) -> Iterator[Findi
 
     Signal:  open descriptors compared with their limit. When 150 are left, etcd accepts no further
              client.
-    Source:  process_open_fds, process_max_fds; /proc/PID/fd on a watched host, since a process
+    Source:  process_open_fds, process_max_fds; /proc/PID/fd on a monitored host, since a process
              without free descriptors cannot count its own; the log of a member that has exited.
     Means:   A client leaks connections, there are very many clients, or the limit is too low.
     """

@@ -361,7 +361,7 @@ def _timed_out(window: Window, member: str) -> bool:
 
 
 def _back(window: Window, member: str) -> bool:
-    """Return whether the path to its port was cut, and no poll has failed since it is mended."""
+    """Return whether the path to its port was cut, and no poll has failed since it recovered."""
     answered = window.answered(member) or window.began
     polls = [t for source, t in window.targets_of(member).items() if source in FASTEST]
     probes = window.changes(member, PORT_STATE, "client", over=window.now - answered)

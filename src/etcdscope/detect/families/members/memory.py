@@ -72,7 +72,7 @@ def memory_exhausted(window: Window, limits: Limits) -> Iterator[Finding]:
              process ended.
     Source:  memory.stat, memory.max and memory.events of the cgroup, /proc/meminfo, /proc/vmstat;
              node_memory_*, node_vmstat_oom_kill.
-    Means:   Large reads without pages, many of them at once, or a limit that is too low.
+    Means:   Large reads without pagination, many of them at once, or a limit that is too low.
     Not:     the kill of another process on its host, while etcd exits with a fatal line.
     """
     for member in window.members:

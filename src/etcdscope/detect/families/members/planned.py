@@ -108,7 +108,7 @@ def membership_changing(window: Window, limits: Limits) -> Iterator[Finding]:
     Means:   During a replacement an even number of voters, a smaller margin and a member that has
              not started yet are expected.
     Next:    After ten minutes etcdscope reports whatever is still missing. Once a new member votes,
-             the note ends three minutes after it was added.
+             this finding ends three minutes after it was added.
     """
     gone = removed(window, over=REPLACEMENT)
     for label, at in gone.values():

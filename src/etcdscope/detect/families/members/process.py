@@ -92,11 +92,11 @@ def cpu_starved(window: Window, limits: Limits) -> Iterator[Finding]:
     Signal:  the member answers slowly even from memory, while the others answer quickly and its
              kernel still accepts connections quickly; late heartbeats if it is the leader. Or
              several members answer very slowly, while etcdscope itself is on time. Where too few
-             answers were timed (through pods, or by a late agent): throttling in nine of ten
+             answers were timed (through pods, or by an overloaded agent): throttling in nine of ten
              periods.
     Source:  latencies of Maintenance.Status and /debug/vars, process_cpu_seconds_total,
              etcd_server_heartbeat_send_failures_total.
-    Means:   A cgroup limit, a noisy neighbour, or stolen time. etcd's own log blames a slow disk
+    Means:   A cgroup limit, a noisy neighbour, or CPU steal time. etcd's own log blames a slow disk
              ("likely overloaded from slow disk"), which is wrong.
     """
     for m in window.members:

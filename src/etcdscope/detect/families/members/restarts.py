@@ -48,7 +48,7 @@ PAUSES = 3.0
     impact="Each restart disconnects its clients, and the cluster tolerates one failure less.",
     runbook=(
         Step(
-            "Read its last words before an exit, and what they mean.",
+            "Read the last log lines before it exited, and what they mean.",
             "journalctl -u etcd -n 100 | etcdscope explain   # on the host of {member}",
         ),
         Step(
@@ -57,7 +57,10 @@ PAUSES = 3.0
         ),
         Step("'permanently removed': somebody removed it. Stop its supervisor, or add it again."),
         Step("'flag' or 'invalid value': correct its command line or its environment."),
-        Step("Nothing: the kernel or a liveness probe killed it.", "journalctl -k | grep -i oom"),
+        Step(
+            "No error in the log: the kernel or a liveness probe killed it.",
+            "journalctl -k | grep -i oom",
+        ),
     ),
 )
 def member_restarting(window: Window, limits: Limits) -> Iterator[Finding]:

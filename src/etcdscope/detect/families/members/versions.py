@@ -152,8 +152,8 @@ def version_known_bad(window: Window, limits: Limits) -> Iterator[Finding]:
     Signal:  the version of every member compared with a table of defects, and whether learners,
              users or further members are there to trigger them.
     Source:  Maintenance.Status; etcd's changelogs.
-    Means:   The severity depends on the defect. The finding names the gravest first and is reported
-             once.
+    Means:   The severity depends on the defect. The finding names the most serious one first and is
+             reported once.
     Next:    If the defect loses data, data-diverged shows whether it has.
     """
     seen = _versions(window)
@@ -202,11 +202,11 @@ def version_known_bad(window: Window, limits: Limits) -> Iterator[Finding]:
 def members_returned(window: Window, limits: Limits) -> Iterator[Finding]:
     """Members that were removed long ago are back in the member list.
 
-    Signal:  members that the leader lists, but whose log it does not follow.
+    Signal:  members that the leader lists, but whose replication progress it does not track.
     Source:  Cluster.MemberList; the leader's progress at /debug/vars.
     Means:   An upgrade to 3.6 from 3.5.25 or earlier took them from the database file, where 3.5
              had left them (etcd-io/etcd#20967).
-    Not:     a member that is being added: the leader follows it before it lists it.
+    Not:     a member that is being added: the leader tracks it before it lists it.
     """
     if not window.returned:
         return

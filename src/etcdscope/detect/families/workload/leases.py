@@ -37,7 +37,7 @@ from etcdscope.model.window import Window
 def leases_piling(window: Window, limits: Limits) -> Iterator[Finding]:
     """Clients create leases faster than they end, and there are more leases than keys.
 
-    Signal:  granted leases less those revoked or expired since the process started, growing in
+    Signal:  granted leases minus those revoked or expired since the process started, growing in
              every scrape of the last seven seconds or more; the number of live keys.
     Source:  etcd_debugging_lease_granted_total, etcd_debugging_lease_revoked_total.
     Means:   Clients create leases and forget them: most of these leases have no key. Info until
@@ -102,7 +102,7 @@ def lease_expiry_storm(window: Window, limits: Limits) -> Iterator[Finding]:
     Means:   They were created together with the same time to live, or their clients disappeared
              together.
     Not:     leases that clients revoke; only expired ones count.
-    Next:    Look for a peak of new leases one time to live earlier.
+    Next:    Look for a peak of lease grants one TTL before they expired.
     """
     for member in window.judgeable:
         growths = recent(window, member, LEASES_EXPIRED)

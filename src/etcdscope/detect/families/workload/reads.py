@@ -132,8 +132,8 @@ def _behind_since(window: Window, member: str) -> Iterator[tuple[float, float, f
 def list_storm(window: Window, limits: Limits) -> Iterator[Finding]:
     """Clients read large lists again and again.
 
-    Signal:  bytes sent to clients for each range request, less watch events and snapshots, in every
-             scrape of the last seven seconds or more; slow requests at the same time.
+    Signal:  bytes sent to clients for each range request, excluding watch events and snapshots, in
+             every scrape of the last seven seconds or more; slow requests at the same time.
     Source:  etcd_network_client_grpc_sent_bytes_total, grpc_server_started_total.
     Means:   Clients list without a limit: API servers or operators that start together, or that
              list instead of watching. Info, unless requests have become slow.

@@ -53,7 +53,7 @@ def range_expensive(window: Window, limits: Limits) -> Iterator[Finding]:
 
     Signal:  slow reads of the last minute with many keys or large answers, by client and prefix.
     Source:  etcd's log: request stats (with the client; not in 3.4), slow applies, traces.
-    Means:   A controller or a script lists without pages. A warning if reads take a second.
+    Means:   A controller or a script lists without pagination. A warning if reads take a second.
     Next:    Find out what runs at the client's address.
     """
     for reads in _large_reads(window, limits):

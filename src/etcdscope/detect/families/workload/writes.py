@@ -55,7 +55,7 @@ def _calls(window: Window, method: str) -> float | None:
 def transaction_huge(window: Window, limits: Limits) -> Iterator[Finding]:
     """Transactions write very many keys each.
 
-    Signal:  puts applied beyond the Put calls, for each Txn call of the cluster; how long
+    Signal:  applied puts minus Put calls, divided by the cluster's Txn calls; how long
              transactions take to apply.
     Source:  etcd_mvcc_put_total, grpc_server_started_total, etcd_server_apply_duration_seconds.
     Means:   A bulk load or a migration. etcd applies nothing else during each transaction. Info,
@@ -158,7 +158,7 @@ def write_hotspot(window: Window, limits: Limits) -> Iterator[Finding]:
 def txn_conflicts(window: Window, limits: Limits) -> Iterator[Finding]:
     """Most transactions fail their compare and change nothing.
 
-    Signal:  raft entries applied without a new revision, less lease grants and revocations,
+    Signal:  raft entries applied without a new revision, excluding lease grants and revocations,
              compared with the Txn calls of the cluster.
     Source:  Maintenance.Status, grpc_server_started_total.
     Means:   Many clients compare-and-swap the same key: a lock, a counter, an election. Info.
