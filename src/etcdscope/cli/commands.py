@@ -5,6 +5,7 @@ that are given `app`. Finding them takes 30 ms, which `check` does not have to s
 """
 
 import functools
+import inspect
 import sys
 
 from cyclopts import App, Group
@@ -91,7 +92,9 @@ def use_docstring(command: App) -> None:
     prefers them to the docstrings everywhere.
     """
     if command.default_command:
-        command.help = None
+        paragraphs = (inspect.getdoc(command.default_command) or "").split("\n\n")
+        # Plain-text help keeps line breaks, which would not fit the terminal's width.
+        command.help = "\n\n".join(" ".join(paragraph.split()) for paragraph in paragraphs)
 
 
 def extend(word: str = "") -> None:
