@@ -111,7 +111,7 @@ def test_no_words_are_a_call_for_help(capsys: pytest.CaptureFixture[str]) -> Non
         (["check", "--for", "soon"], 3, "use 10s or 1m30s"),
         (["watch", "--live"], 64, "top needs a full-screen terminal"),
         (["serve", "--webhook", "nowhere"], 64, "write http(s)://host:port"),
-        (["replay", "/nope"], 64, "/nope is not there"),
+        (["replay", "/nope"], 64, "/nope does not exist"),
         (["replay", "/nope", "--html", "a.html"], 64, "--html works only with --prometheus"),
         (["replay", "/nope", "--last", "1h"], 64, "--last works only with --prometheus"),
         (["replay", "/nope", "--from", "2026-01-31"], 64, "--from works only with --prometheus"),
@@ -463,7 +463,7 @@ def test_a_mistake_in_the_file_is_reported_with_its_place(
 
 
 def test_a_look_is_at_one_cluster(filed: Callable[[str], Path]) -> None:
-    with pytest.raises(SettingsError, match="here it must be one: give --cluster NAME"):
+    with pytest.raises(SettingsError, match="needs a single cluster: give --cluster NAME"):
         settings_of(Cluster(config=filed(TWO)))
 
 

@@ -35,7 +35,7 @@ def test_agents_and_their_tokens(tmp_path: Path) -> None:
     [
         (Agent(agents=("a:1",)), Cluster(), "--agents a:1: write a URL"),
         (Agent(agents=("http://a",), agents_token="x y"), Cluster(), "1 URLs and there are 2"),
-        (Agent(agents=("http://a",)), Cluster(endpoints=["b:2379"]), "clusters of others"),
+        (Agent(agents=("http://a",)), Cluster(endpoints=["b:2379"]), "clusters of other agents"),
     ],
 )
 def test_wrong_agents_end_the_start(agent: Agent, cluster: Cluster, says: str) -> None:

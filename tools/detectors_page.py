@@ -110,11 +110,15 @@ def _page() -> Iterator[str]:
     yield from (
         "# What etcdscope finds",
         "",
-        "Generated from the detectors by `make docs`; change them in `src/etcdscope/detect/`, not"
-        " here.",
+        (
+            "Generated from the detectors by `make docs`; change them in `src/etcdscope/detect/`,"
+            " not here."
+        ),
         "`etcdscope explain ID` prints such a page, with the causes and effects of the finding.",
-        "Words in capitals are placeholders, which an incident replaces with the member or"
-        " address.",
+        (
+            "Words in capitals are placeholders, which an incident replaces with the member or"
+            " address."
+        ),
         "",
     )
     for chapter in CHAPTERS:

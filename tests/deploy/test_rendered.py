@@ -274,7 +274,7 @@ def test_notes_name_the_secrets_that_are_to_be_made() -> None:
 @pytest.mark.parametrize(
     ("values", "why"),
     [
-        pytest.param({}, "say what is to be watched", id="nothing to watch"),
+        pytest.param({}, "no cluster to monitor", id="nothing to watch"),
         pytest.param({**PLAIN, "replica": 2}, "replica", id="a value that is misspelt"),
         pytest.param(
             {"config": {"clusters": {"prod": {**CLUSTER, "password": "secret"}}}},

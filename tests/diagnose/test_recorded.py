@@ -1,4 +1,4 @@
-"""Real troubles that once paged twice, never, or under a wrong name.
+"""Recordings of real problems that are easy to miss, misdiagnose or page twice for.
 
 `python -m bench.faults --record` and `python -m bench.kubeadm` recorded them on etcd 3.4.23 and
 3.5.30, on a machine with little idle CPU. They are cut to the moments and sources that matter.

@@ -151,7 +151,7 @@ async def test_an_agent_that_is_started_while_no_api_server_answers_knows_where_
             await second.run.end()
 
     assert [member["reachable"] for member in checked["members"]] == [True] * 3
-    assert any("Using etcd where it was" in line for line in second.run.complaints)
+    assert any("Using the last known endpoints" in line for line in second.run.complaints)
 
 
 # --- without an etcd that we could reach ---------------------------------------------------------

@@ -94,7 +94,7 @@ async def test_the_flight_recorder_tells_the_same(tmp_path: Path) -> None:
         (b"", "is not a recording of etcdscope", 1),
         (b"hello\n" * 1000, "is not a recording of etcdscope", 1),
         (b"\x89etcdscope\r\n\x1a", "is truncated or damaged", 1),
-        (None, "is not there; give a file that `watch --record` wrote", 64),
+        (None, "does not exist; give a file that `watch --record` wrote", 64),
     ],
     ids=["empty", "text", "only a beginning", "nothing"],
 )

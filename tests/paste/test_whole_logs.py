@@ -218,7 +218,7 @@ def test_the_tail_of_a_restart_loop_asks_for_the_run_before() -> None:
     log = LOGS.with_name("faults") / "3.5.restart-loop-follower.hit.log.gz"
     found = answer("\n".join(gzip.decompress(log.read_bytes()).decode().splitlines()[-20:]))
 
-    assert "how the run before ended" in steps(found)
+    assert "how the previous run ended" in steps(found)
 
 
 def test_a_crash_loop_that_k0s_logs_as_info_is_no_all_clear() -> None:

@@ -147,7 +147,7 @@ def test_an_alert_of_a_team_is_explained_by_the_rule_that_it_resembles(
 
     assert found is not None
     assert found.name == common
-    assert "is no common rule" in found.says
+    assert "is not a well-known rule" in found.says
 
 
 @pytest.mark.parametrize("name", ["PostgresDown", "EtcdBackupRestoreDown", "EtcdSlowdown"])

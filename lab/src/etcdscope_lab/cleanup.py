@@ -35,7 +35,7 @@ def state_directory() -> Path:
     path = base / ("etcdscope-lab" if runtime else f"etcdscope-lab-{os.geteuid()}")
     path.mkdir(mode=0o700, parents=True, exist_ok=True)
     if path.is_symlink() or path.stat().st_uid != os.geteuid():
-        raise PermissionError(f"{path} belongs to somebody else: set XDG_RUNTIME_DIR")
+        raise PermissionError(f"{path} belongs to another user: set XDG_RUNTIME_DIR")
     path.chmod(0o700)
     return path
 

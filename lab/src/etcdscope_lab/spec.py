@@ -49,11 +49,15 @@ class LoadSpec:
         if self.shape not in get_args(LoadShape):
             raise LabError(f"load shape {self.shape!r}: write {_either(LoadShape)}")
         if self.rate < 0 or not 0 <= self.reads <= 1 or not 0 <= self.low <= 1:
-            raise LabError("load: rate is at least 0; reads and low are shares from 0 to 1")
+            raise LabError(
+                "load: rate must be at least 0; reads and low must be ratios from 0 to 1"
+            )
         if min(self.keys, self.value_bytes, self.workers) < 1 or self.period_s <= 0:
-            raise LabError("load: keys, value_bytes and workers are at least 1, period_s above 0")
+            raise LabError(
+                "load: keys, value_bytes and workers must be at least 1, period_s above 0"
+            )
         if min(self.watches, self.leases) < 0:
-            raise LabError("load: watches and leases are at least 0")
+            raise LabError("load: watches and leases must be at least 0")
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,7 +127,9 @@ class LabSpec:
         if self.network not in get_args(NetworkKind):
             raise LabError(f"network {self.network!r}: write {_either(NetworkKind)}")
         if self.election_ms < 5 * self.heartbeat_ms:  # checked by etcd too (embed/config.go)
-            raise LabError("election_ms is at least five times heartbeat_ms; etcd refuses less")
+            raise LabError(
+                "election_ms must be at least five times heartbeat_ms; etcd refuses less"
+            )
 
     def to_json(self) -> str:
         return json.dumps(asdict(self), default=str)

@@ -79,7 +79,7 @@ STOPS: Final = (
             "leader",
             "member-down",
             "Killing the leader {members}, as a crash does",
-            "Its host refuses connections at once, so no hold time is needed.",
+            "Its host refuses connections at once, so the failure is detected without a timeout.",
         ),
     ),
     TourStop(

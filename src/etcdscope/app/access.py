@@ -181,7 +181,9 @@ async def _find(kubernetes: "Kubernetes", locations: EtcdLocations) -> "Found":
         return await kubernetes.find(KNOWN_SECONDS)
     except KubernetesError as error:
         if otherwise and otherwise.endpoints:
-            log.warning("%s Using etcd where it was: %s", error, ", ".join(otherwise.endpoints))
+            log.warning(
+                "%s Using the last known endpoints: %s", error, ", ".join(otherwise.endpoints)
+            )
             return otherwise
     if not await kubernetes.uses_etcd():
         return Found()  # an API server that restarted without etcd knows no pod, but says so

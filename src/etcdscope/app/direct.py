@@ -89,8 +89,8 @@ class ScrapedOpener:
         except Exception as error:  # noqa: BLE001 - Prometheus still shows the cluster
             self._polls, why = False, str(error)
         if self._polls:
-            log.info("%s is in trouble: polling its members.", self._name)
+            log.info("%s has a problem: polling its members.", self._name)
         else:
             self._tried = self._clock.now()
-            log.warning("%s is in trouble, but its members cannot be polled: %s", self._name, why)
+            log.warning("%s has a problem, but its members cannot be polled: %s", self._name, why)
         return self._polls

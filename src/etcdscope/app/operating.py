@@ -198,7 +198,7 @@ class _Run:
     def _quota_hint(self, cluster: ClusterState) -> str:
         if not self._fixes_cluster or all(m.quota_bytes for m in cluster.members if m.up):
             return ""
-        problem = self.session.observer.metrics_problem or "they do not have it."
+        problem = self.session.observer.metrics_problem or "they do not include the quota."
         return f" Give the quota with --quota-backend-bytes, or fix the metrics: {problem}"
 
     async def _execute(

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 PROGRAM = "kubectl etcdscope" if "kubectl-" in "".join(sys.argv[:1]) else "etcdscope"
 FAILED = 1
 OPERATIONS = ("fix", "defrag", "move-leader", "ok-to-stop")
-# `check` serves as a probe, and a probe that could not be made is neither fine nor trouble.
+# `check` serves as a probe, and a probe that could not be made reports neither success nor failure.
 CHECKS = ("check", "upgrade", "backup", "audit", "bench", *OPERATIONS)
 NOT_CHECKED = 3
 MISUSED = 64  # EX_USAGE of sysexits.h

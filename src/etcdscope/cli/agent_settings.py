@@ -150,7 +150,8 @@ def agent_settings(
     with file.locating(AGENT):
         if agent.agents and (file.clusters or cluster.given.keys() - {"config"}):
             raise SettingsError(
-                "--agents shows the clusters of others; leave out clusters of its own."
+                "--agents shows the clusters of other agents; do not configure clusters on this"
+                " one."
             )
         if agent.agents and file.receivers:
             raise SettingsError(
@@ -164,7 +165,7 @@ def _with_options(settings: "Settings", agent: Agent, environ: Mapping[str, str]
     token = _secret("--token-file", agent.token_file, agent.token)
     write_token = _secret("--write-token-file", agent.write_token_file, agent.write_token)
     if write_token and write_token == token:
-        raise SettingsError("--write-token-file: it must differ from the token that only reads.")
+        raise SettingsError("--write-token-file: it must differ from the read-only token.")
     tokens = _secret("--agents-token-file", agent.agents_token_file, agent.agents_token)
     state = environ.get("STATE_DIRECTORY", "").partition(":")[0]  # what systemd gives
     return replace(

@@ -176,7 +176,9 @@ async def _publish(result: BenchResult, agent: AgentFlags) -> None:
     from etcdscope.surfaces.view.shapes import ClustersObject
 
     if not result.cluster_id:
-        raise SettingsError("The result of a disk test belongs to no cluster.")
+        raise SettingsError(
+            "The result of a disk test cannot be published, because it belongs to no cluster."
+        )
     known = await agent.request("GET", "/clusters", None, ClustersObject)
     keys = [one.key for one in known.clusters if one.cluster_id == result.cluster_id]
     if not keys:

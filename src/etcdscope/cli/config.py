@@ -56,7 +56,7 @@ def check(
         notice(*(f"warning: {warning}" for warning in result.warnings))
         sys.stdout.write(
             f"{one_line(str(file))} is valid. Clusters: {len(result.clusters)}, named receivers:"
-            f" {len(result.receivers)}, causes with own thresholds: {len(result.limits)}.\n"
+            f" {len(result.receivers)}, causes with custom thresholds: {len(result.limits)}.\n"
         )
     return 0 if result.valid else FAILED
 

@@ -253,7 +253,7 @@ def _limits(cause: str, table: Table) -> dict[str, float]:
     limits = {}
     for name, value in table.items():
         keys = ("limits", cause, name)
-        _among(f"limits.{cause}.{name}: there is no such limit", keys, defaults[cause])
+        _among(f"limits.{cause}.{name}: there is no such threshold", keys, defaults[cause])
         if value == "":
             continue
         limits[name] = converted(value, float, keys)

@@ -27,7 +27,7 @@ _WITH_VALUE: Final = ("--color", "--runs-in", "--log-level", "--log-format")
 _WORDS_OF_A_NAME: Final = 5
 _FIRST: Final = 4096  # bytes of a log that have a time
 _NOTHING: Final = (
-    "no known trouble of etcd in this text. Paste more of etcd's log, or the output of"
+    "no known etcd problem in this text. Paste more of etcd's log, or the output of"
     " `etcdctl endpoint status -w table`."
 )
 
@@ -86,7 +86,7 @@ def answer(found: ExplainArguments) -> int:
             return NOT_UNDERSTOOD
         near = alike(text)
         meant = f"Did you mean {', '.join(near)}?" if near else "etcdscope explain lists causes."
-        report(f"nothing is called {text[:200]!r}. {meant}")
+        report(f"there is no entry for {text[:200]!r}. {meant}")
         return NOT_UNDERSTOOD
     from etcdscope.surfaces.explain.rendering import page, short_page
 

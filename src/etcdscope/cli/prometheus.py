@@ -103,7 +103,9 @@ def through(
 
     if stray := sorted(cluster.given.keys() - _FOR_PROMETHEUS):
         flag = stray[0].replace("_", "-")
-        raise SettingsError(f"--{flag} has no meaning with --prometheus; leave out one of them.")
+        raise SettingsError(
+            f"--{flag} cannot be combined with --prometheus; leave out one of them."
+        )
     # ETCDCTL_* has the password of etcd, which is not for a Prometheus.
     security = access_from(cluster.etcdctl(), {})[0].security
     asked = replace(
@@ -113,7 +115,8 @@ def through(
     notice(*clusters)
     if len(clusters) > 1 and not several:
         raise SettingsError(
-            f"Prometheus scrapes {len(clusters)} clusters; here it must be one: give --selector."
+            f"Prometheus scrapes {len(clusters)} clusters, but this command needs a single"
+            " cluster: give --selector."
         )
     return settings
 

@@ -96,7 +96,7 @@ def _count(what: tuple[str, ...], query: "RegistryQuery", printer: "RegistryOutp
 
 def _diff(sides: tuple[str, ...], query: "RegistryQuery", printer: "RegistryOutput") -> int:
     if len(sides) != 2:
-        raise SettingsError("registry diff: name two files or moments: registry diff A B.")
+        raise SettingsError("registry diff: name two files or times: registry diff A B.")
     if printer.csv:
         raise SettingsError("registry diff: --csv is not supported; use --json.")
     before = query.count(sides[0])
@@ -290,7 +290,7 @@ def _bytes_per_second(text: str) -> float:
     except (ValueError, KeyError):
         rate = -1.0
     if not 0 <= rate < 1e15:
-        raise SettingsError(f"--rate {text} is no amount; write 20MB, or 0 for no limit.")
+        raise SettingsError(f"--rate {text} is not a size; write 20MB, or 0 for no limit.")
     return rate
 
 

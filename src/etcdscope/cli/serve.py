@@ -74,7 +74,9 @@ def serve(
 
 
 def _unread() -> None:
-    log.warning("nobody reads standard output any more: events are not printed, all else goes on")
+    log.warning(
+        "nobody reads standard output any more: events are not printed, but monitoring continues"
+    )
 
 
 def _behind() -> None:

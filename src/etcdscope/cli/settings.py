@@ -53,10 +53,15 @@ def settings_of(
 def only(flags: Cluster, file: Configuration) -> tuple[str, Cluster]:
     """Return the one cluster that the user means, with its name in the file."""
     if flags.cluster and not flags.config:
-        raise SettingsError("--cluster chooses from a file; give --config FILE as well.")
+        raise SettingsError(
+            "--cluster selects from a configuration file; give --config FILE as well."
+        )
     clusters = file.chosen(flags.cluster)
     if len(clusters) > 1:
-        raise SettingsError(f"The file has {file.names}; here it must be one: give --cluster NAME.")
+        raise SettingsError(
+            f"The file has {file.names}, but this command needs a single cluster: give --cluster"
+            " NAME."
+        )
     name, filed = next(iter(clusters.items()), ("", Cluster()))
     return name, flags.over(filed)
 

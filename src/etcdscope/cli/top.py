@@ -61,7 +61,8 @@ def top(
     if agent:
         if cluster.given:
             raise SettingsError(
-                "--agent shows the agent's clusters; leave out --endpoints and the like."
+                "--agent shows the agent's clusters; leave out --endpoints and other connection"
+                " flags."
             )
         run(_show_agent(agent, _token(token_file), ascii_only=ascii_only), within=ENDS_WITHIN)
         return 0

@@ -188,7 +188,7 @@ def _replay_recording(
     if file is None:
         raise SettingsError("replay: name a recording, or a Prometheus with --prometheus URL.")
     if not file.is_file():
-        raise SettingsError(f"{file} is not there; give a file that `watch --record` wrote.")
+        raise SettingsError(f"{file} does not exist; give a file that `watch --record` wrote.")
     lost = run(replay_recording(file, printers(json=json, output=output)(""), limits))
     if lost:
         notice(f"{file} is damaged: {lost}. The readable part was evaluated.")

@@ -87,7 +87,7 @@ def _summary(result: BenchResult, *, passed: bool) -> str:
         bound = "up to " if result.verdict == "pass" else "at least "
         return f"etcd handles {bound if result.find_max else ''}{rate} with {p99}."
     if result.bottleneck.kind == "client":
-        return f"The load generator could not keep up with {rate}, so etcd cannot be judged."
+        return f"The load generator could not keep up with {rate}, so etcd cannot be evaluated."
     if result.verdict == "inconclusive":
         return f"The test of {rate} stopped after {duration(result.duration)}."
     errors = (

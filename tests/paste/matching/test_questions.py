@@ -66,7 +66,7 @@ def test_each_answer_has_a_question_and_claims_no_diagnosis(name: str) -> None:
     found = answer(QUESTIONS[name])
 
     assert found.name == name
-    assert "no diagnosis" in found.facts["Sure"]
+    assert "only on your description" in found.facts["Sure"]
 
 
 def test_the_commands_are_those_of_the_place_that_the_question_names() -> None:

@@ -263,7 +263,7 @@ class Poller:
         for name, queue in self._queues.items():
             queue.put_nowait(_failed(error, at, self._feeds[name]))
         if not self._failing:
-            log.warning("%s No cluster is judged until it answers.", error.detail)
+            log.warning("%s No cluster is evaluated until it answers.", error.detail)
         self._failing = True
 
 

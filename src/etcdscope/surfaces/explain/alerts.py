@@ -66,7 +66,10 @@ def _similar(said: str) -> ManualPage | None:
         ]
         if fitting:
             page = _page(max(fitting)[1])
-            guess = f"{name} is no common rule. Its name resembles this one's: compare the two."
+            guess = (
+                f"{name} is not a well-known rule. This rule has a similar name, so compare"
+                " the two."
+            )
             return replace(page, says=f"{guess} {page.says}")
     return None
 

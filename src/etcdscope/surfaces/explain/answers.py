@@ -17,7 +17,7 @@ _FEW_WORDS: Final = 12
 # Who pastes an alert or a metric beside such an output asks about that.
 _UNREMARKABLE: Final = ("all-healthy", "status-healthy", "members-listed", "no-alarm")
 _LINES_FOR_PLATFORM: Final = 500
-_OF_THIS_HOST: Final = " That is so on this host; for another etcd, add --runs-in."
+_OF_THIS_HOST: Final = " This was detected on this host; for another etcd, add --runs-in."
 
 
 def answer_text(text: str, runs_in: str = "", host: Path | None = None) -> ManualPage | None:

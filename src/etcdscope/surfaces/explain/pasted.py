@@ -21,15 +21,15 @@ _ALERT: Final = regex(r"\b(?:[Ee]tcd|Kube)[A-Z]")
 _OF_REQUESTS: Final = regex(r"GRPC|HTTP")  # a harmless line is often why these fire
 _WITHOUT_TEXT: Final = (
     "This is the general description, not a diagnosis. Give the log itself to `etcdscope explain`:"
-    " it checks that this is your trouble, fills in the values, and fits the commands to how your"
+    " it checks that this is your problem, fills in the values, and fits the commands to how your"
     " etcd runs."
 )
 _BY_WORDS: Final = (
-    "This answers your words, and is no diagnosis. For that, give etcd's log to"
+    "This answer is based only on your description. For a diagnosis, give etcd's log to"
     " `etcdscope explain`, or run `etcdscope check`."
 )
 _CUT: Final = (
-    "These lines have lost their end, which often has the reason. Pipe the log into"
+    "These lines are truncated, and the missing end often contains the reason. Pipe the log into"
     " `etcdscope explain` instead of copying it from the screen."
 )
 _BY_MESSAGE: Final = "Likely: the text shows what has happened, and does not prove why."
@@ -82,7 +82,7 @@ def false_alarm(found: ManualPage, text: str) -> ManualPage | None:
     alert = alert_page(text)
     if not alert or not (why := alert.facts.get("False alarm")):
         return None
-    return replace(alert, says=f"{found.says} So the alert may be a false one. {why}")
+    return replace(alert, says=f"{found.says} So the alert may be a false alarm. {why}")
 
 
 def with_alert(found: ManualPage, evidence: PastedText) -> ManualPage:

@@ -17,25 +17,25 @@ from etcdscope.surfaces.explain.page import NOT_KNOWN, NOT_UNDERSTOOD, TROUBLE, 
 _ELSEWHERE = (
     Step("Read the log of the program that wrote it."),
     Step(
-        "If that program uses etcd, ask whether etcd is well.",
+        "If that program uses etcd, check whether etcd is healthy.",
         "etcdctl endpoint status --cluster -w table 2>&1 | etcdscope explain",
     ),
 )
 _A_SENTENCE: Final = 5  # words
 _ASK_ETCD: Final = (
     Step(
-        "See whether etcd itself is well.",
+        "Check whether etcd itself is healthy.",
         "etcdctl endpoint status --cluster -w table 2>&1 | etcdscope explain",
     ),
     Step("Read what etcd itself wrote.", "journalctl -u etcd -n 200 | etcdscope explain"),
-    Step("If it is well, ask it from where that program runs.", "curl -v ENDPOINT/version"),
+    Step("If it is healthy, query it from where that program runs.", "curl -v ENDPOINT/version"),
 )
 _SERVES: Final = regex("^ready to serve client requests")
 _OF_METRICS: Final = regex(r"^(?:# HELP |\w++\{).*", re.MULTILINE)  # no word there reports
 _CHOSEN: Final = 12  # so few lines somebody has picked for what they say
 _END: Final = 20  # lines
 _READ_FURTHER_BACK: Final = Step(
-    "If nobody restarted it, read how the run before ended.",
+    "If nobody restarted it, read how the previous run ended.",
     "journalctl -u etcd -n 1000 | etcdscope explain",
 )
 _STARTING: Final = regex(
@@ -129,10 +129,10 @@ def no_reason(evidence: PastedText) -> ManualPage | None:
         return not_about_etcd(evidence)
     if fails:
         name = NOT_UNDERSTOOD
-        says = "This text reports trouble with etcd, and no reason that etcdscope knows."
+        says = "This text reports a problem with etcd, but no cause that etcdscope knows."
     elif evidence.total > 1:
         name = "no-known-trouble"
-        says = f"These {count(evidence.total)} lines report no trouble that etcdscope knows."
+        says = f"These {count(evidence.total)} lines report no problem that etcdscope knows."
     else:
         return None
     return ManualPage(name, TROUBLE, "unknown", says, runbook=_ASK_ETCD)

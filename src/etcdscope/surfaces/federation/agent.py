@@ -143,7 +143,7 @@ class RemoteAgent:
         )
         if answer.status == HTTPStatus.UNAUTHORIZED:
             answer.release()
-            raise RemoteAgentError(f"rejects the token that {self.address.option} has")
+            raise RemoteAgentError(f"rejects the token from {self.address.option}")
         return answer
 
     def reason(self, error: Exception) -> str:

@@ -154,7 +154,7 @@ def _shortened(name: str) -> str:
 def _timeline(digest: LogDigest, zone: tzinfo | None) -> list[WrappedLine]:
     if not digest.episodes:
         unread = 0 < digest.unknown.total() == sum(log.tally.lines for log in digest.logs)
-        says = "No line is known as one of etcd's." if unread else "No important events."
+        says = "No line was recognized as an etcd log line." if unread else "No important events."
         return [] if digest.troubles else [line("", (says, "bold"))]
     won = {e.event.term for e in digest.episodes if e.event.kind == "raft-leader"}
     rows = [  # the winner's own message is enough

@@ -105,8 +105,8 @@ def _remarks(rule: ForeignRule) -> Iterator[Remark]:
     if rule.alerts and "up" in metrics_in(expr) and hold > _LATE:
         yield Remark(
             "late",
-            f"It waits for {rule.hold}, while the next failure may stop all writes. 5m outlasts a"
-            " reboot.",
+            f"It waits for {rule.hold}, while the next failure may stop all writes. 5m is long"
+            " enough to ignore a reboot.",
         )
 
 
@@ -197,7 +197,7 @@ def _groups(expr: promql.Expr) -> Iterator[Remark]:
             yield Remark(
                 "clusters-mixed",
                 f"{aggregate.op}() mixes all clusters of this Prometheus: add by (cluster,"
-                " namespace, job), or the labels that tell yours apart.",
+                " namespace, job), or the labels that identify your clusters.",
             )
         elif "instance" in without and "pod" not in without and _counts_members(aggregate):
             yield Remark(

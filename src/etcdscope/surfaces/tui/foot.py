@@ -41,7 +41,7 @@ _KEYS = (
     ("esc", "back; clear the filter; return to the present"),
     ("tab, m", "switch between incidents and members"),
     ("r", "runbook of the selected incident"),
-    ("e", "explain its cause: signals, limits, similar causes"),
+    ("e", "explain its cause: signals, thresholds, similar causes"),
     ("c", "next chart; in an incident, copy the command"),
     ("+ -", "charts of the last 1, 5, 15 or 60 minutes"),
     ("g", "database usage by resource and namespace, largest values"),

@@ -324,7 +324,7 @@ def routes(
         Route(f"{one}/incidents/{{incident}}", "One incident with its timeline.", past.incident,
               StoryObject, missing="Unknown incident.", whole="incident"),
         Route(f"{one}/findings", "All current findings.", past.findings, FindingsObject),
-        Route(f"{one}/charts", "All charts, with their limits.", past.charts, ChartsObject),
+        Route(f"{one}/charts", "All charts, with their thresholds.", past.charts, ChartsObject),
         Route(f"{one}/charts/{{chart}}", "The data of one chart.", past.chart, RangeObject,
               RangeQuery, missing=_UNKNOWN_CHART),
         Route(f"{one}/ranges", "The data of several charts.", past.ranges, RangesObject,

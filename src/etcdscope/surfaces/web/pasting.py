@@ -20,7 +20,7 @@ from etcdscope.surfaces.web.routes import Call, Route
 _KIND: Final = "application/octet-stream"
 # To wait for other texts, to arrive and to be read.
 _SECONDS: Final = 30.0
-_UNKNOWN: Final = "The text shows no known trouble of etcd. Paste more of etcd's log."
+_UNKNOWN: Final = "The text shows no known etcd problem. Paste more of etcd's log."
 
 
 class DiagnosisQuery(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
