@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 PROGRAM = "kubectl etcdscope" if "kubectl-" in "".join(sys.argv[:1]) else "etcdscope"
 FAILED = 1
 OPERATIONS = ("fix", "defrag", "move-leader", "ok-to-stop")
-# `check` serves as a probe, and a probe that could not be made is neither fine nor trouble.
+# `check` serves as a probe, and a probe that could not be made reports neither success nor failure.
 CHECKS = ("check", "upgrade", "backup", "audit", "bench", *OPERATIONS)
 NOT_CHECKED = 3
 MISUSED = 64  # EX_USAGE of sysexits.h
@@ -138,11 +138,14 @@ def _run(words: list[str]) -> int:
 def _parse(words: list[str]) -> int:
     from cyclopts import CycloptsError
 
-    from etcdscope.cli.commands import app, extend
+    from etcdscope.cli.commands import app, extend, use_docstring
 
     try:
         if words[0] not in app or words[0] in HELP:
             extend(words[0])
+        if any(word in HELP for word in words):
+            _, commands, _ = app.parse_commands([word for word in words if word not in HELP])
+            use_docstring(commands[-1])
         result = app(words)
     except CycloptsError as error:
         return _complain(_misuse(error), _failed(words, MISUSED), _help_of(words))

@@ -46,9 +46,9 @@ class BenchOutputFlags:
     """Where the result goes, and what it is compared with."""
 
     json: Json = False
-    html: Annotated[Path | None, Parameter(help="Also write a page with charts to this file.")] = (
-        None
-    )
+    html: Annotated[
+        Path | None, Parameter(help="Also write an HTML report with charts to this file.")
+    ] = None
     baseline: Annotated[
         Path | None, Parameter(help="Compare with the --json output of an earlier run.")
     ] = None
@@ -176,7 +176,9 @@ async def _publish(result: BenchResult, agent: AgentFlags) -> None:
     from etcdscope.surfaces.view.shapes import ClustersObject
 
     if not result.cluster_id:
-        raise SettingsError("The result of a disk test belongs to no cluster.")
+        raise SettingsError(
+            "The result of a disk test cannot be published, because it belongs to no cluster."
+        )
     known = await agent.request("GET", "/clusters", None, ClustersObject)
     keys = [one.key for one in known.clusters if one.cluster_id == result.cluster_id]
     if not keys:

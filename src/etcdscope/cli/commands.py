@@ -5,6 +5,7 @@ that are given `app`. Finding them takes 30 ms, which `check` does not have to s
 """
 
 import functools
+import inspect
 import sys
 
 from cyclopts import App, Group
@@ -82,6 +83,18 @@ app.command(
     help="Installs completion of commands and flags.",
 )
 app.command(f"{_PACKAGE}.agents:worker", name="worker", show=False)
+
+
+def use_docstring(command: App) -> None:
+    """Make a command's own help show its docstring instead of its summary.
+
+    The summaries let `etcdscope --help` list the commands without importing them, but cyclopts
+    prefers them to the docstrings everywhere.
+    """
+    if command.default_command:
+        paragraphs = (inspect.getdoc(command.default_command) or "").split("\n\n")
+        # Plain-text help keeps line breaks, which would not fit the terminal's width.
+        command.help = "\n\n".join(" ".join(paragraph.split()) for paragraph in paragraphs)
 
 
 def extend(word: str = "") -> None:

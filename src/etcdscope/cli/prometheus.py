@@ -39,15 +39,16 @@ class Prometheus:
     prometheus: Annotated[
         str | None,
         Parameter(
-            help="URL of a Prometheus, Thanos, Mimir or VictoriaMetrics that scrapes etcd. Its"
-            " clusters are found by themselves."
+            help="URL of a Prometheus, Thanos, Mimir or VictoriaMetrics that scrapes etcd."
+            " Clusters are discovered automatically."
         ),
     ] = None
     selector: Annotated[
-        str, Parameter(help="Labels of the members that are meant, such as 'cluster=\"prod\"'.")
+        str, Parameter(help="Label selector for the members to read, such as 'cluster=\"prod\"'.")
     ] = ""
     cluster_label: Annotated[
-        str, Parameter(help="Label that names a cluster; else cluster, if there is one.")
+        str,
+        Parameter(help="Label that contains the cluster name. Default: `cluster`, if it exists."),
     ] = ""
     tenant: Annotated[str, Parameter(help="Tenant of Mimir or Thanos (X-Scope-OrgID).")] = ""
     prometheus_token_file: Annotated[
@@ -102,7 +103,9 @@ def through(
 
     if stray := sorted(cluster.given.keys() - _FOR_PROMETHEUS):
         flag = stray[0].replace("_", "-")
-        raise SettingsError(f"--{flag} has no meaning with --prometheus; leave out one of them.")
+        raise SettingsError(
+            f"--{flag} cannot be combined with --prometheus; leave out one of them."
+        )
     # ETCDCTL_* has the password of etcd, which is not for a Prometheus.
     security = access_from(cluster.etcdctl(), {})[0].security
     asked = replace(
@@ -112,7 +115,8 @@ def through(
     notice(*clusters)
     if len(clusters) > 1 and not several:
         raise SettingsError(
-            f"Prometheus scrapes {len(clusters)} clusters; here it must be one: give --selector."
+            f"Prometheus scrapes {len(clusters)} clusters, but this command needs a single"
+            " cluster: give --selector."
         )
     return settings
 
