@@ -19,7 +19,9 @@ class ExplainObject(Struct, omit_defaults=True, forbid_unknown_fields=True, kw_o
     ``because``: reasons, the likeliest first. ``instead``: what else it may be, with the test that
     decides. ``facts``: titled sentences, such as ``Sure``. ``family`` of a trouble is ``harmless``
     if nobody needs to act, ``other`` if it is another program's, and ``unknown`` if the text is not
-    understood. ``platforms``: those that the text or its explanation mentions.
+    understood. ``platforms``: those that the text or its explanation mentions. ``cause``: the id
+    of the fault, which answers with different names can share; that of a detector if one reports
+    the same fault.
     """
 
     name: str
@@ -40,6 +42,7 @@ class ExplainObject(Struct, omit_defaults=True, forbid_unknown_fields=True, kw_o
     causes: tuple[str, ...] = ()
     see: tuple[str, ...] = ()
     platforms: tuple[str, ...] = ()
+    cause: str = ""
 
 
 def schema() -> dict[str, Any]:

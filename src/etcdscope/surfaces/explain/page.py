@@ -25,7 +25,7 @@ class ManualPage(Struct, frozen=True):
     ``facts``: text by title. ``because``: reasons, the likeliest first. ``isnt``: what people
     mistake it for. ``causes``: ids of causes that lead to it. ``instead``: look-alikes, and how to
     distinguish them. ``lines``: those of a pasted text that show the trouble. ``platforms``:
-    those that the text or its explanation mentions.
+    those that the text or its explanation mentions. ``cause``: the id of a situation's fault.
     """
 
     name: str
@@ -46,6 +46,7 @@ class ManualPage(Struct, frozen=True):
     see: tuple[str, ...] = ()
     lines: tuple[str, ...] = ()
     platforms: tuple[str, ...] = ()
+    cause: str = ""
     written: tuple[Step, ...] = ()  # the runbook before its procedures were expanded
 
     @property

@@ -122,7 +122,7 @@ def _page(found: Diagnosis) -> ManualPage:
         runbook=runbook,
         because=found.because,
         isnt=found.isnt,
-        causes=(cause,) if cause else (),
+        cause=cause,
         instead=found.instead,
         lines=tuple(map(_counted, found.lines)),
     )

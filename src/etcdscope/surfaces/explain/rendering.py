@@ -89,7 +89,7 @@ def _answer(shown: ManualPage) -> list[list[Span]]:
     lines += _section("what else it may be", _look_alikes(shown))
     above = ("Sure", *_above_steps(shown))
     rest = {title: fact for title, fact in shown.facts.items() if title not in above}
-    rest |= {"Cause id": ", ".join(shown.causes)} if shown.causes else {}
+    rest |= {"Cause id": shown.cause} if shown.cause not in ("", shown.name) else {}
     return [*lines, *_titled_lines(rest)]
 
 

@@ -33,7 +33,7 @@ class ExplainQuery(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
 class PageObject(Struct, frozen=True, kw_only=True):
     """One manual page. ``because``: reasons, the likeliest first. ``instead``: look-alikes.
 
-    ``lines``: those of a pasted text that show the trouble.
+    ``lines``: those of a pasted text that show the trouble. ``cause``: the id of its fault.
     """
 
     name: str
@@ -53,6 +53,7 @@ class PageObject(Struct, frozen=True, kw_only=True):
     instead: dict[str, str]
     see: tuple[str, ...]
     lines: tuple[str, ...]
+    cause: str
 
 
 class CauseObject(Struct, frozen=True, kw_only=True):

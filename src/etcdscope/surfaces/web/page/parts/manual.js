@@ -29,6 +29,7 @@ export function Manual({ page, heading = "h1" }) {
       ${Object.entries(facts).map(([title, say]) => html`<div key=${title}><dt>${title}</dt><dd>${say}</dd></div>`)}
       ${page.isnt && html`<div><dt>Is not</dt><dd>${page.isnt}</dd></div>`}
       ${page.impact && html`<div><dt>Impact</dt><dd>${page.impact}</dd></div>`}
+      ${page.cause && page.cause !== page.name && html`<div><dt>Cause id</dt><dd class="effects"><${Cause} id=${page.cause} /></dd></div>`}
       ${CAUSES.filter(([name]) => page[name]?.length).map(([name, title]) => html`<div key=${name}><dt>${name === "causes" && page.kind === "word" ? "Incidents" : title}</dt><dd class="effects">${page[name].map((id) => html`<${Cause} key=${id} id=${id} />`)}</dd></div>`)}
       ${TITLES.filter(([name]) => page[name]?.length).map(([name, title]) => html`<div key=${name}><dt>${title}</dt><dd>${page[name].join(", ")}</dd></div>`)}
     </dl>
