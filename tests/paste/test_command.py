@@ -45,6 +45,27 @@ def test_a_message_may_begin_like_a_flag(capsys: pytest.CaptureFixture[str]) -> 
     assert "peer-urls-contradict" in capsys.readouterr().out
 
 
+@pytest.mark.parametrize(
+    ("text", "name", "cause"),
+    [
+        (str(path("07-k3s-fdatasync-7s")), "disk-slow", "wal-fsync-slow"),
+        ("metrics-show-slow-disk", "metrics-show-slow-disk", "wal-fsync-slow"),
+        ("v2-path-not-found", "v2-path-not-found", "client-speaks-v2"),
+        ("client-speaks-v2", "client-speaks-v2", "client-speaks-v2"),
+    ],
+    ids=["a log", "a detector", "another situation", "itself"],
+)
+def test_an_answer_names_its_cause_id(text, name, cause, capsys) -> None:
+    assert main(["explain", "--json", text]) == 0
+    found = json.loads(capsys.readouterr().out)
+    assert main(["explain", "--verbose", text]) == 0
+    printed = re.findall(r"Cause id +(\S+)", capsys.readouterr().out)
+
+    Draft202012Validator(json.loads(SCHEMA.read_text())).validate(found)
+    assert (found["name"], found["cause"]) == (name, cause)
+    assert printed == ([] if cause == name else [cause])
+
+
 def test_files_and_words_are_taken_together(capsys: pytest.CaptureFixture[str]) -> None:
     slow, panic = path("07-k3s-fdatasync-7s"), path("13-tocommit-after-reset").read_text()
 

@@ -106,6 +106,8 @@ def test_entries_are_right(table: str, file: Path) -> None:
         ("terms", 'meens = "A word."', "unknown field `meens`"),
         ("terms", 'is_not = "a word"', "missing required field `means`"),
         ("terms", 'means = "A word"', "full stop"),
+        ("situations", 'means = "Words."', "missing required field `cause`"),
+        ("situations", 'means = "Words."\ncause = ""', "$.cause"),
         (
             "terms",
             'means = "A word."\ncauses = ["member-dwon"]',
@@ -191,9 +193,21 @@ def test_no_step_removes_a_member_without_a_condition() -> None:
     assert [say for say in removals if not CONDITION.search(say)] == []
 
 
-def test_the_cause_of_a_situation_is_a_detector() -> None:
-    assert {entry.cause for entry in situations().values()} - CAUSES == {""}
-    assert situations()["disk-slow"].cause == situations()["metrics-show-slow-disk"].cause != ""
+def test_explain_finds_the_cause_of_every_situation() -> None:
+    causes = {entry.cause for entry in situations().values()}
+
+    assert causes <= {*CAUSES, *situations(), *messages(), *errors()}
+    for cause in causes:
+        page = explain(cause)
+        assert page, cause
+        # The page of a message is named after its text.
+        assert page.name == cause or page.says == messages()[cause].means, cause
+
+
+def test_a_situation_that_is_the_cause_of_another_is_its_own_cause() -> None:
+    cause_of = {name: entry.cause for name, entry in situations().items()}
+
+    assert [name for name, cause in cause_of.items() if cause_of.get(cause, cause) != cause] == []
 
 
 def test_a_situation_has_a_name_of_its_own_and_patterns_that_compile() -> None:

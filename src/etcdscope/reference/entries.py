@@ -215,7 +215,7 @@ class FlagEntry(Entry, frozen=True):
     see: Annotated[tuple[str, ...], Meta(description="What else `etcdscope explain` knows.")] = ()
 
 
-class SituationEntry(TroubleEntry, frozen=True):
+class SituationEntry(TroubleEntry, frozen=True, kw_only=True):
     """A trouble that a pasted text shows, often in several lines. Its name is an id of our own.
 
     ``means`` and ``steps`` may name groups of the patterns: "the clocks differ[ by {drift}]". What
@@ -223,8 +223,13 @@ class SituationEntry(TroubleEntry, frozen=True):
     """
 
     cause: Annotated[
-        str, Meta(description="The id of the detector that finds the same fault, if there is one.")
-    ] = ""
+        _Text,
+        Meta(
+            description="The id of the detector that reports the same fault. If there is none: the"
+            " situation, message or error that describes the fault best, which may be this"
+            " situation. A situation named here must be its own cause."
+        ),
+    ]
     lines: Annotated[
         _Patterns,
         Meta(
