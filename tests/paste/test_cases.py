@@ -58,7 +58,7 @@ CASES = {
     ),
     "24-cluster-id-mismatch": (
         "cluster-of-its-own",
-        ["the stranger", "its data away", "snapshot", "skip the removal", "state=existing"],
+        ["the wrong cluster", "its data away", "snapshot", "skip the removal", "state=existing"],
         [],
     ),
     "26-permanently-removed-bitnami": (

@@ -169,4 +169,4 @@ def test_a_log_of_warnings_cannot_show_that_a_member_has_joined_anew() -> None:
     found = answer(recorded(FILTERED))
 
     assert "It may be over" in found.says
-    assert "joined anew: stop here" in found.runbook[0].say
+    assert "joined as a new member: stop here" in found.runbook[0].say

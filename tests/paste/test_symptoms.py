@@ -80,7 +80,7 @@ def test_an_api_server_that_refuses_is_no_reason_for_a_lost_lease() -> None:
 
 
 def test_a_situation_that_admits_to_know_no_reason_is_vague() -> None:
-    admits = re.compile(r"does not (?:say why|tell which)|Why stands in")
+    admits = re.compile(r"does not (?:say why|show which)|The reason is in (?:etcd.s own|the l)")
 
     assert [
         n for n, one in situations().items() if admits.search(one.means) and not one.vague

@@ -109,7 +109,7 @@ def test_two_files_of_one_member_are_one_log() -> None:
 def test_the_majority_is_never_called_the_stranger() -> None:
     says = answer(recorded("one-restored-alone")).says
 
-    assert not ("its cluster ID is 8037" in says and "This member is the stranger" in says)
+    assert not ("its cluster ID is 8037" in says and "This member is in the wrong cluster" in says)
 
 
 def test_the_last_line_of_long_mixed_logs_counts() -> None:

@@ -136,8 +136,12 @@ ACTIVE = line("peer became active", **{"level": "info", "peer-id": "a3"})
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        pytest.param(mismatch("a2") + mismatch("a3"), "This member is the stranger", id="alone"),
-        pytest.param(ACTIVE + mismatch("a2"), "The peer a2 is the stranger", id="one of two"),
+        pytest.param(
+            mismatch("a2") + mismatch("a3"), "This member is in the wrong cluster", id="alone"
+        ),
+        pytest.param(
+            ACTIVE + mismatch("a2"), "The peer a2 is in the wrong cluster", id="one of two"
+        ),
         pytest.param(mismatch("a2") * 2, "", id="one against one"),
         pytest.param(mismatch("a2") + mismatch("a3", "c3"), "", id="three clusters"),
         pytest.param(ACTIVE + line("starting an etcd server") + mismatch("a2"), "", id="restarted"),
@@ -147,7 +151,7 @@ def test_the_stranger_is_named_only_where_the_log_shows_it(text: str, says: str)
     told = answer(text).says
 
     assert says in told
-    assert told.count("stranger") == bool(says)
+    assert told.count("wrong cluster") == bool(says)
 
 
 @pytest.mark.parametrize(
