@@ -66,9 +66,6 @@ async def test_each_fault_is_named_with_its_member(stand: Stand, fault: str) -> 
     assert row.spec == "five"
 
     one = await judged(stand, row)
-    if not right(row, one):  # a busy machine may spoil one trial; the benchmark counts them all
-        await asyncio.sleep(15)
-        one = await judged(stand, row)
 
     assert right(row, one), one
     assert one.closed_s is not None
