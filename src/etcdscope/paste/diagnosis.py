@@ -56,7 +56,7 @@ _ONLY_MEMBER: Final = (
     " $ etcdscope explain {entry}"
 )
 _RUNS_AFTER: Final = (
-    " Later lines show an etcd that runs: if that is this member, the trouble is over.",
+    " Later lines show an etcd that runs: if that is this member, the problem is over.",
     "If the member that crashed runs again and is healthy, change nothing, and stop here.",
 )
 _FILTERED: Final = " It may be over: this log lacks the level info, which would show that."

@@ -61,7 +61,7 @@ class Variant(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True, omi
     """
 
     line: Annotated[
-        _Text, Meta(description="A regular expression for one of the lines that show the trouble.")
+        _Text, Meta(description="A regular expression for one of the lines that show the problem.")
     ]
     means: _Sentence
     because: _Reasons = ()
@@ -113,7 +113,7 @@ class ErrorEntry(TroubleEntry, frozen=True):
     code: Annotated[
         str, Meta(description="gRPC's name of the code, as in codes.toml; none if not from gRPC.")
     ] = ""
-    also: Annotated[tuple[_Text, ...], Meta(description="Other texts of the same trouble.")] = ()
+    also: Annotated[tuple[_Text, ...], Meta(description="Other texts of the same problem.")] = ()
     vague: Annotated[
         int,
         Meta(
@@ -171,7 +171,7 @@ class MessageEntry(TroubleEntry, frozen=True):
     ] = False
     vague: Annotated[
         bool,
-        Meta(description="It follows from another trouble, whatever its level: that is first."),
+        Meta(description="It follows from another problem, whatever its level: that is first."),
     ] = False
     harmless: Annotated[str, Meta(description="Why nobody needs to act, if so.")] = ""
 
@@ -233,7 +233,7 @@ class SituationEntry(TroubleEntry, frozen=True, kw_only=True):
     lines: Annotated[
         _Patterns,
         Meta(
-            description="The trouble is there if one of them fits a line. None: code finds it, in"
+            description="The problem is there if one of them fits a line. None: code finds it, in"
             " paste/outputs/verdicts.py."
         ),
     ] = ()

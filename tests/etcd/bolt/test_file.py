@@ -161,7 +161,7 @@ def test_a_damaged_inline_bucket_loses_no_other(made: Made, at: int, octets: byt
     [
         pytest.param(0, b"\xff", "has the number", id="another page's number"),
         pytest.param(8, b"\x10", "has no keys", id="a freelist"),
-        pytest.param(10, b"\xff\xff", "has room for fewer", id="too many entries"),
+        pytest.param(10, b"\xff\xff", "is too small for", id="too many entries"),
         pytest.param(12, b"\xff\xff\xff\x7f", "continues beyond the end", id="endless overflow"),
         pytest.param(
             HEADER.size + 12, b"\xff\xff\xff\x7f", "outside its bounds", id="a value too long"
