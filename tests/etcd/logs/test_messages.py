@@ -47,3 +47,10 @@ def test_an_entry_of_its_own_keeps_the_kind_that_detectors_know() -> None:
 
     assert name == "listen-url-without-address"
     assert kind_of(name) == "start-failed"
+
+
+def test_a_caller_that_changes_the_values_does_not_change_the_next_answer():
+    text = "8e9e05c52164694d became leader at term 7"
+    recognise(text)[1].clear()
+
+    assert recognise(text)[1]["term"] == "7"

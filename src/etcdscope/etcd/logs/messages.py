@@ -5,7 +5,7 @@ A message is known by its whole text and, if an entry requires it, by fields of 
 
 from collections import defaultdict
 from collections.abc import Mapping
-from functools import cache, cached_property
+from functools import cache, cached_property, lru_cache
 from typing import Final
 
 from etcdscope.model import logs
@@ -30,6 +30,8 @@ _OF_V2_OR_A_FILE: Final = (
 _BEGINNING: Final = 8
 # A shorter piece of a message is too common to be a quotation.
 _CLEAR: Final = 18
+# Text logs repeat whole messages. So many are remembered, of at most so many characters.
+_MOST_CACHED, _LONGEST_CACHED = 512, 400
 _ID: Final = r"[0-9a-f]{1,16}"
 _PLACEHOLDERS: Final = {
     "id": _ID,
@@ -144,7 +146,15 @@ def recognise(text: str, line: Mapping[str, object] | None = None) -> tuple[str,
 
     ``line``: the fields of the line.
     """
-    return _matcher().find(text, line or {})
+    if line or len(text) > _LONGEST_CACHED:
+        return _matcher().find(text, line or {})
+    name, values = _recognise_cached(text)
+    return name, dict(values)
+
+
+@lru_cache(maxsize=_MOST_CACHED)
+def _recognise_cached(text: str) -> tuple[str, Mapping[str, str]]:
+    return _matcher().find(text, {})
 
 
 def quoted(text: str, words: int = 0) -> str:

@@ -34,7 +34,7 @@ _PREFIX: Final = (
     rb'[^/"\n]*+/|/[^/"\n]*+/|/?\w++[/:.\-](?![^"\n]*/)|[^"\n]*+))'
 )
 _KEY: Final = regex(_PREFIX + rb'[^"\n]*+(?:(" range_end:)\\++"[^"\n]*+)?')
-_TRACED_KEYS: Final = (regex(rb"\{range_begin:[^;\n]*+;?[^;\n]*+"), regex(rb"\{key:[^;\n\"]*+"))
+_TRACED_KEY: Final = regex(rb'\{(?:range_begin:[^;\n]*+;?[^;\n]*+|key:[^;\n"]*+)')
 # Patterns for the fields of an event. One that begins with fixed words is found much faster.
 _DURATIONS: Final = tuple(
     regex(words + rb"\W{1,6}+(\d++(?:\.\d++)?+)(?=(?:m|n|\xc2\xb5)?s)")
@@ -156,9 +156,7 @@ class LineBatch:
 
 def _without_key_names(text: bytes) -> bytes:
     text = b"".join(filter(None, _KEY.split(text)))  # faster than sub() with a group
-    for pattern in _TRACED_KEYS:
-        text = pattern.sub(b"{", text)
-    return text
+    return _TRACED_KEY.sub(b"{", text)
 
 
 def _positions_by(keys: Iterable[_Key]) -> dict[_Key, list[int]]:
