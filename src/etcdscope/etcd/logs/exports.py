@@ -29,7 +29,7 @@ _HAS_MESSAGE: Final = regex(rf'"(?:{"|".join(MESSAGE_KEYS)})"\s*+:\s*+"'.encode(
 _OF_A_LOG: Final = regex(rb'"level\\?"|"MESSAGE"|"stream"| [IWEC] \| ')
 # Where the records begin in a response of CloudWatch or Elasticsearch.
 _RESPONSE: Final = regex(rb'\s*+\{(?s:.{0,1000}?)"(?:events|hits)"\s*+:\s*+(?=\[\s*+\{)')
-_BETWEEN_RECORDS: Final = regex(r'(?:[\s,\]}]++|\[(?=\s*+(?:[{"\]]|\Z)))*+')
+_BETWEEN_RECORDS: Final = regex(r'(?>(?:[\s,\]}]++|\[(?=\s*+(?:[{"\]]|\Z)))*)')
 
 _MESSAGE_COLUMNS: Final = (
     "line",

@@ -37,7 +37,7 @@ _KEY: Final = regex(_PREFIX + rb'[^"\n]*+(?:(" range_end:)\\++"[^"\n]*+)?')
 _TRACED_KEY: Final = regex(rb'\{(?:range_begin:[^;\n]*+;?[^;\n]*+|key:[^;\n"]*+)')
 # Patterns for the fields of an event. One that begins with fixed words is found much faster.
 _DURATIONS: Final = tuple(
-    regex(words + rb"\W{1,6}+(\d++(?:\.\d++)?+)(?=(?:m|n|\xc2\xb5)?s)")
+    regex(words + rb"\W{1,6}+(\d++(?>\.\d++|))(?=(?:m|n|\xc2\xb5)?s)")
     for words in (
         rb'"took', b"too long", b"time spent", rb'"duration', b"exceeded-duration",
         b"clock-drift", b"duration of", b"timeout for", b"too high", rb'"rtt',
@@ -48,7 +48,7 @@ _COUNTS: Final = (regex(rb"response count\W++(\d++)"), regex(rb"response_count:(
 _CLIENTS: Final = (regex(rb"remote\W++([\w.:\]]+):\d"),)
 _PREFIXES: Final = (regex(_PREFIX),)
 _TERMS: Final = (regex(rb"term\W++(\d++)"),)
-_STEP: Final = regex(rb"\(duration: (\d++(?:\.\d++)?+)(?=(?:m|n|\xc2\xb5)?s\))")
+_STEP: Final = regex(rb"\(duration: (\d++(?>\.\d++|))(?=(?:m|n|\xc2\xb5)?s\))")
 _UNIT: Final = regex(rb"[^s]{0,2}s")
 _TIMES: Final = (
     regex(rb'"ts\W++([\d\-]{10}T[\d:]{8})'),

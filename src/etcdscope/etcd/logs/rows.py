@@ -10,7 +10,7 @@ from typing import Final
 from etcdscope.model.regex import regex
 
 # Atomic groups, because Python before 3.11.5 mismatches possessive ones such as (?:…)?+.
-_QUOTED: Final = r'"(?>(?:[^"]|"")*)"'
+_QUOTED: Final = r'"(?>(?:[^"]++|"")*)"'
 _TIME: Final = r"""
     (?:\d{4}-\d\d-\d\d[T\ ]|\d{1,4}[/.]\d\d?[/.]\d{2,4}\ |[A-Z][a-z]{2}\ \d\d?,\ \d{4}\ (?:@\ )?)
     \d\d?:\d\d:\d\d(?>\.\d++|,\d{3}(?!\d)|)(?>\ ?(?:[AP]M|UTC|Z|[+-]\d\d:?\d\d)|)
@@ -25,7 +25,7 @@ _ROW: Final = regex(
 )
 # The closing quote is missing where the message ends with a line break.
 _CELLS: Final = {
-    separator: regex(rf'"((?>(?:[^"]|"")*))"?|([^{separator}]++)') for separator in ",;"
+    separator: regex(rf'"((?>(?:[^"]++|"")*))"?|([^{separator}]++)') for separator in ",;"
 }
 
 

@@ -62,7 +62,8 @@ _PLAIN: Final = tuple(
         r"^(?P<level>TRAC|DEBU|INFO|WARN|ERRO|FATA|PANI)\[[^\]]*\]\s*(?P<logrus>.*)$",
         (
             r"^(?P<level>(?i:debug|info|warn|error|dpanic|panic|fatal))\s++(?:[\w\-.]++\s++)?"
-            r"(?P<caller>[\w./\-]++:\d++)\s++(?P<text>(?>(?:(?!\{\")[^\t])*))\s*+(?P<fields>\{.*)?$"
+            r"(?P<caller>[\w./\-]++:\d++)\s++(?P<text>(?>(?:[^\t{]++|\{(?!\"))*))"
+            r"\s*+(?P<fields>\{.*)?$"
         ),
         (
             r"^\[?(?P<stamp>\d{4}[-/]\d\d[-/]\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d+)?)"

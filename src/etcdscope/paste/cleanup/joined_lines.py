@@ -39,7 +39,7 @@ _ROWS: Final = (
 _ESCAPE: Final = regex(r"\\.")
 _DIGITS: Final = str.maketrans("123456789", "000000000")
 _BOX: Final = str.maketrans("┌┬┐├┼┤└┴┘─│", "+++++++++-|")
-_BORDER: Final = regex(r"(?<!\S)(\+(?:-++\+)++)(?!\S)")
+_BORDER: Final = regex(r"(?<!\S)(\+(?>(?:-++\+)+))(?!\S)")
 _LONGEST_PREFIX: Final = 160
 
 

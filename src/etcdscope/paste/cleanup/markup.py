@@ -10,9 +10,9 @@ from etcdscope.paste.cleanup.joined_lines import parted
 # Typographic quotes, which editors make of those in JSON; spaces that do not break.
 _PLAIN: Final = str.maketrans({"“": '"', "”": '"', "„": '"', "‘": "'", "’": "'", "\xa0": " "})
 _ENTITIES: Final = {"&quot;": '"', "&#34;": '"', "&#39;": "'", "&lt;": "<", "&gt;": ">"}
-_QUOTE: Final = regex(r"^(?:>(?!=) ?)++")
+_QUOTE: Final = regex(r"^(?>(?:>(?!=) ?)+)")
 _EMPHASIS: Final = regex(r"\*\*(?=\S)([^*\n]++)(?<=\S)\*\*")
-_STRING: Final = r'"(?:[^"\\\n]|\\.)*+"'
+_STRING: Final = r'"(?>(?:[^"\\\n]++|\\.)*)"'
 _ANSIBLE: Final = regex(rf'"(?:msg|stdout|stderr)": ({_STRING}?)')
 # Each pattern, and what stays of it.
 _REWRITTEN: Final = (
@@ -21,16 +21,16 @@ _REWRITTEN: Final = (
     (regex(r"(?m)^(\S++ std\w++ )P (.*+)\n\S++ std\w++ F "), r"\1F \2"),  # CRI's two parts
     (regex(r"(?m)^│ ?([^│\n]*+)│?$"), r"\1"),  # the frame of k9s and Terraform
 )
-_INDENTED: Final = regex(r"(?m)^\{\n(?: [^\n]*+\n)++\}")  # by jq
+_INDENTED: Final = regex(r"(?m)^\{\n(?>(?: [^\n]*+\n)+)\}")  # by jq
 _LISTED: Final = regex(rf"(?m)^ ++({_STRING}),?$")  # Ansible's stderr_lines
-_IN_ONE_LINE: Final = regex(rf'"std(?:out|err)_lines": \[((?:{_STRING}(?:, )?)++)\]?')
+_IN_ONE_LINE: Final = regex(rf'"std(?:out|err)_lines": \[((?>(?:{_STRING}(?:, )?)+))\]?')
 _OF_ETCDCTL: Final = regex(r'(?m)^ ++"(?:peerURLs|errors)": \[$')  # lists that jq indents
-_YAML: Final = regex(r"(?m)^ ++- '((?:[^'\n]|'')*+)'$")  # the same in YAML
+_YAML: Final = regex(r"(?m)^ ++- '((?>(?:[^'\n]++|'')*))'$")  # the same in YAML
 _OUTPUT: Final = regex(rf'(?m)^ ++"(?:[\w.]{{1,80}}\.)?std(?:out|err)": ({_STRING}),?$')
 _RESULT: Final = regex(r"(?:FAILED!|^(?:ok|changed): \[[^\]]++\]) => \{")
-_ONE_CELL: Final = regex(r'"((?:[^"]|"")++)"')
+_ONE_CELL: Final = regex(r'"((?>(?:[^"]++|"")+))"')
 # JSON in a row that has tabs, or no time.
-_CSV: Final = regex(r'(?<![^,;\t\n])"(\{""(?:[^"\n]|"")*+)"')
+_CSV: Final = regex(r'(?<![^,;\t\n])"(\{""(?>(?:[^"\n]++|"")*))"')
 
 
 def unmarked(text: str) -> str:

@@ -112,7 +112,7 @@ _WORDINGS: Final = (
     # The v2 etcdctl tries the port of etcd 0.4 as well, where nothing ever listens.
     (":4001: ", r"error #1: dial tcp 127\.0\.0\.1:4001: \w++: connection refused", ""),
     # OpenShift's operators quote the old status before the new one.
-    (" changed from ", r'\bchanged from \\?"(?:[^"\\]|\\.)*+" to (?=")', "changed to "),
+    (" changed from ", r'\bchanged from \\?"(?>(?:[^"\\]++|\\.)*)" to (?=")', "changed to "),
     ("key values mismatch", "key values mismatch", "tls: private key does not match public key"),
 )
 

@@ -28,7 +28,7 @@ _PROBE: Final = 9  # last characters of a line, by which phrases are looked up
 _NO_WORDS: Final = regex(r"\\.|\[[^\]]{0,60}+\]|.?[?*]|[.^$+{}()|]")  # of a pattern
 _ENDING: Final = regex(r"(?:e?[sd]|ing)\b")  # without it, the word is whole too
 _ALIKE: Final = 0.95
-_OF_JSON: Final = regex(r'"(?:[^"\\\n]|\\.)*+"?|[\[\]{},]')
+_OF_JSON: Final = regex(r'"(?>(?:[^"\\\n]++|\\.)*)"?|[\[\]{},]')
 
 
 def completed(line: ParsedLine) -> ParsedLine:

@@ -8,7 +8,8 @@ from etcdscope.paste.reading.evidence import PastedText
 
 # What somebody searched for is no finding, unless a count follows.
 _SEARCHED: Final = regex(
-    r"""(\b[ez]?grep(?: -[\w\-]++(?: \d++)?){0,6}+) (?:'[^'\n]*+'|"[^"\n]*+"|[a-z]*+[A-Z:]\S*+)"""
+    r"(\b[ez]?grep(?>(?: -[\w\-]++(?: \d++)?){0,6})) "
+    r"""(?:'[^'\n]*+'|"[^"\n]*+"|[a-z]*+[A-Z:]\S*+)"""
     r"(?![^\n]{0,200}+\n *+(?:[\w./\-]++:)?[1-9]\d*+(?:\s|$))"
 )
 _OF_A_PROGRAM: Final = regex(r"[{=|\[\t]|\d\d:\d\d|^\W|^(?i:error|panic|fatal|failed)\b")
