@@ -12,7 +12,7 @@ _DISTINCTIVE_LENGTH: Final = 6
 
 _PASSWORD: Final = regex(
     r"""
-    ((?<!\\)"\w{0,64}PASSWORD=|"token":")(?:[^"\\]|\\.)++  # all of a JSON string
+    ((?<!\\)"\w{0,64}PASSWORD=|"token":")(?>(?:[^"\\]++|\\.)+)  # all of a JSON string
     |(variable\ \w{0,64}PASSWORD=)[^"]++  # etcd 3.4: to the end of the message
     |((?:PASSWORD|SECRET|SECRET_KEY|ACCESS_KEY|(?:K3S|RKE2)_TOKEN)=
     |--(?:password|token|(?:etcd-)?s3-secret-key)(?:=|\ (?!-|[a-z]{1,7}\ ))  # not "--token is …"

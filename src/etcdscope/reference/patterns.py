@@ -18,7 +18,7 @@ import re2
 _FEW_TEXTS: Final = 100
 # With RE2's usual 8 MB the largest table keeps forgetting its states, and is 2.5 times as slow.
 _BYTES_EACH: Final = 24_000
-_ESCAPE_OR_CLASS: Final = re.compile(r"\\(?:x\w\w|\d+|.)|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]])*+\]?")
+_ESCAPE_OR_CLASS: Final = re.compile(r"\\(?:x\w\w|\d+|.)|\[\^?\]?(?>(?:\[:\w+:\]|\\.|[^\]])*)\]?")
 _INNERMOST_GROUP: Final = re.compile(r"\([^()]*+\)")
 # Characters that stand for themselves, without a last one that may be absent or repeated.
 _LITERAL: Final = re.compile(r"\{[^}]*+\}?|([^.^$*+?{]+)(?![*?{])")

@@ -19,8 +19,8 @@ _ETCDCTL: Final = regex(rf"(?:{_BEGINS}|(?<=^ETCDCTL_API=3 ))etcdctl (?![^;|]*--
 _SAVES: Final = regex(rf"{_BEGINS}etcdctl (?:--endpoints \S+ )?snapshot save (?!/)")
 _UNIT: Final = regex(r"\bsystemctl [a-z]+ (?:--now )?etcd\b")
 _LEADS_ON: Final = regex(
-    r"etcdscope explain(?: \w++(?:-\w++)++| '[^']++'| \{entry\}|$)"
-    r"|etcdscope upgrade --to \d++(?:\.\d++)++"
+    r"etcdscope explain(?: \w++(?>(?:-\w++)+)| '[^']++'| \{entry\}|$)"
+    r"|etcdscope upgrade --to \d++(?>(?:\.\d++)+)"
 )
 COMMENT: Final = "   # "
 _ELSEWHERE: Final = regex(r"[\w ]+: ")  # a comment with the command of another place

@@ -17,9 +17,9 @@ CAUSE_LABELS: Final = ("cause", "alertname")
 BUILT_IN_LABELS: Final = ("cluster", "cluster_id", "severity", "member", *CAUSE_LABELS)
 MAX_LENGTH: Final = 4_096
 
-_QUOTED: Final = r'"(?:[^"\\]|\\.)*+"'
+_QUOTED: Final = r'"(?>(?:[^"\\]++|\\.)*)"'
 _MATCHER: Final = re.compile(
-    rf'\s*+({_QUOTED}|[^\s=!~,"{{}}]++)\s*+(=~|!~|!=|=)\s*+({_QUOTED}|(?:[^",\\]|\\.?)*+)\s*+(?:,|\Z)',
+    rf'\s*+({_QUOTED}|[^\s=!~,"{{}}]++)\s*+(=~|!~|!=|=)\s*+({_QUOTED}|(?>(?:[^",\\]++|\\.?)*))\s*+(?:,|\Z)',
     re.DOTALL,
 )
 # Alertmanager's classic parser takes these for the value, which then never matches: a==b, a='b',

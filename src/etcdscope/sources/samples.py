@@ -8,12 +8,12 @@ from etcdscope.sources.series import Labels, Part, SeriesNames, key_of, selects
 
 _SAMPLE = re.compile(
     rb"[ \t]*+([a-zA-Z_:][\w:]*+)[ \t]*+"
-    rb'(?:\{((?:[^"}]|"(?:[^"\\]|\\.)*+")*+)\})?[ \t]*+(?<![\w:])(?=[^\s{])'
+    rb'(?:\{((?>(?:[^"}]++|"(?>(?:[^"\\]++|\\.)*)")*))\})?[ \t]*+(?<![\w:])(?=[^\s{])'
 )
-_LABEL = re.compile(rb'\s*+([a-zA-Z_]\w*+)\s*+=\s*+"((?:[^"\\]|\\.)*+)"\s*+(?:,|$)')
+_LABEL = re.compile(rb'\s*+([a-zA-Z_]\w*+)\s*+=\s*+"((?>(?:[^"\\]++|\\.)*))"\s*+(?:,|$)')
 # Labels as Go's client library writes them, without escapes: a third of the time.
 _PLAIN_LABEL = re.compile(r'\b([a-zA-Z_]\w*+)="([^"\\]*+)"')
-_PLAIN_LABELS = re.compile(r'(?:[a-zA-Z_]\w*+="[^"\\]*+"(?:,|\Z))*+')
+_PLAIN_LABELS = re.compile(r'(?>(?:[a-zA-Z_]\w*+="[^"\\]*+"(?:,|\Z))*)')
 _ESCAPE = re.compile(rb'\\([\\"n])')
 _MEANT = {b"\\": b"\\", b'"': b'"', b"n": b"\n"}
 # The one series whose label is needed: the id of the member that answers.

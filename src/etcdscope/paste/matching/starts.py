@@ -23,7 +23,7 @@ _ADVERTISES: Final = regex(
 _LISTENS: Final = regex(r"(?: listen-peer-urls=|^listening for peers on )(\S+)")
 _STORED: Final = regex(
     r"^(?:recovered/added|added|updated?) member (?:.{0,160}?peer-id=)?([0-9a-f]{8,16}) "
-    r"(?:[\w\-]++=|\[)(http[^\s\]]*+(?: http[^\s\]]*+)*+)"
+    r"(?:[\w\-]++=|\[)(http[^\s\]]*+(?>(?: http[^\s\]]*+)*))"
 )
 _UPDATED: Final = regex(r"^updated? member ")
 _LISTED: Final = regex(r"(?:--initial-cluster[=,]|ETCD_INITIAL_CLUSTER(?: variable-value)?=)(\S+)")

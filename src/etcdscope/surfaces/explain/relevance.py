@@ -33,9 +33,9 @@ _NAME: Final = (
 # A remark is limited to the platforms that it begins with: "under kubeadm …", "k3s and RKE2: …".
 _SCOPE: Final = (
     r"(?P<scope>(?:(?i:in|under|with|on|for) (?:a |the |values of )?|If (?=kubeadm (?!did not)))?"
-    rf"{_NAME}(?:(?:,| and| or) {_NAME})*+)"
+    rf"{_NAME}(?>(?:(?:,| and| or) {_NAME})*))"
 )
-_REST: Final = r"(?:[^.;]|\.(?=\S))*+"
+_REST: Final = r"(?>(?:[^.;]++|\.(?=\S))*)"
 _REMARKS: Final = (
     regex(rf" \({_SCOPE}[^()]*+\)"),
     regex(rf"; {_SCOPE}{_REST}"),

@@ -10,12 +10,12 @@ _UP: Final = "etcdscope_agent_up"
 # A cluster has 20.
 _MOST_LINES: Final = 150_000
 _FAMILY: Final = re.compile(r"^# HELP ", re.MULTILINE)
-_LABEL: Final = re.compile(r'[{,]([a-zA-Z]\w*)="[^"\\\n]*+(?:\\[\\"n][^"\\\n]*+)*+"', re.ASCII)
+_LABEL: Final = re.compile(r'[{,]([a-zA-Z]\w*)="[^"\\\n]*+(?>(?:\\[\\"n][^"\\\n]*+)*)"', re.ASCII)
 # A family without its first word.
 _WHOLE: Final = re.compile(
     r"([a-zA-Z_:][\w:]*) .*\n# TYPE \1 (?:counter|gauge|histogram|summary|untyped)\n"
-    rf"(?:\1\w*(?:(?=\{{)(?:{_LABEL.pattern}(?!\{{))+\}})?"
-    r" (?:[-+]?(?:\d{1,30}(?:\.\d{1,30})?(?:e[-+]\d\d?)?|Inf)|NaN)\n)*+",
+    rf"(?>(?>\1\w*(?:(?=\{{)(?:{_LABEL.pattern}(?!\{{))+\}})?"
+    r" (?:[-+]?(?:\d{1,30}(?:\.\d{1,30})?(?:e[-+]\d\d?)?|Inf)|NaN)\n)*)",
     re.ASCII,
 )
 _NAME: Final = re.compile(r"([\w:]+)(\{?)")
