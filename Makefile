@@ -26,7 +26,7 @@ $(PYTEST) $(1) -n 5 --dist loadfile || {
 }
 endef
 # Tests marked no_retry run apart from the other system tests, whose faults slow the whole machine.
-NO_RETRY_LANES := -n 2 --dist loadfile
+NO_RETRY_LANES := -n 2 --dist loadgroup
 # Where `make install` puts the commands.
 PREFIX ?= /usr/local
 # Arguments of `make bench-faults`; see docs/benchmarks.md.

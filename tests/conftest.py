@@ -133,6 +133,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.get_closest_marker("etcd") or item.get_closest_marker("browser"):
             item.add_marker("system")
+        if item.get_closest_marker("no_retry"):  # a file and its cluster stay in one worker
+            item.add_marker(pytest.mark.xdist_group(item.path.stem))
         if MAY_SKIP and item.get_closest_marker("browser") and not chromium():
             item.add_marker(pytest.mark.skip(reason="needs Chromium"))
 

@@ -30,6 +30,8 @@ from etcdscope_lab.gateway import encoded
 pytestmark = [pytest.mark.etcd, pytest.mark.no_retry, pytest.mark.asyncio(loop_scope="module")]
 slow = pytest.mark.slow
 QUOTA = 16 << 20
+# Each shared cluster may have a worker of its own.
+VERSIONS = [pytest.param(one, marks=pytest.mark.xdist_group(one)) for one in ("3.4", "3.5")]
 EVERY_MEMBER = ("--min-free=0", "--min-free-ratio=0", "--pause=0s")
 
 
@@ -39,7 +41,7 @@ def spec(version="3.5", **options):
     return LabSpec(version=version, extra_flags=("--logger=zap",), **usual | options)
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module", params=["3.4", "3.5"])
+@pytest_asyncio.fixture(scope="module", loop_scope="module", params=VERSIONS)
 async def shared(request):
     async with Lab.start(spec(request.param, tls=True, auth=True)) as lab:
         yield lab

@@ -43,7 +43,12 @@ class OpenPage:
         """Open an address of the page, from within it where it is open."""
         if self.page.url.startswith(self.url):
             await self.page.evaluate("where => { location.hash = where }", where)
-        else:
+            return
+        try:
+            await self.page.goto(self.url + where)
+        except Error as error:
+            if _NETWORK_CHANGED not in error.message:  # see ``failed``
+                raise
             await self.page.goto(self.url + where)
 
     async def failed(self, request: Request) -> None:
