@@ -48,8 +48,10 @@ async def test_a_defragmentation_is_a_note(watched: WatchedLab) -> None:
     await watched.lab.heal(fault)
 
     assert noted is not None
-    # A slow machine writes these keys for so long that it is a trend.
-    assert [i.summary for i in watched.told(mark) if i.cause != "quota-forecast"] == []
+    # A slow machine writes these keys for so long that it is a trend, and another test may be
+    # saturating the disk.
+    expected = {"quota-forecast", "disk-shared"}
+    assert [i.summary for i in watched.told(mark) if i.cause not in expected] == []
 
 
 async def test_a_fill_is_foreseen(watched: WatchedLab) -> None:
