@@ -175,7 +175,7 @@ $(VENV)/runtime: requirements-build.txt requirements.txt pyproject.toml lab/pypr
 
 $(VENV)/dev: requirements-dev.txt pyproject.toml lab/pyproject.toml | $(VENV)/made-with
 	@echo "setting up $(VENV) to work on etcdscope" >&2
-	$(PIP) --no-deps --require-hashes -r requirements-dev.txt
+	$(PIP) --no-deps --no-compile --require-hashes -r requirements-dev.txt
 	$(PIP) --no-deps --no-build-isolation --no-index --editable . --editable ./lab
 	@touch $@
 

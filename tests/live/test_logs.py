@@ -88,7 +88,7 @@ async def test_a_logged_fault_is_reported_with_its_cause(
 
 async def test_a_client_that_reads_everything_is_named(watched: WatchedLab) -> None:
     lab, key = watched.lab, b"/registry/pods/"
-    value = encoded(b"x" * 1024)
+    value = encoded(b"x" * 256)
     for start in range(0, KEYS, 100):
         puts = [
             {"requestPut": {"key": encoded(key + b"ns/%05d" % n), "value": value}}
