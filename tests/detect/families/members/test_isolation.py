@@ -2,12 +2,14 @@
 
 import pytest
 from tests.detect.silent import DARK, FOLLOWS, HEARS_M2, LEADS, LOST_M2, OPEN, ORDERLY, without_m2
-from tests.detect.windows import Signals, ago, found, look, window
+from tests.detect.windows import Signals, ago, found, look, timing_out, window
 
 from etcdscope.detect.families.members.isolation import member_isolated, member_unreachable
 from etcdscope.model.signal import (
     LINEARIZABLE_OK,
+    LOOP_LAG,
     PEER_RECEIVED_BYTES,
+    PORT_STATE,
     PROGRESS_MATCH,
     RAFT_LEAD,
     RAFT_STATE,
@@ -136,4 +138,26 @@ def test_learner_is_never_isolated() -> None:
     ],
 )
 def test_member_is_unreachable_if_its_peers_still_reach_it(seen: Window, unreachable: bool) -> None:
+    assert found(member_unreachable, seen) == ([("m2", "warning")] if unreachable else [])
+
+
+@pytest.mark.parametrize(
+    ("lag", "port", "peer", "unreachable"),
+    [
+        pytest.param(0.4, {}, HEARS_M2, True, id="an answer would have arrived"),
+        pytest.param(0.99, {}, HEARS_M2, False, id="the agent hardly ran"),
+        pytest.param(0.4, {"client": ago((5, "open"))}, HEARS_M2, False, id="its port answered"),
+        pytest.param(0.4, {}, LOST_M2, False, id="its peer lost it too"),
+    ],
+)
+def test_late_agent_reports_an_unreachable_member_without_trusting_its_timeouts(
+    lag, port, peer, unreachable
+):
+    seen = window(
+        {"m1": LEADS | peer, "m2": {PORT_STATE: port}, "m3": FOLLOWS, "": {LOOP_LAG: [lag] * 20}},
+        away={"m2": timing_out(20.0)},
+        targets=[look("ports", "m2")],
+        every=1.0,
+    )
+
     assert found(member_unreachable, seen) == ([("m2", "warning")] if unreachable else [])

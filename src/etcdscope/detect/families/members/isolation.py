@@ -16,6 +16,7 @@ from etcdscope.detect.facts.liveness import (
     port_evidence,
     port_state,
     silence,
+    silent_however_late,
 )
 from etcdscope.detect.facts.reachability import (
     ON_ITS_WAY,
@@ -233,16 +234,9 @@ def member_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
              closed.
     """
     for member in window.members:
-        quiet = silence(window, member.id)
-        if (
-            not member.started
-            or quiet < SILENCE
-            or shut_down_gracefully(window, member.id) is not None
-        ):
+        if not member.started or not _out_of_reach(window, member.id):
             continue
-        if port_state(window, member.id) in (PortState.OPEN, PortState.UNKNOWN) or joining(
-            window, member.id
-        ):
+        if shut_down_gracefully(window, member.id) is not None or joining(window, member.id):
             continue
         peers = peer_reachability(window, member.id, failed_by(window, member.id))
         if not peers.reached or len(peers.lost) > len(peers.reached):
@@ -265,6 +259,14 @@ def member_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
             confidence=0.92,
         )
         return  # it names all of them
+
+
+def _out_of_reach(window: Window, member: str) -> bool:
+    """Return whether neither the member nor its client port answers etcdscope."""
+    return silent_however_late(window, member) or (
+        silence(window, member) >= SILENCE
+        and port_state(window, member) not in (PortState.OPEN, PortState.UNKNOWN)
+    )
 
 
 def _not_gone(window: Window) -> list[str]:
