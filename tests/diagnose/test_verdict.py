@@ -1,13 +1,14 @@
 """The words of a verdict."""
 
 import pytest
-from tests.detect.windows import Away, ago, refused, timing_out, window
+from tests.detect.windows import Away, ago, look, refused, timing_out, window
 
 from etcdscope.detect.facts.voters import voters
 from etcdscope.diagnose.incidents import OpenIncident
 from etcdscope.diagnose.verdict import agreed, in_doubt, verdict
 from etcdscope.model.finding import CLUSTER, Severity, Subject
 from etcdscope.model.incident import Incident, Level
+from etcdscope.model.reading import Failure
 from etcdscope.model.signal import ASKED_EVERY, COMMITTED_INDEX, LEADER, LINEARIZABLE_OK, RAFT_LEAD
 from etcdscope.model.window import Window
 
@@ -142,3 +143,10 @@ def test_a_recovering_incident_no_longer_says_that_writes_fail():
 
     assert OpenIncident(lost, frozenset()).shown.impact == "Writes fail."
     assert "fail" not in OpenIncident(lost, frozenset(), recovers="m2 catches up").shown.impact
+
+
+def test_verdict_says_why_the_member_list_is_missing_although_the_status_was_read():
+    listed = look("members", "proxy", Failure.NOT_ETCD, detail="it is a gRPC proxy")
+    seen = window(members="", targets=[look("status", "proxy"), listed])
+
+    assert verdict(seen, ()).sentence == "Cluster state unknown: it is a gRPC proxy"

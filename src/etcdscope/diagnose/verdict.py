@@ -285,10 +285,15 @@ def _no_answer(window: Window, incidents: Sequence[Incident]) -> str:
         and target.source in (source, SourceName.SELF)
         and target.endpoint != DELAYED
     )
+    unlisted = (
+        target.detail or str(target.failure)
+        for target in window.targets.values()
+        if target.failure is not None and target.source is SourceName.MEMBERS
+    )
     unknown = (
         "Prometheus has no recent scrape." if window.interval else "no member has answered yet."
     )
-    return (*stopped, *failed, unknown)[0]
+    return (*stopped, *failed, *unlisted, unknown)[0]
 
 
 def _by_api_servers(window: Window, incidents: Sequence[Incident]) -> str:
