@@ -1,5 +1,6 @@
 import asyncio
 import contextlib
+import signal
 import socket
 import struct
 from collections.abc import AsyncIterator
@@ -16,6 +17,7 @@ from etcdscope.model.reading import Failure
 from etcdscope.net.endpoint import Endpoint, parse_endpoint
 from etcdscope.net.http2 import Http2Connection
 from etcdscope.net.http_connection import dial
+from etcdscope_lab.cluster import Lab, LabSpec
 
 SETTINGS = b"\0\0\0\4\0\0\0\0\0"
 PING = b"\0\0\x08\6\0\0\0\0\0" + b"12345678"
@@ -207,17 +209,17 @@ async def test_who_does_not_speak_http_2_cannot_be_attended() -> None:
 
 
 @pytest.mark.etcd
-@pytest.mark.parametrize("scheme", ["http", "https"])
-async def test_etcd_that_is_asked_to_stop_leaves_in_order(
-    start_etcd: Start, pki: Pki, scheme: str
-) -> None:
-    etcd = start_etcd(*(tls_arguments(pki) if scheme == "https" else ()), scheme=scheme)
-    how = security(pki.client) if scheme == "https" else PLAIN
-    async with await connect(parse_endpoint(etcd.client_url), how) as connection:
-        await asyncio.sleep(0.5)
-        etcd.process.terminate()
-        async with asyncio.timeout(HANG_S):
-            left = await connection.disconnect(etcd.peer_url)
+@pytest.mark.parametrize("tls", [False, True], ids=["http", "https"])
+async def test_etcd_that_is_asked_to_stop_leaves_in_order(series, tls):
+    """The member needs peers: alone, etcd 3.4 may be gone before its ports are probed."""
+    async with Lab.start(LabSpec(version=series, tls=tls, network="loopback")) as lab:
+        member = lab.members[0]
+        how = security(lab.certificates) if tls else PLAIN
+        async with await connect(parse_endpoint(member.client_url), how) as connection:
+            await asyncio.sleep(0.5)
+            member.signal(signal.SIGTERM)
+            async with asyncio.timeout(HANG_S):
+                left = await connection.disconnect(member.peer_url)
 
     assert left.orderly
     assert left.client_port == "refused"

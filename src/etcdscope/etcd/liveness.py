@@ -1,8 +1,9 @@
 """A quiet HTTP/2 connection that shows at once when a member leaves, and how.
 
-On SIGTERM etcd 3.4 sends GOAWAY. 3.5 only closes the connection, but its peer port still accepts
-for 0.1 to 1 s after its client port refuses. A process that dies closes both ports at the same
-moment. PINGs must be answered: etcd's graceful shutdown waits for clients that do not.
+On SIGTERM etcd sends GOAWAY or only closes the connection, depending on its build. Either way its
+peer port still accepts for 0.1 to 1 s after its client port refuses, unless it has no peers. A
+process that dies closes both ports at the same moment. PINGs must be answered: etcd's graceful
+shutdown waits for clients that do not.
 """
 
 import asyncio
