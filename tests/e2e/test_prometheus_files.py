@@ -61,6 +61,7 @@ async def url(
             ],
         }
         async with prometheus(folder, unused_tcp_port_factory(), config) as running:
+            await scraped_targets(running, "kube-etcd", len(lab.members))
             yield running
 
 
@@ -81,6 +82,16 @@ async def apiserver(port: int) -> AsyncIterator[str]:
         yield f"127.0.0.1:{port}"
     finally:
         await runner.cleanup()
+
+
+async def scraped_targets(url, job, count=1):
+    """Wait until Prometheus has scraped that many targets of a job; return their `up` series."""
+    async with asyncio.timeout(HANG_S):
+        while True:
+            up = await query(url, f'up{{job="{job}"}} == 1')
+            if len(up) >= count:
+                return up
+            await asyncio.sleep(0.2)
 
 
 async def until_firing(url: str, alerts: set[str]) -> None:
@@ -120,9 +131,9 @@ async def test_a_fault_fires_its_alert(
 
 
 @pytest.mark.parametrize("name", grafana.BOARDS)
-async def test_every_query_of_a_dashboard_has_data(url: str, name: str) -> None:
+async def test_every_query_of_a_dashboard_has_data(lab: Lab, url: str, name: str) -> None:
     job = "apiserver" if name == "registry" else "kube-etcd"
-    up = await query(url, f'up{{job="{job}"}} == 1')
+    up = await scraped_targets(url, job)
     values = {
         "$instance": up[0]["metric"]["instance"],
         "$cluster": "",
@@ -148,4 +159,6 @@ async def test_every_query_of_a_dashboard_has_data(url: str, name: str) -> None:
     # After a restart a rate needs two scrapes.
     while empty := await without_data():
         assert asyncio.get_running_loop().time() < deadline, empty
+        for endpoint in lab.endpoints:  # an idle member has no requests to show
+            await lab.gateway.call(endpoint, "kv/put", key="YQ==")
         await asyncio.sleep(1.0)
