@@ -74,6 +74,7 @@ async def _spawn(words: tuple[str | Path, ...], environ: dict[str, str]) -> Proc
         stderr=PIPE,
         env=ENVIRONMENT | environ,
         limit=1 << 24,
+        start_new_session=True,  # for its own share of the CPU; see ``pytest_sessionstart``
     )
 
 

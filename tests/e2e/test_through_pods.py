@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import signal
+import time
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from shutil import which
@@ -57,11 +58,12 @@ async def checked(
     config: Path, holds: Callable[[dict[str, Any]], object], *flags: str
 ) -> dict[str, Any]:
     """Return what `check` finds once that holds: without CPU it ends before it has seen all."""
-    async with asyncio.timeout(HANG_S):
-        while True:
-            ran = await run("check", "--json", "--kubeconfig", config, *flags)
-            if holds(ran.json):
-                return ran.json
+    deadline = time.monotonic() + HANG_S
+    while True:
+        found = (await run("check", "--json", "--kubeconfig", config, *flags)).json
+        if holds(found):
+            return found
+        assert time.monotonic() < deadline, f"{found['summary']} {causes(found)}"
 
 
 def all_reachable(found: dict[str, Any]) -> bool:

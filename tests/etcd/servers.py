@@ -179,6 +179,7 @@ async def _pour(writer: asyncio.StreamWriter, piece: bytes) -> None:
     for _ in range(GARBAGE_BYTES // len(piece)):
         writer.write(piece)
         await writer.drain()
+        await asyncio.sleep(0)  # with a fast reader, drain() never lets other servers answer
 
 
 @functools.cache

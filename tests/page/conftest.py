@@ -27,6 +27,7 @@ _EXPECTED = re.compile(r"^Failed to load resource: ")
 # All that axe has rules for, but nothing of what is well: that is most of its time.
 _JUDGED = {"resultTypes": ["violations"]}
 _NETWORK_CHANGED = "net::ERR_NETWORK_CHANGED"
+_RELOADED = "Execution context was destroyed"
 _PARTS = ("script", "stylesheet")
 Theme = Literal["light", "dark"]
 
@@ -41,14 +42,18 @@ class OpenPage:
 
     async def go(self, where: str) -> None:
         """Open an address of the page, from within it where it is open."""
+        try:
+            await self._go(where)
+        except Error as error:
+            if _NETWORK_CHANGED not in error.message and _RELOADED not in error.message:
+                raise
+            await self.page.wait_for_load_state()  # see ``failed``
+            await self._go(where)
+
+    async def _go(self, where):
         if self.page.url.startswith(self.url):
             await self.page.evaluate("where => { location.hash = where }", where)
-            return
-        try:
-            await self.page.goto(self.url + where)
-        except Error as error:
-            if _NETWORK_CHANGED not in error.message:  # see ``failed``
-                raise
+        else:
             await self.page.goto(self.url + where)
 
     async def failed(self, request: Request) -> None:

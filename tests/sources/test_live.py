@@ -6,9 +6,10 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from itertools import count
+from pathlib import Path
 
 import pytest
-from tests.deadline import HANG_S
+from tests.deadline import HANG_S, until
 from tests.sources.fakes import value, values
 
 from etcdscope.etcd.client import EtcdClient
@@ -61,6 +62,11 @@ class WatchedLab:
                 return reading
             await asyncio.sleep(0.1)
         raise AssertionError
+
+
+def all_threads_stopped(pid):
+    """SIGSTOP takes effect only once the thread that gets it runs."""
+    return all("(stopped)" in one.read_text() for one in Path(f"/proc/{pid}/task").glob("*/status"))
 
 
 @asynccontextmanager
@@ -202,6 +208,7 @@ async def test_a_frozen_member_is_no_more_than_an_open_port(spec: LabSpec) -> No
             await watched.read(source, name)
         watched.lab.member(name).signal(posix.SIGSTOP)
         try:
+            await until(lambda: all_threads_stopped(watched.lab.member(name).pid))
             probe = await watched.read("probe", name)
             ports = await watched.read("ports", name)
             presence = await watched.read("presence", name)
