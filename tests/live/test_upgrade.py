@@ -153,14 +153,14 @@ async def test_after_the_steps_the_upgrade_works(lab: Lab, backup: Path) -> None
     assert await asked(lab, "GET", "/health") == 200
 
     for member in lab.members:
+        member.with_flags("--enable-v2")
         await lab.restart_member(member.name, version="3.5")
 
     assert (await judged(lab, backup)).summary == "The cluster runs etcd 3.5.30 already."
     refused = {"flags-refused": Level.CRITICAL, "v2-wal": Level.CRITICAL}  # --enable-v2
     await becomes(lab, backup, TO_36, refused | {"version-first": Level.WARNING})
 
-
-async def test_a_snapshot_of_raft_clears_the_wal_for_36(lab: Lab, backup: Path) -> None:
+    # A Raft snapshot clears the WAL.
     for flags in (("--snapshot-count=1",), ()):
         for member in lab.members:
             member.with_flags(*flags)
