@@ -4,6 +4,7 @@ import pytest
 from prometheus_client import parser
 from prometheus_client.openmetrics import parser as openmetrics_parser
 from tests.releases.inventory import inventory
+from tests.sinks.fakes import FakeClock
 from tests.surfaces.test_web import AT, OWN_HEALTH, incident, state
 
 from etcdscope.model.reading import Observation, Reading
@@ -12,7 +13,9 @@ from etcdscope.model.signal import LOOP_LAG, STORE_FAILING
 from etcdscope.model.sliding import slide
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
+from etcdscope.sinks.outbox import Outbox
 from etcdscope.store.codec import RETIRED_SIGNALS
+from etcdscope.surfaces.web.control import AgentControl, ReloadStatus
 from etcdscope.surfaces.web.exposition import exposition
 
 # The first release had this label and the second did not. It cannot be both.
@@ -45,7 +48,8 @@ def test_metrics_and_their_labels_remain(release, accept, reader):
     window = slide(Window(), [Reading(SourceName.SELF, "", AT, observations=health)], AT)
     released = parser.text_string_to_metric_families((release / "metrics.txt").read_text())
 
+    control = AgentControl(outbox=Outbox([], FakeClock(AT)), reload=ReloadStatus(AT))
     body, _ = exposition({"prod": replace(state(incident()), window=window)}, accept)
 
-    exposed = labels_of(reader.text_string_to_metric_families(body.decode()))
+    exposed = labels_of(reader.text_string_to_metric_families(control.metrics() + body.decode()))
     assert labels_of(released) - exposed - SUPERSEDED_LABELS == set()

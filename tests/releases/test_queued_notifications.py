@@ -32,7 +32,7 @@ async def test_every_queued_message_is_delivered(release, directory):
             queue.sink.name = name  # it contains the port of that time
             outbox = Outbox([queue], clock, path)
             with closing(outbox.queue.file):
-                outbox.resume([])
+                outbox.resume([], complete=False)  # or it would also end the open incidents
                 await emptied(outbox)
         assert there.requests
         delivered += outbox.health()[0].delivered
