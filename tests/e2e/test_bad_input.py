@@ -27,8 +27,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.system]
 
 SECRET = "kein-wort-davon"
 PEAK_MB = 200.0
-# Cold starts side by side on two cores: more only make each other late.
-AT_ONCE = 5
+# One process serves all commands; with more at once, its TLS handshakes miss their timeouts.
+AT_ONCE = 2
 DAY = timedelta(days=1)
 HERE = ["127.0.0.1"]
 

@@ -319,6 +319,7 @@ async def test_a_quorum_that_is_lost_meanwhile_is_named_with_its_members(stacked
         fault = await lab.fault("kill", "majority")
         try:
             await watch.until(lambda: watch.events("opened", "changed", cause="quorum-lost"))
+            await watch.end()  # its many etcdctl processes would starve those of `check`
             afterwards = await checked(config, lambda found: "quorum-lost" in causes(found))
         finally:
             await lab.heal(fault)

@@ -60,9 +60,9 @@ async def test_neighbour_on_the_disk_is_named(watched: WatchedLab) -> None:
     finally:
         await lab.heal(fault)
 
-    (shared,) = [i for i in checked.incidents if i.cause == "disk-shared"]
-    assert "python" in shared.summary
-    assert "MB/s" in shared.summary
+    # A member that is affected before the others has an incident of its own at first.
+    shared = [i.summary for i in checked.incidents if i.cause == "disk-shared"]
+    assert any("python" in summary and "MB/s" in summary for summary in shared), shared
 
 
 async def test_clock_that_is_off_is_reported(watched: WatchedLab) -> None:

@@ -63,6 +63,6 @@ async def test_a_fill_is_foreseen(watched: WatchedLab) -> None:
     await watched.lab.heal(fault)
 
     assert took is not None
-    first = watched.told(mark)[0]
+    first = next(i for i in watched.told(mark) if i.cause != "disk-shared")  # by another test
     assert first.cause == "quota-forecast"
     assert "will reach its quota in" in first.summary
