@@ -1,6 +1,7 @@
 import asyncio
+import threading
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,7 @@ from etcdscope.model.protocols import DeliveryError
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.outbox import Outbox
 from etcdscope.sinks.queue import Bounds
+from etcdscope.sinks.queue_file import QueueFile, QueueFileError
 
 
 @asynccontextmanager
@@ -125,3 +127,64 @@ async def test_receivers_resume_open_incidents_and_are_closed_at_the_end() -> No
         pass
 
     assert ([last.incident for (last,) in resumed], closed) == ([incident()], [True])
+
+
+def hold_writes(outbox, monkeypatch):
+    """Block the writes of the queue's file until the returned event is set."""
+    released, write = threading.Event(), outbox.queue.file.write
+    monkeypatch.setattr(
+        outbox.queue.file, "write", lambda *rows: released.wait(2 * HANG_S) and write(*rows)
+    )
+    return released
+
+
+async def test_a_crash_right_after_a_page_does_not_lose_its_end(tmp_path, monkeypatch):
+    monkeypatch.setattr("etcdscope.sinks.queue.WRITE_AHEAD_SECONDS", HANG_S)
+    sink, path = FakeSink(), tmp_path / "queue.db"
+    outbox = Outbox([ReceiverQueue(sink)], FakeClock(), path)
+    released = hold_writes(outbox, monkeypatch)
+
+    async with running(outbox):
+        outbox.put([opened(incident())])
+        await asyncio.sleep(0.02)
+        sent_before_the_write = bool(sink.received)
+        released.set()
+        await until(lambda: sink.received)
+        with closing(QueueFile(path)) as file:
+            saved = [kind for kind, _ in file.records()]
+
+    assert not sent_before_the_write
+    assert "incident" in saved
+
+
+async def test_a_hung_disk_delays_only_the_first_message(tmp_path, monkeypatch):
+    monkeypatch.setattr("etcdscope.sinks.queue.WRITE_AHEAD_SECONDS", 0.01)
+    sink = FakeSink()
+    outbox = Outbox([ReceiverQueue(sink)], FakeClock(), tmp_path / "queue.db")
+    released = hold_writes(outbox, monkeypatch)
+
+    async with running(outbox):
+        outbox.put([opened(incident(1))])
+        await until(lambda: sink.received)
+        monkeypatch.setattr("etcdscope.sinks.queue.WRITE_AHEAD_SECONDS", 2 * HANG_S)
+        outbox.put([opened(incident(2))])
+        await until(lambda: len(sink.received) == 2)
+        released.set()
+
+    assert sink.ids == [incident(1).id, incident(2).id]
+
+
+async def test_a_full_disk_delays_no_message(tmp_path, monkeypatch):
+    def full(*rows):
+        raise QueueFileError("the disk is full")
+
+    monkeypatch.setattr("etcdscope.sinks.queue.WRITE_AHEAD_SECONDS", 2 * HANG_S)
+    sink = FakeSink()
+    outbox = Outbox([ReceiverQueue(sink)], FakeClock(), tmp_path / "queue.db")
+    monkeypatch.setattr(outbox.queue.file, "write", full)
+
+    async with running(outbox):
+        outbox.put([opened(incident())])
+        await until(lambda: sink.received)
+
+    assert sink.ids == [incident().id]

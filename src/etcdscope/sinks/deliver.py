@@ -168,6 +168,7 @@ class Delivery:
             return
         self.busy, self.retry_after = True, 0.0
         try:
+            await self.queue.write_ahead(entries)
             await self._deliver(entries)
         except RefusedError as error:
             self._failed(error)

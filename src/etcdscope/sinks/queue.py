@@ -1,13 +1,14 @@
 """The queue of messages for each receiver, in memory and on disk.
 
-Messages are delivered from memory, so that a full or hung disk, which may be the very fault to
-report, delays none. The disk copy follows within milliseconds and survives a restart.
+A message is written before it is sent, or a crash could leave a page that nothing resolves. But
+it is sent from memory, so that a full or hung disk, which may be the very fault to report, holds
+none back.
 """
 
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import islice
@@ -25,6 +26,8 @@ log = logging.getLogger(__name__)
 Stored = TypeVar("Stored")
 
 RETRY_DISK_SECONDS = 1.0
+# How long a message waits for its copy on disk.
+WRITE_AHEAD_SECONDS = 1.0
 # A hung disk must not keep the agent from stopping.
 LAST_WRITE_SECONDS = 1.0
 
@@ -73,6 +76,9 @@ class Queue:
         self.has_records = bool(self._recalled)
         self._dirty = asyncio.Event()
         self._writing: asyncio.Future[None] | None = None
+        self._being_written: Mapping[tuple[str, int], QueueEntry] = {}
+        self._write_ended = asyncio.Event()
+        self._disk_keeps_up = file is not None
         self._saved = asyncio.Event()
         self._saved.set()
         if file:
@@ -150,6 +156,20 @@ class Queue:
         """Wait until all messages so far are on disk; return at once if there is no file."""
         await self._saved.wait()
 
+    async def write_ahead(self, entries: Sequence[QueueEntry]) -> None:
+        """Wait until these messages are on disk, unless the disk fails or takes too long."""
+        try:
+            async with asyncio.timeout(WRITE_AHEAD_SECONDS):
+                while self._disk_keeps_up and any(map(self._is_unsaved, entries)):
+                    self._write_ended.clear()
+                    await self._write_ended.wait()
+        except TimeoutError:
+            self._disk_keeps_up = False
+
+    def _is_unsaved(self, entry: QueueEntry) -> bool:
+        key = (entry.sink, entry.seq)
+        return key in self._added or key in self._being_written
+
     async def keep(self) -> None:
         """Copy changes to disk until cancelled, then write the last ones."""
         if self.file is None:
@@ -157,7 +177,11 @@ class Queue:
         try:
             while True:
                 await self._dirty.wait()
-                if not await self._write(self.file):
+                self._being_written = self._added
+                self._disk_keeps_up = await self._write(self.file)
+                self._being_written = {}
+                self._write_ended.set()
+                if not self._disk_keeps_up:
                     await self.clock.sleep(RETRY_DISK_SECONDS)
         finally:
             await self._finish(self.file)
