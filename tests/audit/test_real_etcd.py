@@ -209,7 +209,6 @@ def test_everything_is_unknown_about_a_member_that_is_down(member, audit, scheme
     assert (code, {check["status"] for check in report["checks"]}) == (3, {"unknown"})
 
 
-@pytest.mark.no_retry
 @pytest.mark.parametrize("version", ["3.5", pytest.param("3.4", marks=pytest.mark.slow)])
 def test_rewritten_secrets_pass_only_when_their_plaintext_is_gone(member, audit, capsys, version):
     snapshot = member.folder / "snapshot.db"
@@ -247,7 +246,6 @@ def test_rewritten_secrets_pass_only_when_their_plaintext_is_gone(member, audit,
         assert saved() == (0, False)
 
 
-@pytest.mark.no_retry
 def test_a_long_history_is_unknown_and_an_encrypted_snapshot_decides(member, audit, monkeypatch):
     monkeypatch.setattr(old_values, "MAX_REVISIONS", 1)
     snapshot, key = member.folder / "snapshot.db", member.folder / "key.txt"

@@ -24,7 +24,7 @@ from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.programs import find
 
 CASES = int(os.environ.get("DAMAGE_CASES", "60"))
-pytestmark = [pytest.mark.etcd, pytest.mark.no_retry, pytest.mark.timeout(600 + 2 * CASES)]
+pytestmark = [pytest.mark.etcd, pytest.mark.timeout(600 + 2 * CASES)]
 
 
 async def real_snapshots(directory):

@@ -21,7 +21,7 @@ from etcdscope.model.records import replace
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.gateway import encoded
 
-pytestmark = [pytest.mark.etcd, pytest.mark.no_retry]
+pytestmark = pytest.mark.etcd
 SINGLE = LabSpec(members=1, network="loopback", version=CHOSEN)
 RIGHT, WRONG = b"the right value", b"the wrong value"
 

@@ -147,7 +147,6 @@ def test_no_file_with_a_name_ever_holds_plaintext(tmp_path, monkeypatch):
 
 @pytest.mark.etcd
 @pytest.mark.slow
-@pytest.mark.no_retry
 async def test_the_stock_programs_and_our_commands_open_a_real_backup(tmp_path, key):
     age, plain, identity = find("age").argv, tmp_path / "plain.db", f"--identity={key}"
     async with Lab.start(LabSpec(members=1, network="loopback", version=CHOSEN)) as lab:

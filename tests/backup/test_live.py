@@ -30,7 +30,7 @@ from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.gateway import encoded
 from etcdscope_lab.programs import find
 
-pytestmark = [pytest.mark.etcd, pytest.mark.no_retry]
+pytestmark = pytest.mark.etcd
 OLD = "etcdscope-prod-20200101T000000.000Z.db"
 EARLIER = database(key=history([Put(b"key-1", b"")]))  # a past state of these clusters
 SAVE = ("backup", "save", "--name=prod", "--keep=1", "--json", "--command-timeout=20s")

@@ -13,7 +13,7 @@ from etcdscope.backup.s3 import BackupBucket
 from etcdscope.backup.s3_settings import s3_settings
 from etcdscope_lab.certificates import Authority
 
-pytestmark = [pytest.mark.system, pytest.mark.no_retry]
+pytestmark = pytest.mark.system
 TOKEN = "a-session-token"
 
 

@@ -83,7 +83,6 @@ async def test_a_run_reports_each_write_and_leaves_no_key(lab, workload):
 
 
 @slow
-@pytest.mark.no_retry
 @pytest.mark.parametrize(
     ("flags", "code", "words"),
     [
@@ -138,7 +137,6 @@ async def test_an_election_stops_the_run(lab):
 
 
 @slow
-@pytest.mark.no_retry
 @pytest.mark.parametrize("sent", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
 async def test_the_keys_go_away_after_a_signal(lab, sent):
     await disturbed(lab, lambda command: command.end(sent), "--duration=10m")
@@ -166,7 +164,6 @@ async def test_an_agent_shows_the_result_also_after_a_restart(lab, tmp_path):
 
 
 @slow
-@pytest.mark.no_retry
 async def test_an_alarm_or_a_missing_voter_prevents_the_run():
     async with Lab.start(LabSpec(version="3.4", network="loopback")) as lab:
         command = ("bench", "--endpoints", ",".join(lab.endpoints), *BRIEF)

@@ -60,7 +60,6 @@ async def api_server(folder, port, lab):
         await process.wait()
 
 
-@pytest.mark.no_retry
 async def test_nospace_shows_through_an_api_server_that_stays_ready(tmp_path, unused_tcp_port):
     async with (
         Lab.start(LabSpec(members=1, version="3.5", network="loopback")) as lab,

@@ -69,7 +69,6 @@ async def logged(served, text, times=1):
     await served.run.until(lambda: sum(text in line for line in served.run.complaints) >= times)
 
 
-@pytest.mark.no_retry
 async def test_a_fault_is_one_start_and_one_end_through_outages_and_a_crash(tmp_path):
     config = tmp_path / "etcdscope.toml"
     async with (

@@ -13,7 +13,7 @@ from tests.e2e.prometheus import prometheus, query
 
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.etcd, pytest.mark.no_retry]
+pytestmark = pytest.mark.etcd
 FSYNC = "etcd_disk_wal_fsync_duration_seconds"
 NATIVE = {"convert_classic_histograms_to_nhcb": True}
 DROP = {"source_labels": ["__name__"], "regex": f"{FSYNC}.*", "action": "drop"}

@@ -13,7 +13,7 @@ from etcdscope.etcd.client import EtcdClient
 from etcdscope.etcd.identity import MemberIdentity, WrongMemberError
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.etcd, pytest.mark.no_retry, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")

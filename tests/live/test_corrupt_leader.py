@@ -8,7 +8,7 @@ from tests.e2e.commands import run
 
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.etcd, pytest.mark.no_retry]
+pytestmark = pytest.mark.etcd
 
 
 async def test_check_waits_for_the_hashes_and_removes_only_the_damaged_member():

@@ -28,7 +28,7 @@ from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.faults.space import FILLER
 from etcdscope_lab.gateway import encoded
 
-pytestmark = [pytest.mark.etcd, pytest.mark.no_retry, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 slow = pytest.mark.slow
 QUOTA = 16 << 20
 # Each shared cluster may have a worker of its own.

@@ -14,7 +14,7 @@ from tests.live.test_operations import EVERY_MEMBER, alarms, spec
 
 from etcdscope_lab.cluster import Lab
 
-pytestmark = [pytest.mark.etcd, pytest.mark.no_retry]
+pytestmark = pytest.mark.etcd
 ROUNDS = int(os.environ.get("BALANCER_ROUNDS", "1"))
 LOGGED = {"defragment": '"msg":"defragmenting"', "move-leader": "received MsgTimeoutNow"}
 

@@ -12,7 +12,7 @@ from tests.live.test_operations import EVERY_MEMBER, alarms, defragmentations, f
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.gateway import encoded
 
-pytestmark = [pytest.mark.etcd, pytest.mark.no_retry]
+pytestmark = pytest.mark.etcd
 slow = pytest.mark.slow
 
 

@@ -21,7 +21,7 @@ from etcdscope.runbooks.snapshot import plan_snapshot
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.spec import MIB
 
-pytestmark = [pytest.mark.etcd, pytest.mark.no_retry, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 CLUSTERS = [
     pytest.param(("3.5", True), id="3.5 with mutual TLS and authentication"),

@@ -108,7 +108,6 @@ def bash(script, folder):
 
 
 @pytest.mark.system
-@pytest.mark.no_retry
 @pytest.mark.parametrize(
     ("host", "goes_on"),
     [
@@ -138,7 +137,6 @@ def test_a_wait_that_cannot_tell_whether_etcd_has_stopped_fails(tmp_path, host, 
 
 
 @pytest.mark.system
-@pytest.mark.no_retry
 @pytest.mark.parametrize("spec", [{}, {"unsupportedConfigOverrides": {"other": 1}}])
 def test_a_replacement_on_openshift_leaves_the_overrides_as_they_were(tmp_path, spec):
     file = tmp_path / "etcd.json"

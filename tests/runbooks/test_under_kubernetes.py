@@ -15,7 +15,7 @@ from etcdscope_lab.children import run
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.programs import find
 
-pytestmark = [pytest.mark.etcd, pytest.mark.no_retry]
+pytestmark = pytest.mark.etcd
 
 
 async def test_after_the_quorum_recovery_kubectl_agrees_with_etcd(tmp_path, unused_tcp_port):

@@ -27,7 +27,6 @@ from etcdscope_lab.programs import find
 
 pytestmark = [
     pytest.mark.etcd,
-    pytest.mark.no_retry,
     pytest.mark.asyncio(loop_scope="module"),
     pytest.mark.xdist_group("undelete"),
 ]

@@ -26,7 +26,6 @@ from etcdscope_lab.cluster import Lab, LabSpec
 pytestmark = [
     pytest.mark.etcd,
     pytest.mark.slow,
-    pytest.mark.no_retry,
     pytest.mark.asyncio(loop_scope="module"),
     pytest.mark.xdist_group("undelete-kubernetes"),
 ]
