@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 from tests.scenarios.replay import effects
-from tests.scenarios.story import read
+from tests.simulation.scenario import read
 
 from etcdscope.model.cluster import Role
 from etcdscope.model.incident import EventKind, MemberState, Verdict

@@ -2,7 +2,7 @@
 
 import pytest
 from tests.scenarios.replay import effects
-from tests.scenarios.story import read
+from tests.simulation.scenario import read
 
 from etcdscope.diagnose.step import State
 

@@ -15,7 +15,7 @@ from tests.detect.families.database.test_identity import processes
 from tests.detect.families.links.test_latency import FAR, TRAILS_150, cluster, leads, rtt
 from tests.detect.windows import Signals, found, window
 from tests.scenarios.replay import effects
-from tests.scenarios.story import parse
+from tests.simulation.scenario import parse
 
 from etcdscope.detect.families.consensus.membership import member_list_stale, membership_diverged
 from etcdscope.detect.families.consensus.raft import read_index_slow, snapshot_storm

@@ -6,11 +6,11 @@ from itertools import pairwise
 import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
-from tests.scenarios.cluster import SimCluster
 from tests.scenarios.looking import GRAIN, T0, Poll
 from tests.scenarios.replay import TICK
-from tests.scenarios.story import StoryEvent
-from tests.scenarios.verbs import happen
+from tests.simulation.cluster import SimCluster
+from tests.simulation.scenario import StoryEvent
+from tests.simulation.verbs import happen
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector, detector

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 from tests.scenarios.replay import GRAIN, _calm
-from tests.scenarios.story import read
+from tests.simulation.scenario import read
 
 from etcdscope.model.records import replace
 from etcdscope.runbooks.incidents import fit_to

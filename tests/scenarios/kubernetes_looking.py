@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from tests.scenarios.kubernetes import OPERATIONS, SimKubernetes, SimNode, SimServer
+from tests.simulation.kubernetes import OPERATIONS, SimKubernetes, SimNode, SimServer
 
 from etcdscope.model.kubernetes import Apis, Health, Leases, Namespaces, NodeLease, Nodes
 from etcdscope.model.reading import Failure, Observation, Reading

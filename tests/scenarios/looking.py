@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from tests.scenarios.cluster import Counted, SimCluster, SimMember
-from tests.scenarios.kubernetes import SimKubernetes
 from tests.scenarios.kubernetes_looking import LookingAtKubernetes
+from tests.simulation.cluster import Counted, SimCluster, SimMember
+from tests.simulation.kubernetes import SimKubernetes
 
 from etcdscope.detect.polling import without_own_delay
 from etcdscope.engine import OVERDUE_SECONDS

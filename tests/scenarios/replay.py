@@ -5,12 +5,12 @@ from copy import deepcopy
 from dataclasses import dataclass
 from functools import cache
 
-from tests.scenarios.cluster import SimCluster
-from tests.scenarios.kubernetes import SimKubernetes
 from tests.scenarios.looking import GRAIN, T0, Poll
-from tests.scenarios.scraping import events_of
-from tests.scenarios.story import Story, StoryEvent, amount
-from tests.scenarios.verbs import happen
+from tests.simulation.cluster import SimCluster
+from tests.simulation.kubernetes import SimKubernetes
+from tests.simulation.prometheus import events_of
+from tests.simulation.scenario import Story, StoryEvent, amount
+from tests.simulation.verbs import happen
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State, step

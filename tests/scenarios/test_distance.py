@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from tests.scenarios.replay import told
-from tests.scenarios.story import parse
+from tests.simulation.scenario import parse
 
 pytestmark = pytest.mark.replay
 

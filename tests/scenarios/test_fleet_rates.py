@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from tests.scenarios import looking, replay
-from tests.scenarios.story import read
+from tests.simulation.scenario import read
 
 from etcdscope.diagnose.step import FLEET_IDLE_INTERVAL_SECONDS, State, step
 from etcdscope.model.reading import Observation

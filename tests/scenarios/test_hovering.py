@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 from tests.scenarios.looking import T0
 from tests.scenarios.replay import effects
-from tests.scenarios.story import parse
+from tests.simulation.scenario import parse
 
 from etcdscope.detect.detector import detector
 from etcdscope.diagnose.step import State, step

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 from tests.scenarios.replay import told
-from tests.scenarios.story import RULE, read
+from tests.simulation.scenario import RULE, read
 
 pytestmark = pytest.mark.replay
 

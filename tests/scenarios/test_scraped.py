@@ -3,10 +3,10 @@
 from pathlib import Path
 
 import pytest
-from tests.scenarios.cluster import SimCluster
 from tests.scenarios.looking import T0
-from tests.scenarios.scraping import events_of, judge_of, scrape
-from tests.scenarios.story import read
+from tests.simulation.cluster import SimCluster
+from tests.simulation.prometheus import events_of, judge_of, scrape
+from tests.simulation.scenario import read
 
 from etcdscope.model.incident import EventKind, Level
 from etcdscope.sources.prometheus.history import Span

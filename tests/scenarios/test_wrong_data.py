@@ -3,7 +3,7 @@
 import pytest
 from tests.scenarios.looking import T0
 from tests.scenarios.replay import effects
-from tests.scenarios.story import parse
+from tests.simulation.scenario import parse
 
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import EventKind

@@ -2,7 +2,7 @@
 
 import pytest
 from tests.scenarios.replay import effects
-from tests.scenarios.story import parse
+from tests.simulation.scenario import parse
 
 pytestmark = pytest.mark.replay
 

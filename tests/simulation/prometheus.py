@@ -4,10 +4,10 @@ from collections import defaultdict
 from collections.abc import Iterator
 from itertools import permutations
 
-from tests.scenarios.cluster import SimCluster, SimMember
 from tests.scenarios.looking import GRAIN, T0, failure_of, metrics, overridden
-from tests.scenarios.story import Story, StoryEvent, amount
-from tests.scenarios.verbs import happen
+from tests.simulation.cluster import SimCluster, SimMember
+from tests.simulation.scenario import Story, StoryEvent, amount
+from tests.simulation.verbs import happen
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State

@@ -9,8 +9,8 @@ What the sources give was recorded of Kubernetes 1.36 (``tests/recorded/kubernet
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from tests.scenarios.cluster import MIB, Counted, SimCluster, SimMember
-from tests.scenarios.story import StoryError
+from tests.simulation.cluster import MIB, Counted, SimCluster, SimMember
+from tests.simulation.scenario import StoryError
 
 from etcdscope.model.kubernetes import (
     APISERVER,

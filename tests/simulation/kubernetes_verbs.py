@@ -2,9 +2,9 @@
 
 from collections.abc import Callable, Mapping
 
-from tests.scenarios.kubernetes import SimKubernetes, SimNode, SimServer
 from tests.scenarios.looking import T0
-from tests.scenarios.story import StoryError, StoryEvent, amount, value
+from tests.simulation.kubernetes import SimKubernetes, SimNode, SimServer
+from tests.simulation.scenario import StoryError, StoryEvent, amount, value
 
 from etcdscope.model.kubernetes import BackupJob, BackupSnapshot, Leaving
 from etcdscope.model.records import replace

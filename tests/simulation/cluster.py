@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from itertools import accumulate, permutations
 
-from tests.scenarios.distance import Line
+from tests.simulation.distance import Line
 
 from etcdscope.model.cluster import Member, MemberList, Role, quorum
 from etcdscope.model.deletion import KeyDeletion

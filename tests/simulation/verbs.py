@@ -4,11 +4,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import fields
 from typing import Any
 
-from tests.scenarios.cluster import Counters, Growing, Knobs, Process, Run, SimCluster, SimMember
-from tests.scenarios.kubernetes import SimKubernetes
-from tests.scenarios.kubernetes_verbs import concerns, happen_there
 from tests.scenarios.looking import T0
-from tests.scenarios.story import StoryError, StoryEvent, amount, value
+from tests.simulation.cluster import Counters, Growing, Knobs, Process, Run, SimCluster, SimMember
+from tests.simulation.kubernetes import SimKubernetes
+from tests.simulation.kubernetes_verbs import concerns, happen_there
+from tests.simulation.scenario import StoryError, StoryEvent, amount, value
 
 from etcdscope.model.cluster import Role
 from etcdscope.model.deletion import DeletedGroup, KeyDeletion
