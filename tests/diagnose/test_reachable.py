@@ -3,21 +3,20 @@
 from pathlib import Path
 
 import pytest
-from tests.scenarios.replay import effects
+from tests.simulation.run import events_of
 from tests.simulation.scenario import read
+from tests.virtual_time import T0
 
 from etcdscope.model.cluster import Role
 from etcdscope.model.incident import EventKind, MemberState, Verdict
 
-T0 = 1_795_330_000.0
-
 
 def verdicts(folder: Path, *lines: str, members: str = "m1 m2 m3") -> list[tuple[float, Verdict]]:
-    """Return the verdicts that a story tells, and when."""
-    path = folder / "story.txt"
+    """Return the verdicts that a scenario tells, and when."""
+    path = folder / "scenario.txt"
     head = f"cluster {members} leader=m1 term=2 writes=50/s\nverdicts\n"
-    path.write_text("# A story.\n" + head + "".join(f"{line}\n" for line in lines) + "----\n")
-    return [(e.at - T0, e.verdict) for e in effects(read(path)) if e.verdict]
+    path.write_text("# A scenario.\n" + head + "".join(f"{line}\n" for line in lines) + "----\n")
+    return [(e.at - T0, e.verdict) for e in events_of(read(path)) if e.verdict]
 
 
 def one(verdict: Verdict, name: str) -> MemberState:
@@ -26,12 +25,12 @@ def one(verdict: Verdict, name: str) -> MemberState:
 
 @pytest.mark.parametrize("dies", ["m1", "m3"])
 def test_member_that_is_down_is_not_reachable(tmp_path: Path, dies: str) -> None:
-    path = tmp_path / "story.txt"
+    path = tmp_path / "scenario.txt"
     path.write_text(
-        "# A story.\ncluster m1 m2 m3 leader=m1 term=2 writes=50/s\nverdicts\n"
+        "# A scenario.\ncluster m1 m2 m3 leader=m1 term=2 writes=50/s\nverdicts\n"
         f"5.1s {dies} killed\n12s end\n----\n"
     )
-    reported = effects(read(path))
+    reported = events_of(read(path))
     opened = next(e.at for e in reported if e.kind is EventKind.OPENED)
     shown = [(e.at, one(e.verdict, dies)) for e in reported if e.verdict]
 

@@ -1,6 +1,6 @@
 """What separates an expert's diagnosis: each fault beside its look-alikes, and none is confused.
 
-A row is a story in short: what happens to a cluster of m1 (the leader), m2 and m3, and the one
+A row is a scenario in short: what happens to a cluster of m1 (the leader), m2 and m3, and the one
 cause that is named for it, beside notes; what is merely likely may be told first. The numbers are
 those of the catalogue's list of look-alikes.
 """
@@ -14,7 +14,7 @@ from tests.detect.families.database.test_history import compacting
 from tests.detect.families.database.test_identity import processes
 from tests.detect.families.links.test_latency import FAR, TRAILS_150, cluster, leads, rtt
 from tests.detect.windows import Signals, found, window
-from tests.scenarios.replay import effects
+from tests.simulation.run import events_of
 from tests.simulation.scenario import parse
 
 from etcdscope.detect.families.consensus.membership import member_list_stale, membership_diverged
@@ -45,14 +45,14 @@ def told(
     least = Severity.INFO if notes else Severity.WARNING
     named = {
         e.incident.id: f"{e.incident.cause} {_who(e.incident.subject)}".strip()
-        for e in effects(parse(text))
+        for e in events_of(parse(text))
         if e.incident and e.kind is not EventKind.CLOSED and e.incident.severity >= least
     }
     return set(named.values())
 
 
 def _lines(happens: str) -> list[str]:
-    """Return the lines of a story; one without times begins after fifteen seconds."""
+    """Return the lines of a scenario; one without times begins after fifteen seconds."""
     parts = [part.strip() for part in happens.split("|")]
     return parts if len(parts) > 1 else [f"15s  {happens}"]
 
@@ -172,7 +172,7 @@ def test_what_a_slow_read_waits_for(m3: Signals, waits: bool) -> None:
 
 
 LIST = (
-    "m2 says request-slow operation=range client=10.0.0.7 prefix=/registry/pods/ entries=40000"
+    "m2 logs request-slow operation=range client=10.0.0.7 prefix=/registry/pods/ entries=40000"
     " bytes=80000000 seconds=1.7s"
 )
 
@@ -223,7 +223,9 @@ def test_why_a_member_is_behind(happens: str, causes: set[str]) -> None:
 @pytest.mark.parametrize(
     ("happens", "causes"),
     [
-        pytest.param("m3 data=1", {"data-diverged m3"}, id="8: other data, and no alarm"),
+        pytest.param(
+            "1s m3 data=1 | 2s writes=50/s", {"data-diverged m3"}, id="8: other data, and no alarm"
+        ),
         pytest.param(
             "m3 data=1  m3 alarm CORRUPT", {"data-diverged m3"}, id="8: other data, and the alarm"
         ),
@@ -281,7 +283,7 @@ def test_whether_a_follower_ever_catches_up(m1: Signals, storm: bool) -> None:
     assert bool(found(snapshot_storm, window({"m1": m1}))) is storm
 
 
-STILL = "m3 says self-removed"
+STILL = "m3 logs self-removed"
 
 
 @pytest.mark.parametrize(
@@ -359,12 +361,12 @@ def test_who_floods_it(happens: str, cause: str) -> None:
     ("happens", "cause"),
     [
         pytest.param(
-            "8s  all killed | 12s  monitor-restarts | 14s  all restored to=200 | 15s  all started",
+            "8s  all killed | 12s  agent restarts | 14s  all restored to=200 | 15s  all started",
             "revision-rewound",
             id="15: it was restored",
         ),
         pytest.param(
-            "8s  all killed | 12s  monitor-restarts | 15s  all started", "", id="15: restarted"
+            "8s  all killed | 12s  agent restarts | 15s  all started", "", id="15: restarted"
         ),
         pytest.param("m3 clock=30s", "clock-skewed m3", id="15: a clock that is ahead"),
     ],

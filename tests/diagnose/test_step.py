@@ -6,21 +6,21 @@ from itertools import pairwise
 import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
-from tests.scenarios.looking import GRAIN, T0, Poll
-from tests.scenarios.replay import TICK
-from tests.simulation.cluster import SimCluster
-from tests.simulation.scenario import StoryEvent
-from tests.simulation.verbs import happen
+from tests.simulation.run import readings_of
+from tests.simulation.scenario import ScenarioEvent, parse
+from tests.virtual_time import T0
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector, detector
 from etcdscope.detect.polling import TRIGGER_LIFETIME_SECONDS
 from etcdscope.diagnose.lifecycle.state import RESTORED_HOLD_SECONDS
 from etcdscope.diagnose.step import BLIND_SPOT_DELAY_SECONDS, IDLE_INTERVAL_SECONDS, State, step
+from etcdscope.engine import TICK_SECONDS
 from etcdscope.model.cluster import Alarm, Member, MemberList
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Step
 from etcdscope.model.reading import Failure, Histogram, Observation, Reading, Value
+from etcdscope.model.records import replace
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     CURRENT_REVISION,
@@ -39,19 +39,12 @@ from etcdscope.runbooks.incidents import fit_to
 Sweeps = Sequence[tuple[float, tuple[Reading, ...]]]
 
 
-def swept(*events: StoryEvent, seconds: float, fast: bool = True) -> Sweeps:
-    """Return what the sources bring of three members to whom these things happen."""
-    cluster, waiting = SimCluster(("m1", "m2", "m3"), "m1", 2, 50.0), list(events)
-    looking, evaluations = Poll(cluster), []
-    for grain in range(round(seconds / GRAIN) + 1):
-        now = grain * GRAIN
-        while waiting and waiting[0].at <= now:
-            happen(cluster, waiting.pop(0))
-        cluster.advance(now)
-        looking.look(now, fast_interval=fast)
-        if grain and grain % TICK == 0:
-            evaluations.append((T0 + now, tuple(looking.arrived(now))))
-    return evaluations
+def swept(*events: ScenarioEvent, seconds: float) -> Sweeps:
+    """Return the agent's readings of three members with these events, in ticks of equal length."""
+    scenario = replace(parse(f"cluster m1 m2 m3 leader=m1\n{seconds}s end"), events=events)
+    readings = sorted(readings_of(scenario), key=lambda reading: reading.ended)
+    ticks = (T0 + TICK_SECONDS * (number + 1) for number in range(round(seconds / TICK_SECONDS)))
+    return [(t, tuple(r for r in readings if t - TICK_SECONDS <= r.ended < t)) for t in ticks]
 
 
 def run(state: State, evaluations: Sweeps) -> tuple[State, list[Event]]:
@@ -67,7 +60,7 @@ def kinds(effects: Sequence[Event], *wanted: EventKind) -> list[tuple[EventKind,
 
 
 def test_same_evaluations_give_the_same_events() -> None:
-    evaluations = swept(StoryEvent(5.0, "m2", "killed"), seconds=10)
+    evaluations = swept(ScenarioEvent(5.0, "m2", "killed"), seconds=10)
 
     one, other = (run(State(DETECTORS), evaluations) for _ in range(2))
 
@@ -76,7 +69,7 @@ def test_same_evaluations_give_the_same_events() -> None:
 
 
 def test_step_leaves_its_inputs_as_they_were() -> None:
-    evaluations = swept(StoryEvent(2.0, "m2", "killed"), seconds=4)
+    evaluations = swept(ScenarioEvent(2.0, "m2", "killed"), seconds=4)
     before, _ = run(State(DETECTORS), evaluations[:10])
     now, readings = evaluations[10]
 
@@ -98,7 +91,9 @@ def test_no_data_is_no_finding() -> None:
 # --- how often detectors run ---------------------------------------------------------------------
 
 
-def counted(seconds: float, *events: StoryEvent, detectors: Sequence[Detector] = ()) -> list[float]:
+def counted(
+    seconds: float, *events: ScenarioEvent, detectors: Sequence[Detector] = ()
+) -> list[float]:
     """Return when detectors ran, in seconds from the begin."""
     at: list[float] = []
 
@@ -108,7 +103,7 @@ def counted(seconds: float, *events: StoryEvent, detectors: Sequence[Detector] =
         at.append(round(window.now - T0, 2))
         yield from ()
 
-    run(State((counting, *detectors)), swept(*events, seconds=seconds, fast=False))
+    run(State((counting, *detectors)), swept(*events, seconds=seconds))
     return at
 
 
@@ -121,7 +116,7 @@ def test_detectors_of_a_calm_cluster_run_when_metrics_have_come() -> None:
 
 def test_verdict_is_renewed_every_second_while_detectors_rest() -> None:
     state, indexes = State(DETECTORS), {}
-    for now, readings in swept(seconds=25, fast=False):
+    for now, readings in swept(seconds=25):
         state, _ = step(state, readings, now)
         if state.verdict and now > T0 + 15:
             indexes[state.verdict_at] = state.verdict.members[0].committed_index
@@ -131,9 +126,9 @@ def test_verdict_is_renewed_every_second_while_detectors_rest() -> None:
 
 
 def test_detectors_run_at_every_tick_after_a_failed_poll_and_then_less_often() -> None:
-    ran = [at for at in counted(40, StoryEvent(10.1, "m2", "killed")) if at > 10.25]
+    ran = [at for at in counted(40, ScenarioEvent(10.1, "m2", "killed")) if at > 10.25]
 
-    assert ran[:8] == [round(10.5 + i * TICK * GRAIN, 2) for i in range(8)]
+    assert ran[:8] == [round(10.5 + i * TICK_SECONDS, 2) for i in range(8)]
     assert all(b - a <= 1.0 for a, b in pairwise(ran))
     assert len([at for at in ran if at > 30]) <= 12
 
@@ -159,13 +154,13 @@ def test_state_change_is_evaluated_at_once_and_new_numbers_are_not() -> None:
 @pytest.mark.parametrize(
     "event",
     [
-        pytest.param(StoryEvent(10.1, "m1", "killed"), id="the leader dies"),
-        pytest.param(StoryEvent(10.1, "m2", "killed"), id="a follower dies"),
-        pytest.param(StoryEvent(10.1, "m1", "frozen"), id="the leader freezes"),
-        pytest.param(StoryEvent(10.1, "m2", "isolated"), id="a follower is cut off"),
+        pytest.param(ScenarioEvent(10.1, "m1", "killed"), id="the leader dies"),
+        pytest.param(ScenarioEvent(10.1, "m2", "killed"), id="a follower dies"),
+        pytest.param(ScenarioEvent(10.1, "m1", "frozen"), id="the leader freezes"),
+        pytest.param(ScenarioEvent(10.1, "m2", "isolated"), id="a follower is cut off"),
     ],
 )
-def test_idle_interval_does_not_delay_hard_faults(event: StoryEvent) -> None:
+def test_idle_interval_does_not_delay_hard_faults(event: ScenarioEvent) -> None:
     evaluations = swept(event, seconds=20)
 
     resting, always = (
@@ -242,7 +237,7 @@ def test_fast_polling_ends_for_a_member_that_stays_down_and_restarts_at_the_next
 
 
 def test_verdict_is_reported_at_the_start_and_when_it_changes() -> None:
-    _, effects = run(State(DETECTORS), swept(StoryEvent(5.0, "m2", "killed"), seconds=12))
+    _, effects = run(State(DETECTORS), swept(ScenarioEvent(5.0, "m2", "killed"), seconds=12))
     reported = [e.verdict.level.value for e in effects if e.verdict]
 
     assert reported[0] == "ok"
@@ -252,8 +247,10 @@ def test_verdict_is_reported_at_the_start_and_when_it_changes() -> None:
 
 def test_blind_spot_is_reported_after_a_delay_and_at_its_end() -> None:
     """The second failure, at once after the first, shows it; it is reported two seconds later."""
-    blind = StoryEvent(5.0, "m2", "blind", settings={"metrics": "unsupported"})
-    _, effects = run(State(DETECTORS), swept(blind, StoryEvent(12.0, "m2", "sighted"), seconds=15))
+    blind = ScenarioEvent(5.0, "m2", "blind", settings={"metrics": "refused"})
+    _, effects = run(
+        State(DETECTORS), swept(blind, ScenarioEvent(12.0, "m2", "readable"), seconds=15)
+    )
     reported = kinds(effects, EventKind.BLIND_SPOT, EventKind.SIGHTED)
 
     assert reported == [
@@ -263,8 +260,10 @@ def test_blind_spot_is_reported_after_a_delay_and_at_its_end() -> None:
 
 
 def test_short_blind_spot_is_not_reported() -> None:
-    blind = StoryEvent(5.0, "m2", "blind", settings={"metrics": "unsupported"})
-    _, effects = run(State(DETECTORS), swept(blind, StoryEvent(7.0, "m2", "sighted"), seconds=12))
+    blind = ScenarioEvent(5.0, "m2", "blind", settings={"metrics": "refused"})
+    _, effects = run(
+        State(DETECTORS), swept(blind, ScenarioEvent(7.0, "m2", "readable"), seconds=12)
+    )
 
     assert kinds(effects, EventKind.BLIND_SPOT, EventKind.SIGHTED) == []
 
@@ -300,15 +299,15 @@ def test_commands_are_filled_whatever_members_advertise(url: str, run: str) -> N
 
 
 def test_incidents_are_worst_first() -> None:
-    killed = StoryEvent(5.0, "m2", "killed")
-    expiring = StoryEvent(0.0, "m1", "", settings={"certificate": "1d"})
+    killed = ScenarioEvent(5.0, "m2", "killed")
+    expiring = ScenarioEvent(0.0, "m1", "", settings={"certificate": "1d"})
     state, _ = run(State(DETECTORS), swept(expiring, killed, seconds=8))
 
     assert [i.cause for i in state.incidents] == ["certificate-expiring", "member-down"]
 
 
 def test_restored_incident_continues() -> None:
-    evaluations = swept(StoryEvent(5.0, "m2", "killed"), seconds=30)
+    evaluations = swept(ScenarioEvent(5.0, "m2", "killed"), seconds=30)
     state, _ = run(State(DETECTORS), evaluations[:40])
     (before,) = state.incidents
 
@@ -321,7 +320,7 @@ def test_restored_incident_continues() -> None:
 
 
 def test_restored_incident_closes_after_the_first_polls() -> None:
-    killed, started = StoryEvent(2.0, "m2", "killed"), StoryEvent(8.0, "m2", "started")
+    killed, started = ScenarioEvent(2.0, "m2", "killed"), ScenarioEvent(8.0, "m2", "started")
     evaluations = swept(killed, started, seconds=30)
     state, _ = run(State(DETECTORS), evaluations[:20])
     restart = evaluations[40][0]

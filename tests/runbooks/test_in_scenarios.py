@@ -1,24 +1,15 @@
 """The first report of an incident has the plan that fits the cluster at that moment."""
 
-from pathlib import Path
-
 import pytest
-from tests.scenarios.replay import GRAIN, _calm
-from tests.simulation.scenario import read
-
-from etcdscope.model.records import replace
-from etcdscope.runbooks.incidents import fit_to
+from tests.simulation.run import events_of
+from tests.simulation.scenario import named
 
 pytestmark = pytest.mark.replay
 
 
 def first_runbooks(name):
     """Return the text of the runbook with which each cause of a scenario is first reported."""
-    story = read(Path(__file__).parents[1] / "scenarios" / f"{name}.txt")
-    replay = _calm(story.members, tuple(story.settings.items()), story.flags, 0).forked()
-    replay.state = replace(replay.state, fit_to=fit_to)
-    replay.run(round(story.end / GRAIN) + 1, story.events)
-    incidents = (event.incident for event in reversed(replay.reported) if event.incident)
+    incidents = (event.incident for event in reversed(events_of(named(name))) if event.incident)
     return {i.cause: "\n".join(f"{s.say} $ {s.run}" for s in i.runbook) for i in incidents}
 
 

@@ -1,4 +1,4 @@
-"""Every cause of the catalogue is reported by a story; what has none yet is listed, and why."""
+"""Every cause of the catalogue is reported by a scenario; what has none yet is listed, and why."""
 
 import re
 from collections.abc import Iterator
@@ -9,32 +9,32 @@ from etcdscope.detect.catalog import DETECTORS
 CAUSE = re.compile(r"\S+ (?:opened|changed|blind-spot) (\S+)")
 EFFECTS = re.compile(r"\(explains ([^)]+)\)$")
 # The simulated cluster gives these no signature yet; each has its table test. It may only shrink.
-WITHOUT_A_STORY = {
+WITHOUT_A_SCENARIO = {
     "certificate-mismatched": "certificates are looked at, not simulated",
     "data-dir-empty": "a member that comes back with another id is not simulated",
     "identity-changed": "the same",
     "member-id-duplicate": "two processes with one id are not simulated",
-    "password-withheld": "stories have no users",
-    "tls-off": "a note after a quarter of an hour: too long for a story",
-    "auth-off": "a note after a quarter of an hour: too long for a story",
-    "log-unreadable": "the log of a story is always read",
-    "registry-uncounted": "the keys of a story are always counted",
+    "password-withheld": "scenarios have no users",
+    "tls-off": "a note after a quarter of an hour: too long for a scenario",
+    "auth-off": "a note after a quarter of an hour: too long for a scenario",
+    "log-unreadable": "the log of a scenario is always read",
+    "registry-uncounted": "the keys of a scenario are always counted",
 }
 
 
-def _told(line: str) -> Iterator[str]:
+def _causes(line: str) -> Iterator[str]:
     if cause := CAUSE.match(line.strip()):
         yield cause[1]
     if effects := EFFECTS.search(line):
         yield from effects[1].split(", ")
 
 
-def test_every_cause_has_a_story_or_a_reason_why_not() -> None:
+def test_every_cause_has_a_scenario_or_a_reason_why_not() -> None:
     reported = {
         cause
         for path in Path(__file__).parent.glob("*.txt")
         for line in path.read_text().partition("----\n")[2].splitlines()
-        for cause in _told(line)
+        for cause in _causes(line)
     }
 
-    assert {d.id for d in DETECTORS} - reported == set(WITHOUT_A_STORY)
+    assert {d.id for d in DETECTORS} - reported == set(WITHOUT_A_SCENARIO)

@@ -2,11 +2,13 @@
 
 import re
 from collections.abc import Sequence
-from pathlib import Path
 
 import pytest
-from tests.scenarios.replay import told
-from tests.simulation.scenario import parse
+from tests.simulation.report import lines_of
+from tests.simulation.run import run_scenario
+from tests.simulation.scenario import named, parse_events
+
+from etcdscope.model.records import replace
 
 pytestmark = pytest.mark.replay
 
@@ -26,13 +28,12 @@ def opened(lines: Sequence[str]) -> dict[str, float]:
 @pytest.mark.parametrize("seed", [1, 4])
 @pytest.mark.parametrize("name", ["leader-killed", "member-frozen", "wal-fsync-slow-leader"])
 def test_a_fault_is_reported_as_from_near(name: str, seed: int) -> None:
-    text = Path(__file__).with_name(f"{name}.txt").read_text()
-    title, cluster, rest = text.partition("\ncluster ")
-    first, _, happens = rest.partition("\n")
-    near = parse(text)
+    near = named(name)
+    events = (*parse_events(FAR), *near.events)
+    distant = replace(near, settings={**near.settings, "seed": str(seed)}, events=events)
 
-    far = opened(told(parse(f"{title}{cluster}{first} seed={seed}\n{FAR}\n{happens}")))
+    far = opened(lines_of(run_scenario(distant)))
 
-    assert far.keys() == opened(near.told).keys()
+    assert far.keys() == opened(near.expected).keys()
     later = FEW_ROUND_TRIPS + (MOVED_SCRAPE if name.startswith("wal") else 0.0)
-    assert all(far[one] - at <= later for one, at in opened(near.told).items())
+    assert all(far[one] - at <= later for one, at in opened(near.expected).items())

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 import pytest
-from tests.scenarios.looking import T0
-from tests.scenarios.replay import effects
+from tests.simulation.run import events_of
 from tests.simulation.scenario import parse
+from tests.virtual_time import T0
 
 from etcdscope.detect.detector import detector
 from etcdscope.diagnose.step import State, step
@@ -33,18 +33,18 @@ pytestmark = pytest.mark.replay
         ),
         (
             "read-index-slow",
-            "m3 usual", "m3 linearizable_seconds=280ms", "m3 linearizable_seconds=220ms",
+            "m3 usual", "m3 reads=280ms", "m3 reads=220ms",
         ),
         ("write-hotspot", "all puts=+5/s keys=500", "all puts=+110/s", "all puts=+90/s"),
     ],
 )  # fmt: skip
 def test_it_is_reported_once(cause: str, well: str, over: str, under: str) -> None:
-    story = parse(
+    scenario = parse(
         "cluster m1 m2 m3 leader=m1 term=2 writes=50/s\n"
         f"1s {well}\n10s {over}\n30s {under}\n50s {over}\n65s {well}\n85s end\n----\n"
     )
 
-    told = [e.kind for e in effects(story) if e.incident and e.incident.cause == cause]
+    told = [e.kind for e in events_of(scenario) if e.incident and e.incident.cause == cause]
 
     assert [kind for kind in told if kind is not EventKind.CHANGED] == [
         EventKind.OPENED,

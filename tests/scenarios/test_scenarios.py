@@ -1,23 +1,21 @@
-"""Every story is reported as it was accepted. ``pytest --rewrite`` accepts what is reported now."""
-
-from pathlib import Path
+"""Each scenario gives its accepted output. ``pytest --rewrite`` accepts the present one."""
 
 import pytest
-from tests.scenarios.replay import told
-from tests.simulation.scenario import RULE, read
-
-pytestmark = pytest.mark.replay
-
-STORIES = sorted(Path(__file__).parent.glob("*.txt"))
+from tests.simulation.report import lines_of
+from tests.simulation.run import run_scenario
+from tests.simulation.scenario import SCENARIOS, SEPARATOR, read
 
 
-@pytest.mark.parametrize("path", [pytest.param(p, id=p.stem) for p in STORIES])
-def test_the_story_is_reported_as_before(path: Path, request: pytest.FixtureRequest) -> None:
-    story = read(path)
-    lines = told(story)
+@pytest.mark.exhaustive_sampled
+@pytest.mark.parametrize("path", sorted(SCENARIOS.glob("*.txt")), ids=lambda path: path.stem)
+def test_the_scenario_gives_its_accepted_output(path, request):
+    scenario = read(path)
+
+    run = run_scenario(scenario)
+
+    assert not run.errors
     if request.config.getoption("--rewrite"):
-        text = "".join(f"{line}\n" for line in lines)
-        path.write_text(f"{story.asked.rstrip()}\n{RULE}\n{text}")
-        return
-
-    assert lines == list(story.told)
+        script = path.read_text().partition(f"{SEPARATOR}\n")[0].rstrip()
+        path.write_text("".join(f"{line}\n" for line in (script, SEPARATOR, *lines_of(run))))
+    else:
+        assert lines_of(run) == list(scenario.expected)

@@ -1,9 +1,9 @@
 """A member with wrong data keeps its one incident while it or its peers are down."""
 
 import pytest
-from tests.scenarios.looking import T0
-from tests.scenarios.replay import effects
+from tests.simulation.run import events_of
 from tests.simulation.scenario import parse
+from tests.virtual_time import T0
 
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import EventKind
@@ -12,14 +12,14 @@ pytestmark = pytest.mark.replay
 
 FAULTS = {
     "split-brain": "5s m3 stopped\n6s m3 isolated\n7s m3 lists m3\n7s m3 started",
-    "data-diverged": "5s m3 data=1",
+    "data-diverged": "1s m3 data=1",
     "auth-diverged": "0s all auth_revision=14\n5s m3 auth_revision=12",
 }
 
 
 def notifications(*lines):
-    story = parse("\n".join(("cluster m1 m2 m3 leader=m1 term=2 writes=50/s", *lines, "----\n")))
-    return [e for e in effects(story) if e.incident and e.incident.severity > Severity.INFO]
+    scenario = parse("\n".join(("cluster m1 m2 m3 leader=m1 term=2 writes=50/s", *lines, "----\n")))
+    return [e for e in events_of(scenario) if e.incident and e.incident.severity > Severity.INFO]
 
 
 def kinds(events):
@@ -33,8 +33,8 @@ def kinds(events):
         "30.1s m3 killed",
         "30.1s m3 stopped",
         "30.1s m3 host-lost",
-        "30.1s m3 killed\n40s monitor-restarts",
-        "30.1s m3 stopped\n40s monitor-restarts",
+        "30.1s m3 killed\n40s agent restarts",
+        "30.1s m3 stopped\n40s agent restarts",
     ],
 )
 def test_the_incident_lasts_until_the_member_is_removed(cause, stop):
@@ -77,7 +77,7 @@ def test_a_lost_quorum_still_pages_at_once(cause):
         "30.1s m2 killed\n100s m2 started",
         "30.1s m2 host-lost",
         "30.1s m1 killed  m2 killed\n100s m1 started  m2 started",
-        "30.1s m1 killed  m2 killed\n50s monitor-restarts\n100s m1 started  m2 started",
+        "30.1s m1 killed  m2 killed\n50s agent restarts\n100s m1 started  m2 started",
     ],
 )
 def test_the_loss_of_healthy_peers_neither_resolves_nor_repeats_the_incident(cause, outage):

@@ -1,8 +1,7 @@
-"""A simulated cluster: enough of raft, processes and links that every fault has its real signature.
+"""A simulated cluster, with enough of raft, processes and links to give each fault its symptoms.
 
-What stands here was measured on real clusters, or read in etcd's source: election timeouts from
-1 s, a leader that hears no quorum steps down after 1 s, streams to a dead process close at once,
-those into a black hole after rafthttp's 5 s, a client port that listens before etcd can answer.
+The times were measured on real clusters or read in etcd's source. `test_against_real_etcd.py`
+compares the resulting signals with recordings.
 """
 
 from bisect import bisect_left
@@ -11,7 +10,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from itertools import accumulate, permutations
 
-from tests.simulation.distance import Line
+from tests.simulation.distance import Distance
 
 from etcdscope.model.cluster import Member, MemberList, Role, quorum
 from etcdscope.model.deletion import KeyDeletion
@@ -22,11 +21,21 @@ from etcdscope.model.signal import Signal
 
 BOUNDS = (*(0.001 * 2**i for i in range(14)), float("inf"))
 MIB = 2.0**20
+# The simulation advances in steps of this length.
+STEP_SECONDS = 0.05
+# A leader gives up its stream to a peer whose host is silent after this time. Other members,
+# and the peers of a frozen process, keep their streams for over a minute.
+REPLICATION_TIMEOUT_SECONDS, IDLE_STREAM_TIMEOUT_SECONDS = 9.0, 90.0
+PROBER_SECONDS = 30.0  # between two measurements of a peer's round-trip time
+REQUEST_TIMEOUT_SECONDS = 7.0
+# Bytes a second to one peer: to keep its streams open, from a leader, and to a leader.
+KEEPALIVE_BYTES, HEARTBEAT_BYTES, RESPONSE_BYTES = 36.0, 800.0, 450.0
+ENTRY_BYTES = 100.0
+# Under writes, a linearizable read waits for this many fsyncs of its member or of the leader.
+FSYNCS_PER_READ = 2.7
 
 
 class Process(Enum):
-    """What the etcd process does."""
-
     DEAD = "dead"
     RUNNING = "running"
     FROZEN = "frozen"
@@ -38,7 +47,7 @@ RUNNING, DEAD, LEADER = Process.RUNNING, Process.DEAD, Role.LEADER
 
 @dataclass
 class Counted:
-    """A histogram that grows."""
+    """A cumulative histogram."""
 
     counts: list[float] = field(default_factory=lambda: [0.0] * len(BOUNDS))
     total: float = 0.0
@@ -47,21 +56,24 @@ class Counted:
         self.counts[bisect_left(BOUNDS, value)] += times
         self.total += value * times
 
-    def shown(self) -> Histogram:
+    def histogram(self) -> Histogram:
         counts = tuple(float(int(c + 1e-6)) for c in accumulate(self.counts))
         return Histogram(BOUNDS, counts, self.total)
 
 
 @dataclass
 class Counters:
-    """What a process counts from its start on."""
+    """The counters of one run of a process."""
 
     fsyncs: Counted = field(default_factory=Counted)
     commits: Counted = field(default_factory=Counted)
     cpu: float = 0.0
     late_heartbeats: float = 0.0
     failed_proposals: float = 0.0
+    calls: float = 0.0
+    failed_calls: float = 0.0
     leader_changes: float = 0.0
+    keepalives: float = 0.0  # bytes received
     received: dict[str, float] = field(default_factory=dict)
     unsent: dict[str, float] = field(default_factory=dict)
     disconnected: dict[str, float] = field(default_factory=dict)
@@ -70,12 +82,13 @@ class Counters:
 
 
 @dataclass
-class Knobs:
-    """What a story may turn on a member; seconds, bytes, shares."""
+class Conditions:
+    """What a scenario can set on a member, in seconds, bytes and fractions."""
 
     fsync: float = 0.002
     commit: float = 0.004
     answers: float = 0.002
+    reads: float = 0.0  # added to its linearizable reads
     connect: float = 0.0003
     cpu: float = 0.06
     behind: float = 0.0
@@ -88,12 +101,13 @@ class Knobs:
     data: float = 0.0
     rtt: float = 0.0
     bulk: float = 0.0  # bytes a second that the leader sends it beside entries
-    claims: float = 0.001  # what etcd's RTT metric says of the way to it
+    fails: float = 0.0  # the fraction of its clients' calls that fail
+    claims: float = 0.001  # the round-trip time to it in etcd's own metric
 
 
 @dataclass(frozen=True)
 class Growing:
-    """A counter that a story lets grow by so much a second."""
+    """A counter that a scenario increases by ``rate`` each second."""
 
     start: float
     rate: float
@@ -105,7 +119,7 @@ class Growing:
 
 @dataclass(frozen=True)
 class Run:
-    """A run of a process that is over, and how it ended."""
+    """A finished run of a process, with its exit code."""
 
     began: float
     ended: float
@@ -114,7 +128,7 @@ class Run:
 
 @dataclass
 class SimMember:
-    """One member: its process, its place in the network, its raft, its counters."""
+    """One member: its process, its network, its raft state and its counters."""
 
     name: str
     id: str
@@ -125,10 +139,12 @@ class SimMember:
     process: Process = RUNNING
     started_at: float = 0.0
     ready_at: float = 0.0
-    closes_at: float | None = None  # told to stop: until then its peer port still answers
-    farewell: bool = False
+    closes_at: float | None = None  # after SIGTERM, its peer port is open until then
+    sends_goaway: bool = False
+    resets_connections: bool = False
     isolated: bool = False
-    hidden: bool = False
+    hidden: tuple[str, ...] = ()  # the ports that the agent cannot reach
+    disk_hangs: bool = False  # its raft is frozen, but its streams and /metrics work
     polled_late: bool = False
     host_lost: bool = False
     role: Role = Role.FOLLOWER
@@ -136,24 +152,24 @@ class SimMember:
     lead: str = ""
     transferee: str = ""
     index_committed: float = 0.0
-    match: dict[str, float] = field(default_factory=dict)  # of a leader: peer → what it has
+    match: dict[str, float] = field(default_factory=dict)  # on a leader: each peer's index
     last_index: float = 0.0
     heard_leader: float = 0.0
     heard_quorum: float = 0.0
     alarms: tuple[tuple[str, str], ...] = ()
     blind: dict[str, str] = field(default_factory=dict)
-    knobs: Knobs = field(default_factory=Knobs)
-    line: Line = field(default_factory=Line)
+    conditions: Conditions = field(default_factory=Conditions)
+    distance: Distance = field(default_factory=Distance)
     counters: Counters = field(default_factory=Counters)
     overrides: dict[tuple[Signal, str], Value] = field(default_factory=dict)
     growing: dict[tuple[Signal, str], Growing] = field(default_factory=dict)
-    said: list[LogEvent] = field(default_factory=list)  # lines of its log that nobody read yet
+    log_lines: list[LogEvent] = field(default_factory=list)  # those not read yet
     flags: dict[str, str] = field(default_factory=dict)
-    lists: tuple[str, ...] = ()  # the members whom it lists, if not all
+    lists: tuple[str, ...] = ()  # its member list, if that differs from the real one
     advertised: str = ""
-    host: str = ""  # where it runs, if that is not called as it is
+    host: str = ""  # its host's address, if that differs from its name
     ended: tuple[float, int] | None = None  # when its last run ended, and its exit code
-    runs: tuple[Run, ...] = ()  # those that are over
+    runs: tuple[Run, ...] = ()  # the finished ones
     active: dict[str, bool] = field(default_factory=dict)
 
     @property
@@ -166,8 +182,8 @@ class SimMember:
         """Return whether it was made a cluster of its own."""
         return self.lists == (self.name,)
 
-    def shown(self, signal: Signal, key: str, now: float) -> float:
-        """Return what a counter of the story's own stands at; 0 where it has none."""
+    def counter_value(self, signal: Signal, key: str, now: float) -> float:
+        """Return the value that the scenario has given a counter, or 0."""
         if (growing := self.growing.get((signal, key))) is not None:
             return growing.at(now)
         value = self.overrides.get((signal, key), 0.0)
@@ -181,32 +197,32 @@ class SimMember:
     def peer_url(self) -> str:
         return f"http://{self.host or self.name}:2380"
 
-    def door(self, port: str = "client") -> str:
-        """Return what we meet when we knock on one of its ports."""
-        if self.hidden or self.host_lost:
+    def port_state(self, port: str = "client") -> str:
+        """Return what a connection attempt of the agent finds: open, refused or silent."""
+        if port in self.hidden or self.host_lost:
             return "silent"
         closed = self.process is DEAD or (port == "client" and self.closes_at is not None)
         return "refused" if closed else "open"
 
     def serving(self, now: float) -> bool:
-        """Return whether it answers who reaches it."""
+        """Return whether it responds to the requests that reach it."""
         return self.alive and self.closes_at is None and now >= self.ready_at
 
     @property
     def election_timeout(self) -> float:
-        """Return the timeout that raft drew, between 1 and 2 s; fixed here."""
+        """Return a timeout between 1 and 2 s. Real raft draws a new one for each election."""
         return 1.2 + 0.15 * (self.index % 6)
 
 
-def comes_through(every: float, now: float, passed: float) -> float:
-    """Return which share of what is missing comes through: if lossy, a third now and then."""
+def delivered_fraction(every: float, now: float, passed: float) -> float:
+    """Return the fraction of missing entries that arrives. A lossy link delivers them in bursts."""
     if every == 0:
         return 1.0
     return 0.3 if int(now / every) != int((now - passed) / every) else 0.0
 
 
 class SimCluster:
-    """The members and what time does to them. ``now`` is in seconds from the story's begin."""
+    """The members and their links. ``now`` is in seconds from the start of the scenario."""
 
     def __init__(self, names: tuple[str, ...], leader: str, term: int, writes: float) -> None:
         self.now = 0.0
@@ -215,19 +231,22 @@ class SimCluster:
         self.listed: tuple[SimMember, ...] = ()
         self.voters: tuple[SimMember, ...] = ()
         self.cut: set[frozenset[str]] = set()
-        self._apart: dict[tuple[str, str], float] = {}
-        self._stalled = 0.0
-        self.lag = 0.0
-        self.own: dict[tuple[Signal, str], float] = {}  # what the monitor reports itself
+        # By member and silent peer: since when, and whether writes were committed all that time.
+        self._silent_since: dict[tuple[str, str], tuple[float, bool]] = {}
+        self._stalled = 0.0  # seconds since the last commit
+        self.agent_lag = 0.0
+        self.agent_signals: dict[tuple[Signal, str], float] = {}
         self.count_history = CountHistory()
         self.deletions = list[KeyDeletion]()  # until a reading has reported them
         for name in names:
             self.join(name).term = term
+        for a, b in permutations(self.listed, 2):
+            a.active[b.id] = True
         if leader:
             self.follow(self.members[leader])
 
     def join(self, name: str) -> SimMember:
-        """Return a new member of that name."""
+        """Add a running member."""
         index = len(self.members)
         member = SimMember(name, f"{0xA1 + index:x}", index, index_committed=1000.0)
         member.started_at = member.ready_at = -3600.0
@@ -236,7 +255,7 @@ class SimCluster:
         return member
 
     def follow(self, leader: SimMember) -> None:
-        """Make all whom it reaches follow a leader in its term."""
+        """Make a member the leader of all members that it reaches."""
         for m in self.members.values():
             if m is leader or (m.alive and self.connected(m, leader)):
                 m.role = LEADER if m is leader else Role.FOLLOWER
@@ -247,16 +266,16 @@ class SimCluster:
         leader.match = {m.id: 0.0 for m in self.listed}
         leader.match |= {m.id: m.index_committed for m in self.listed if self.connected(m, leader)}
 
-    # --- who is there --------------------------------------------------------------------------
+    # --- membership ----------------------------------------------------------------------------
 
     def relist(self) -> None:
-        """Follow a change of the membership; every grain asks for it dozens of times."""
+        """Cache the membership after a change, because every step reads it dozens of times."""
         self.listed = tuple(m for m in self.members.values() if m.listed)
         self.voters = tuple(m for m in self.listed if not m.learner)
 
     @property
     def leader(self) -> SimMember | None:
-        """Return the leader of the highest term that still runs, of all but a member of its own."""
+        """Return the running leader with the highest term, ignoring a member that is alone."""
         found = None
         for m in self.listed:
             if (
@@ -269,7 +288,7 @@ class SimCluster:
         return found
 
     def member_list(self) -> MemberList:
-        """Return the membership as etcd gives it: no name, no client URL before the first start."""
+        """Return the member list. A member has no name or client URL before its first start."""
         return self._listing(self.listed)
 
     def list_of(self, m: SimMember) -> MemberList:
@@ -304,19 +323,22 @@ class SimCluster:
         return not self.cut or frozenset((a.id, b.id)) not in self.cut
 
     def rtt(self, a: SimMember, b: SimMember) -> float:
-        """Return the round trip between two members: each one's own way to the others counts."""
-        return 0.0 if a is b else max(a.knobs.rtt, b.knobs.rtt)
+        """Return the round-trip time between two members, which the slower link decides."""
+        return 0.0 if a is b else max(a.conditions.rtt, b.conditions.rtt)
 
     def read_index(self, m: SimMember) -> float:
-        """Return what a linearizable read waits for: the leader's quorum, and the way to it."""
+        """Return the seconds that a linearizable read waits for disks, the leader and a quorum."""
         leader = self.leader
         if leader is None:
             return 0.0
-        ways = sorted(self.rtt(leader, v) for v in self.voters if self.connected(leader, v))
+        rtts = sorted(self.rtt(leader, v) for v in self.voters if self.connected(leader, v))
         needed = quorum(len(self.voters))
-        return self.rtt(m, leader) + (ways[needed - 1] if len(ways) >= needed else 0.0)
+        disk = (
+            FSYNCS_PER_READ * max(m.conditions.fsync, leader.conditions.fsync) * bool(self.writes)
+        )
+        return disk + self.rtt(m, leader) + (rtts[needed - 1] if len(rtts) >= needed else 0.0)
 
-    def agreed(self, m: SimMember) -> bool:
+    def reads_linearizably(self, m: SimMember) -> bool:
         """Return whether a linearizable read through the member is answered."""
         leader = self.leader
         if m.alone:
@@ -324,7 +346,7 @@ class SimCluster:
         there = leader is not None and leader.heard_quorum == self.now
         return there and leader is not None and self.connected(m, leader)
 
-    # --- what time does ------------------------------------------------------------------------
+    # --- advancing time ------------------------------------------------------------------------
 
     def advance(self, now: float) -> None:
         """Let time pass up to ``now``."""
@@ -378,9 +400,8 @@ class SimCluster:
             if v is m
             or (
                 self.connected(m, v)
-                and (
-                    not v.lead or self.now - v.heard_leader >= 1.0
-                )  # in its lease it ignores votes
+                # A follower that has just heard its leader ignores requests for votes.
+                and (not v.lead or self.now - v.heard_leader >= 1.0)
                 and v.role is not LEADER
                 and v.index_committed <= m.index_committed
             )
@@ -402,39 +423,65 @@ class SimCluster:
             fed = leader is not None and commits and self.connected(m, leader)
             if fed and leader is not None:
                 missing = leader.index_committed - m.index_committed
-                m.index_committed += missing * comes_through(m.knobs.bursts, self.now, passed)
-                on_the_way = self.writes * self.rtt(m, leader)
-                leader.match[m.id] = m.index_committed - on_the_way
-                fsyncs = min(self.writes, 1 / m.knobs.fsync) * passed
-                m.counters.fsyncs.add(m.knobs.fsync, fsyncs)
-                m.counters.commits.add(m.knobs.commit, min(self.writes, 10) * passed)
-            elif self._stalled > 7.0:  # etcd's request timeout
+                m.index_committed += missing * delivered_fraction(
+                    m.conditions.bursts, self.now, passed
+                )
+                in_flight = self.writes * self.rtt(m, leader)
+                leader.match[m.id] = m.index_committed - in_flight
+                fsyncs = min(self.writes, 1 / m.conditions.fsync) * passed
+                m.counters.fsyncs.add(m.conditions.fsync, fsyncs)
+                m.counters.commits.add(m.conditions.commit, min(self.writes, 10) * passed)
+            elif self._stalled > REQUEST_TIMEOUT_SECONDS:
                 m.counters.failed_proposals += self.writes * passed / len(self.listed)
-            m.counters.cpu += m.knobs.cpu * passed
-            if m is leader and (m.knobs.answers >= 0.2 or m.knobs.fsync >= 0.25):
+            m.counters.cpu += m.conditions.cpu * passed
+            m.counters.calls += (calls := self.writes * passed / len(self.listed))
+            m.counters.failed_calls += calls * m.conditions.fails
+            if m is leader and (m.conditions.answers >= 0.2 or m.conditions.fsync >= 0.25):
                 m.counters.late_heartbeats += 3 * passed
 
     def _stream(self, a: SimMember, b: SimMember, passed: float) -> None:
-        """Keep what ``a`` knows of its streams to ``b``."""
-        if not a.alive:
+        """Update what ``a`` knows of its streams to ``b``."""
+        if not (a.alive or a.disk_hangs):
             return
-        if self.connected(a, b):
-            self._apart.pop((a.id, b.id), None)
+        if self._has_streams(a, b):
+            self._silent_since.pop((a.id, b.id), None)
             a.active[b.id] = True
-            # Followers have nothing to say to each other, but who campaigns asks for votes.
-            if a.role is LEADER:
-                bulk = 800 + 100 * self.writes + b.knobs.bulk
-                a.counters.sent[b.id] = a.counters.sent.get(b.id, 0.0) + bulk * passed
-            if int(self.now / 30) != int((self.now - passed) / 30):  # etcd's prober
-                a.counters.rtts.setdefault(b.id, Counted()).add(b.knobs.claims, 1.0)
-            if LEADER in (a.role, b.role) or b.role is Role.PRE_CANDIDATE:
-                received = a.counters.received
-                received[b.id] = received.get(b.id, 0.0) + (800 + 100 * self.writes) * passed
+            self._count_traffic(a, b, passed)
             return
-        since = self._apart.setdefault((a.id, b.id), self.now)
+        since, replicating = self._silent_since.setdefault((a.id, b.id), (self.now, True))
+        if replicating and self._stalled:
+            self._silent_since[a.id, b.id] = since, False
+        replicating = replicating and a.role is LEADER and b.process is not Process.FROZEN
+        patience = REPLICATION_TIMEOUT_SECONDS if replicating else IDLE_STREAM_TIMEOUT_SECONDS
         closed = b.process is DEAD and not (b.host_lost or a.isolated or b.isolated)
-        if a.active.get(b.id, b.ever_started) and (closed or self.now - since >= 5.0):
+        if a.active.get(b.id) and (closed or self.now - since >= patience):
             a.active[b.id] = False
             a.counters.disconnected[b.id] = a.counters.disconnected.get(b.id, 0.0) + 1
-        if not a.active.get(b.id, False) and a.role is not Role.FOLLOWER:
+        if not a.active.get(b.id) and a.role is not Role.FOLLOWER:
             a.counters.unsent[b.id] = a.counters.unsent.get(b.id, 0.0) + 10 * passed
+
+    def _has_streams(self, a: SimMember, b: SimMember) -> bool:
+        running = b.alive or b.disk_hangs
+        cut = a.isolated or b.isolated or (self.cut and frozenset((a.id, b.id)) in self.cut)
+        return running and not cut
+
+    def _count_traffic(self, a: SimMember, b: SimMember, passed: float) -> None:
+        """Followers exchange only keepalives, unless one of them asks for votes."""
+        counters, entries = a.counters, HEARTBEAT_BYTES + ENTRY_BYTES * self.writes
+        sent = KEEPALIVE_BYTES
+        counters.keepalives += KEEPALIVE_BYTES * passed
+        if a.alive and b.alive:
+            if a.role is LEADER:
+                sent += entries + b.conditions.bulk
+            elif a.lead == b.id:
+                sent += RESPONSE_BYTES
+            if int(self.now / PROBER_SECONDS) != int((self.now - passed) / PROBER_SECONDS):
+                counters.rtts.setdefault(b.id, Counted()).add(b.conditions.claims, 1.0)
+            if LEADER in (a.role, b.role) or b.role is Role.PRE_CANDIDATE:
+                counters.received[b.id] = counters.received.get(b.id, 0.0) + entries * passed
+        counters.sent[b.id] = counters.sent.get(b.id, 0.0) + sent * passed
+
+    def replicates_to(self, leader: SimMember, peer: SimMember) -> bool:
+        """Return whether the leader still sends entries without waiting for each response."""
+        _, was_replicating = self._silent_since.get((leader.id, peer.id), (0.0, True))
+        return was_replicating and leader.active.get(peer.id, False)

@@ -3,14 +3,15 @@
 As kubeadm sets it up: every member m1, m2, … has a server cp-1, cp-2, … with an API server that
 dials this member alone. Kubelets renew their leases every 10 s through whichever API server can
 write; a node whose lease is 50 s old is called unknown by the node controller, if that can write.
-What the sources give was recorded of Kubernetes 1.36 (``tests/recorded/kubernetes``).
+The responses follow recordings of Kubernetes 1.36 (``tests/recorded/kubernetes``).
 """
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from tests.simulation.cluster import MIB, Counted, SimCluster, SimMember
-from tests.simulation.scenario import StoryError
+from tests.simulation.scenario import ScenarioError
+from tests.virtual_time import T0
 
 from etcdscope.model.kubernetes import (
     APISERVER,
@@ -28,11 +29,11 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal import Signal
 
 WORKERS = 20
-RENEWS, GRACE = 10.0, 50.0  # a kubelet its lease; a node without one, in the node controller
+RENEWS, GRACE = 10.0, 50.0  # seconds between renewals of a lease, and until it counts as lost
 REQUESTS = 10.0  # of each operation a second through each API server
 OPERATIONS = {"create": "POST", "update": "PUT", "delete": "DELETE", "get": "GET"}
 LONG_AGO = -86_400.0
-ELSEWHERE = ("elsewhere",)  # an etcd that nobody watches
+ELSEWHERE = ("elsewhere",)  # an etcd that the agent does not monitor
 
 
 @dataclass
@@ -87,7 +88,7 @@ class SimServer:
 
 
 class SimKubernetes:
-    """All of it. ``managed``: servers, their pods and etcd are a provider's, and not seen."""
+    """``managed``: a provider runs the control plane, so its nodes, pods and etcd are hidden."""
 
     def __init__(self, cluster: SimCluster, *, managed: bool) -> None:
         self.cluster = cluster
@@ -96,7 +97,7 @@ class SimKubernetes:
         self.servers: dict[str, SimServer] = {}
         self.seats: dict[str, str] = {}  # which member runs on which server
         self.controlled = True  # the node controller acts
-        self.unseen: dict[str, str] = {}  # kinds of objects that the API does not let us see
+        self.unseen: dict[str, str] = {}  # kinds of objects that the API denies to the agent
         self.leaving: dict[str, Leaving] = {}
         self.unavailable: dict[str, str] = {}
         self.job: BackupJob | None = None
@@ -107,17 +108,17 @@ class SimKubernetes:
             self.seat(member, f"cp-{member.index + 1}")
 
     def seat(self, member: SimMember, name: str) -> None:
-        """Let a member run on a server, which is made where there is none of that name."""
+        """Place a member on a server, which is created if necessary."""
         member.host = self.server(name).address
         self.seats[name] = member.name
         self.servers[name].dials = (member.name,)
 
     def server(self, name: str) -> SimNode:
-        """Return the server of that name; a new one where there is none."""
+        """Return the server of that name, creating it if necessary."""
         if name not in self.nodes:
             number = name.removeprefix("cp-")
             if not number.isdigit():
-                raise StoryError(f"servers are called cp-1, cp-2, …, not {name!r}")
+                raise ScenarioError(f"servers are called cp-1, cp-2, …, not {name!r}")
             self.nodes[name] = SimNode(name, f"10.0.0.{number}", int(number), server=True)
             self.servers[name] = SimServer(name, ())
         return self.nodes[name]
@@ -136,10 +137,10 @@ class SimKubernetes:
         member = self.cluster.members.get(self.seats.get(node, ""))
         return member if member and member.listed else None
 
-    # --- what time does ------------------------------------------------------------------------
+    # --- advancing time ------------------------------------------------------------------------
 
     def advance(self, now: float, passed: float) -> None:
-        """Let kubelets, controllers and clients go on; ``passed``: seconds since the last time."""
+        """Advance kubelets, controllers and clients by ``passed`` seconds."""
         writes = any(self.writes_through(s) for s in self.servers.values())
         for node in self.nodes.values():
             due = int((now + node.index) / RENEWS) != int((now + node.index - passed) / RENEWS)
@@ -155,12 +156,16 @@ class SimKubernetes:
                 self._serve(server, passed)
 
     def _serve(self, server: SimServer, passed: float) -> None:
-        """Ask etcd what clients ask of the API server."""
+        """Count the requests that the API server sends to etcd for its clients."""
         member = self.dialled(server)
         leader = self.cluster.leader
         own = 0.001
         if member and leader:
-            own = leader.knobs.fsync + member.knobs.answers + self.cluster.read_index(member)
+            own = (
+                leader.conditions.fsync
+                + member.conditions.answers
+                + self.cluster.read_index(member)
+            )
         refused = 1.0 if not self.writes_through(server) else server.fails
         for operation in OPERATIONS:
             fails = refused if operation != "get" else 0.0
@@ -179,7 +184,7 @@ class SimKubernetes:
             server.cached = max(server.cached, member.index_committed - 10 - behind)
 
     def dialled(self, server: SimServer) -> SimMember | None:
-        """Return the first of the members that it dials which answers."""
+        """Return the first responding member among those that it dials."""
         members = (self.cluster.members.get(name) for name in server.dials)
         now = self.cluster.now
         return next(
@@ -197,7 +202,7 @@ class SimKubernetes:
         return self.cluster.connected(member, leader) and "CORRUPT" not in self._alarms()
 
     def writes_through(self, server: SimServer) -> bool:
-        """Return whether a write through this API server is done."""
+        """Return whether a write through this API server succeeds."""
         return self.reads_through(server) and "NOSPACE" not in self._alarms()
 
     def _alarms(self) -> set[str]:
@@ -205,8 +210,8 @@ class SimKubernetes:
 
     # --- what the API has ----------------------------------------------------------------------
 
-    def node(self, one: SimNode, begun: float) -> Node:
-        """Return a node as the API has it; times of the story made unix seconds by ``begun``."""
+    def node(self, one: SimNode) -> Node:
+        """Return a node as the API reports it."""
         return Node(
             one.name,
             (one.address, one.name),
@@ -215,22 +220,22 @@ class SimKubernetes:
             one.ready,
             one.reason,
             one.message,
-            begun + one.ready_since,
-            begun + one.created,
+            T0 + one.ready_since,
+            T0 + one.created,
         )
 
-    def pods(self, begun: float) -> Iterator[StaticPod]:
+    def pods(self) -> Iterator[StaticPod]:
         """Yield the static pods of all servers."""
         for server in self.servers.values():
             address = self.nodes[server.node].address if server.node in self.nodes else ""
             if not address or self.managed:
                 continue
-            yield self._apiserver_pod(server, address, begun)
+            yield self._apiserver_pod(server, address)
             member = self.member_on(server.node)
             if member and server.manifest:
-                yield self._etcd_pod(server, member, begun)
+                yield self._etcd_pod(server, member)
 
-    def _apiserver_pod(self, server: SimServer, address: str, begun: float) -> StaticPod:
+    def _apiserver_pod(self, server: SimServer, address: str) -> StaticPod:
         members = [self.cluster.members[d] for d in server.dials if d in self.cluster.members]
         flags = {
             "advertise-address": address,
@@ -245,10 +250,10 @@ class SimKubernetes:
             "v1.36.0",
             tuple(sorted(flags.items())),
             ready=server.running,
-            began=begun + server.began,
+            began=T0 + server.began,
         )
 
-    def _etcd_pod(self, server: SimServer, member: SimMember, begun: float) -> StaticPod:
+    def _etcd_pod(self, server: SimServer, member: SimMember) -> StaticPod:
         flags = {
             "name": member.name,
             "listen-peer-urls": member.peer_url,
@@ -260,7 +265,7 @@ class SimKubernetes:
         if member.runs:
             last = member.runs[-1]
             reason = "Completed" if last.code == 0 else "Error"
-            ending = Ending(last.code, reason, begun + last.began, begun + last.ended)
+            ending = Ending(last.code, reason, T0 + last.began, T0 + last.ended)
         return StaticPod(
             ETCD,
             f"etcd-{server.node}",
@@ -270,14 +275,14 @@ class SimKubernetes:
             tuple(sorted(flags.items())),
             ready=member.serving(self.cluster.now),
             restarts=len(member.runs),
-            began=begun + member.started_at,
+            began=T0 + member.started_at,
             ending=ending,
             probe=replace(server.probe),
         )
 
     def database(self, server: SimServer) -> float | None:
-        """Return the size of the database that an API server tells."""
+        """Return the size of the database that an API server reports."""
         if server.dials == ELSEWHERE:
             return 4096 * MIB
         member = self.dialled(server)
-        return member.knobs.db if member else None
+        return member.conditions.db if member else None

@@ -1,17 +1,17 @@
-"""What the words of a story do to the simulated Kubernetes."""
+"""Applies the events of a scenario to the simulated Kubernetes."""
 
 from collections.abc import Callable, Mapping
 
-from tests.scenarios.looking import T0
 from tests.simulation.kubernetes import SimKubernetes, SimNode, SimServer
-from tests.simulation.scenario import StoryError, StoryEvent, amount, value
+from tests.simulation.scenario import ScenarioError, ScenarioEvent, amount, value
+from tests.virtual_time import T0
 
 from etcdscope.model.kubernetes import BackupJob, BackupSnapshot, Leaving
 from etcdscope.model.records import replace
 from etcdscope.model.signal import TABLE
 
-# What a story may turn on an API server; seconds, shares, revisions.
-_KNOBS = {
+# What a scenario can set on an API server, in seconds, fractions and revisions.
+_CONDITIONS = {
     "waits": "waits",
     "events-wait": "events_wait",
     "fails": "fails",
@@ -23,33 +23,32 @@ _GROUPS = ("nodes", "servers", "workers")
 _DISCOVERY = "NamespaceDeletionDiscoveryFailure"
 
 
-def concerns(kubernetes: SimKubernetes, event: StoryEvent) -> bool:
+def concerns(kubernetes: SimKubernetes, event: ScenarioEvent) -> bool:
     """Return whether the event is about Kubernetes."""
     first = event.who.split(",")[0]
     named = first in kubernetes.nodes or first.startswith("cp-") or first in _GROUPS
     return named or event.verb in _ALL
 
 
-def happen_there(kubernetes: SimKubernetes, event: StoryEvent) -> None:
-    """Let one event of the story happen."""
+def happen_there(kubernetes: SimKubernetes, event: ScenarioEvent) -> None:
     if event.verb in _ALL:
         _ALL[event.verb](kubernetes, event)
         return
     for name in kubernetes.called(event.who):
         node = kubernetes.server(name) if name.startswith("cp-") else kubernetes.nodes.get(name)
         if node is None:
-            raise StoryError(f"there is no node {name!r}")
+            raise ScenarioError(f"there is no node {name!r}")
         if event.verb in _NODE:
             _NODE[event.verb](kubernetes, node, event)
         elif event.verb in _SERVER:
             _SERVER[event.verb](kubernetes.servers[name], event)
         elif event.verb:
-            raise StoryError(f"a node cannot be {event.verb!r}")
+            raise ScenarioError(f"a node cannot be {event.verb!r}")
         else:
             _set(kubernetes, node, event)
 
 
-def _set(kubernetes: SimKubernetes, node: SimNode, event: StoryEvent) -> None:
+def _set(kubernetes: SimKubernetes, node: SimNode, event: ScenarioEvent) -> None:
     for name, text in event.settings.items():
         if name == "address":
             node.address = text
@@ -58,14 +57,14 @@ def _set(kubernetes: SimKubernetes, node: SimNode, event: StoryEvent) -> None:
         elif node.name in kubernetes.servers:
             _set_server(kubernetes.servers[node.name], name, text)
         else:
-            raise StoryError(f"a worker has no {name!r}: say address= or zone=")
+            raise ScenarioError(f"a worker has no {name!r}: say address= or zone=")
 
 
 def _set_server(server: SimServer, name: str, text: str) -> None:
     whose, _, flag = name.partition(":")
     signal, _, key = name.rstrip("]").partition("[")
-    if name in _KNOBS:
-        setattr(server, _KNOBS[name], amount(text))
+    if name in _CONDITIONS:
+        setattr(server, _CONDITIONS[name], amount(text))
     elif name == "dials":
         server.dials = tuple(text.split(","))
     elif name == "probe":
@@ -74,7 +73,7 @@ def _set_server(server: SimServer, name: str, text: str) -> None:
         flags = server.etcd_flags if whose == "etcd" else server.flags
         flags[flag] = text
     elif signal not in TABLE:
-        raise StoryError(f"an API server has no {name!r}")
+        raise ScenarioError(f"an API server has no {name!r}")
     elif text == "usual":
         server.overrides.pop((TABLE[signal], key), None)
     else:
@@ -84,34 +83,34 @@ def _set_server(server: SimServer, name: str, text: str) -> None:
 # --- nodes ---------------------------------------------------------------------------------------
 
 
-def _deleted(kubernetes: SimKubernetes, node: SimNode, event: StoryEvent) -> None:
-    """Take the Node object away; what runs there goes on."""
+def _deleted(kubernetes: SimKubernetes, node: SimNode, event: ScenarioEvent) -> None:
+    """Delete the Node object. The processes on its host keep running."""
     del kubernetes.nodes[node.name]
 
 
-def _joined(kubernetes: SimKubernetes, node: SimNode, event: StoryEvent) -> None:
-    """Be there, without a member, since ``ago``."""
-    node.created = event.at - amount(event.settings.get("ago", "0s"))
+def _joined(kubernetes: SimKubernetes, node: SimNode, event: ScenarioEvent) -> None:
+    """Add a node without a member, which was created ``ago``."""
+    node.created = event.at - event.amount("ago", "0s")
     node.renewed = event.at
 
 
-def _silent(silent: bool) -> Callable[[SimKubernetes, SimNode, StoryEvent], None]:
-    def switched(kubernetes: SimKubernetes, node: SimNode, event: StoryEvent) -> None:
+def _silent(silent: bool) -> Callable[[SimKubernetes, SimNode, ScenarioEvent], None]:
+    def switched(kubernetes: SimKubernetes, node: SimNode, event: ScenarioEvent) -> None:
         node.silent = silent
 
     return switched
 
 
-def _unready(kubernetes: SimKubernetes, node: SimNode, event: StoryEvent) -> None:
+def _unready(kubernetes: SimKubernetes, node: SimNode, event: ScenarioEvent) -> None:
     node.ready, node.ready_since, node.reason = "False", event.at, "KubeletNotReady"
     node.message = " ".join(event.words).replace("_", " ")
 
 
-def _ready(kubernetes: SimKubernetes, node: SimNode, event: StoryEvent) -> None:
+def _ready(kubernetes: SimKubernetes, node: SimNode, event: ScenarioEvent) -> None:
     node.ready, node.ready_since, node.reason, node.message = "True", event.at, "KubeletReady", ""
 
 
-_NODE: Mapping[str, Callable[[SimKubernetes, SimNode, StoryEvent], None]] = {
+_NODE: Mapping[str, Callable[[SimKubernetes, SimNode, ScenarioEvent], None]] = {
     "deleted": _deleted,
     "joined": _joined,
     "silent": _silent(True),
@@ -124,22 +123,22 @@ _NODE: Mapping[str, Callable[[SimKubernetes, SimNode, StoryEvent], None]] = {
 # --- what runs on servers ------------------------------------------------------------------------
 
 
-def _apiserver(running: bool) -> Callable[[SimServer, StoryEvent], None]:
-    def switched(server: SimServer, event: StoryEvent) -> None:
+def _apiserver(running: bool) -> Callable[[SimServer, ScenarioEvent], None]:
+    def switched(server: SimServer, event: ScenarioEvent) -> None:
         server.running = running
         server.began = event.at if running else server.began
 
     return switched
 
 
-def _manifest(there: bool) -> Callable[[SimServer, StoryEvent], None]:
-    def moved(server: SimServer, event: StoryEvent) -> None:
+def _manifest(there: bool) -> Callable[[SimServer, ScenarioEvent], None]:
+    def moved(server: SimServer, event: ScenarioEvent) -> None:
         server.manifest = there
 
     return moved
 
 
-_SERVER: Mapping[str, Callable[[SimServer, StoryEvent], None]] = {
+_SERVER: Mapping[str, Callable[[SimServer, ScenarioEvent], None]] = {
     "apiserver-stopped": _apiserver(running=False),
     "apiserver-started": _apiserver(running=True),
     "manifest-gone": _manifest(there=False),
@@ -150,20 +149,20 @@ _SERVER: Mapping[str, Callable[[SimServer, StoryEvent], None]] = {
 # --- all of it -----------------------------------------------------------------------------------
 
 
-def _controllers(act: bool) -> Callable[[SimKubernetes, StoryEvent], None]:
-    def switched(kubernetes: SimKubernetes, event: StoryEvent) -> None:
+def _controllers(act: bool) -> Callable[[SimKubernetes, ScenarioEvent], None]:
+    def switched(kubernetes: SimKubernetes, event: ScenarioEvent) -> None:
         kubernetes.controlled = act
 
     return switched
 
 
-def _denies(kubernetes: SimKubernetes, event: StoryEvent) -> None:
+def _denies(kubernetes: SimKubernetes, event: ScenarioEvent) -> None:
     kubernetes.unseen = dict.fromkeys(event.words, "forbidden")
 
 
-def _terminating(kubernetes: SimKubernetes, event: StoryEvent) -> None:
+def _terminating(kubernetes: SimKubernetes, event: ScenarioEvent) -> None:
     """``media-dev terminating ago=3h api=v1.metrics.k8s.io``, or ``finalizer=acme.io/cleanup``."""
-    since = T0 + event.at - amount(event.settings.get("ago", "0s"))
+    since = T0 + event.at - event.amount("ago", "0s")
     conditions = []
     if api := event.settings.get("api"):
         kubernetes.unavailable[api] = "no endpoints"
@@ -174,27 +173,27 @@ def _terminating(kubernetes: SimKubernetes, event: StoryEvent) -> None:
     kubernetes.leaving[event.who] = Leaving(event.who, since, tuple(conditions))
 
 
-def _gone(kubernetes: SimKubernetes, event: StoryEvent) -> None:
+def _gone(kubernetes: SimKubernetes, event: ScenarioEvent) -> None:
     kubernetes.leaving.pop(event.who)
     kubernetes.unavailable.clear()
 
 
-def _ran(kubernetes: SimKubernetes, event: StoryEvent) -> None:
+def _ran(kubernetes: SimKubernetes, event: ScenarioEvent) -> None:
     """``nightly ran ago=80h``: the last success of a CronJob that saves etcd every night."""
-    last = T0 + event.at - amount(event.settings.get("ago", "0s"))
+    last = T0 + event.at - event.amount("ago", "0s")
     kubernetes.job = BackupJob("ops", event.who, "0 3 * * *", T0 - 9e6, last)
 
 
-def _saved(kubernetes: SimKubernetes, event: StoryEvent) -> None:
+def _saved(kubernetes: SimKubernetes, event: ScenarioEvent) -> None:
     """``backup saved ago=27h bytes=24MiB``, or ``broken=has_no_hash``: the newest file."""
-    at = T0 + event.at - amount(event.settings.get("ago", "0s"))
+    at = T0 + event.at - event.amount("ago", "0s")
     why = event.settings.get("broken", "").replace("_", " ")
-    size = int(amount(event.settings.get("bytes", "30MiB")))
+    size = int(event.amount("bytes", "30MiB"))
     path = f"/var/backups/{event.who}.db"
     kubernetes.saved = BackupSnapshot(path, at, size, whole=not why, why=why)
 
 
-_ALL: Mapping[str, Callable[[SimKubernetes, StoryEvent], None]] = {
+_ALL: Mapping[str, Callable[[SimKubernetes, ScenarioEvent], None]] = {
     "controllers-stop": _controllers(act=False),
     "controllers-act": _controllers(act=True),
     "denies": _denies,

@@ -1,158 +1,117 @@
-"""The eyes of a Prometheus: the metrics of every member, each at its own moment of the interval."""
+"""A Prometheus that scrapes each simulated member at its own moment of the interval."""
 
-from collections import defaultdict
-from collections.abc import Iterator
-from itertools import permutations
+import asyncio
+from collections.abc import AsyncIterator
 
-from tests.scenarios.looking import GRAIN, T0, failure_of, metrics, overridden
-from tests.simulation.cluster import SimCluster, SimMember
-from tests.simulation.scenario import Story, StoryEvent, amount
-from tests.simulation.verbs import happen
+from tests.simulation import responses
+from tests.simulation.cluster import STEP_SECONDS, SimCluster, SimMember
+from tests.virtual_time import T0
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State
-from etcdscope.model import signal as signals
-from etcdscope.model.incident import Event
+from etcdscope.model import signal
+from etcdscope.model.protocols import Clock
 from etcdscope.model.reading import Failure, Observation, Reading
-from etcdscope.model.records import replace
-from etcdscope.model.signal import (
-    ACTIVE_PEERS,
-    COMMITTED_INDEX,
-    DB_BYTES,
-    DB_IN_USE_BYTES,
-    IS_LEADER,
-    PEER_RECEIVED_BYTES,
-    PEER_SENT_BYTES,
-    PROPOSALS_PENDING,
-    VERSION,
-)
 from etcdscope.model.source import SourceName
-from etcdscope.scraped import ScrapedJudge
+from etcdscope.sources.prometheus import live
 from etcdscope.sources.prometheus.clusters import ScrapedCluster, Target
 from etcdscope.sources.prometheus.history import Span
 
-# Prometheus' scrape_timeout, and how often etcdscope polls it.
-TIMEOUT, POLLS = 10.0, 7.5
-# Bytes a second to a peer, as etcd 3.5.30 sends them: to keep the streams open, and to a leader.
-KEEPALIVES, ANSWERS = 36.0, 450.0
-# Real members expose these too. The simulation does not move them.
+SCRAPE_TIMEOUT_SECONDS = 10.0
+# Real members expose these too. The simulation does not change them.
 CONSTANT = dict.fromkeys(
     (
-        signals.CLIENT_RECEIVED_BYTES,
-        signals.CLIENT_SENT_BYTES,
-        signals.COMPACT_REVISION,
-        signals.CURRENT_REVISION,
-        signals.DEFRAG_INFLIGHT,
-        signals.FDS_USED,
-        signals.GRPC_HANDLED,
-        signals.KEYS,
-        signals.LEASES_EXPIRED,
-        signals.LEASES_GRANTED,
-        signals.LEASES_REVOKED,
-        signals.OPEN_READS,
-        signals.PUTS,
-        signals.SLOW_WATCHERS,
+        signal.CLIENT_RECEIVED_BYTES,
+        signal.CLIENT_SENT_BYTES,
+        signal.COMPACT_REVISION,
+        signal.CURRENT_REVISION,
+        signal.DEFRAG_INFLIGHT,
+        signal.FDS_USED,
+        signal.GRPC_HANDLED,
+        signal.KEYS,
+        signal.LEASES_EXPIRED,
+        signal.LEASES_GRANTED,
+        signal.LEASES_REVOKED,
+        signal.OPEN_READS,
+        signal.PUTS,
+        signal.SLOW_WATCHERS,
     ),
     0.0,
-) | {signals.FDS_LIMIT: 65_536.0}
+) | {signal.FDS_LIMIT: 65_536.0}
 
 
-class Streams:
-    """While a disk hangs, raft stands still as if frozen; streams and metrics go on."""
+class SimPrometheus:
+    """Stores the scrapes of the members that the cluster has at its start."""
 
-    def __init__(self, cluster: SimCluster) -> None:
-        self.hung: set[str] = set()
+    def __init__(self, cluster: SimCluster, interval: float) -> None:
+        self.interval = interval
+        self.scrapes: list[Reading] = []
+        self._members = cluster.listed
         self._cluster = cluster
-        self._sent: defaultdict[tuple[str, float, str], float] = defaultdict(float)
-        self._heard: defaultdict[tuple[str, float], float] = defaultdict(float)
 
-    def happen(self, event: StoryEvent) -> None:
-        names = {*self._cluster.members} if event.who == "all" else {*event.who.split(",")}
-        if event.verb == "disk-hangs":
-            self.hung |= names
-            event = replace(event, verb="frozen")
-        elif event.verb in ("continued", "killed"):
-            self.hung -= names
-        happen(self._cluster, event, None)
+    def targets(self, name: str) -> ScrapedCluster:
+        labelled = (({"instance": m.url, "pod": m.name}, frozenset({m.id})) for m in self._members)
+        return ScrapedCluster(name, "job", tuple(Target(*one) for one in labelled))
 
-    def advance(self) -> None:
-        for a, b in permutations(self._cluster.listed, 2):
-            answers = a.lead == b.id and self._cluster.connected(a, b)
-            rate = KEEPALIVES * self._open(a, b) + ANSWERS * answers
-            self._sent[a.id, a.started_at, b.id] += rate * GRAIN
-            self._heard[a.id, a.started_at] += KEEPALIVES * self._open(a, b) * GRAIN
+    def advance(self, now: float) -> None:
+        for number, m in enumerate(self._members):
+            steps = round((now - self.interval * number / 4) / STEP_SECONDS)
+            if steps % round(self.interval / STEP_SECONDS) == 0:
+                self.scrapes.append(self.scrape(m, now))
 
-    def keepalives(self, m: SimMember) -> Observation:
-        """Return those that it has received: etcd counts them as from "0"."""
-        return Observation(PEER_RECEIVED_BYTES, self._heard[m.id, m.started_at], "0")
+    def span(self, start: float, end: float) -> Span:
+        """Return the scrapes that ended between two Unix times."""
+        found = (scrape for scrape in self.scrapes if start < scrape.ended <= end)
+        return Span(end, self.interval, sorted(found, key=lambda scrape: scrape.ended))
 
-    def shown(self, m: SimMember, seen: Observation) -> Observation:
-        peer = next((one for one in self._cluster.listed if one.id == seen.key), None)
-        if seen.signal is PEER_SENT_BYTES and isinstance(seen.value, float):
-            more = self._sent[m.id, m.started_at, seen.key]
-            return Observation(seen.signal, seen.value + more, seen.key)
-        if seen.signal is ACTIVE_PEERS and peer and self.hung & {m.name, peer.name}:
-            return Observation(seen.signal, float(self._open(m, peer)), seen.key)
-        if seen.signal is PROPOSALS_PENDING and m.name in self.hung:
-            return Observation(seen.signal, min(self._cluster.writes, 3.0))
-        return seen
+    def scrape(self, m: SimMember, now: float) -> Reading:
+        if failure := self._failure(m, now):
+            took = 0.001 if failure is Failure.REFUSED else SCRAPE_TIMEOUT_SECONDS
+            return Reading.failed(SourceName.METRICS, m.url, T0 + now, failure, "no scrape", took)
+        index = float(int(m.index_committed))
+        observations = (
+            *responses.metrics(self._cluster, m),
+            Observation(signal.METRICS_SECONDS, m.conditions.answers),
+            Observation(signal.COMMITTED_INDEX, index),
+            Observation(signal.APPLIED_INDEX, index),
+            Observation(signal.REVISION, index),
+            *(Observation(name, value) for name, value in CONSTANT.items()),
+            Observation(signal.IS_LEADER, float(m.lead == m.id)),
+            Observation(signal.DB_BYTES, float(m.conditions.db)),
+            Observation(signal.DB_IN_USE_BYTES, float(m.conditions.in_use)),
+            Observation(signal.VERSION, responses.VERSION),
+        )
+        observations = responses.with_overrides(m, SourceName.METRICS, observations, now)
+        return Reading(
+            SourceName.METRICS, m.url, T0 + now, m.conditions.answers, m.id, observations
+        )
 
-    def _open(self, a: SimMember, b: SimMember) -> bool:
-        run = all((m.alive or m.name in self.hung) and not m.isolated for m in (a, b))
-        return run and frozenset((a.id, b.id)) not in self._cluster.cut
-
-
-def events_of(story: Story, cluster: SimCluster, *, past: bool = False) -> Iterator[Event]:
-    """Yield what etcdscope reports of a story whose members a Prometheus scrapes.
-
-    ``past``: of all scrapes at once, as ``replay`` does.
-    """
-    interval, waiting = amount(story.settings["scraped"]), list(story.events)
-    judge, streams = judge_of(cluster, past=past), Streams(cluster)
-    scrapes: list[Reading] = []
-    for grain in range(round(story.end / GRAIN) + 1):
-        now = grain * GRAIN
-        while waiting and waiting[0].at <= now + 1e-9:
-            streams.happen(waiting.pop(0))
-        cluster.advance(now)
-        streams.advance()
-        for number, m in enumerate(cluster.listed):
-            if (grain - round(interval * number / 4 / GRAIN)) % round(interval / GRAIN) == 0:
-                scrapes.append(scrape(cluster, m, now, streams))
-        if now == story.end or (not past and grain % round(POLLS / GRAIN) == 0):
-            here = [reading for reading in scrapes if reading.ended <= T0 + now]
-            scrapes = [reading for reading in scrapes if reading not in here]
-            here.sort(key=lambda reading: reading.ended)
-            for _, events in judge.judge(Span(T0 + now, interval, here)):
-                yield from events
+    def _failure(self, m: SimMember, now: float) -> Failure | None:
+        if m.port_state() == "refused":
+            return Failure.REFUSED
+        if m.port_state() == "silent" or not (m.serving(now) or m.disk_hangs):
+            return Failure.TIMEOUT
+        return Failure(m.blind["metrics"]) if "metrics" in m.blind else None
 
 
-def judge_of(cluster: SimCluster, *, past: bool = False) -> ScrapedJudge:
-    targets = tuple(
-        Target({"instance": m.url, "pod": m.name}, frozenset({m.id})) for m in cluster.listed
-    )
-    return ScrapedJudge(ScrapedCluster("etcd", "job", targets), State(DETECTORS), past=past)
+class SimPoller:
+    """Stands in for the agent's ``Poller``. Only the cluster called ``name`` has scrapes."""
 
+    def __init__(self, prometheus: SimPrometheus, name: str, clock: Clock, clusters: int) -> None:
+        self._prometheus, self._name, self._clock = prometheus, name, clock
+        small = clusters <= live.SMALL_FLEET_CLUSTERS
+        self._pause = live.SMALL_FLEET_POLL_SECONDS if small else live.POLL_INTERVAL_SECONDS
 
-def scrape(
-    cluster: SimCluster, m: SimMember, now: float, streams: Streams | None = None
-) -> Reading:
-    streams = streams or Streams(cluster)
-    failure = failure_of(m, SourceName.METRICS, now, 0.0 if m.door() == "refused" else TIMEOUT)
-    if failure and (m.name not in streams.hung or m.hidden):
-        took = 0.001 if failure is Failure.REFUSED else TIMEOUT
-        return Reading.failed(SourceName.METRICS, m.url, T0 + now, failure, "no scrape", took)
-    seen = (
-        *(streams.shown(m, one) for one in metrics(cluster, m)),
-        streams.keepalives(m),
-        Observation(COMMITTED_INDEX, float(int(m.index_committed))),
-        Observation(signals.APPLIED_INDEX, float(int(m.index_committed))),
-        Observation(signals.REVISION, float(int(m.index_committed))),
-        *(Observation(signal, value) for signal, value in CONSTANT.items()),
-        Observation(IS_LEADER, float(m.lead == m.id)),
-        Observation(DB_BYTES, float(m.knobs.db)),
-        Observation(DB_IN_USE_BYTES, float(m.knobs.in_use)),
-        Observation(VERSION, "3.5.30"),
-    )
-    seen = overridden(m, SourceName.METRICS, seen, now)
-    return Reading(SourceName.METRICS, m.url, T0 + now, m.knobs.answers, m.id, seen)
+    def cluster(self, name: str) -> ScrapedCluster:
+        return self._prometheus.targets(name)
+
+    async def run(self) -> None:
+        """Each cluster reads its own spans."""
+
+    async def spans(self, cluster: ScrapedCluster) -> AsyncIterator[Span]:
+        if cluster.name != self._name:
+            await asyncio.Event().wait()
+        start = self._clock.now() - live.WARM_UP_SECONDS
+        while True:
+            span = self._prometheus.span(start, self._clock.now())
+            yield span
+            start = span.until
+            await self._clock.sleep(self._pause)

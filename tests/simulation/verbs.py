@@ -1,14 +1,22 @@
-"""What the words of a story do to the simulated cluster."""
+"""Applies the events of a scenario to the simulated cluster."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import fields
 from typing import Any
 
-from tests.scenarios.looking import T0
-from tests.simulation.cluster import Counters, Growing, Knobs, Process, Run, SimCluster, SimMember
+from tests.simulation.cluster import (
+    Conditions,
+    Counters,
+    Growing,
+    Process,
+    Run,
+    SimCluster,
+    SimMember,
+)
 from tests.simulation.kubernetes import SimKubernetes
 from tests.simulation.kubernetes_verbs import concerns, happen_there
-from tests.simulation.scenario import StoryError, StoryEvent, amount, value
+from tests.simulation.scenario import ScenarioError, ScenarioEvent, amount, value
+from tests.virtual_time import T0
 
 from etcdscope.model.cluster import Role
 from etcdscope.model.deletion import DeletedGroup, KeyDeletion
@@ -17,13 +25,13 @@ from etcdscope.model.logs import LogEvent
 from etcdscope.model.signal import TABLE
 
 Settings = Mapping[str, str]
-_KNOBS = frozenset(f.name for f in fields(Knobs))
-_USUAL = Knobs()
-_LINE = frozenset({"far", "varies", "loss"})
+_CONDITIONS = frozenset(f.name for f in fields(Conditions))
+_DISTANCE = frozenset({"far", "varies", "loss"})
 
 
-def happen(cluster: SimCluster, event: StoryEvent, kubernetes: SimKubernetes | None = None) -> None:
-    """Let one event of the story happen."""
+def happen(
+    cluster: SimCluster, event: ScenarioEvent, kubernetes: SimKubernetes | None = None
+) -> None:
     if kubernetes and concerns(kubernetes, event):
         happen_there(kubernetes, event)
         return
@@ -40,11 +48,11 @@ def happen(cluster: SimCluster, event: StoryEvent, kubernetes: SimKubernetes | N
                 kubernetes.seat(cluster.members[name], event.settings["on"])
             continue
         if name not in cluster.members:
-            raise StoryError(f"there is no member {name!r}")
+            raise ScenarioError(f"there is no member {name!r}")
         member = cluster.members[name]
         if event.verb:
             if event.verb not in _MEMBER:
-                raise StoryError(f"a member cannot be {event.verb!r}")
+                raise ScenarioError(f"a member cannot be {event.verb!r}")
             _MEMBER[event.verb](cluster, member, event)
         else:
             _set_member(cluster, member, event)
@@ -55,27 +63,27 @@ def _set_cluster(cluster: SimCluster, settings: Settings) -> None:
         if name == "writes":
             cluster.writes = amount(text)
         elif name == "lag":
-            cluster.lag = amount(text)
+            cluster.agent_lag = amount(text)
         elif (own := TABLE.get(name.partition("[")[0])) and own.source == "etcdscope":
-            cluster.own[own, name.rstrip("]").partition("[")[2]] = amount(text)
+            cluster.agent_signals[own, name.rstrip("]").partition("[")[2]] = amount(text)
         else:
-            raise StoryError(f"the cluster has no {name!r}: say writes=50/s or lag=1s")
+            raise ScenarioError(f"the cluster has no {name!r}: say writes=50/s or lag=1s")
 
 
-def _set_member(cluster: SimCluster, member: SimMember, event: StoryEvent) -> None:
+def _set_member(cluster: SimCluster, member: SimMember, event: ScenarioEvent) -> None:
     for name, text in event.settings.items():
         signal, _, key = name.rstrip("]").partition("[")
-        if name in _KNOBS:
-            setattr(member.knobs, name, amount(text))
-        elif name in _LINE:
-            setattr(member.line, name, amount(text))
+        if name in _CONDITIONS:
+            setattr(member.conditions, name, amount(text))
+        elif name in _DISTANCE:
+            setattr(member.distance, name, amount(text))
         elif signal not in TABLE:
-            raise StoryError(f"there is no signal {signal!r}")
+            raise ScenarioError(f"there is no signal {signal!r}")
         elif text == "usual":
             member.overrides.pop((TABLE[signal], key), None)
             member.growing.pop((TABLE[signal], key), None)
         elif text.startswith("+"):
-            before = member.shown(TABLE[signal], key, event.at)
+            before = member.counter_value(TABLE[signal], key, event.at)
             member.overrides.pop((TABLE[signal], key), None)
             member.growing[TABLE[signal], key] = Growing(before, amount(text[1:]), event.at)
         else:
@@ -86,38 +94,46 @@ def _set_member(cluster: SimCluster, member: SimMember, event: StoryEvent) -> No
 # --- members -------------------------------------------------------------------------------------
 
 
-def _killed(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
-    m.process, m.farewell, m.closes_at = Process.DEAD, False, None
-    m.ended = (event.at, 137)
+def _killed(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
+    m.process, m.sends_goaway, m.closes_at = Process.DEAD, False, None
+    m.ended, m.disk_hangs = (event.at, 137), False
 
 
-def _stopped(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
+def _stopped(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     """SIGTERM: leadership is handed over, the client port closes, then the process ends."""
-    heirs = [v for v in cluster.voters if v is not m and cluster.connected(m, v)]
-    if m.role is Role.LEADER and heirs:
-        _handed(cluster, m, heirs[0])
-    drains = amount(event.settings.get("drains", "0s"))
-    m.farewell, m.closes_at = not drains, event.at + (drains or 0.5)
-    m.ended = (m.closes_at, 0)
+    successors = [v for v in cluster.voters if v is not m and cluster.connected(m, v)]
+    if m.role is Role.LEADER and successors:
+        _handed(cluster, m, successors[0])
+    drains = event.amount("drains", "0s")
+    m.sends_goaway, m.closes_at = not drains, event.at + (drains or 0.5)
+    m.ended, m.resets_connections = (m.closes_at, 0), "resets" in event.words
 
 
-def _started(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
-    m.process, m.farewell, m.closes_at = Process.RUNNING, False, None
+def _started(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
+    m.process, m.sends_goaway, m.closes_at = Process.RUNNING, False, None
     if m.ended:
         m.runs, m.ended = (*m.runs, Run(m.started_at, *m.ended)), None
     m.ever_started, m.role, m.lead, m.transferee = True, Role.FOLLOWER, "", ""
     m.started_at, m.heard_leader = event.at, event.at
-    m.ready_at = event.at + amount(event.settings.get("ready", "500ms"))
+    m.ready_at = event.at + event.amount("ready", "500ms")
     m.counters, m.active, m.host_lost = Counters(), {}, False
 
 
-def _frozen(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
+def _frozen(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     m.process = Process.FROZEN
 
 
-def _continued(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
-    m.process = Process.RUNNING
-    m.heard_leader = m.heard_quorum = event.at  # its clock of ticks stood still
+def _disk_hangs(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
+    m.process, m.disk_hangs = Process.FROZEN, True
+
+
+def _hidden(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
+    m.hidden = tuple(event.settings.get("port", "client,peer").split(","))
+
+
+def _continued(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
+    m.process, m.disk_hangs = Process.RUNNING, False
+    m.heard_leader = m.heard_quorum = event.at  # its raft ticks stood still too
 
 
 def _handed(cluster: SimCluster, old: SimMember, new: SimMember) -> None:
@@ -126,125 +142,124 @@ def _handed(cluster: SimCluster, old: SimMember, new: SimMember) -> None:
     cluster.follow(new)
 
 
-def _hands_over(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
+def _hands_over(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     _handed(cluster, m, cluster.members[event.settings["to"]])
 
 
-def _elected(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
+def _elected(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     """Win an election without a visible reason."""
     m.term = max(x.term for x in cluster.listed) + 1
     cluster.follow(m)
 
 
-def _switch(attribute: str, value: bool) -> Callable[[SimCluster, SimMember, StoryEvent], None]:
-    def switched(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
+def _switch(
+    attribute: str, value: object
+) -> Callable[[SimCluster, SimMember, ScenarioEvent], None]:
+    def switched(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
         setattr(m, attribute, value)
 
     return switched
 
 
-def _host_back(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
-    _started(cluster, m, event)
+def _starved(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
+    m.conditions.answers = event.amount("answers", "400ms")
+    m.conditions.fsync = event.amount("fsync", "60ms")
+    m.conditions.cpu = 0.02
 
 
-def _starved(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
-    m.knobs.answers = amount(event.settings.get("answers", "400ms"))
-    m.knobs.fsync = amount(event.settings.get("fsync", "60ms"))
-    m.knobs.cpu = 0.02
-
-
-def _stalled(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
+def _stalled(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     """Count one long fsync that no poll has seen."""
     m.counters.fsyncs.add(amount(event.settings["for"]), 1)
 
 
-def _usual(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
-    m.knobs, m.overrides, m.growing, m.blind = Knobs(), {}, {}, {}
+def _usual(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
+    m.conditions, m.overrides, m.growing, m.blind = Conditions(), {}, {}, {}
 
 
-def _alarm(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
+def _alarm(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     for other in cluster.listed:
         other.alarms = (*other.alarms, (event.words[0], m.id))
 
 
-def _blind(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
+def _blind(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     m.blind.update(event.settings)
 
 
-def _sighted(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
+def _readable(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     m.blind.clear()
 
 
-def _says(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
+def _logs(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     """Write a line to its log."""
     numbers = {k: amount(v) for k, v in event.settings.items() if k in _NUMBERS}
     words = {k: v.replace("_", " ") for k, v in event.settings.items() if k not in _NUMBERS}
     fields: dict[str, Any] = {**words, **numbers}
-    m.said.append(LogEvent(T0 + event.at, event.words[0], **fields))
+    m.log_lines.append(LogEvent(T0 + event.at, event.words[0], **fields))
 
 
-def _added(cluster: SimCluster, name: str, event: StoryEvent) -> None:
+def _added(cluster: SimCluster, name: str, event: ScenarioEvent) -> None:
     if name in cluster.members:
-        raise StoryError(f"{name} is a member already")
+        raise ScenarioError(f"{name} is a member already")
     m = cluster.join(name)
     m.ever_started, m.process, m.index_committed = False, Process.DEAD, 0.0
     m.learner = "learner" in event.words
     cluster.relist()
 
 
-def _removed(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
+def _removed(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     m.listed = False
     cluster.relist()
 
 
-def _promoted(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
+def _promoted(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     m.learner = False
     cluster.relist()
 
 
-def _restored(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
-    """Take the data of an older day, while it is down."""
+def _restored(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
+    """Replace its data with an older copy, while it is down."""
     m.index_committed = m.last_index = amount(event.settings["to"])
     m.match, m.term = {}, 1
 
 
-def _lists(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
+def _lists(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     m.lists = () if event.words == ("all",) else tuple(event.words[0].split(","))
 
 
-def _flagged(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
+def _flagged(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     m.flags.update(event.settings)
 
 
-def _advertises(cluster: SimCluster, m: SimMember, event: StoryEvent) -> None:
+def _advertises(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     m.advertised = "" if event.words == ("itself",) else event.words[0]
 
 
 _NUMBERS = frozenset({"seconds", "bytes", "entries", "count", "term", "index"})
-_MEMBER: Mapping[str, Callable[[SimCluster, SimMember, StoryEvent], None]] = {
+_MEMBER: Mapping[str, Callable[[SimCluster, SimMember, ScenarioEvent], None]] = {
     "killed": _killed,
     "stopped": _stopped,
     "started": _started,
     "frozen": _frozen,
+    "disk-hangs": _disk_hangs,
     "continued": _continued,
     "hands-over": _hands_over,
     "elected": _elected,
     "isolated": _switch("isolated", True),
     "rejoined": _switch("isolated", False),
-    "hidden": _switch("hidden", True),
-    "visible": _switch("hidden", False),
+    "hidden": _hidden,
+    "visible": _switch("hidden", ()),
     "polled-late": _switch("polled_late", True),
     "polled-on-time": _switch("polled_late", False),
     "host-lost": _switch("host_lost", True),
-    "host-back": _host_back,
+    "host-back": _started,
     "starved": _starved,
     "stalled": _stalled,
     "usual": _usual,
     "alarm": _alarm,
     "blind": _blind,
-    "sighted": _sighted,
+    "readable": _readable,
     "removed": _removed,
-    "says": _says,
+    "logs": _logs,
     "promoted": _promoted,
     "restored": _restored,
     "flagged": _flagged,
@@ -256,22 +271,22 @@ _MEMBER: Mapping[str, Callable[[SimCluster, SimMember, StoryEvent], None]] = {
 # --- the whole cluster ---------------------------------------------------------------------------
 
 
-def _disarmed(cluster: SimCluster, event: StoryEvent) -> None:
+def _disarmed(cluster: SimCluster, event: ScenarioEvent) -> None:
     for m in cluster.listed:
         m.alarms = ()
 
 
-def _link(cut: bool) -> Callable[[SimCluster, StoryEvent], None]:
-    def cut_or_mend(cluster: SimCluster, event: StoryEvent) -> None:
+def _link(cut: bool) -> Callable[[SimCluster, ScenarioEvent], None]:
+    def cut_or_repair(cluster: SimCluster, event: ScenarioEvent) -> None:
         one, other = event.who.split("-")
         link = frozenset((cluster.members[one].id, cluster.members[other].id))
         cluster.cut = cluster.cut | {link} if cut else cluster.cut - {link}
 
-    return cut_or_mend
+    return cut_or_repair
 
 
-def _counted(cluster: SimCluster, event: StoryEvent) -> None:
-    """A census of the keys: ``pods=300,20MiB events@ci=30000,30MiB orphan:a.io/xs=41000,1GiB``."""
+def _counted(cluster: SimCluster, event: ScenarioEvent) -> None:
+    """A count of the keys: ``pods=300,20MiB events@ci=30000,30MiB orphan:a.io/xs=41000,1GiB``."""
     cells, orphans, largest = [], [], []
     for name, text in event.settings.items():
         if name == "ago":
@@ -298,12 +313,12 @@ def _counted(cluster: SimCluster, event: StoryEvent) -> None:
             cells.append(
                 Cell(prefix, resource, namespace, int(keys), 0, int(amount(size)), 0, int(keys))
             )
-    at = T0 + event.at - amount(event.settings.get("ago", "0s"))
+    at = T0 + event.at - event.amount("ago", "0s")
     keyspace = KeyspaceCount(at, "m2", 100, tuple(cells), tuple(largest), orphans=tuple(orphans))
     cluster.count_history = cluster.count_history.extended(keyspace)
 
 
-def _compared(cluster: SimCluster, event: StoryEvent) -> None:
+def _compared(cluster: SimCluster, event: ScenarioEvent) -> None:
     """The lasting keys that are gone: ``revision=900 before=4000 after=1000 secrets=3000``."""
     lost = {name: int(text) for name, text in event.settings.items()}
     cluster.deletions.append(
@@ -319,10 +334,10 @@ def _compared(cluster: SimCluster, event: StoryEvent) -> None:
     )
 
 
-_CLUSTER: Mapping[str, Callable[[SimCluster, StoryEvent], None]] = {
+_CLUSTER: Mapping[str, Callable[[SimCluster, ScenarioEvent], None]] = {
     "compared": _compared,
     "counted": _counted,
     "disarmed": _disarmed,
     "cut": _link(cut=True),
-    "mended": _link(cut=False),
+    "repaired": _link(cut=False),
 }

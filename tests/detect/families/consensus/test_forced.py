@@ -1,7 +1,7 @@
 """A cluster that was forced down to one voter, and one that was shrunk on purpose."""
 
 import pytest
-from tests.scenarios.replay import effects
+from tests.simulation.run import events_of
 from tests.simulation.scenario import parse
 
 pytestmark = pytest.mark.replay
@@ -26,8 +26,8 @@ FORCED = "6s m1,m2,m3 killed\n7s m2,m3 removed\n24s m1 started\n"
     ],
 )
 def test_only_voters_that_vanish_during_a_restart_are_reported(happens, expected):
-    story = parse(f"cluster m1 m2 m3 leader=m1 term=2 writes=50/s\n{happens}55s end\n----\n")
+    scenario = parse(f"cluster m1 m2 m3 leader=m1 term=2 writes=50/s\n{happens}55s end\n----\n")
 
-    events = (event for event in effects(story) if event.incident)
+    events = (event for event in events_of(scenario) if event.incident)
 
     assert [e.kind for e in events if e.incident.cause == "forced-single-voter"] == expected

@@ -1,0 +1,87 @@
+"""Simulates seeds or a scenario file, and reports the rules that they break."""
+
+import argparse
+import re
+import sys
+from collections import defaultdict
+from concurrent.futures import ProcessPoolExecutor
+from functools import partial
+from pathlib import Path
+
+from tests.simulation.report import lines_of
+from tests.simulation.rules import Violation, violations
+from tests.simulation.run import run_scenario
+from tests.simulation.scenario import Scenario, ScenarioError, read
+from tests.simulation.seeds import scenario_of
+from tests.simulation.shrink import shrink
+from tests.simulation.simulate import breaks, command_to_repeat, judge, known_failures, simulate
+
+from etcdscope.model.records import replace
+
+print_now = partial(print, flush=True)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser("python -m tests.simulation", description=__doc__)
+    parser.add_argument(
+        "what", nargs="?", default="0-99", help="a seed, a range such as 0-99, or a scenario file"
+    )
+    parser.add_argument("--kind", help="shrink for this kind of violation, even if it is known")
+    parser.add_argument(
+        "--jobs", type=int, help="processes for a range; default: one for each core"
+    )
+    arguments = parser.parse_args()
+    if span := re.fullmatch(r"(\d+)-(\d+)", arguments.what):
+        return run_range(range(int(span[1]), int(span[2]) + 1), arguments.jobs)
+    try:
+        what = arguments.what
+        scenario = scenario_of(int(what)) if what.isdecimal() else read(Path(what))
+    except (OSError, ScenarioError) as error:
+        parser.error(f"give a seed, a range of seeds or a scenario file: {error}")
+    return run_one(scenario, arguments.kind)
+
+
+def run_one(scenario: Scenario, kind: str | None) -> int:
+    """Print a run. If it has a new violation, or one of this kind, also print it shrunk."""
+    found, known = show(scenario), known_failures()
+    kinds = [one.kind for one in found if (one.kind == kind if kind else one.kind not in known)]
+    if not kinds:
+        return 0
+    print_now(f"\nShrinking for {kinds[0]} …\n")
+    smallest = shrink(scenario, partial(breaks, kind=kinds[0]))
+    show(replace(smallest, title=next(v.text for v in judge(smallest) if v.kind == kinds[0])))
+    return 1
+
+
+def show(scenario: Scenario) -> list[Violation]:
+    run = run_scenario(scenario, review=True)
+    found, known = violations(run), known_failures()
+    print_now(replace(scenario, expected=tuple(lines_of(run))))
+    for one in found:
+        print_now(f"{'Known' if one.kind in known else 'New'} violation [{one.kind}] {one.text}")
+    return found
+
+
+def run_range(seeds: range, jobs: int | None) -> int:
+    """Print the seeds for each kind of violation. Only a kind that is not known fails."""
+    known, by_kind, passed = known_failures(), defaultdict(list), 0
+    with ProcessPoolExecutor(jobs) as pool:
+        for seed, found in zip(seeds, pool.map(violations_of, seeds), strict=True):
+            passed += not found
+            for kind, text in {one.kind: one.text for one in found}.items():
+                by_kind[kind].append(seed)
+                if kind not in known:
+                    print_now(f"{command_to_repeat(seed)}  # [{kind}] {text}")
+    for kind, failing in sorted(by_kind.items(), key=lambda item: -len(item[1])):
+        label = "known" if kind in known else "NEW"
+        print_now(f"{len(failing):4} {label:5} {kind}: {' '.join(map(str, failing[:8]))}")
+    print_now(f"{passed} of {len(seeds)} seeds break no rule.")
+    return int(bool(by_kind.keys() - known.keys()))
+
+
+def violations_of(seed: int) -> list[Violation]:
+    return violations(simulate(seed))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,35 @@
+"""Writes the agent's events as the lines below a scenario."""
+
+from tests.simulation.run import Run
+from tests.virtual_time import T0
+
+from etcdscope.model.finding import Subject
+from etcdscope.model.incident import Event, EventKind
+
+
+def lines_of(run: Run) -> list[str]:
+    verdicts = "verdicts" in run.scenario.flags
+    return [line(e) for e in run.events if verdicts or e.kind is not EventKind.VERDICT]
+
+
+def line(event: Event) -> str:
+    at = f"{event.at - T0:.1f}".removesuffix(".0")
+    return f"{at + 's':>7} {event.kind.value} {_description(event)}"
+
+
+def _description(event: Event) -> str:
+    if incident := event.incident:
+        what = f"{incident.cause} {_name(incident.subject, event)}".strip()
+        if event.kind is EventKind.CLOSED:
+            return f"{what}: {incident.note}"
+        also = f" (explains {', '.join(incident.effects)})" if incident.effects else ""
+        return f"{what} {incident.severity}: {incident.summary}{also}"
+    if spot := event.blind_spot:
+        why = f": {spot.why}" if event.kind is EventKind.BLIND_SPOT else ""
+        return f"{spot.detector} {spot.source} of {_name(spot.subject, event)}{why}"
+    return f"{event.verdict.level.value}: {event.verdict.sentence}"
+
+
+def _name(subject: Subject, event: Event) -> str:
+    ends = [event.names.get(end, end) for end in (subject.name, subject.to) if end]
+    return "→".join(ends) or subject.kind

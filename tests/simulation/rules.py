@@ -1,0 +1,256 @@
+"""What must hold in every simulation. Each rule compares the agent's statements with the truth."""
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import pairwise, zip_longest
+
+from tests.simulation.agent import Shown
+from tests.simulation.pages import (
+    RESTART_LOOP_STOPS,
+    START_GRACE_SECONDS,
+    Thread,
+    blamed_members,
+    is_planned,
+    names,
+    problems_of,
+    threads_of,
+    unaccounted,
+)
+from tests.simulation.report import line
+from tests.simulation.run import Run
+from tests.simulation.truth import Fault, Kind
+
+from etcdscope.model.incident import Level
+
+# Polls show these within seconds. The others need several scrapes.
+HARD = (Kind.CRASHED, Kind.FROZEN, Kind.HOST_LOST, Kind.ISOLATED, Kind.HIDDEN, Kind.NO_QUORUM)
+# These show only while the cluster commits writes.
+NEED_WRITES = (Kind.SLOW_DISK, Kind.SLOW_LINK, Kind.LOSSY_LINK, Kind.REQUESTS_FAIL)
+# A documented blind spot of `--prometheus`.
+NOT_IN_METRICS = (Kind.STARVED, Kind.SLOW_LINK, Kind.LOSSY_LINK)
+NEVER_HEALTHY = (*HARD, Kind.NEVER_STARTED, Kind.NOSPACE, Kind.REQUESTS_FAIL, Kind.UNOBSERVED)
+# Seconds in which the agent can observe a fault, until its page and until a verdict that shows it.
+HARD_PAGE_SECONDS, SOFT_PAGE_SECONDS, VERDICT_SECONDS = 15.0, 30.0, 8.0
+# Prometheus' scrape timeout, and the agent's longest pause between two queries.
+PROMETHEUS_DELAY_SECONDS = 20.0
+CLOSE_SECONDS = 60.0
+
+
+@dataclass(frozen=True)
+class Violation:
+    """``kind`` is the same for failures that probably share their reason."""
+
+    kind: str
+    text: str
+
+
+Rule = Callable[[Run], Iterator[tuple[str, str]]]
+
+
+def violations(run: Run) -> list[Violation]:
+    suffix = " under-prometheus" if _is_scraped(run) else ""
+    return [Violation(kind + suffix, text) for rule in RULES for kind, text in rule(run)]
+
+
+def lasting_faults_page_in_time(run: Run) -> Iterator[tuple[str, str]]:
+    threads = threads_of(run.notifications)
+    for fault in _observable_faults(run):
+        due = _due(run, fault, _page_seconds(run, fault))
+        if due < min(fault.end, run.scenario.end) and not _is_paged(
+            threads, fault, fault.start, due
+        ):
+            yield f"no-page {fault.kind}", f"No page names {fault} by {due:.0f}s."
+
+
+def restart_loops_page(run: Run) -> Iterator[tuple[str, str]]:
+    threads, stops = threads_of(run.notifications), run.truth.of(Kind.STOPPED)
+    for members in dict.fromkeys(stop.members for stop in stops):
+        loop = [stop for stop in stops if stop.members == members]
+        # The agent may miss one stop, and Prometheus all of them.
+        if len(loop) > RESTART_LOOP_STOPS + 1 and not _is_scraped(run):
+            due = loop[-1].end + HARD_PAGE_SECONDS
+            if not _is_paged(threads, loop[0], loop[0].start, due):
+                yield "no-page restart-loop", f"No page names the {len(loop)} stops of {loop[0]}."
+
+
+def each_problem_pages_once(run: Run) -> Iterator[tuple[str, str]]:
+    """A recurring fault pages at most twice, and planned work not at all."""
+    pages = sorted(
+        (page for thread in threads_of(run.notifications) for page in thread.pages()),
+        key=lambda page: page[0],
+    )
+    problems, lookback = problems_of(run.truth), _lookback_seconds(run)
+    candidates = [
+        [problem for problem in problems if problem.accounts_for(incident, at - lookback, at)]
+        for at, incident in pages
+    ]
+    for number in unaccounted(candidates):
+        at, incident = pages[number]
+        page = f"{at:.0f}s {incident.cause}: {incident.summary}"
+        if any(problem.allowed_pages for problem in candidates[number]):
+            yield f"pages-again {incident.cause}", f"One page too many: {page}"
+        elif candidates[number]:
+            yield f"planned-work-pages {incident.cause}", f"Planned work pages: {page}"
+        elif not blamed_members(incident):
+            yield f"false-page {incident.cause}", f"No such fault exists: {page}"
+
+
+def no_healthy_member_is_blamed(run: Run) -> Iterator[tuple[str, str]]:
+    problems, lookback = problems_of(run.truth), _lookback_seconds(run)
+    for thread in threads_of(run.notifications):
+        since = thread.updates[0][0] - lookback
+        for at, incident in thread.updates:
+            if blamed_members(incident) and not any(
+                problem.accounts_for(incident, since, at) for problem in problems
+            ):
+                yield (
+                    f"blames-healthy {incident.cause}",
+                    f"A healthy member is blamed: {at:.0f}s {incident.cause}: {incident.summary}",
+                )
+                break
+
+
+def healthy_is_said_only_on_evidence(run: Run) -> Iterator[tuple[str, str]]:
+    healthy = [shown for shown in run.shown if shown.verdict.level is Level.OK]
+    for fault in _observable_faults(run):
+        if fault.kind in NEVER_HEALTHY:
+            polled = fault.kind in (*HARD, Kind.UNOBSERVED) and not _is_scraped(run)
+            seconds = VERDICT_SECONDS if polled else _page_seconds(run, fault)
+            due = _after(run.truth.of(Kind.AGENT_PAUSED), fault.start, seconds)
+            if shown := next((one for one in healthy if due < one.at < fault.end), None):
+                said = f"{shown.at:.0f}s {shown.verdict.sentence}"
+                yield f"healthy-during {fault.kind}", f"The verdict is ok despite {fault}: {said}"
+
+
+def incidents_outlast_their_fault(run: Run) -> Iterator[tuple[str, str]]:
+    threads = threads_of(run.notifications)
+    for thread in threads:
+        at, last = thread.closed_at, thread.updates[-1][1]
+        for fault in _observable_faults(run):
+            # The page may be about an earlier episode, whose end the agent reports late.
+            ongoing = _due(run, fault, _page_seconds(run, fault)) < at < fault.end - 1
+            if ongoing and names(last, fault) and not _is_paged(threads, fault, at, at + 1):
+                yield (
+                    f"closed-early {fault.kind}",
+                    f"{last.cause} is closed at {at:.0f}s, during {fault}.",
+                )
+
+
+def incidents_close(run: Run) -> Iterator[tuple[str, str]]:
+    """The incident of a recurring fault may wait for twice its period."""
+    periods = [
+        after.start - before.start
+        for problem in problems_of(run.truth)
+        for before, after in pairwise(problem.episodes)
+    ]
+    quiet_from = max((fault.end for fault in run.truth.faults), default=0.0)
+    due = quiet_from + CLOSE_SECONDS + 3 * _scrape_seconds(run) + 2 * max(periods, default=0.0)
+    for thread in threads_of(run.notifications):
+        if due < min(thread.closed_at, run.scenario.end):
+            cause = thread.updates[-1][1].cause
+            yield f"stays-open {cause}", f"{cause} is still open at {due:.0f}s."
+
+
+def the_past_is_what_was_shown(run: Run) -> Iterator[tuple[str, str]]:
+    for past in run.past:
+        earlier = [shown for shown in run.shown if shown.evaluated_at <= past.at + 0.001]
+        if earlier and _picture(past) != _picture(live := earlier[-1]):
+            stored = f"its history shows {_picture(past)}: {past.verdict.sentence}"
+            yield "false-past", f"At {past.at}s the agent showed {_picture(live)}; {stored}"
+
+
+def recordings_replay_to_the_same_events(run: Run) -> Iterator[tuple[str, str]]:
+    for process, replayed in run.replayed:
+        for live, again in zip_longest(process.events, replayed):
+            if live != again:
+                kind = "replay-differs" + (" after-restart" if process.started_at else "")
+                yield kind, f"Live: {live and line(live)}. Replayed: {again and line(again)}."
+                break
+
+
+def the_agent_logs_no_error(run: Run) -> Iterator[tuple[str, str]]:
+    for error in run.errors[:1]:
+        yield "error-logged", error
+
+
+RULES: Sequence[Rule] = (
+    lasting_faults_page_in_time,
+    restart_loops_page,
+    each_problem_pages_once,
+    no_healthy_member_is_blamed,
+    healthy_is_said_only_on_evidence,
+    incidents_outlast_their_fault,
+    incidents_close,
+    the_past_is_what_was_shown,
+    recordings_replay_to_the_same_events,
+    the_agent_logs_no_error,
+)
+
+
+def _is_scraped(run: Run) -> bool:
+    return "scraped" in run.scenario.settings
+
+
+def _scrape_seconds(run: Run) -> float:
+    scenario = run.scenario
+    usual = 10.0 if "fleet" in scenario.settings else 5.0
+    return scenario.amount("scraped") or scenario.amount("scrape-interval") or usual
+
+
+def _page_seconds(run: Run, fault: Fault) -> float:
+    grace = START_GRACE_SECONDS if fault.kind in (Kind.NEVER_STARTED, Kind.UNOBSERVED) else 0.0
+    if _is_scraped(run):
+        return grace + PROMETHEUS_DELAY_SECONDS + 3 * _scrape_seconds(run)
+    if grace or fault.kind in (*HARD, Kind.NOSPACE):
+        return grace + HARD_PAGE_SECONDS
+    return SOFT_PAGE_SECONDS + 2 * _scrape_seconds(run)
+
+
+def _lookback_seconds(run: Run) -> float:
+    """Return for how long after a fault its page may still arrive."""
+    pauses = sum(pause.end - pause.start for pause in run.truth.of(Kind.AGENT_PAUSED))
+    return SOFT_PAGE_SECONDS + 2 * _scrape_seconds(run) + pauses
+
+
+def _observable_faults(run: Run) -> Iterator[Fault]:
+    idle = not run.scenario.amount("writes", "50/s")
+    for fault in run.truth.faults:
+        if not (
+            fault.kind is Kind.AGENT_PAUSED
+            or fault.kind is Kind.STOPPED
+            or is_planned(fault, run.truth)
+            or (idle and fault.kind in NEED_WRITES)
+            or (_is_scraped(run) and fault.kind in NOT_IN_METRICS)
+        ):
+            yield fault
+
+
+def _due(run: Run, fault: Fault, seconds: float) -> float:
+    """Return when the agent has been able to observe a fault for so many seconds in a row."""
+    hiding = [Kind.AGENT_PAUSED, Kind.UNOBSERVED, Kind.NO_QUORUM]
+    masks = [other for other in run.truth.of(*hiding) if other.kind is not fault.kind]
+    if fault.kind is Kind.NO_QUORUM:  # a hidden majority might be working
+        masks += run.truth.of(Kind.HIDDEN)
+    elif fault.kind not in HARD:
+        absent = run.truth.of(*HARD, Kind.STOPPED)
+        masks += [other for other in absent if other.members & fault.members]
+    return _after(masks, fault.start, seconds)
+
+
+def _after(interruptions: Sequence[Fault], start: float, seconds: float) -> float:
+    for interruption in sorted(interruptions, key=lambda one: one.start):
+        if interruption.overlaps(start, start + seconds):
+            start = interruption.end
+    return start + seconds
+
+
+def _is_paged(threads: Sequence[Thread], fault: Fault, start: float, end: float) -> bool:
+    return any(names(one, fault) for thread in threads for one in thread.between(start, end))
+
+
+def _picture(shown: Shown) -> str:
+    verdict = shown.verdict
+    up = ",".join(member.name for member in verdict.members_by_name if member.reachable)
+    leader = verdict.names.get(verdict.leader, "none")
+    incidents = ",".join(shown.incidents) or "none"
+    return f"{verdict.level} (up {up}, leader {leader}, margin {verdict.margin}, open {incidents})"

@@ -1,0 +1,152 @@
+"""Runs one scenario: the real agent against a simulated world, on a virtual clock."""
+
+import asyncio
+import logging
+import random
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from logging.handlers import BufferingHandler
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from tests.simulation.agent import Agent, Process, Shown
+from tests.simulation.machine import virtual_machine
+from tests.simulation.scenario import Scenario
+from tests.simulation.truth import Truth
+from tests.simulation.world import World
+from tests.virtual_time import T0, VirtualLoop
+
+from etcdscope.app.replaying import replay
+from etcdscope.diagnose.step import State
+from etcdscope.model.incident import Event
+from etcdscope.model.reading import Reading
+from etcdscope.sinks.notification import Notification
+from etcdscope.store.archive import Archive
+from etcdscope.store.recording import open_recording
+from etcdscope.surfaces.view import time_travel
+from etcdscope.surfaces.view.handle import ClusterHandle
+from etcdscope.surfaces.view.incident_history import IncidentHistory
+
+MEMORY = Path("/dev/shm")
+# At so many moments, the stored past is compared with what was shown live.
+LOOKBACKS = 4
+
+
+@dataclass
+class Run:
+    """What was injected, and what the agent made of it. Times are seconds of the scenario.
+
+    ``errors``: what the agent logged as an error.
+    ``past``: what the history shows for some moments. ``replayed``: the events of each process's
+    recording. Both are filled only if the run was reviewed.
+    """
+
+    scenario: Scenario
+    truth: Truth
+    processes: Sequence[Process]
+    notifications: Sequence[tuple[float, Notification]]
+    shown: Sequence[Shown]
+    errors: Sequence[str]
+    polls: Sequence[tuple[float, str, str]]
+    past: list[Shown] = field(default_factory=list)
+    replayed: list[tuple[Process, list[Event]]] = field(default_factory=list)
+
+    @property
+    def events(self) -> list[Event]:
+        return [event for process in self.processes for event in process.events]
+
+
+def run_scenario(scenario: Scenario, *, review: bool = False) -> Run:
+    """Run a scenario. ``review``: afterwards, also read its history and replay its recordings."""
+    with _logged_errors() as errors, _running(scenario) as (runner, world, agent):
+        run = Run(
+            scenario,
+            world.truth,
+            agent.processes,
+            agent.pager.received,
+            agent.shown,
+            errors,
+            world.polls,
+        )
+        if review:
+            runner.run(_look_back(run, agent))
+            runner.run(_replay(run))
+    return run
+
+
+def events_of(scenario: Scenario) -> list[Event]:
+    run = run_scenario(scenario)
+    assert not run.errors
+    return run.events
+
+
+def readings_of(scenario: Scenario) -> list[Reading]:
+    """Run a scenario of a single cluster, and return what the agent has recorded."""
+    with _running(scenario) as (_, _, agent):
+        recordings = (open_recording(process.recording) for process in agent.processes)
+        return [r for recording in recordings for one in recording for r in one.readings]
+
+
+@contextmanager
+def _running(scenario: Scenario) -> Iterator[tuple[asyncio.Runner, World, Agent]]:
+    """Run a scenario to its end. The agent's files exist until the block is left."""
+    with (
+        TemporaryDirectory(dir=MEMORY if MEMORY.is_dir() else None) as directory,
+        asyncio.Runner(loop_factory=VirtualLoop) as runner,
+        virtual_machine(runner.get_loop()),
+    ):
+        world = World(scenario)
+        agent = Agent(world, Path(directory))
+        runner.run(_run_together(world, agent))
+        yield runner, world, agent
+
+
+async def _run_together(world: World, agent: Agent) -> None:
+    """Run until the scenario ends. Errors of either leave unwrapped."""
+    tasks = [asyncio.create_task(world.run()), asyncio.create_task(agent.run())]
+    done, running = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    for task in running:
+        task.cancel()
+        with suppress(asyncio.CancelledError):
+            await task
+    for task in done:
+        task.result()
+
+
+async def _look_back(run: Run, agent: Agent) -> None:
+    """Rebuild some moments as the web UI does when its time bar is dragged."""
+    dice = random.Random(run.scenario.settings.get("seed", ""))
+    async with Archive.open(agent.data_dir) as archive:
+        names = tuple(await archive.clusters())
+        # The state has no open incidents, so that all must come from the history.
+        empty = State(agent.state.detectors)
+        handle = ClusterHandle("", lambda: empty, archive=archive, stored_as=lambda: names)
+        for _ in range(LOOKBACKS):
+            at = round(dice.uniform(0.0, run.scenario.end), 1)
+            incidents = await time_travel.incidents_at(IncidentHistory(handle), T0 + at)
+            if evaluations := await time_travel.evaluations_before(archive, names, T0 + at):
+                state = time_travel.rebuilt(agent.state, evaluations, incidents, T0 + at)
+                run.past.append(
+                    Shown(at, at, state.verdict, tuple(sorted(i.id for i in incidents)))
+                )
+
+
+async def _replay(run: Run) -> None:
+    for process in run.processes:
+        if process.recording:
+            run.replayed.append((process, events := []))
+            await replay(process.recording, lambda new, _, events=events: events.extend(new))
+
+
+@contextmanager
+def _logged_errors() -> Iterator[list[str]]:
+    """Collect the agent's errors, and keep its warnings off the terminal."""
+    errors: list[str] = []
+    handler, logger = BufferingHandler(capacity=10**6), logging.getLogger("etcdscope")
+    logger.addHandler(handler)
+    try:
+        yield errors
+    finally:
+        logger.removeHandler(handler)
+        errors += [handler.format(r) for r in handler.buffer if r.levelno >= logging.ERROR]

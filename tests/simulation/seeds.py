@@ -1,0 +1,265 @@
+"""Draws a scenario from a seed: the cluster, its agent, its faults, and how people respond."""
+
+import random
+from collections.abc import Callable
+
+from tests.simulation.scenario import Scenario, parse
+
+# The first fault begins after the agent has had time for a few scrapes.
+WARM_UP_SCRAPES = 3
+# The kubelet doubles its pause before each restart of a crashing container.
+BACK_OFF_SECONDS = (1, 10, 20, 40)
+# After the last event, the run lasts long enough for incidents to close.
+TAIL_SECONDS, TAIL_SCRAPES = 65, 3
+
+
+class Script:
+    """The lines of a scenario while it is drawn. Each activity takes members that are free."""
+
+    def __init__(self, dice: random.Random, members: list[str], scrape_seconds: int) -> None:
+        self.dice, self.members = dice, members
+        self.free = dice.sample(members, len(members))
+        self.lines: list[tuple[float, str]] = []
+        # Slow scrapes need longer faults, or there would be nothing to judge.
+        self._lasting_seconds = 20 + 2 * scrape_seconds
+        self.longest_period = 0.0
+
+    def at(self, time: float, text: str) -> float:
+        self.lines.append((round(time, 1), text))
+        return time
+
+    def between(self, low: float, high: float) -> float:
+        return self.dice.uniform(low, high)
+
+    def lasting(self) -> float:
+        return self._lasting_seconds + self.between(0, 40)
+
+    def episodes(self, time: float, begin: str, end: str) -> float:
+        """Write a fault that lasts, that is over in seconds, or that keeps returning."""
+        course = self.dice.choices(("lasting", "brief", "recurring"), (5, 1, 3))[0]
+        if course != "recurring":
+            self.at(time, begin)
+            return self.at(
+                time + (self.lasting() if course == "lasting" else self.between(1, 8)), end
+            )
+        duration, pause = self.between(4, 14), self.between(5, 30)
+        return self.repeat(time, begin, end, [(duration, pause)] * self.dice.randint(2, 4))
+
+    def repeat(self, time: float, begin: str, end: str, turns: list[tuple[float, float]]) -> float:
+        """Write episodes, each with its duration and the pause after it."""
+        for duration, pause in turns:
+            self.at(time, begin)
+            ended = self.at(time + duration, end)
+            time = ended + pause
+            self.longest_period = max(self.longest_period, duration + pause)
+        return ended
+
+
+# An activity writes its lines from a time on, and returns the time of the last one.
+Activity = Callable[[Script, float], float]
+
+
+# --- faults --------------------------------------------------------------------------------------
+
+
+def of_one_member(begin: str, end: str) -> Activity:
+    def activity(script: Script, time: float) -> float:
+        member = script.free.pop()
+        return script.episodes(time, f"{member} {begin}", f"{member} {end}")
+
+    return activity
+
+
+def degradation(begin: str, end: str) -> Activity:
+    def activity(script: Script, time: float) -> float:
+        member = script.free.pop()
+        script.at(time, f"{member} {begin}")
+        return script.at(time + 30 + script.lasting(), f"{member} {end}")
+
+    return activity
+
+
+def of_the_cluster(begin: str, end: str) -> Activity:
+    def activity(script: Script, time: float) -> float:
+        script.at(time, begin)
+        return script.at(time + 45 + script.lasting(), end)
+
+    return activity
+
+
+def crash_loop(script: Script, time: float) -> float:
+    member, uptime = script.free.pop(), script.dice.choice((3, 10, 30, 55))
+    pauses = script.dice.choice((BACK_OFF_SECONDS, (5, 5, 5, 5)))
+    turns = [(pause, uptime) for pause in pauses[: script.dice.randint(3, 4)]]
+    return script.repeat(time, f"{member} killed", f"{member} started", turns)
+
+
+def restart_loop(script: Script, time: float) -> float:
+    """A failing liveness probe makes the supervisor stop a member gracefully, again and again."""
+    member, turn = script.free.pop(), (3, script.between(15, 30))
+    return script.repeat(time, f"{member} stopped", f"{member} started", [turn] * 5)
+
+
+def cut_link(script: Script, time: float) -> float:
+    link = f"{script.free.pop()}-{script.free.pop()}"
+    return script.episodes(time, f"{link} cut", f"{link} repaired")
+
+
+def majority_fails(script: Script, time: float) -> float:
+    """A zone fails at once, or members fail one after the other. They return one by one."""
+    members = [script.free.pop() for _ in range(len(script.members) // 2 + 1)]
+    begin, end = script.dice.choice(
+        (("killed", "started"), ("frozen", "continued"), ("host-lost", "host-back"))
+    )
+    gap = script.dice.choice((0, script.between(5, 30)))
+    for member in members:
+        time = script.at(time + gap, f"{member} {begin}")
+    time += script.lasting()
+    for member in script.dice.sample(members, len(members)):
+        time = script.at(time + script.between(0, 15), f"{member} {end}")
+    return time
+
+
+def dead_member_is_replaced(script: Script, time: float) -> float:
+    member = script.free.pop()
+    script.at(time, f"{member} {script.dice.choice(('killed', 'host-lost'))}")
+    return _replace(script, time + script.lasting(), member)
+
+
+def new_voter_never_starts(script: Script, time: float) -> float:
+    new = f"m{len(script.members) + 1}"
+    script.at(time, f"{new} added")
+    return script.at(time + 60 + script.lasting(), f"{new} removed")
+
+
+# --- planned work --------------------------------------------------------------------------------
+
+
+def rolling_restart(script: Script, time: float) -> float:
+    """The rollout goes on even if another member has a fault."""
+    drains, down = script.dice.choice((0, 7)), script.between(2, 20)
+    while script.free:
+        member = script.free.pop()
+        script.at(time, f"{member} stopped drains={drains}s")
+        started = script.at(time + drains + down, f"{member} started")
+        time = started + script.between(5, 20)
+    return started
+
+
+def member_is_replaced(script: Script, time: float) -> float:
+    member = script.free.pop()
+    script.at(time, f"{member} stopped")
+    return _replace(script, time + script.between(2, 20), member)
+
+
+def _replace(script: Script, time: float, member: str) -> float:
+    new, as_learner = f"m{len(script.members) + 1}", script.dice.random() < 0.5
+    script.at(time, f"{member} removed")
+    time = script.at(time + script.between(1, 10), f"{new} added{' learner' * as_learner}")
+    time = script.at(time + script.between(1, 20), f"{new} started")
+    return script.at(time + script.between(2, 10), f"{new} promoted") if as_learner else time
+
+
+def nothing_happens(script: Script, time: float) -> float:
+    return time
+
+
+UNTRUSTED = " ".join(
+    f"{source}=tls-untrusted"
+    for source in ("status", "raftvars", "metrics", "members", "probe", "presence", "hashes")
+)
+FULL = "all db=2048MiB in_use=2000MiB  m1 alarm NOSPACE"
+# Each activity with its weight, and the number of free members that it needs.
+OF_ANY_CLUSTER: list[tuple[Activity, float, int]] = [
+    (of_one_member("killed", "started"), 4, 1),
+    (of_one_member("frozen", "continued"), 3, 1),
+    (of_one_member("host-lost", "host-back"), 2, 1),
+    (of_one_member("hidden", "visible"), 1, 1),
+    (crash_loop, 2, 1),
+    (restart_loop, 0.5, 1),
+    (degradation("fsync=300ms", "fsync=2ms"), 2, 1),
+    (degradation("starved", "answers=2ms fsync=2ms cpu=6%"), 1, 1),
+    (of_the_cluster(FULL, "all db=30MiB in_use=24MiB  disarmed"), 1, 0),
+    (of_the_cluster("all fails=80%", "all fails=0%"), 0.5, 0),
+    (of_the_cluster(f"all blind {UNTRUSTED}", "all readable"), 0.5, 0),
+    (rolling_restart, 3, 1),
+    (nothing_happens, 0.5, 0),
+]
+OF_SEVERAL_MEMBERS: list[tuple[Activity, float, int]] = [
+    (of_one_member("isolated", "rejoined"), 3, 1),
+    (cut_link, 3, 2),
+    (degradation("rtt=300ms", "rtt=0"), 1, 1),
+    (degradation("bursts=1500ms", "bursts=0"), 1, 1),
+]
+# etcd refuses these without a quorum, so nothing else happens in their scenario.
+MEMBERSHIP_CHANGES = (dead_member_is_replaced, member_is_replaced, new_voter_never_starts)
+
+
+def scenario_of(seed: int) -> Scenario:
+    dice = random.Random(seed)
+    members = [f"m{number + 1}" for number in range(dice.choices((1, 3, 5), (1, 7, 2))[0])]
+    settings, scrape_seconds = _draw_settings(dice, members)
+    script = Script(dice, members, scrape_seconds)
+    start = 5 + WARM_UP_SCRAPES * scrape_seconds + script.between(0, 10)
+    if "scraped" not in settings and dice.random() < 0.2:
+        script.at(0, f"all far=120ms varies=40ms loss={dice.choice((0, 1))}%")
+    last = _draw_activities(script, start, may_change_members="scraped" not in settings)
+    _draw_agent_trouble(script, start, last)
+    last = max(last, *(time for time, _ in script.lines), 0.0)
+    end = last + TAIL_SECONDS + TAIL_SCRAPES * scrape_seconds + 2 * script.longest_period
+    words = (f"{name}={value}" for name, value in {"seed": seed, **settings}.items())
+    lines = (f"{time}s {text}" for time, text in sorted(script.lines, key=lambda line: line[0]))
+    head = (
+        f"# Seed {seed}.",
+        " ".join(("cluster", *members, *words)),
+        "shown" * (dice.random() < 0.2),
+    )
+    return parse("\n".join((*head, *lines, f"{end:.0f}s end")))
+
+
+def _draw_settings(dice: random.Random, members: list[str]) -> tuple[dict[str, object], int]:
+    """Return the settings of the scenario's first line, and the seconds between two scrapes."""
+    settings: dict[str, object] = {
+        "leader": dice.choice(members),
+        "writes": f"{dice.choices((0, 50, 200), (1, 6, 2))[0]}/s",
+    }
+    scrape_seconds = 5
+    if dice.random() < 0.25:
+        settings |= {"fleet": 30, "failing": dice.choice((0, 29))}
+        scrape_seconds = 10
+    if dice.random() < 0.2:
+        scrape_seconds = dice.choice((15, 30))
+        return settings | {"scraped": f"{scrape_seconds}s"}, scrape_seconds
+    if dice.random() < 0.2:
+        scrape_seconds = dice.choice((15, 30))
+        settings["scrape-interval"] = f"{scrape_seconds}s"
+    if dice.random() < 0.5:
+        settings["endpoints"] = dice.choice(members)
+    return settings | {"phase": f"{dice.uniform(0, 10):.2f}s"}, scrape_seconds
+
+
+def _draw_activities(script: Script, start: float, *, may_change_members: bool) -> float:
+    """Write one or two activities, which may overlap, and return the time of the last line."""
+    dice, several = script.dice, len(script.members) > 1
+    if several and may_change_members and dice.random() < 0.1:
+        return dice.choice(MEMBERSHIP_CHANGES)(script, start)
+    choices = OF_ANY_CLUSTER + OF_SEVERAL_MEMBERS * several
+    choices += [(majority_fails, 4, len(script.members) // 2 + 1)] * several
+    last = start
+    for _ in range(dice.choices((1, 2), (3, 2))[0]):
+        possible = [choice for choice in choices if choice[2] <= len(script.free)]
+        (chosen,) = dice.choices(possible, [weight for _, weight, _ in possible])
+        if chosen[2] == 0:  # two of one kind would end each other
+            choices.remove(chosen)
+        last = max(last, chosen[0](script, start))
+        start = script.between(start, last + 20)
+    return last
+
+
+def _draw_agent_trouble(script: Script, start: float, last: float) -> None:
+    dice, time = script.dice, script.between(start - 5, last + 5)
+    trouble = dice.choices(("", "stalls", "restarts", "killed"), (5, 2, 2, 1))[0]
+    if trouble == "stalls":
+        script.at(time, f"agent stalls for={dice.choice((0.5, 2, 8))}s")
+    elif trouble:
+        script.at(time, f"agent {trouble} down={dice.choice((1, 5, 20))}s")

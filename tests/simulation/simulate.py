@@ -1,0 +1,37 @@
+"""One seed, one run, and the rules that it broke."""
+
+from contextlib import suppress
+from pathlib import Path
+
+from tests.simulation.rules import Violation, violations
+from tests.simulation.run import Run, run_scenario
+from tests.simulation.scenario import Scenario, ScenarioError, read
+from tests.simulation.seeds import scenario_of
+
+# One shrunk scenario for each kind of violation that is not fixed yet. Its name is the kind.
+KNOWN_FAILURES = Path(__file__).with_name("known_failures")
+
+
+def simulate(seed: int) -> Run:
+    return run_scenario(scenario_of(seed), review=True)
+
+
+def judge(scenario: Scenario) -> list[Violation]:
+    return violations(run_scenario(scenario, review=True))
+
+
+def breaks(scenario: Scenario, kind: str) -> bool:
+    """Return whether a scenario is possible, and has a violation of this kind."""
+    with suppress(ScenarioError):
+        return any(violation.kind == kind for violation in judge(scenario))
+    return False
+
+
+def known_failures() -> dict[str, Scenario]:
+    return {
+        path.stem.replace(".", " "): read(path) for path in sorted(KNOWN_FAILURES.glob("*.txt"))
+    }
+
+
+def command_to_repeat(seed: int) -> str:
+    return f"python -m tests.simulation {seed}"
