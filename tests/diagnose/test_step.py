@@ -14,7 +14,13 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector, detector
 from etcdscope.detect.polling import TRIGGER_LIFETIME_SECONDS
 from etcdscope.diagnose.lifecycle.state import RESTORED_HOLD_SECONDS
-from etcdscope.diagnose.step import BLIND_SPOT_DELAY_SECONDS, IDLE_INTERVAL_SECONDS, State, step
+from etcdscope.diagnose.step import (
+    BLIND_SPOT_DELAY_SECONDS,
+    IDLE_INTERVAL_SECONDS,
+    STABLE_INTERVAL_SECONDS,
+    State,
+    step,
+)
 from etcdscope.engine import TICK_SECONDS
 from etcdscope.model.cluster import Alarm, Member, MemberList
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
@@ -41,7 +47,8 @@ Sweeps = Sequence[tuple[float, tuple[Reading, ...]]]
 
 def swept(*events: ScenarioEvent, seconds: float) -> Sweeps:
     """Return the agent's readings of three members with these events, in ticks of equal length."""
-    scenario = replace(parse(f"cluster m1 m2 m3 leader=m1\n{seconds}s end"), events=events)
+    end = seconds + STABLE_INTERVAL_SECONDS  # readings are recorded only with their evaluation
+    scenario = replace(parse(f"cluster m1 m2 m3 leader=m1\n{end}s end"), events=events)
     readings = sorted(readings_of(scenario), key=lambda reading: reading.ended)
     ticks = (T0 + TICK_SECONDS * (number + 1) for number in range(round(seconds / TICK_SECONDS)))
     return [(t, tuple(r for r in readings if t - TICK_SECONDS <= r.ended < t)) for t in ticks]
