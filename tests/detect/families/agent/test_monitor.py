@@ -47,7 +47,8 @@ def blind(detector: Detector, seen: Window) -> list[tuple[str, str]]:
         pytest.param([0.6] * 6, [("etcdscope", "info")], id="late"),
         pytest.param([2.1] * 6, [("etcdscope", "warning")], id="too late for our promise"),
         pytest.param([0.0, 0.0, 0.0, 0.0, 9.0], [], id="one hiccup"),
-        pytest.param([9.0] * 4, [], id="too few to judge"),
+        pytest.param([1.5] * 4, [], id="too few to judge"),
+        pytest.param([3.0] * 3, [("etcdscope", "warning")], id="so late that samples are few"),
     ],
 )
 def test_monitor_is_starved_if_it_runs_late(lags: list[float], said: list[tuple[str, str]]) -> None:

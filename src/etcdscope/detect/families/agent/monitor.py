@@ -63,9 +63,9 @@ def monitor_starved(window: Window, limits: Limits) -> Iterator[Finding]:
     Next:    Give the agent more CPU, or fewer clusters.
     """
     lags = window.numbers("", LOOP_LAG, over=LAG_WINDOW_SECONDS)
-    if len(lags) < 5:
+    share = min((sum(lags) - max(lags, default=0.0)) / LAG_WINDOW_SECONDS, 1.0)
+    if len(lags) < 5 and share < 0.5:  # delays of seconds leave time for only a few samples
         return
-    share = min((sum(lags) - max(lags)) / LAG_WINDOW_SECONDS, 1.0)
     if severity := limits.severity_for(lag := median(lags)):
         yield Finding(
             SELF,
