@@ -3,7 +3,7 @@
 # ruff: noqa: PLC0415 - a plain file must not pay for importing the decompressors
 
 from collections.abc import Callable, Generator, Iterable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from io import BufferedIOBase, BufferedReader, RawIOBase
 from itertools import chain
@@ -48,6 +48,9 @@ _UNSUPPORTED: Final = {
     "gpg": "it is encrypted; decrypt it with `gpg -d`",
     "openssl": "it is encrypted; decrypt it with `openssl enc -d`",
 }
+_XZ_OPTIONS: Final = "it uses a filter of a newer xz; unpack it with `xz -d`"
+_ZSTD_HEADER_BYTES: Final = 18  # at most
+_MAX_ZSTD_WINDOW_LOG: Final = 31
 
 
 def packing_of(head: bytes) -> str:
@@ -201,6 +204,10 @@ def _peek(chunks: Iterator[bytes]) -> tuple[bytes, Iterator[bytes]]:
     return first, chain([first] if first else [], chunks)
 
 
+class _DecoderLimitError(Exception):
+    """The data may be intact. The message says which command unpacks it."""
+
+
 @contextmanager
 def _reporting_damage(name: str, packing: str) -> Iterator[None]:
     import zlib
@@ -210,7 +217,11 @@ def _reporting_damage(name: str, packing: str) -> Iterator[None]:
 
     try:
         yield
+    except _DecoderLimitError as error:
+        raise UnsupportedPackingError(name, str(error)) from None
     except (OSError, EOFError, zlib.error, LZMAError, TarError, BadZipFile, UnicodeError) as error:
+        if isinstance(error, LZMAError) and "unsupported" in str(error).lower():
+            raise UnsupportedPackingError(name, _XZ_OPTIONS) from None
         if isinstance(error, OSError) and error.errno:  # gzip and bz2 raise theirs without one
             raise
         raise FileContentError(name, f"its {packing} data is truncated or damaged") from None
@@ -247,17 +258,33 @@ def _from_zstd(file: BufferedReader) -> Iterator[bytes]:
     import zstandard
 
     decompressor = zstandard.ZstdDecompressor()
-    frame, unused = decompressor.decompressobj(), b""
+    frame, unused, header = decompressor.decompressobj(), b"", b""
     while data := unused or file.read(_ZSTD_INPUT_BYTES):
         if frame.eof:
-            frame = decompressor.decompressobj()
+            frame, header = decompressor.decompressobj(), b""
+        header += data[: _ZSTD_HEADER_BYTES - len(header)]
         try:
             yield frame.decompress(data)
-        except zstandard.ZstdError:
-            raise EOFError from None
+        except zstandard.ZstdError as error:
+            raise _zstd_failure(str(error), header) from None
         unused = frame.unused_data if frame.eof else b""
     if not frame.eof:
         raise EOFError
+
+
+def _zstd_failure(message: str, header: bytes) -> Exception:
+    """Tell damage from a frame that needs a dictionary, or a window above the usual 128 MiB."""
+    import zstandard
+
+    with suppress(zstandard.ZstdError):
+        frame = zstandard.get_frame_parameters(header)
+        window_log = (frame.window_size - 1).bit_length()
+        if "too much memory" in message and window_log <= _MAX_ZSTD_WINDOW_LOG:
+            command = f"zstd -d --long={window_log}"
+            return _DecoderLimitError(f"its zstd window is too large; unpack it with `{command}`")
+        if "Dictionary mismatch" in message and frame.dict_id:
+            return _DecoderLimitError("it needs a dictionary; unpack it with `zstd -d -D FILE`")
+    return EOFError()
 
 
 @contextmanager
