@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 from tests.backup.test_live import SAVE, etcd_path, names, write_keys
+from tests.deadline import HANG_S
 from tests.e2e.commands import run
+from tests.etcd.servers import free_port
 from tests.haproxy import haproxy
 from tests.versions import CHOSEN, STAGED_SERIES
 
@@ -17,6 +19,7 @@ from etcdscope.backup.save import save_snapshot
 from etcdscope.backup.source_member import choose_member
 from etcdscope.etcd.clients import Clients
 from etcdscope.etcd.settings import Access
+from etcdscope.etcd.snapshot_marks import Mark, mark_of
 from etcdscope.model.records import replace
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.gateway import encoded
@@ -26,8 +29,8 @@ SINGLE = LabSpec(members=1, network="loopback", version=CHOSEN)
 RIGHT, WRONG = b"the right value", b"the wrong value"
 
 
-def clients_of(*endpoints, seconds=20):
-    return aclosing(Clients(Access(endpoints), deadline_seconds=seconds))
+def clients_of(*endpoints):
+    return aclosing(Clients(Access(endpoints), deadline_seconds=HANG_S))
 
 
 def content(path):
@@ -36,6 +39,8 @@ def content(path):
 
 async def edit_database(lab, name, old, new):
     member = lab.member(name)
+    async with clients_of(member.client_url) as clients:
+        await clients(member.client_url).get(b"all writes are applied")
     await member.stop()
     path = member.data_dir / "member/snap/db"
     assert old in content(path)
@@ -58,12 +63,14 @@ async def test_a_cluster_that_restarted_empty_replaces_no_backup(tmp_path):
         await write_keys(lab, 10)
         overtaken = await run("backup", "save", "--name=prod", "--keep=1", tmp_path, *target)
         checked = await run("check", "--json", "--backup", tmp_path, *target)
+        latest = await run("backup", "verify", "--json", "--latest", tmp_path)
 
         assert (good.code, empty.code, overtaken.code) == (0, 2, 2)
         assert "went backwards, from 6" in empty.json["problems"][0]
         assert "--accept-new-state" in overtaken.out
         assert "The newest backup is suspect" in checked.out
         assert Path(good.json["path"]).name in names(tmp_path)
+        assert (latest.code, latest.json["snapshots"][0]["last_good"]) == (2, good.json["path"])
         accepted = await run(*SAVE, tmp_path, *target, "--accept-new-state")
 
     assert (accepted.code, names(tmp_path)) == (0, [Path(accepted.json["path"]).name])
@@ -107,6 +114,37 @@ async def test_a_member_with_wrong_data_is_avoided_without_an_alarm(tmp_path):
 
     assert saved.code == 0
     assert RIGHT in content(saved.json["path"])
+    assert [one["name"] for one in saved.json["members"] if one["result"] == "differs"] == [name]
+
+
+@pytest.mark.slow
+async def test_a_diverged_member_that_is_the_only_endpoint_replaces_no_backup(tmp_path):
+    async def save(*flags):
+        ran = await run(*SAVE, tmp_path, "--endpoints", lab.member("m2").client_url, *flags)
+        return ran.code, ran.json, Path(ran.json["path"])
+
+    async with Lab.start(LabSpec(network="loopback", version=CHOSEN)) as lab:
+        await lab.call("kv/put", key=encoded(b"key"), value=encoded(RIGHT))
+        await edit_database(lab, "m2", RIGHT, WRONG)
+
+        code, report, good = await save()
+        assert (code, RIGHT in content(good), WRONG in content(good)) == (0, True, False)
+        assert "The data of m2 differs from that of the majority" in report["notes"][0]
+
+        for name in ("m1", "m3"):
+            lab.member(name).with_advertised(f"http://127.0.0.1:{free_port()}")
+            await lab.restart_member(name)
+        await lab.ready()
+        code, report, blind = await save()
+        assert (code, report["unconfirmed"], names(tmp_path)) == (0, True, [good.name, blind.name])
+        assert "--trust-member" in report["notes"][-1]
+
+        code, report, split = await save("--endpoints", lab.member("m1").client_url)
+        assert (code, mark_of(split.name)) == (2, Mark.DIVERGED)
+        assert names(tmp_path) == [good.name, blind.name, split.name]
+
+        code, report, trusted = await save("--trust-member", "--accept-new-state")
+        assert (code, report["members"], names(tmp_path)) == (0, [], [trusted.name])
 
 
 @pytest.mark.slow
@@ -135,7 +173,7 @@ async def test_another_cluster_at_an_advertised_address_is_never_saved(tmp_path)
             await clients(survivor).get(b"all writes are applied")
         await lab.member("m2").kill()
 
-        async with clients_of(survivor, seconds=5) as clients:
+        async with clients_of(survivor) as clients:
             source = await choose_member([survivor], clients, allow_stale=True)
             saved = await save_snapshot(source, clients, BackupDirectory(tmp_path))
             taken_over = replace(source, endpoint=stranger.endpoints[0])

@@ -158,17 +158,21 @@ async def test_the_stock_programs_and_our_commands_open_a_real_backup(tmp_path, 
             (*age, "-d", identity, "-o", f"{plain}.zst", path),
             (*find("zstd").argv, "-d", f"{plain}.zst"),
             (*find("etcdutl").argv, "snapshot", "restore", plain, f"--data-dir={tmp_path}/data"),
+            ("sh", "-c", '"$0" --long=30 <"$1" >"$1.long"', *find("zstd").argv, plain),
+            (*find("zstd").argv, "-d", "--long=30", f"{plain}.long", "-o", f"{plain}.again"),
             (*age, "--armor", "-r", PUBLIC, "-o", f"{plain}.age", plain),
         ):
             (await execute(*command)).check_returncode()
         verified = await run(
             "backup", "verify", "--restore", identity, path, f"{plain}.age", PATH=etcd_path()
         )
+        long = await run("backup", "verify", f"{plain}.long")
         upgrade = await run("upgrade", "--to=3.6", "--json", "--snapshot", path, identity, target)
         os.truncate(path, 100_000)
         checked = await run("check", "--json", "--backup", path, identity, target)
 
     assert verified.out.count("All keys and values match") == 2, verified.told
+    assert (long.code, "zstd -d --long=30" in long.out) == (3, True), long.told
     assert upgrade.json
     assert not re.search('encrypted|another cluster|"backup"', upgrade.out + upgrade.err)
     assert "cut off or damaged" in checked.out

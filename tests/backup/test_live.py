@@ -6,20 +6,25 @@ import signal
 import subprocess
 import sys
 from contextlib import aclosing, nullcontext
+from functools import partial
 from pathlib import Path
 
 import pytest
 from pyrage import x25519
 from tests.backup.s3_server import BUCKET, s3_server
 from tests.backup.test_verify import SOUND, database, flipped, with_checksum
+from tests.deadline import HANG_S
 from tests.e2e.commands import PROGRAM, run
 from tests.etcd.bolt.written import Put, history
 from tests.inputs.packings import PACKINGS
 from tests.versions import CHOSEN, STAGED_SERIES
 
 from etcdscope.backup.directory import BackupDirectory
+from etcdscope.backup.packing import Packing
 from etcdscope.backup.restore import find_programs, restore_and_compare
 from etcdscope.backup.results import BackupError, no_progress
+from etcdscope.backup.s3 import BackupBucket
+from etcdscope.backup.s3_settings import s3_settings
 from etcdscope.backup.save import save_snapshot
 from etcdscope.backup.source_member import choose_member
 from etcdscope.backup.verify import check_file
@@ -33,7 +38,7 @@ from etcdscope_lab.programs import find
 pytestmark = pytest.mark.etcd
 OLD = "etcdscope-prod-20200101T000000.000Z.db"
 EARLIER = database(key=history([Put(b"key-1", b"")]))  # a past state of these clusters
-SAVE = ("backup", "save", "--name=prod", "--keep=1", "--json", "--command-timeout=20s")
+SAVE = ("backup", "save", "--name=prod", "--keep=1", "--json", f"--command-timeout={HANG_S:.0f}s")
 # Runs etcdscope, and kills it once 2 MB of the snapshot have arrived.
 KILLED_MIDWAY = """
 import contextlib, os, sys
@@ -143,7 +148,7 @@ async def test_an_outdated_snapshot_and_a_killed_member_fail_the_backup(lab, bac
         if done > 2e6 and lab.member("m1").running:
             lab.member("m1").signal(signal.SIGKILL)
 
-    async with aclosing(Clients(Access(tuple(lab.endpoints)), deadline_seconds=5)) as clients:
+    async with aclosing(Clients(Access(tuple(lab.endpoints)), deadline_seconds=HANG_S)) as clients:
         source = await choose_member(lab.endpoints, clients)
         target = {"location": BackupDirectory(backups), "cluster": "prod", "keep": 1}
         with pytest.raises(BackupError, match="ends at revision 21"):
@@ -159,7 +164,7 @@ async def test_without_a_quorum_a_backup_must_be_allowed_and_prunes_nothing(back
     async with Lab.start(LabSpec(members=2, network="loopback", version=CHOSEN)) as lab:
         await write_keys(lab, 2)
         await lab.member("m2").kill()
-        flags = (*SAVE[:-1], backups, "--endpoints", lab.endpoints[0])
+        flags = (*SAVE, backups, "--endpoints", lab.endpoints[0])
 
         refused, allowed = await asyncio.gather(run(*flags), run(*flags, "--allow-stale"))
 
@@ -180,6 +185,21 @@ async def test_a_restore_notices_values_that_differ(lab, tmp_path, monkeypatch):
     result = await restore_and_compare(file, before, find_programs())
 
     assert (result.keys, result.matches) == (20, False)
+
+
+async def assert_rot_is_not_counted(lab, store, variables):
+    bucket = BackupBucket(s3_settings(f"s3://{BUCKET}/rot", variables))
+    sealed = Packing(recipients=[x25519.Identity.generate().to_public()])
+    async with aclosing(Clients(Access(tuple(lab.endpoints)), deadline_seconds=HANG_S)) as clients:
+        source = await choose_member(lab.endpoints, clients)
+        save = partial(save_snapshot, source, clients, bucket, cluster="prod")
+        _, rotted = [(await save(packing=sealed)).path for _ in range(2)]
+        key = rotted.removeprefix(f"s3://{BUCKET}/")
+        store.put(key, flipped(bytes(store.get(key).bytes()), 5000))
+
+        report = await save(keep=2, packing=sealed)
+
+    assert (report.pruned, report.damaged) == ((rotted,), (rotted,))
 
 
 @pytest.mark.slow
@@ -216,6 +236,9 @@ async def test_backups_in_s3(lab, tmp_path, monkeypatch):
         restore = ("backup", "verify", "--restore", saved.json["path"])
         restored = await run(*restore, PATH=etcd_path(), **variables)
         remaining = {one["path"] for one in store.list().collect()}
+        for variable, value in variables.items():
+            monkeypatch.setenv(variable, value)
+        await assert_rot_is_not_counted(lab, store, variables)
 
     name = Path(saved.json["path"]).name
     assert remaining == {"ready", f"etcd/{name}", *foreign}

@@ -5,7 +5,8 @@ from datetime import UTC, datetime
 import pytest
 
 from etcdscope.backup.directory import BackupDirectory
-from etcdscope.backup.naming import expired, snapshot_name
+from etcdscope.backup.naming import snapshot_name
+from etcdscope.backup.retention import expired
 from etcdscope.backup.s3_settings import s3_settings
 from etcdscope.inputs.errors import SettingsError
 

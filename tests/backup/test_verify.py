@@ -2,18 +2,17 @@
 
 import gzip
 import hashlib
-import json
+import lzma
 import struct
 import zlib
 
-import jsonschema
 import pytest
+import zstandard
 from tests.etcd.bolt.written import Put, Written, history
 from tests.inputs.packings import PACKINGS
 from tests.sources.registry.recorded import HERE, expected
 from tests.sources.test_backups import put
 
-from etcdscope.backup.results import schema
 from etcdscope.cli import main
 from etcdscope.etcd.bolt.pages import HEADER, IS_FREELIST, IS_LEAF
 from etcdscope.sources.backups import checksum_problem
@@ -72,17 +71,6 @@ DAMAGED = {
     ),
     "another program": (database(logs=ENTRIES), "neither keys nor members"),
 }
-
-
-@pytest.fixture
-def verify(capsys):
-    def run(*words):
-        code = main(["backup", "verify", "--json", *map(str, words)])
-        printed = json.loads(capsys.readouterr().out)
-        jsonschema.validate(printed, schema())
-        return code, printed["snapshots"]
-
-    return run
 
 
 def test_revision_and_keys_of_a_real_snapshot_agree_with_etcd(verify):
@@ -191,6 +179,45 @@ def test_an_alarm_is_named_and_only_corrupt_is_an_error(tmp_path, capsys, number
 
     assert main(["backup", "verify", str(path)]) == code
     assert f"a {alarm} alarm" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("before", [b"", zstandard.compress(b"")], ids=["first", "second frame"])
+@pytest.mark.parametrize(
+    ("window_log", "code", "text"),
+    [
+        (27, 0, "Sound"),
+        (28, 3, "zstd -d --long=28"),
+        (31, 3, "zstd -d --long=31"),
+        (35, 2, "damaged"),
+    ],
+)
+def test_a_large_zstd_window_is_no_damage(tmp_path, capsys, before, window_log, code, text):
+    stream = zstandard.ZstdCompressor().compressobj()
+    frame = bytearray(stream.compress(SOUND) + stream.flush())
+    frame[5] = (window_log - 10) << 3  # the Window_Descriptor of RFC 8878
+
+    assert main(["backup", "verify", str(put(tmp_path / "a.db.zst", before + frame))]) == code
+    assert text in capsys.readouterr().out
+
+
+def test_a_missing_zstd_dictionary_is_no_damage(verify, tmp_path):
+    dictionary = zstandard.train_dictionary(1024, [b"key-%d value" % n for n in range(500)])
+    packed = zstandard.ZstdCompressor(dict_data=dictionary).compress(SOUND)
+
+    code, (report,) = verify(put(tmp_path / "a.db.zst", packed))
+
+    assert (code, "zstd -d -D" in report["problems"][0]) == (3, True)
+
+
+def test_an_unknown_xz_filter_is_no_damage(verify, tmp_path):
+    packed = bytearray(lzma.compress(SOUND))
+    end = 12 + 4 * packed[12]  # of the block header, where its CRC32 begins
+    packed[14] = 0x7F  # the id of the filter
+    packed[end : end + 4] = struct.pack("<I", zlib.crc32(packed[12:end]))
+
+    code, (report,) = verify(put(tmp_path / "a.db.xz", packed))
+
+    assert (code, "xz -d" in report["problems"][0]) == (3, True)
 
 
 def test_unpacking_stops_soon_after_the_declared_size(verify, tmp_path):

@@ -31,7 +31,7 @@ class SnapshotContents:
     revision: int = 1  # of a cluster that nobody has written to
     keys: int = 0
     fingerprint: int = 0
-    alarms: int = 0
+    nospace_alarm: bool = False
     corrupt_alarm: bool = False
     unleased_hashes: "array[int]" = field(default_factory=lambda: array("I"))
 
@@ -58,7 +58,7 @@ def read_contents(
         if bucket == b"key":
             counter.add(entry)
         elif bucket == b"alarm":
-            contents.alarms += 1
+            contents.nospace_alarm |= not is_corrupt_alarm(entry.key)
             contents.corrupt_alarm |= is_corrupt_alarm(entry.key)
         elif bucket in (b"members", b"members_removed") and not _MEMBER_ID.fullmatch(entry.key):
             file.note("the id of a member cannot be decoded", Damage.CONTENT)

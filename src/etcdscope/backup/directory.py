@@ -11,6 +11,7 @@ from tempfile import gettempdir
 from etcdscope.backup.naming import cluster_of
 from etcdscope.backup.results import Advance, BackupError, Progress
 from etcdscope.etcd.bolt.unpacking import database_path
+from etcdscope.etcd.snapshot_summary import SnapshotSummary, sha256_of, summary_beside
 from etcdscope.inputs.age import Identities
 from etcdscope.inputs.packed import CHUNK_BYTES
 from etcdscope.inputs.paths import usable_bytes
@@ -74,9 +75,12 @@ class BackupDirectory:
         finally:
             os.close(directory)
 
-    def read(self, name: str, max_bytes: int) -> bytes:
-        with (self._path / name).open("rb") as file:
-            return file.read(max_bytes)
+    def sha256(self, name: str, progress: Progress) -> str:
+        with progress("checking SHA-256") as advance:
+            return sha256_of(file_chunks(self._path / name, advance))
+
+    def summary(self, name: str) -> SnapshotSummary | None:
+        return summary_beside(self._path / name)
 
     def write(self, name: str, data: bytes) -> None:
         descriptor = os.open(self._path / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)

@@ -1,29 +1,17 @@
 """Decides whether a new snapshot is fit to replace an earlier one."""
 
-from typing import Annotated, Final
+from typing import Final
 
 import numpy as np
-from msgspec import Meta, Struct
+from msgspec import Struct
 
 from etcdscope.backup.contents import SnapshotContents
 from etcdscope.etcd.snapshot_marks import Mark
+from etcdscope.etcd.snapshot_summary import SnapshotSummary
 from etcdscope.model.formatting import count
 
 MAX_LOST_SHARE: Final = 0.5
 SAMPLED_KEYS: Final = 4096  # the standard error of the lost share is then below 0.8 %
-
-
-class SnapshotSummary(Struct, frozen=True, kw_only=True):
-    """What a later run must know of a snapshot. It is stored, so fields can only be added.
-
-    ``key_sample``: the lowest hashes of the keys without a lease.
-    ``reliable``: its pages are intact, and it has no CORRUPT alarm.
-    """
-
-    revision: int
-    unleased_keys: int
-    key_sample: tuple[Annotated[int, Meta(ge=0, lt=2**32)], ...]
-    reliable: bool
 
 
 class Objection(Struct, frozen=True):

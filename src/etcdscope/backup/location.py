@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Protocol
 
 from etcdscope.backup.results import Progress
+from etcdscope.etcd.snapshot_summary import SnapshotSummary
 from etcdscope.inputs.age import Identities
 
 
@@ -29,8 +30,11 @@ class BackupLocation(Protocol):
     def publish(self, staged: Path, name: str, progress: Progress) -> None:
         """Store the staged file durably under its name, completely or not at all."""
 
-    def read(self, name: str, max_bytes: int) -> bytes:
-        """Return the start of a small file."""
+    def sha256(self, name: str, progress: Progress) -> str:
+        """Return the SHA-256 of a file as it is stored."""
+
+    def summary(self, name: str) -> SnapshotSummary | None:
+        """Return the summary of a snapshot; None if it is missing or damaged."""
 
     def write(self, name: str, data: bytes) -> None:
         """Store a small private file durably."""

@@ -9,6 +9,7 @@ from msgspec import Struct
 from etcdscope.model.json_schemas import schema_of
 
 BackupStatus = Literal["sound", "damaged", "unknown", "no-checksum", "suspect"]
+HashResult = Literal["confirmed", "differs", "not-compared"]
 Advance = Callable[[int, int], None]  # bytes done, bytes in all
 Progress = Callable[[str], AbstractContextManager[Advance]]  # begins a phase with this name
 
@@ -33,7 +34,9 @@ class RestoreResult(Struct, frozen=True, kw_only=True):
 class SnapshotReport(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One file. ``bytes``: unpacked. ``keys``: without deleted keys and old revisions.
 
-    The pages are intact if ``status`` is sound, no-checksum, or suspect (it has a CORRUPT alarm).
+    The pages are intact if ``status`` is sound, no-checksum, or suspect and it has a revision.
+    ``unchanged``: of a file that could not be decrypted: it has the SHA-256 that it was saved with.
+    ``last_good``: with ``--latest``, the snapshot to use instead of a suspect or damaged one.
     """
 
     path: str
@@ -45,6 +48,8 @@ class SnapshotReport(Struct, frozen=True, kw_only=True, omit_defaults=True):
     keys: int | None = None
     restore: RestoreResult | None = None
     has_checksum: bool | None = None
+    unchanged: bool | None = None
+    last_good: str | None = None
 
 
 class VerifyReport(Struct, frozen=True, kw_only=True):
@@ -54,11 +59,25 @@ class VerifyReport(Struct, frozen=True, kw_only=True):
     snapshots: tuple[SnapshotReport, ...]
 
 
+class ComparedMember(Struct, frozen=True, kw_only=True):
+    """A voter. ``result``: confirmed if a majority of the voters has its hash.
+
+    ``reason``: why it was not compared.
+    """
+
+    id: str
+    name: str
+    result: HashResult
+    reason: str = ""
+
+
 class SaveReport(Struct, frozen=True, kw_only=True):
     """The result of ``backup save``. ``caught_up``: a quorum confirmed that it is current.
 
     ``suspect``: it is not fit to replace the earlier backups, and ``problems`` says why.
     ``bytes``: before compression.
+    ``unconfirmed``: its member could not be compared, so it replaces only others like it.
+    ``damaged``, ``unverified``: earlier backups that did not count for ``--keep``.
     """
 
     path: str
@@ -74,6 +93,10 @@ class SaveReport(Struct, frozen=True, kw_only=True):
     suspect: bool = False
     problems: tuple[str, ...] = ()
     corrupt_alarm: bool = False
+    unconfirmed: bool = False
+    members: tuple[ComparedMember, ...] = ()
+    damaged: tuple[str, ...] = ()
+    unverified: tuple[str, ...] = ()
 
 
 def schema() -> dict[str, Any]:

@@ -1,56 +1,64 @@
 """Adds one snapshot to the backups of a cluster. No other module prunes them.
 
 The invariant: a good snapshot is deleted only after a later one has been stored that was compared
-with it and is fit to replace it, or that the operator has accepted.
+with it and is fit to replace it, or that the operator has accepted. ``retention`` chooses which.
 """
 
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, ExitStack, suppress
+from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from itertools import takewhile
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
-from etcdscope.backup.contents import SnapshotContents, read_contents
+from etcdscope.backup.contents import SnapshotContents
 from etcdscope.backup.directory import file_chunks, require_temporary_space
-from etcdscope.backup.fitness import Objection, SnapshotSummary, loss_since, summary_of
+from etcdscope.backup.earlier import EarlierBackups
+from etcdscope.backup.fitness import Objection, loss_since, summary_of
 from etcdscope.backup.location import BackupLocation
-from etcdscope.backup.naming import cluster_of, earlier_than, expired, snapshot_name, summary_name
+from etcdscope.backup.naming import cluster_of, earlier_than, of_other_ids, snapshot_name
 from etcdscope.backup.packing import PLAIN, Packing, compressed, write_stored
-from etcdscope.backup.results import BackupError, Progress, no_progress
-from etcdscope.etcd.bolt.file import BoltFile, FileError
-from etcdscope.etcd.snapshot import check_trailer
+from etcdscope.backup.results import HashResult, Progress, no_progress
+from etcdscope.backup.retention import expired
 from etcdscope.etcd.snapshot_marks import SUSPICIONS, Mark, mark_of, suspicion_of
-from etcdscope.inputs.errors import FileContentError, UnsupportedPackingError, reason_of
+from etcdscope.etcd.snapshot_summary import SnapshotSummary, sha256_of, summary_name
 from etcdscope.inputs.packed import temporary_copy
 from etcdscope.model.records import replace
 
-_MAX_SUMMARY_BYTES: Final = 2**20
 _MAX_CLOCK_SKEW: Final = timedelta(minutes=5)  # between hosts that save at the same time
 _LOSSES: Final = (Mark.ROLLBACK, Mark.KEYS_LOST)
 _ALARM: Final = Objection(
     Mark.CORRUPT, "etcd's CORRUPT alarm is active, so this snapshot may hold wrong data."
 )
-_UNCONFIRMED: Final = Objection(
-    Mark.CORRUPT,
-    "The CORRUPT alarm was disarmed, but no majority of the members confirms this member's hash.",
+_DIVERGED: Final = Objection(
+    Mark.DIVERGED, "The members have different data, and no majority confirms this member's hash."
 )
+_UNTIL_CONFIRMED: Final = {
+    Mark.CORRUPT: "The CORRUPT alarm was disarmed",
+    Mark.DIVERGED: "The members had different data at an earlier backup",
+}
 
 
 @dataclass(frozen=True, slots=True)
 class RotationPolicy:
-    """``keep``: None keeps all. ``accept``: the operator vouches for the cluster's present data."""
+    """``keep``: None keeps all. ``accept``: the operator vouches for the cluster's present data.
+
+    ``trust_member``: the operator does without a comparison of the members.
+    """
 
     keep: int | None = None
     accept: bool = False
     packing: Packing = PLAIN
+    trust_member: bool = False
 
 
 class Rotation:
     """One run of ``backup save``. Call the methods in order; they block.
 
+    ``predecessor``: for the first snapshot with a cluster id, the last good one with another id.
     Errors: BackupError, OSError.
     """
 
@@ -69,15 +77,14 @@ class Rotation:
         self._progress = progress
         # Listed once, so that a file which a concurrent run adds is never deleted uncompared.
         self._files = set(location.names())
-        self._earlier = earlier_than(self._name(), filter(self._is_managed, self._files))
+        managed = [*filter(self._is_managed, self._files)]
+        self._earlier = earlier_than(self._name(), managed)
         self._relevant = [*self._since_acceptance()]
         self._summaries: dict[str, SnapshotSummary] = {}
         self._unreadable: Objection | None = None
-        self.damaged: list[str] = []  # of the earlier snapshots that were read
-
-    @property
-    def follows_corruption(self) -> bool:
-        return bool(self._relevant) and mark_of(self._relevant[0]) is Mark.CORRUPT
+        self.stored = EarlierBackups(location, self._files, progress)
+        others = [] if self._earlier or policy.accept else of_other_ids(cluster, managed)
+        self.predecessor = next((name for name in others if not suspicion_of(name)), None)
 
     def read_earlier(self) -> None:
         """Summarize the newest snapshot, the last good one, and all that would be deleted."""
@@ -85,6 +92,8 @@ class Rotation:
         expiring = expired(self._earlier, self._name(), keep) if keep else []
         if self._unaccepted_loss():
             return
+        if self.predecessor and (summary := self.stored.summary(self.predecessor)):
+            self._summaries[self.predecessor] = summary
         found_good = False
         for name in self._relevant:
             recent = not found_good and (name == self._relevant[0] or not suspicion_of(name))
@@ -100,22 +109,34 @@ class Rotation:
         require_temporary_space(size)
         return temporary_copy(())
 
-    def objections(self, new: SnapshotContents, *, hash_confirmed: bool) -> list[Objection]:
+    def objections(self, new: SnapshotContents, member: HashResult) -> list[Objection]:
         """Return why the snapshot is suspect. A loss comes first, because its mark must last."""
         losses = (loss_since(name, old, new) for name, old in self._summaries.items())
-        found = [self._unaccepted_loss() or next(filter(None, losses), None)]
-        if new.corrupt_alarm:
-            found.append(_ALARM)
-        elif self.follows_corruption and not hash_confirmed:
-            found.append(_UNCONFIRMED)
-        return [*filter(None, [*found, self._unreadable, self._dated_in_future()])]
+        found = (
+            self._unaccepted_loss() or next(filter(None, losses), None),
+            _ALARM if new.corrupt_alarm else self._wrong_data(member),
+            self._unreadable,
+            self._dated_in_future(),
+        )
+        return [*filter(None, found)]
 
-    def store(self, received: Path, new: SnapshotContents, objections: list[Objection]) -> str:
+    def store(
+        self,
+        received: Path,
+        new: SnapshotContents,
+        objections: list[Objection],
+        member: HashResult = "confirmed",
+        *,
+        caught_up: bool = True,
+    ) -> str:
         """Publish the verified snapshot, and return its name."""
         if objections:
             name = self._name(objections[0].mark)
+        elif self._policy.accept:
+            name = self._name(Mark.ACCEPTED)
         else:
-            name = self._name(Mark.ACCEPTED if self._policy.accept else None)
+            trusted = caught_up and (member == "confirmed" or self._policy.trust_member)
+            name = self._name(None if trusted else Mark.UNCONFIRMED)
         if self._policy.packing.suffix:
             self._store_packed(received, name, summary_of(new))
         else:
@@ -123,7 +144,10 @@ class Rotation:
         return name
 
     def prune(self, saved: str) -> list[str]:
-        names = expired(self._earlier, saved, self._policy.keep) if self._policy.keep else []
+        keep = self._policy.keep
+        if not keep or not expired(self._earlier, saved, keep):
+            return []  # which spares reading the files
+        names = expired(self._earlier, saved, keep, self.stored.condition)
         for name in reversed(names):  # an acceptance must outlive the snapshots before it
             self._location.delete(name)
         if names:
@@ -161,6 +185,17 @@ class Rotation:
                 return Objection(mark, f"Before {name} was saved, {SUSPICIONS[mark]}.")
         return None
 
+    def _wrong_data(self, member: HashResult) -> Objection | None:
+        """Once members have differed, only a majority of hashes proves that this one is right."""
+        if member == "differs":
+            return _DIVERGED
+        marks = map(mark_of, takewhile(suspicion_of, self._relevant))
+        for mark in marks if member != "confirmed" else ():
+            if mark in _UNTIL_CONFIRMED:
+                reason = "but no majority of the members confirms this member's hash"
+                return Objection(mark, f"{_UNTIL_CONFIRMED[mark]}, {reason}.")
+        return None
+
     def _dated_in_future(self) -> Objection | None:
         """With a wrong clock, the names no longer tell which backup is the last good one."""
         limit = snapshot_name(self._cluster, self._now + _MAX_CLOCK_SKEW)
@@ -174,38 +209,11 @@ class Rotation:
         )
 
     def _summary(self, name: str) -> SnapshotSummary | None:
-        try:
-            return self._stored_summary(name) or self._computed_summary(name)
-        except UnsupportedPackingError:
-            reason = f"it is encrypted, and {summary_name(name)} is missing or damaged."
-        except (FileError, FileContentError):
-            self.damaged.append(name)
-            return None  # nothing in it can be restored
-        except OSError as error:
-            reason = f"{reason_of(error)}."
-        except BackupError as error:
-            reason = str(error)
-        if name in self._location.names():  # else a concurrent run has pruned it
-            self._unreadable = Objection(Mark.UNCOMPARED, f"{name} cannot be compared: {reason}")
-        return None
-
-    def _stored_summary(self, name: str) -> SnapshotSummary | None:
-        if summary_name(name) in self._files:
-            stored = self._location.read(summary_name(name), _MAX_SUMMARY_BYTES)
-            with suppress(msgspec.DecodeError, UnicodeError, RecursionError):
-                return msgspec.json.decode(stored, type=SnapshotSummary)
-        return None
-
-    def _computed_summary(self, name: str) -> SnapshotSummary:
-        with self._location.fetched(name, self._progress) as path:
-            with self._progress("checking an earlier backup") as advance:
-                trailer = check_trailer(file_chunks(path, advance))
-            with BoltFile(path) as file, self._progress("reading an earlier backup") as advance:
-                contents = read_contents(file, advance, key_hashes=True)
-        intact = not file.damaged and (trailer.absent or not trailer.problem)
-        if not intact:
-            self.damaged.append(name)
-        return summary_of(contents, intact=intact)
+        summary = self.stored.summary(name)
+        reason = self.stored.unverified.get(name)
+        if reason and name in self._location.names():  # else a concurrent run has pruned it
+            self._unreadable = Objection(Mark.UNCOMPARED, f"{name} cannot be compared. {reason}")
+        return summary
 
     def _store_packed(self, plain: Path, name: str, summary: SnapshotSummary) -> None:
         packing, location = self._policy.packing, self._location
@@ -213,6 +221,8 @@ class Rotation:
             source = compressed(plain, stack, self._progress) if packing.compress else plain
             staged = stack.enter_context(location.staged(name, source.stat().st_size))
             write_stored(source, staged, packing.recipients, self._progress)
+            with self._progress("checking SHA-256") as advance:
+                summary = replace(summary, sha256=sha256_of(file_chunks(staged, advance)))
             # The summary comes first, so that no encrypted snapshot is ever without one.
             location.write(summary_name(name), msgspec.json.encode(summary))
             location.publish(staged, name, self._progress)

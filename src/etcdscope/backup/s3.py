@@ -4,8 +4,9 @@ import html
 import os
 import re
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from datetime import timedelta
+from functools import partial
 from io import BufferedReader, RawIOBase
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -18,6 +19,13 @@ from etcdscope.backup.results import Advance, BackupError, Progress
 from etcdscope.backup.s3_settings import S3Settings
 from etcdscope.etcd.bolt.unpacking import database_copy
 from etcdscope.etcd.snapshot import has_snapshot_content, has_snapshot_name, is_unfinished
+from etcdscope.etcd.snapshot_summary import (
+    MAX_SUMMARY_BYTES,
+    SnapshotSummary,
+    parse_summary,
+    sha256_of,
+    summary_name,
+)
 from etcdscope.inputs.age import Identities
 from etcdscope.inputs.packed import CHUNK_BYTES, temporary_copy
 from etcdscope.inputs.text import read_text
@@ -103,9 +111,17 @@ class BackupBucket:
             self.delete(name)
             raise BackupError(f"{self.address(name)} differed from the upload and was deleted.")
 
-    def read(self, name: str, max_bytes: int) -> bytes:
-        with self._translated(), self._open(name, CHUNK_BYTES) as stored:
-            return stored.read(max_bytes)
+    def sha256(self, name: str, progress: Progress) -> str:
+        with self._translated(), progress("downloading") as advance:
+            stored = self._open(name, _PART_BYTES, advance)
+            return sha256_of(iter(partial(stored.read, CHUNK_BYTES), b""))
+
+    def summary(self, name: str) -> SnapshotSummary | None:
+        prefix, slash, snapshot = self._key(name).rpartition("/")
+        with self._translated(), suppress(FileNotFoundError):
+            stored = _ObjectReader(self._store, prefix + slash + summary_name(snapshot), None)
+            return parse_summary(BufferedReader(stored, CHUNK_BYTES).read(MAX_SUMMARY_BYTES))
+        return None
 
     def write(self, name: str, data: bytes) -> None:
         with self._translated():

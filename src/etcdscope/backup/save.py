@@ -2,27 +2,27 @@
 
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Sequence
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Final
 
 from etcdscope.backup.contents import SnapshotContents
 from etcdscope.backup.location import BackupLocation
+from etcdscope.backup.notes import file_notes, member_notes, trust_notes
 from etcdscope.backup.packing import PLAIN, Packing
 from etcdscope.backup.results import Advance, BackupError, Progress, SaveReport, no_progress
 from etcdscope.backup.rotation import Rotation, RotationPolicy
-from etcdscope.backup.source_member import SnapshotSource, with_hash_compared
+from etcdscope.backup.source_member import SnapshotSource
 from etcdscope.backup.verify import check_file
 from etcdscope.etcd.clients import Clients
 from etcdscope.etcd.errors import EtcdError
+from etcdscope.etcd.snapshot_marks import Mark, mark_of
 from etcdscope.inputs.errors import reason_of
 from etcdscope.threads import in_thread
 
 _IDLE_SECONDS: Final = 60.0  # the transfer has no time limit while data arrives
-_STALE: Final = (
-    "No quorum confirmed this snapshot, so it may lack recent writes. Nothing was pruned."
-)
 
 
 async def save_snapshot(
@@ -33,61 +33,65 @@ async def save_snapshot(
     cluster: str = "",
     keep: int | None = None,
     accept: bool = False,
+    trust_member: bool = False,
     packing: Packing = PLAIN,
     progress: Progress = no_progress,
 ) -> SaveReport:
     """``cluster``: its name in the file name, by default its id. Errors: BackupError."""
     began = time.monotonic()
     cluster = cluster or source.status.cluster_id
-    policy = RotationPolicy(keep, accept, packing)
+    policy = RotationPolicy(keep, accept, packing, trust_member)
+    member, caught_up = source.hash_result, not source.doubt
+    noticed = [*member_notes(source)]
+    rotation = None
     try:
         now = datetime.now(UTC)
         rotation = await in_thread(lambda: Rotation(location, cluster, now, policy, progress))
         await in_thread(rotation.read_earlier)
-        if rotation.follows_corruption:
-            source = await with_hash_compared(source, clients)
         with rotation.receiving(source.status.db_bytes) as received:
             transfer_began = time.monotonic()
             with progress("receiving") as advance:
                 size = await _download(source, clients, received, advance)
             transfer_seconds = time.monotonic() - transfer_began
             contents, notes = await in_thread(lambda: _verified(received, source, progress))
-            objections = rotation.objections(contents, hash_confirmed=bool(source.hash_confirmed))
-            name = await in_thread(lambda: rotation.store(received, contents, objections))
+            objections = rotation.objections(contents, member)
+            name = await in_thread(
+                partial(rotation.store, received, contents, objections, member, caught_up=caught_up)
+            )
     except (BackupError, EtcdError, OSError) as error:
-        reason = _reason(error, location)
-        raise BackupError(f"The backup failed, and nothing was pruned. {reason}") from error
-    pruned: tuple[str, ...] = ()
-    if not source.doubt:
-        pruned = await in_thread(lambda: _prune(rotation, location, name))
+        failure = f"The backup failed, and nothing was pruned. {_reason(error, location)}"
+        raise _with_notes(failure, noticed, rotation) from error
+    problems = tuple(objection.reason for objection in objections)
+    noticed += [*notes, *trust_notes(source, name, policy)]
+    try:
+        pruned = await in_thread(partial(rotation.prune, name)) if caught_up else []
+    except (BackupError, OSError) as error:
+        failure = f"{location.address(name)} was saved, but pruning failed."
+        failure += f" {_reason(error, location)}"
+        raise _with_notes(failure, [*problems, *noticed], rotation) from error
     return SaveReport(
         path=location.address(name),
         bytes=size,
         revision=contents.revision,
         keys=contents.keys,
         endpoint=source.endpoint,
-        caught_up=not source.doubt,
+        caught_up=caught_up,
         transfer_seconds=transfer_seconds,
         seconds=time.monotonic() - began,
-        pruned=pruned,
-        notes=(*notes, *_source_notes(source, contents), *map(_damage_note, rotation.damaged)),
+        pruned=tuple(map(location.address, pruned)),
+        notes=(*noticed, *file_notes(rotation)),
         suspect=bool(objections),
-        problems=tuple(objection.reason for objection in objections),
+        problems=problems,
         corrupt_alarm=contents.corrupt_alarm,
+        unconfirmed=mark_of(name) is Mark.UNCONFIRMED,
+        members=source.members,
+        damaged=tuple(map(location.address, rotation.stored.damaged)),
+        unverified=tuple(map(location.address, rotation.stored.unverified)),
     )
 
 
-def _damage_note(name: str) -> str:
-    return f"The earlier backup {name} is damaged. Check the others with etcdscope backup verify."
-
-
-def _source_notes(source: SnapshotSource, contents: SnapshotContents) -> Iterator[str]:
-    if source.doubt:
-        yield _STALE
-    if source.hash_confirmed:
-        yield "A majority of the members confirms this member's hash."
-    elif contents.corrupt_alarm:
-        yield "No majority of the members confirms this member's hash."
+def _with_notes(failure: str, notes: Sequence[str], rotation: Rotation | None) -> BackupError:
+    return BackupError(" ".join((failure, *notes, *(file_notes(rotation) if rotation else ()))))
 
 
 async def _download(source: SnapshotSource, clients: Clients, path: Path, advance: Advance) -> int:
@@ -125,16 +129,6 @@ def _verified(
             f" {source.revision}. If {source.endpoint} is a load balancer, name a member instead."
         )
     return contents, report.notes
-
-
-def _prune(rotation: Rotation, location: BackupLocation, saved: str) -> tuple[str, ...]:
-    try:
-        names = rotation.prune(saved)
-    except (BackupError, OSError) as error:
-        raise BackupError(
-            f"{location.address(saved)} was saved, but pruning failed. {_reason(error, location)}"
-        ) from error
-    return tuple(map(location.address, names))
 
 
 def _reason(error: Exception, location: BackupLocation) -> str:

@@ -10,98 +10,91 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
-from etcdscope.backup.majority import hash_majority
-from etcdscope.backup.results import BackupError
+from etcdscope.backup.comparison import Survey, compare_members
+from etcdscope.backup.results import BackupError, ComparedMember, HashResult
 from etcdscope.etcd.answers import Status
 from etcdscope.etcd.clients import Clients
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.identity import MemberIdentity
+from etcdscope.model.cluster import Member
 from etcdscope.model.plan import CORRUPT
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
-from etcdscope.sources.hashes import MAX_DB_BYTES
-from etcdscope.sources.registry.least_busy import all_endpoints
+from etcdscope.net.endpoint import is_endpoint
 
 _CONNECT_SECONDS: Final = 60.0
-_MIN_MEMBERS_TO_OUTVOTE: Final = 3
+_PREFERENCE: Final[tuple[HashResult, ...]] = ("confirmed", "not-compared", "differs")
 
 
 @dataclass(frozen=True, slots=True)
 class SnapshotSource:
     """``revision``: the snapshot must reach it. ``doubt``: why the member may not be caught up.
 
-    ``hash_confirmed``: a majority has the same data; None if the hashes were not compared.
-    ``given``: the endpoints among which, and among whose peers, it was chosen.
+    ``members``: how each voter compares with the others; empty if that was not tried.
+    ``unusable``: why endpoints that the operator gave could not be used.
     """
 
     endpoint: str
     status: Status
     revision: int
     doubt: str = ""
-    hash_confirmed: bool | None = None
-    given: tuple[str, ...] = ()
+    members: tuple[ComparedMember, ...] = ()
+    unusable: tuple[str, ...] = ()
 
     @property
     def identity(self) -> MemberIdentity:
         return MemberIdentity(self.status.cluster_id, self.status.member_id)
 
+    @property
+    def hash_result(self) -> HashResult:
+        own = (one.result for one in self.members if one.id == self.status.member_id)
+        return next(own, "not-compared")
+
 
 async def choose_member(
-    given: Sequence[str], clients: Clients, *, allow_stale: bool = False
+    given: Sequence[str], clients: Clients, *, allow_stale: bool = False, compare: bool = True
 ) -> SnapshotSource:
-    """Return a caught-up voter: a given one if possible, and a follower rather than the leader.
+    """Return a caught-up voter whose hash a majority shares, if there is one.
 
-    One whose hash a majority shares comes first. By default etcd compares no hashes, so a member
-    can have wrong data without a CORRUPT alarm.
+    Among equals, a given one comes before its peers, and a follower before the leader.
+    Under a CORRUPT alarm the hashes are compared even without ``compare``.
     Errors: BackupError, EtcdError.
     """
     statuses, errors = await _statuses(given, clients)
     if not statuses:
-        raise errors[0]
-    cluster_id, *others = {status.cluster_id for status in statuses.values()}
-    if others:
+        raise next(iter(errors.values()))
+    if len({status.cluster_id for status in statuses.values()}) > 1:
         raise BackupError("The endpoints belong to different clusters; give those of one cluster.")
-    alarm = any(CORRUPT in error for status in statuses.values() for error in status.errors)
-    answers = await _probe_all(statuses, clients)
-    if alarm or not any(isinstance(one, SnapshotSource) and not one.doubt for one in answers):
-        everyone = await _cluster_statuses([*statuses], cluster_id, clients)
-        peers = {url: status for url, status in everyone.items() if url not in statuses}
-        answers += await _probe_all(peers, clients)
-        statuses |= peers
-    members = [one for one in answers if isinstance(one, SnapshotSource)]
-    if not members:
-        raise next(one for one in answers if isinstance(one, EtcdError))
-    if alarm:
-        majority = await hash_majority(statuses, clients)
-        members = [replace(one, hash_confirmed=one.status.member_id in majority) for one in members]
-    elif _worth_hashing(members):
-        majority = await hash_majority(statuses, clients)
-        confirmed = [one for one in members if one.status.member_id in majority and not one.doubt]
-        members = confirmed or members
-    return replace(_best(members, allow_stale=allow_stale), given=tuple(given))
+    survey = Survey((), statuses, errors)
+    compare |= any(CORRUPT in error for status in statuses.values() for error in status.errors)
+    answers = {} if compare else await _probe_all(statuses, clients)
+    if not any(isinstance(one, SnapshotSource) and not one.doubt for one in answers.values()):
+        survey = await _with_peers(survey, clients)
+        unasked = {url: one for url, one in survey.statuses.items() if url not in answers}
+        answers |= await _probe_all(unasked, clients)
+    failed = {url: one for url, one in answers.items() if isinstance(one, EtcdError)}
+    sources = [one for one in answers.values() if isinstance(one, SnapshotSource)]
+    if not sources:
+        raise next(iter(failed.values()))
+    caught_up = {one.status.member_id: one.revision for one in sources if not one.doubt}
+    members = await compare_members(survey, caught_up, clients) if compare else ()
+    unusable = tuple(error.detail for url, error in (errors | failed).items() if url in given)
+    sources = [replace(one, members=members, unusable=unusable) for one in sources]
+    return _best(sources, given, allow_stale=allow_stale)
 
 
-async def with_hash_compared(source: SnapshotSource, clients: Clients) -> SnapshotSource:
-    if source.hash_confirmed is not None:
-        return source
-    known = (source.endpoint, *source.given)
-    statuses = await _cluster_statuses(known, source.status.cluster_id, clients)
-    majority = await hash_majority(statuses, clients)
-    return replace(source, hash_confirmed=source.status.member_id in majority)
+def _best(
+    sources: Sequence[SnapshotSource], given: Sequence[str], *, allow_stale: bool
+) -> SnapshotSource:
+    def rank(one: SnapshotSource) -> tuple[int, bool, bool]:
+        leads = one.status.leader == one.status.member_id
+        return _PREFERENCE.index(one.hash_result), one.endpoint not in given, leads
 
-
-def _worth_hashing(members: Sequence[SnapshotSource]) -> bool:
-    """Hashing a large database would delay the writes of a healthy cluster for too long."""
-    small = all(one.status.db_bytes <= MAX_DB_BYTES for one in members)
-    return small and sum(not one.doubt for one in members) >= _MIN_MEMBERS_TO_OUTVOTE
-
-
-def _best(members: Sequence[SnapshotSource], *, allow_stale: bool) -> SnapshotSource:
-    if current := [one for one in members if not one.doubt]:
-        trusted = [one for one in current if one.hash_confirmed] or current
-        return min(trusted, key=lambda one: one.status.leader == one.status.member_id)
+    if current := [one for one in sources if not one.doubt]:
+        return min(current, key=rank)
     newest = max(
-        members, key=lambda one: (bool(one.hash_confirmed), not one.status.is_learner, one.revision)
+        sources,
+        key=lambda one: (one.hash_result == "confirmed", not one.status.is_learner, one.revision),
     )
     if not allow_stale:
         raise BackupError(
@@ -111,19 +104,29 @@ def _best(members: Sequence[SnapshotSource], *, allow_stale: bool) -> SnapshotSo
     return newest
 
 
-async def _cluster_statuses(
-    known: Sequence[str], cluster_id: str, clients: Clients
-) -> dict[str, Status]:
+async def _with_peers(given: Survey, clients: Clients) -> Survey:
     """Ask the advertised addresses too. Another cluster may have taken one of them over."""
+    cluster_id = next(iter(given.statuses.values())).cluster_id
+    # A member that was wiped, or forced into a new cluster, lists only itself.
+    voters = max(await asyncio.gather(*(_voters(clients, url) for url in given.statuses)), key=len)
+    advertised = (url for voter in voters for url in filter(is_endpoint, voter.client_urls))
+    asked = {*given.statuses, *given.errors}
+    statuses, errors = await _statuses(
+        dict.fromkeys(url for url in advertised if url not in asked), clients
+    )
+    peers = {url: status for url, status in statuses.items() if status.cluster_id == cluster_id}
+    return Survey(voters, {**given.statuses, **peers}, {**given.errors, **errors})
+
+
+async def _voters(clients: Clients, endpoint: str) -> tuple[Member, ...]:
     with suppress(EtcdError):
-        known = await all_endpoints(known, clients)
-    statuses, _ = await _statuses(known, clients)
-    return {url: status for url, status in statuses.items() if status.cluster_id == cluster_id}
+        return (await clients(endpoint).membership()).list.voters
+    return ()
 
 
 async def _statuses(
     urls: Iterable[str], clients: Clients
-) -> tuple[dict[str, Status], list[EtcdError]]:
+) -> tuple[dict[str, Status], dict[str, EtcdError]]:
     async def ask(url: str) -> tuple[str, Status | EtcdError]:
         try:
             return url, await clients(url).status()
@@ -132,13 +135,14 @@ async def _statuses(
 
     answers = await asyncio.gather(*map(ask, urls))
     statuses = {url: one for url, one in answers if isinstance(one, Status)}
-    return statuses, [one for _, one in answers if isinstance(one, EtcdError)]
+    return statuses, {url: one for url, one in answers if isinstance(one, EtcdError)}
 
 
 async def _probe_all(
     statuses: Mapping[str, Status], clients: Clients
-) -> list[SnapshotSource | EtcdError]:
-    return await asyncio.gather(*(_probe(url, status, clients) for url, status in statuses.items()))
+) -> dict[str, SnapshotSource | EtcdError]:
+    probes = (_probe(url, status, clients) for url, status in statuses.items())
+    return dict(zip(statuses, await asyncio.gather(*probes), strict=True))
 
 
 async def _probe(endpoint: str, status: Status, clients: Clients) -> SnapshotSource | EtcdError:

@@ -1,13 +1,15 @@
 """Verifies snapshots: checksum, page structure, and optionally a test restore."""
 
+import os
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import ExitStack
-from itertools import islice
+from functools import partial
 from pathlib import Path
 from typing import Final
 
 from etcdscope.backup.contents import SnapshotContents, read_contents
 from etcdscope.backup.directory import file_chunks
+from etcdscope.backup.last_good import with_last_good, with_wipe_noticed
 from etcdscope.backup.location import BackupLocation
 from etcdscope.backup.restore import RestorePrograms, restore_and_compare
 from etcdscope.backup.results import (
@@ -20,7 +22,8 @@ from etcdscope.backup.results import (
 )
 from etcdscope.etcd.bolt.file import BoltFile, FileError
 from etcdscope.etcd.snapshot import check_trailer
-from etcdscope.etcd.snapshot_marks import suspicion_of
+from etcdscope.etcd.snapshot_marks import Mark, mark_of, suspicion_of
+from etcdscope.etcd.snapshot_summary import CHANGED
 from etcdscope.inputs.age import Identities
 from etcdscope.inputs.errors import FileContentError, UnsupportedPackingError, reason_of
 from etcdscope.model.records import replace
@@ -33,6 +36,7 @@ _NO_CHECKSUM: Final = (
     "Like any copy of member/snap/db, it has no checksum, so a changed value would go unnoticed,"
     " and it may lack the last writes. To restore it, give etcdutl --skip-hash-check."
 )
+_UNCONFIRMED: Final = "When it was saved, no majority of the members confirmed its data."
 _IN_USE: Final = "etcd changed the file while it was read. Stop etcd, or save a snapshot instead."
 
 
@@ -45,15 +49,35 @@ async def verify_location(
     progress: Progress = no_progress,
 ) -> AsyncIterator[SnapshotReport]:
     """Yield at least one report, newest first. With ``programs``, each snapshot is restored."""
+    listing = location.snapshots()
     try:
-        names = await in_thread(lambda: [*islice(location.snapshots(), 1 if latest else None)])
-        if not names:
+        newest = await in_thread(lambda: next(listing, None))
+        if newest is None:
             raise BackupError("No snapshot was found there.")
+        names = [newest] if latest else [newest, *await in_thread(lambda: [*listing])]
     except (BackupError, OSError) as error:
         yield _failed(location.address(), error)
         return
-    for name in names:
-        yield await _verify(location, name, programs, identities, progress)
+    checked: dict[str, SnapshotReport] = {}
+
+    async def check(name: str) -> SnapshotReport:
+        if name not in checked:
+            checked[name] = await _verify(location, name, None, identities, progress)
+        return checked[name]
+
+    for index, name in enumerate(names):
+        report = await _verify(location, name, programs, identities, progress)
+        if name and (report.keys == 0 or (latest and report.status in ("suspect", "damaged"))):
+            try:
+                earlier = names[index + 1 :] or await in_thread(lambda: [*listing])
+            except (BackupError, OSError) as error:
+                note = f"The earlier snapshots cannot be listed. {_failed('', error).problems[0]}"
+                yield replace(report, notes=(*report.notes, note))
+                continue
+            report = await with_wipe_noticed(report, name, earlier, check)
+            if latest and report.status in ("suspect", "damaged"):
+                report = await with_last_good(report, name, earlier, check)
+        yield report
 
 
 def summarize(reports: Sequence[SnapshotReport]) -> VerifyReport:
@@ -63,6 +87,28 @@ def summarize(reports: Sequence[SnapshotReport]) -> VerifyReport:
 
 
 async def _verify(
+    location: BackupLocation,
+    name: str,
+    programs: RestorePrograms | None,
+    identities: Identities,
+    progress: Progress,
+) -> SnapshotReport:
+    return _with_mark(await _verify_content(location, name, programs, identities, progress))
+
+
+def _with_mark(report: SnapshotReport) -> SnapshotReport:
+    """Add what ``backup save`` knew. A link such as latest.db has the mark of its target."""
+    name = report.path if mark_of(report.path) else os.path.realpath(report.path)
+    if mark_of(name) is Mark.UNCONFIRMED:
+        return replace(report, notes=(*report.notes, _UNCONFIRMED))
+    if suspicion := suspicion_of(name):
+        problem = f"It was saved as suspect, because {suspicion}."
+        status: BackupStatus = "damaged" if report.status == "damaged" else "suspect"
+        return replace(report, status=status, problems=(*report.problems, problem))
+    return report
+
+
+async def _verify_content(
     location: BackupLocation,
     name: str,
     programs: RestorePrograms | None,
@@ -81,8 +127,29 @@ async def _verify(
                 return report
             with progress("restoring"):
                 return await _with_restore(report, path, contents, programs)
+    except UnsupportedPackingError as error:
+        return await in_thread(
+            partial(_unopened, location, name, _failed(address, error), progress)
+        )
     except (BackupError, OSError) as error:
         return _failed(address, error)
+
+
+def _unopened(
+    location: BackupLocation, name: str, report: SnapshotReport, progress: Progress
+) -> SnapshotReport:
+    """Without the private key, the summary still tells whether the file has changed."""
+    try:
+        summary = location.summary(name)
+        if not summary or not summary.sha256:
+            return report
+        unchanged = summary.sha256 == location.sha256(name, progress)
+    except (BackupError, OSError) as error:
+        reason = _failed(report.path, error).problems[0]
+        return replace(report, notes=(f"It could not be compared with its summary. {reason}",))
+    if unchanged:
+        return replace(report, unchanged=True, notes=("It has not changed since it was saved.",))
+    return replace(report, status="damaged", unchanged=False, problems=(f"The file {CHANGED}.",))
 
 
 async def _with_restore(
@@ -97,7 +164,7 @@ async def _with_restore(
     if result.matches:
         return replace(report, restore=result)
     problem = "The restored etcd serves other keys or values than the file contains."
-    return replace(report, status="damaged", problems=(problem,), restore=result)
+    return replace(report, status="damaged", problems=(problem, *report.problems), restore=result)
 
 
 def check_file(
@@ -127,7 +194,7 @@ def check_file(
         path=address,
         status="no-checksum" if trailer.absent else "sound",
         problems=(_NO_CHECKSUM,) if trailer.absent else (),
-        notes=tuple(_notes(address, contents)),
+        notes=tuple(_notes(contents)),
         bytes=file.bytes,
         revision=contents.revision,
         keys=contents.keys,
@@ -138,13 +205,11 @@ def check_file(
     return report, contents
 
 
-def _notes(address: str, contents: SnapshotContents) -> Iterator[str]:
-    if contents.corrupt_alarm:
-        return
-    if contents.alarms:
+def _notes(contents: SnapshotContents) -> Iterator[str]:
+    if contents.nospace_alarm:
         yield "The snapshot contains a NOSPACE alarm. After a restore, run etcdscope fix."
-    if suspicion := suspicion_of(address):
-        yield f"It was saved as suspect, because {suspicion}. An earlier one may be better."
+    if not contents.keys:
+        yield "It has no keys, so a restore gives an empty cluster."
 
 
 def _failed(address: str, error: BackupError | OSError) -> SnapshotReport:

@@ -63,7 +63,12 @@ def verify(
         ),
     ] = False,
     latest: Annotated[
-        bool, Parameter(help="Verify only the newest snapshot in a directory.", negative="")
+        bool,
+        Parameter(
+            help="Verify only the newest snapshot in a directory. If it is suspect or damaged,"
+            " name the last good one.",
+            negative="",
+        ),
     ] = False,
     identity: IdentityFiles = None,
     instance_role: InstanceRole = False,
@@ -72,8 +77,8 @@ def verify(
 ) -> int:
     """Verify the checksum and database pages of snapshots from any tool, plain or compressed.
 
-    Exit code 0: all are intact. 2: one is damaged or has a CORRUPT alarm. 3: one has no checksum
-    or could not be verified, or none was found.
+    Exit code 0: all are sound. 2: one is damaged or suspect. 3: one has no checksum or could
+    not be verified, or none was found.
     """
     from etcdscope.backup.restore import find_programs
     from etcdscope.backup.verify import summarize, verify_location
@@ -116,7 +121,7 @@ def save(
         int | None,
         Parameter(
             help="After a successful backup, keep only this many of the snapshots that etcdscope"
-            " saved there under the same name. Default: keep all."
+            " saved there under the same name. Only sound ones count. Default: keep all."
         ),
     ] = None,
     name: Annotated[
@@ -146,15 +151,24 @@ def save(
             negative="",
         ),
     ] = False,
+    trust_member: Annotated[
+        bool,
+        Parameter(
+            help="Do not compare the member with its peers, and let its snapshot replace earlier"
+            " ones anyway. For a job that can reach only one member.",
+            negative="",
+        ),
+    ] = False,
     instance_role: InstanceRole = False,
     json: Json = False,
     cluster: Cluster = Cluster(),
     output: Output = Output(),
 ) -> int:
-    """Save a verified snapshot from a member that is caught up.
+    """Save a verified snapshot from a member that is caught up and agrees with its peers.
 
-    A snapshot is suspect under a CORRUPT alarm, if the revision went backwards, or if more than
-    half of the keys without a lease are gone. It is saved, but replaces no good backup.
+    A snapshot is suspect under a CORRUPT alarm, if the members differ without a majority, if the
+    revision went backwards, or if more than half of the keys without a lease are gone. It is
+    unconfirmed if too few members could be compared. Both are saved, but replace no good backup.
 
     Exit code 0: saved. 2: it is suspect, or saving or pruning failed. 3: the settings are wrong.
     """
@@ -174,7 +188,8 @@ def save(
         raise SettingsError("--name may have up to 63 letters, digits, '.', '_' and '-'.")
     if destination.endswith(".db") or expand_path(destination).is_file():
         raise SettingsError(f"{destination} looks like a file; backup save takes a directory.")
-    policy = RotationPolicy(keep, accept_new_state, Packing(compress, read_recipients(encrypt_to)))
+    packing = Packing(compress, read_recipients(encrypt_to))
+    policy = RotationPolicy(keep, accept_new_state, packing, trust_member)
     location = _location(destination, instance_role=instance_role)
     settings, notices = settings_of(cluster)
     notice(*notices)
@@ -214,7 +229,9 @@ async def _save(
             )
         given = await endpoints_of(route.access)
         async with aclosing(route.clients(given, route.access.command_timeout)) as clients:
-            source = await choose_member(given, clients, allow_stale=allow_stale)
+            source = await choose_member(
+                given, clients, allow_stale=allow_stale, compare=not policy.trust_member
+            )
             return await save_snapshot(
                 source,
                 clients,
@@ -222,6 +239,7 @@ async def _save(
                 cluster=name,
                 keep=policy.keep,
                 accept=policy.accept,
+                trust_member=policy.trust_member,
                 packing=policy.packing,
                 progress=progress,
             )

@@ -1,8 +1,8 @@
 """The marks that ``backup save`` puts into the name of a snapshot.
 
-A mark is a word that flags a snapshot as suspect, or as accepted by the operator. It is kept in the
-file name because a name can be read without a private key, is stored atomically with its file, and
-survives every copy.
+A mark is a word that flags a snapshot as suspect, as unconfirmed, or as accepted by the operator.
+It is kept in the file name because a name can be read without a private key, is stored atomically
+with its file, and survives every copy.
 """
 
 import re
@@ -14,7 +14,9 @@ class Mark(StrEnum):
     ROLLBACK = "suspect-rollback"
     KEYS_LOST = "suspect-keys-lost"
     CORRUPT = "suspect-corrupt"
+    DIVERGED = "suspect-diverged"
     UNCOMPARED = "suspect-uncompared"
+    UNCONFIRMED = "unconfirmed"  # nothing speaks against it, but no majority vouched for its member
     ACCEPTED = "accepted"  # the new baseline: earlier snapshots are no longer compared
 
 
@@ -22,6 +24,7 @@ SUSPICIONS: Final = {
     Mark.ROLLBACK: "the cluster's revision went backwards",
     Mark.KEYS_LOST: "more than half of the keys without a lease were gone",
     Mark.CORRUPT: "etcd raised its CORRUPT alarm",
+    Mark.DIVERGED: "the members had different data, and no majority confirmed this one",
     Mark.UNCOMPARED: "it could not be compared with an earlier backup",
 }
 MARK_PATTERN: Final = "|".join(Mark)

@@ -19,10 +19,11 @@ from etcdscope.etcd.snapshot import (
     is_unfinished,
     note_missing_buckets,
 )
-from etcdscope.etcd.snapshot_marks import SUSPICIONS, Mark, suspicion_of
+from etcdscope.etcd.snapshot_marks import SUSPICIONS, Mark, mark_of, suspicion_of
+from etcdscope.etcd.snapshot_summary import CHANGED, sha256_of, summary_beside
 from etcdscope.inputs.age import Identities, decrypted
 from etcdscope.inputs.errors import FileContentError, UnsupportedPackingError, reason_of
-from etcdscope.inputs.packed import HEAD_BYTES, packing_of
+from etcdscope.inputs.packed import CHUNK_BYTES, HEAD_BYTES, packing_of
 from etcdscope.model.kubernetes import BackupSnapshot
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
@@ -68,9 +69,9 @@ class BackupsSource:
         return poll.result([Observation(BACKUP, newest)])
 
     def _check_newest(self) -> BackupSnapshot:
-        candidates = (next(backup_files(location), None) for location in self._locations)
-        if newest := max(filter(None, candidates), default=None):
-            return self._check(newest)
+        candidates = ((next(backup_files(place), None), place) for place in self._locations)
+        if newest := max(((file, place) for file, place in candidates if file), default=None):
+            return self._check(*newest)
         reason = f"no snapshots in {', '.join(map(str, self._locations))}"
         return BackupSnapshot("", 0.0, 0, whole=False, why=reason)
 
@@ -101,19 +102,54 @@ def _has_snapshot_content(version: FileVersion) -> bool:
     return False
 
 
-def _check(file: FileVersion, identities: Identities) -> BackupSnapshot:
-    backup = BackupSnapshot(
-        str(file.path), file.modified, file.size, whole=True, suspect=suspicion_of(file.path.name)
-    )
+def _check(file: FileVersion, location: Path, identities: Identities) -> BackupSnapshot:
+    # A link such as latest.db has the mark of its target.
+    suspicion = suspicion_of(file.path.name) or suspicion_of(file.path.resolve().name)
+    backup = BackupSnapshot(str(file.path), file.modified, file.size, whole=True, suspect=suspicion)
     try:
         trailer = _check_file_trailer(file.path, identities)
     except UnsupportedPackingError as error:
-        log.warning("only the age of the backup %s is checked: %s", file.path, error.reason)
-        return replace(backup, why=f"was not verified: {error.reason}")
+        return _unopened(backup, file.path, error.reason)
     backup = replace(backup, bytes=trailer.size or file.size)
     if trailer.problem:
         return replace(backup, whole=False, why=trailer.problem)
-    return _with_pages_checked(backup, file.path)
+    backup = _with_pages_checked(backup, file.path)
+    if backup.whole and not backup.suspect and _is_wiped(location):
+        return replace(backup, suspect="it has no keys, and an earlier backup has")
+    return backup
+
+
+def _is_wiped(location: Path) -> bool:
+    """Return whether the newest backup is of an empty cluster, and follows one with keys."""
+    for index, file in enumerate(backup_files(location)):
+        has_keys = _has_keys(file.path)
+        if index == 0 and has_keys is not False:
+            return False
+        if has_keys or mark_of(file.path.name) is Mark.ACCEPTED:
+            return bool(has_keys)
+    return False
+
+
+def _has_keys(path: Path) -> bool | None:
+    """Return whether any revision is stored; None if the file is packed or unreadable."""
+    with suppress(FileError, OSError), BoltFile(path) as database:
+        if b"members" in database.bucket_names():
+            return next(database.bucket(b"key"), None) is not None
+    return None
+
+
+def _unopened(backup: BackupSnapshot, path: Path, reason: str) -> BackupSnapshot:
+    """Without the private key, the summary still tells whether the file has changed."""
+    summary = None
+    with suppress(OSError):
+        summary = summary_beside(path.resolve())
+    if summary and summary.sha256:
+        with path.open("rb") as file:
+            if sha256_of(iter(partial(file.read, CHUNK_BYTES), b"")) != summary.sha256:
+                return replace(backup, whole=False, why=CHANGED)
+    else:
+        log.warning("only the age of the backup %s is checked: %s", path, reason)
+    return replace(backup, why=f"was not verified: {reason}")
 
 
 def checksum_problem(path: Path) -> str:

@@ -34,11 +34,15 @@ def summary_lines(report: VerifyReport) -> Iterator[WrappedLine]:
         yield line("", ", ".join(f"{number} {word}" for word, number in counts.items()) + ".")
     if report.status == "damaged":
         yield line("", "Do not restore a damaged file. For a new one: etcdscope backup save DIR")
+    if any(one.status == "suspect" for one in report.snapshots):
+        yield line("", "Restore a suspect file only if no sound one has the data that you need.")
 
 
 def saved_lines(report: SaveReport) -> Iterator[WrappedLine]:
     if report.suspect:
         yield line("✗ ", ("Saved as suspect", "bold red"), f": {report.path}")
+    elif report.unconfirmed:
+        yield line("? ", ("Saved as unconfirmed", "yellow"), f": {report.path}")
     else:
         yield line("✓ ", ("Saved", "green"), f": {report.path}")
     yield line("  ", _contents(report))
@@ -48,7 +52,9 @@ def saved_lines(report: SaveReport) -> Iterator[WrappedLine]:
     if report.suspect:
         yield from (line("  ", (problem, "red")) for problem in report.problems)
         yield line("", "The earlier good backups were kept. Look for the cause: etcdscope check")
-        if not report.corrupt_alarm:
+        results = {one.result for one in report.members}
+        undecided = "differs" in results and "confirmed" not in results
+        if not report.corrupt_alarm and not undecided:
             yield line("", "If the cluster's data is right, save once with --accept-new-state.")
 
 

@@ -45,8 +45,10 @@ def backup_stale(window: Window, limits: Limits) -> Iterator[Finding]:
              saves etcd, compared with its schedule.
     Source:  the files of --backup; cronjobs of the Kubernetes API.
     Means:   The backup job fails, its target disk is full, or its certificate has expired. A
-             suspect backup was taken after data was lost or under a CORRUPT alarm: keep the earlier
-             ones. If the data is right, run `etcdscope backup save --accept-new-state` once.
+             suspect backup was taken after data was lost, under a CORRUPT alarm, or while the
+             members had different data: keep the earlier ones. `etcdscope backup verify DIR
+             --latest` names the last good one. If the data is right, run
+             `etcdscope backup save --accept-new-state` once.
     Not:     a schedule longer than a day: a backup may be twice its period old. A suspended job is
              reported as suspended. Without backup files and CronJobs etcdscope does not check
              backups.
