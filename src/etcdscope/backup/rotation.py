@@ -36,6 +36,9 @@ _ALARM: Final = Objection(
 _DIVERGED: Final = Objection(
     Mark.DIVERGED, "The members have different data, and no majority confirms this member's hash."
 )
+_ONLY_DISARMED: Final = Objection(
+    Mark.CORRUPT, "The CORRUPT alarm was disarmed, but the member of --endpoints is not repaired."
+)
 _UNTIL_CONFIRMED: Final = {
     Mark.CORRUPT: "The CORRUPT alarm was disarmed",
     Mark.DIVERGED: "The members had different data at an earlier backup",
@@ -109,12 +112,14 @@ class Rotation:
         require_temporary_space(size)
         return temporary_copy(())
 
-    def objections(self, new: SnapshotContents, member: HashResult) -> list[Objection]:
+    def objections(
+        self, new: SnapshotContents, member: HashResult, *, stands_in: bool = False
+    ) -> list[Objection]:
         """Return why the snapshot is suspect. A loss comes first, because its mark must last."""
         losses = (loss_since(name, old, new) for name, old in self._summaries.items())
         found = (
             self._unaccepted_loss() or next(filter(None, losses), None),
-            _ALARM if new.corrupt_alarm else self._wrong_data(member),
+            _ALARM if new.corrupt_alarm else self._wrong_data(member, stands_in=stands_in),
             self._unreadable,
             self._dated_in_future(),
         )
@@ -185,13 +190,15 @@ class Rotation:
                 return Objection(mark, f"Before {name} was saved, {SUSPICIONS[mark]}.")
         return None
 
-    def _wrong_data(self, member: HashResult) -> Objection | None:
+    def _wrong_data(self, member: HashResult, *, stands_in: bool) -> Objection | None:
         """Once members have differed, only a majority of hashes proves that this one is right."""
         if member == "differs":
             return _DIVERGED
         marks = map(mark_of, takewhile(suspicion_of, self._relevant))
-        for mark in marks if member != "confirmed" else ():
-            if mark in _UNTIL_CONFIRMED:
+        for mark in marks:
+            if mark is Mark.CORRUPT and stands_in:
+                return _ONLY_DISARMED
+            if mark in _UNTIL_CONFIRMED and member != "confirmed":
                 reason = "but no majority of the members confirms this member's hash"
                 return Objection(mark, f"{_UNTIL_CONFIRMED[mark]}, {reason}.")
         return None

@@ -54,7 +54,7 @@ async def save_snapshot(
                 size = await _download(source, clients, received, advance)
             transfer_seconds = time.monotonic() - transfer_began
             contents, notes = await in_thread(lambda: _verified(received, source, progress))
-            objections = rotation.objections(contents, member)
+            objections = rotation.objections(contents, member, stands_in=source.stands_in)
             name = await in_thread(
                 partial(rotation.store, received, contents, objections, member, caught_up=caught_up)
             )

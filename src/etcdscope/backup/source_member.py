@@ -32,6 +32,7 @@ class SnapshotSource:
 
     ``members``: how each voter compares with the others; empty if that was not tried.
     ``unusable``: why endpoints that the operator gave could not be used.
+    ``stands_in``: it is a peer, chosen because the given members have wrong data.
     """
 
     endpoint: str
@@ -40,6 +41,7 @@ class SnapshotSource:
     doubt: str = ""
     members: tuple[ComparedMember, ...] = ()
     unusable: tuple[str, ...] = ()
+    stands_in: bool = False
 
     @property
     def identity(self) -> MemberIdentity:
@@ -80,7 +82,9 @@ async def choose_member(
     members = await compare_members(survey, caught_up, clients) if compare else ()
     unusable = tuple(error.detail for url, error in (errors | failed).items() if url in given)
     sources = [replace(one, members=members, unusable=unusable) for one in sources]
-    return _best(sources, given, allow_stale=allow_stale)
+    best = _best(sources, given, allow_stale=allow_stale)
+    outvoted = any(one.endpoint in given and one.hash_result == "differs" for one in sources)
+    return replace(best, stands_in=outvoted and best.endpoint not in given)
 
 
 def _best(
