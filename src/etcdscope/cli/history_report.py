@@ -2,10 +2,9 @@
 
 import sys
 import time
-from datetime import UTC, tzinfo
+from datetime import tzinfo
 from pathlib import Path
 from typing import Annotated, Final, Literal
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from cyclopts import Parameter
 
@@ -15,6 +14,7 @@ from etcdscope.cli.running import run
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.moments import parse_moment
 from etcdscope.inputs.paths import expand_path
+from etcdscope.inputs.zones import parse_zone
 
 _DAY: Final = 86_400.0
 _LONGEST_DAYS: Final = 366  # the history keeps incidents for a year
@@ -77,7 +77,7 @@ def report(
 
     if incident is not None and (since or until):
         raise SettingsError("give either an incident, or a period with --since and --until.")
-    zone = _zone(timezone or "UTC")
+    zone = parse_zone(timezone or "UTC", "--timezone")
     span = report_span(since, until, zone if timezone else None)
     kind = "json" if json else format_ or _format_of(output)
     found = run(read_report(expand_path(data_dir), span, cluster, incident, charts=kind == "html"))
@@ -114,10 +114,3 @@ def report_span(since: str | None, until: str | None, zone: tzinfo | None) -> tu
     if end - begin > _LONGEST_DAYS * _DAY:
         raise SettingsError(f"--since {since}: a report covers at most {_LONGEST_DAYS} days.")
     return begin, end
-
-
-def _zone(name: str) -> tzinfo:
-    try:
-        return UTC if name.upper() == "UTC" else ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
-        raise SettingsError(f"--timezone {name} is unknown; write UTC or Europe/Berlin.") from None
