@@ -48,7 +48,6 @@ def test_the_scheme_may_have_any_case_and_skipping_verification_implies_tls():
         ("http://a:2379 # production", "comment"),
         ("m1=http://a:2379", "remove the name"),
         ("https://${HOST}:2379", "not expanded"),
-        ("\ufeffhttp://a:2379", "invisible"),
     ],
 )
 def test_a_mistake_in_the_endpoints_is_named(text, advice):

@@ -9,6 +9,7 @@ from cyclopts import Group, Parameter
 
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.text import read_secret
+from etcdscope.inputs.urls import without_invisible
 from etcdscope.model.addresses import split_url
 
 Response = TypeVar("Response")
@@ -49,7 +50,7 @@ class AgentFlags:
             await agent.close()
 
     def _url(self) -> str:
-        url = self.agent or os.environ.get("ETCDSCOPE_AGENT") or DEFAULT_AGENT
+        url = without_invisible(self.agent or os.environ.get("ETCDSCOPE_AGENT") or DEFAULT_AGENT)
         parts = split_url(url if "://" in url else f"http://{url}")
         if parts.scheme not in ("http", "https") or not parts.hostname or "@" in parts.netloc:
             raise SettingsError(f"--agent: write a URL without a login, such as {DEFAULT_AGENT}.")

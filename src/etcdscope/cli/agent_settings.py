@@ -25,6 +25,7 @@ from etcdscope.cli.watching import Data, Shard
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.paths import optional_path
 from etcdscope.inputs.text import read_secret
+from etcdscope.inputs.urls import without_invisible
 from etcdscope.model.addresses import split_url
 from etcdscope.model.records import replace
 
@@ -187,7 +188,7 @@ def external_url(agent: Agent) -> str:
     """Return the beginning of links to the page, or an empty string. Errors: SettingsError."""
     if not agent.external_url:
         return ""
-    url = split_url(agent.external_url.strip())
+    url = split_url(without_invisible(agent.external_url))
     if url.scheme not in ("http", "https") or not url.hostname or "@" in url.netloc or url.query:
         raise SettingsError("--external-url: write the page's address, as in https://HOST/PATH.")
     return f"{url.scheme}://{url.netloc}{quote(url.path, safe='/%')}".rstrip("/")
@@ -198,7 +199,7 @@ def _history_from(url: str, settings: "Settings") -> "PrometheusAccess":
     from etcdscope.prometheus.client import PrometheusAccess, checked_url
     from etcdscope.sinks.receivers.remote_write import RemoteWriteOptions
 
-    url = checked_url("--history-from", url)
+    url = checked_url("--history-from", without_invisible(url))
     writes = next(one for one in settings.receivers if isinstance(one, RemoteWriteOptions))
     return PrometheusAccess(url, tenant=writes.tenant, token_file=writes.remote_write_token_file)
 

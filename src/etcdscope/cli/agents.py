@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Literal
 from etcdscope.cli.access import Output
 from etcdscope.cli.running import run, use_all_descriptors
 from etcdscope.etcd.errors import SettingsError
+from etcdscope.inputs.urls import base_url
 from etcdscope.model.addresses import split_url
 
 if TYPE_CHECKING:
@@ -58,7 +59,7 @@ def addresses(urls: Sequence[str], tokens: Sequence[str]) -> "tuple[AgentAddress
     """Return where the agents respond. ``tokens``: one for all, or one for each."""
     if any("@" in word for word in urls):
         raise SettingsError("--agents takes no user and password: use --agents-token-file.")
-    urls = [url.rstrip("/") for word in urls for url in word.split(",") if url]
+    urls = [url for word in urls for url in map(base_url, word.split(",")) if url]
     if not urls:
         return ()
     from etcdscope.surfaces.federation.agent import AgentAddress

@@ -17,6 +17,7 @@ from etcdscope.cli.running import run
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.extras import missing_extra
 from etcdscope.inputs.paths import expand_path
+from etcdscope.inputs.urls import without_invisible
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -253,7 +254,7 @@ def _location(text: str, *, instance_role: bool) -> "BackupLocation":
         raise SettingsError("The backup location is empty; write . for the current directory.")
     if "://" not in text and not text.startswith("s3:"):
         return BackupDirectory(expand_path(text))
-    settings = s3_settings(text, os.environ, instance_role=instance_role)
+    settings = s3_settings(without_invisible(text), os.environ, instance_role=instance_role)
     if find_spec("obstore") is None:
         raise missing_extra("s3", "S3")
     from etcdscope.backup.s3 import BackupBucket

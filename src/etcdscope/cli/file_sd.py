@@ -13,6 +13,7 @@ from etcdscope.cli.config_clusters import ClusterTable, read_cluster_table
 from etcdscope.cli.config_tables import NAME, NAME_RULE, Table, WrongKeyError, key_of, options
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import FileContentError, SettingsError
+from etcdscope.inputs.urls import base_url
 from etcdscope.model.printable import one_line
 
 if TYPE_CHECKING:
@@ -117,7 +118,7 @@ class FileSource:
             cluster = DiscoveredCluster(
                 source=self.name,
                 files=frozenset([path]),
-                endpoints=frozenset(self._endpoint(one.strip(), labels) for one in group.targets),
+                endpoints=frozenset(self._endpoint(base_url(one), labels) for one in group.targets),
                 labels={name: labels[name] for name in kept},
             )
             yield self._cluster_name(labels, number, path), cluster

@@ -22,8 +22,10 @@ def dashboard(
 ) -> int:
     """Print dashboards for Grafana, which read the metrics that Prometheus scrapes from etcd."""
     from etcdscope.cli.output import write_json
+    from etcdscope.inputs.urls import without_invisible
     from etcdscope.surfaces import grafana
 
+    runbook_url = without_invisible(runbook_url)
     if board:
         write_json(grafana.board(board, runbook_url))
     else:

@@ -14,6 +14,7 @@ from etcdscope.cli.settings import settings_of
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.extras import missing_extra
 from etcdscope.inputs.text import read_secret
+from etcdscope.inputs.urls import base_url
 from etcdscope.model.addresses import split_url
 
 _ENDS_WITHIN: Final = 1.0  # seconds after a signal; the thread that reads standard input blocks
@@ -39,9 +40,9 @@ def mcp(
 
     output.open_log()
     if agent:
-        _validate(agent, cluster)
+        _validate(url := base_url(agent), cluster)
         token = read_secret(token_file) if token_file else os.environ.get("ETCDSCOPE_TOKEN", "")
-        serving = _serve_agent(agent.rstrip("/"), token.strip())
+        serving = _serve_agent(url, token.strip())
     else:
         if any(log.endswith("=-") for log in cluster.logs or ()):
             raise SettingsError("mcp uses standard input for its protocol; give --log a file.")

@@ -13,6 +13,7 @@ from etcdscope.cli.settings import settings_of
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.sizes import parse_size
+from etcdscope.inputs.urls import base_url
 from etcdscope.model.operation import OperationRequest
 from etcdscope.model.plan import Precondition, SpacePolicy
 from etcdscope.model.records import replace
@@ -111,7 +112,9 @@ def move_leader(
 
     Exit codes: 0 done or nothing to do, 2 refused or failed, 3 could not evaluate.
     """
-    request = OperationRequest("move-leader", member, observe=_seconds(observe, "--observe"))
+    request = OperationRequest(
+        "move-leader", _member(member), observe=_seconds(observe, "--observe")
+    )
     return _operate(request, flags, cluster, output)
 
 
@@ -159,7 +162,7 @@ def fix(
     )
     request = OperationRequest(
         "fix",
-        member,
+        _member(member),
         SpacePolicy(keep_revisions=keep_revisions, waived=waived),
         quota_bytes=parse_size(quota_backend_bytes or "0", "--quota-backend-bytes") or None,
         observe=_seconds(observe, "--observe"),
@@ -191,7 +194,9 @@ def ok_to_stop(
     from etcdscope.surfaces.operation.text import paragraph
 
     seconds, dialog = _seconds(wait, "--wait"), TerminalDialog(output.color, json=json)
-    result = run(operating.ok_to_stop(_settings(cluster, output), member, seconds, dialog.waiting))
+    result = run(
+        operating.ok_to_stop(_settings(cluster, output), base_url(member), seconds, dialog.waiting)
+    )
     if json:
         write_json(operation_object("ok-to-stop", result))
     else:
@@ -227,6 +232,11 @@ def _settings(cluster: Cluster, output: Output) -> "Settings":
     settings, notices = settings_of(cluster)
     notice(*notices)
     return settings
+
+
+def _member(name: str | None) -> str | None:
+    """A member can be named by its URL."""
+    return name and base_url(name)
 
 
 def _seconds(text: str, flag: str) -> float:

@@ -18,6 +18,7 @@ from etcdscope.cli.settings import configured, with_file
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.moments import parse_moment
+from etcdscope.inputs.urls import without_invisible
 from etcdscope.model.records import replace
 
 if TYPE_CHECKING:
@@ -61,7 +62,7 @@ class Prometheus:
         from etcdscope.prometheus.client import PrometheusAccess, checked_url
         from etcdscope.sources.prometheus.history import Scope
 
-        url = checked_url("--prometheus", self.prometheus or "")
+        url = checked_url("--prometheus", without_invisible(self.prometheus or ""))
         access = PrometheusAccess(url, security, self.tenant, self.prometheus_token_file)
         return with_file(PrometheusSettings(access, Scope(self.selector, self.cluster_label)), file)
 

@@ -7,6 +7,7 @@ from itertools import chain, count
 from msgspec import Struct
 
 from etcdscope.cli.access import Cluster
+from etcdscope.inputs.urls import base_url
 from etcdscope.model.records import replace
 from etcdscope.store.persisted import REUSED_NAME_MARK
 
@@ -54,7 +55,5 @@ def _addresses(one: Cluster) -> frozenset[str]:
     """In another Kubernetes, the same endpoint is another cluster."""
     scope = (one.kubeconfig, one.context, one.namespace, one.discovery_srv, one.discovery_srv_name)
     prefix = "".join(f"{part} " for part in scope if part)
-    endpoints = [part.strip() for part in ",".join(one.endpoints or ()).split(",") if part.strip()]
-    return frozenset(
-        [prefix + url.rpartition("://")[2].rstrip("/") for url in endpoints] or [prefix]
-    )
+    endpoints = filter(None, map(base_url, ",".join(one.endpoints or ()).split(",")))
+    return frozenset([prefix + url.rpartition("://")[2] for url in endpoints] or [prefix])

@@ -9,6 +9,7 @@ from cyclopts import Parameter
 from etcdscope.cli.access import Output
 from etcdscope.cli.output import notice, write_json
 from etcdscope.etcd.errors import SettingsError
+from etcdscope.inputs.urls import without_invisible
 
 if TYPE_CHECKING:
     from etcdscope.surfaces.rules.alerting import RuleSettings
@@ -61,7 +62,7 @@ def _settings(selector: str, cluster_labels: str, runbook_url: str) -> "RuleSett
     from etcdscope.surfaces.rules.alerting import RuleSettings
 
     labels = tuple(label.strip() for label in cluster_labels.split(","))
-    settings = RuleSettings(selector.strip().strip("{}"), labels, runbook_url)
+    settings = RuleSettings(selector.strip().strip("{}"), labels, without_invisible(runbook_url))
     _parse("--selector", selector, f"up{{{settings.selector}}}")
     _parse(
         "--cluster-labels", cluster_labels, f"sum by ({','.join(labels)}) (up{{{labels[0]}=''}})"

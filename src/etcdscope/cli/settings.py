@@ -13,6 +13,7 @@ from etcdscope.cli.config_thresholds import default_thresholds
 from etcdscope.cli.configuration import Configuration, read
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.durations import parse_duration
+from etcdscope.inputs.urls import base_url, without_invisible
 from etcdscope.model.addresses import split_url
 from etcdscope.model.records import replace
 from etcdscope.model.redact import masked_url
@@ -104,9 +105,9 @@ def _prompt_for_password(user: str) -> str:
 
 def _page_url(flag: str, word: str) -> tuple[str, str]:
     """Return the host or host:port that a URL is for, "" for all members, and the URL."""
-    member, equals, url = word.partition("=")
+    member, equals, url = map(without_invisible, word.partition("="))
     if not equals or "{host}" in member:
-        member, url = "", word
+        member, url = "", without_invisible(word)
     parts = split_url(url.replace("{host}", "host"))
     if (
         parts.scheme not in ("http", "https")
@@ -228,11 +229,11 @@ def _kubernetes(one: Cluster) -> "KubernetesSettings | None":
 
 
 def _node_exporter(word: str) -> tuple[str, str]:
-    name, _, url = word.partition("=")
+    name, _, url = map(without_invisible, word.partition("="))
     parts = split_url(url)
     if not name or parts.scheme not in ("http", "https") or not parts.hostname:
         raise SettingsError(f"--node-exporter {masked_url(word)}: write MEMBER=http://HOST:9100.")
-    return name, url
+    return base_url(name), url
 
 
 def _logs(said: Sequence[str]) -> "tuple[LogSettings, ...]":

@@ -18,6 +18,7 @@ from etcdscope.cli.settings import settings_of
 from etcdscope.cli.storage_flags import Data, Record
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.text import read_secret
+from etcdscope.inputs.urls import without_invisible
 
 if TYPE_CHECKING:
     from etcdscope.app.settings import Settings
@@ -99,7 +100,7 @@ async def _show_agent(url: str, token: str, *, ascii_only: bool) -> None:
     from etcdscope.surfaces.tui import attached
     from etcdscope.surfaces.tui.app import Top, show
 
-    async with attached.agent(url, token) as agent:
+    async with attached.agent(without_invisible(url), token) as agent:
         timelines = [*_timelines(dict.fromkeys(agent.clusters, "")).values()]
         await show(Top(timelines, ascii_only=ascii_only), agent.follow(timelines))
 

@@ -10,6 +10,7 @@ from msgspec import Struct
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.paths import expand_path
+from etcdscope.inputs.urls import without_invisible
 from etcdscope.net.endpoint import parse_endpoint
 
 DEFAULT_ENDPOINTS = "127.0.0.1:2379"  # etcdctl's default
@@ -96,20 +97,21 @@ def access_from(
     """
     settings = {name: _Setting.resolve(name, flags, environ) for name in FLAGS}
     insecure_discovery = _bool(settings["insecure-discovery"], default=True)
-    security = _security(settings, "" if insecure_discovery else settings["discovery-srv"].value)
+    domain = without_invisible(settings["discovery-srv"].value)
+    security = _security(settings, "" if insecure_discovery else domain)
     insecure_transport = _bool(settings["insecure-transport"], default=True)
     tls = bool(security.files) or security.insecure_skip_tls_verify or not insecure_transport
     endpoints = settings["endpoints"]
     access = Access(
         endpoints=tuple(
             parse_endpoint(part.strip(), endpoints.origin, tls=tls).url
-            for part in (endpoints.value or DEFAULT_ENDPOINTS).split(",")
+            for part in without_invisible(endpoints.value or DEFAULT_ENDPOINTS).split(",")
             if part.strip()
         ),
         security=security,
         command_timeout=_seconds(settings["command-timeout"], 5.0),
         dial_timeout=_seconds(settings["dial-timeout"], 2.0),
-        discovery_srv=settings["discovery-srv"].value,
+        discovery_srv=domain,
         discovery_srv_name=settings["discovery-srv-name"].value,
         insecure_discovery=insecure_discovery,
         command_timeout_given=bool(settings["command-timeout"].value),
