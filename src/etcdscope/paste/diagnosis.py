@@ -30,8 +30,9 @@ from etcdscope.paste.outputs.rows import EtcdctlOutput
 from etcdscope.paste.outputs.transcripts import latest_outputs, mark_disarmed_alarms, outputs_in
 from etcdscope.paste.placeholders import values_in, with_values
 from etcdscope.paste.platform import relocate_paths, resolve_platform
-from etcdscope.paste.ranking.candidates import find_problems
 from etcdscope.paste.ranking.causality import cause_first
+from etcdscope.paste.ranking.context import Reason, reason_in_context
+from etcdscope.paste.ranking.doubts import Doubt, doubt_about
 from etcdscope.paste.ranking.ranks import (
     ACTIONABLE_RANK,
     NOTABLE_RANK,
@@ -40,6 +41,7 @@ from etcdscope.paste.ranking.ranks import (
     STARTUP_RANK,
     RankedProblem,
 )
+from etcdscope.paste.ranking.readings import best_reading
 from etcdscope.paste.reading.evidence import HEAD_BYTES, PastedText, SeenLine
 from etcdscope.paste.reading.narration import (
     cluster_size,
@@ -84,6 +86,11 @@ _MAJORITY_CAVEAT: Final = (
         "If half or more of the members fail, remove none, and keep the data of each. Follow the"
         " steps for a cluster without a healthy majority."
     ),
+)
+_PICKED_LINES: Final = 12
+_READ_THE_REST: Final = Step(
+    "Check what the rest of the line names, and read the lines before it in the same log. Go on"
+    " only if it was a request to etcd that failed."
 )
 _LAST_RESORT: Final = ("# Only if it does not start any more:", "@data-keep-copy", "@restore")
 _WITH_MAJORITY, _WITHOUT_MAJORITY = "@with-majority", "@without-majority"
@@ -142,7 +149,7 @@ def diagnose(paste: PastedText) -> Diagnosis | None:
     """Diagnose a text. Return None if it has no problem and no unrecognized serious line."""
     if paste.has_several_logs:
         return _diagnose_member_logs(paste.parts) or _diagnose_split_cluster(paste)
-    texts, outputs, is_etcd_log = [paste], [], paste.is_etcd_log
+    texts, text, outputs, is_etcd_log = [paste], "", [], paste.is_etcd_log
     if paste.total <= _MAX_OUTPUT_LINES:
         original = paste.head.decode(errors="replace")
         text = mark_disarmed_alarms(
@@ -154,10 +161,7 @@ def diagnose(paste: PastedText) -> Diagnosis | None:
                 paste if candidate == original else PastedText.of(candidate, paste.runs_in)
                 for candidate in unwrap_candidates(text)
             ]
-    paste, problems, unknown = max(
-        ((candidate, *find_problems(candidate)) for candidate in texts),
-        key=lambda result: result[1][0].rank if result[1] else 0,
-    )
+    paste, problems, unknown = best_reading(texts)
     if not (is_etcd_log or paste.concerns_etcd or outputs):
         unknown = []
     if outputs:
@@ -172,24 +176,63 @@ def diagnose(paste: PastedText) -> Diagnosis | None:
     )
     if unknown and (not problems or problems[0].rank < max(weight, STARTUP_RANK + 1)):
         return replace(_unrecognized_diagnosis(paste, shown, problems), rank=weight)
+    if not outputs and (not problems or (problems[0].rank <= STARTUP_RANK and paste.total > 1)):
+        return None
+    if reason := reason_in_context(problems[0], text, latest_outputs(outputs)):
+        problems = [reason.problem, *problems]
     if outputs:
         members = _count_voters(largest := max(outputs, key=_count_voters))
         listed = members and len(largest.rows)  # the only voter's learner may be removed
         diagnosis = replace(_build_diagnosis(problems, shown, paste, listed), members=members)
-        return _adapt_to_input(diagnosis, problems[0], paste, latest_outputs(outputs))
-    if not problems or (problems[0].rank <= STARTUP_RANK and paste.total > 1):
-        return None
-    return _adapt_to_input(_build_diagnosis(problems, shown, paste), problems[0], paste, ())
+    else:
+        diagnosis = _build_diagnosis(problems, shown, paste)
+    return _adapt_to_input(diagnosis, problems[0], reason, paste, latest_outputs(outputs))
 
 
 def _adapt_to_input(
-    diagnosis: Diagnosis, main: RankedProblem, paste: PastedText, outputs: Sequence[EtcdctlOutput]
+    diagnosis: Diagnosis,
+    main: RankedProblem,
+    reason: Reason | None,
+    paste: PastedText,
+    outputs: Sequence[EtcdctlOutput],
 ) -> Diagnosis:
-    """Cross-check the diagnosis with etcdctl's output, and fill in its commands' placeholders."""
-    if not diagnosis.harmless and (check := _find_cross_check(main, paste, outputs)):
-        diagnosis = _apply_cross_check(diagnosis, check)
+    """Weigh the diagnosis against the rest of the text, and fill in its commands' placeholders."""
+    if reason:
+        diagnosis = _apply_reason(diagnosis, reason)
+    else:
+        check = None if diagnosis.harmless else _find_cross_check(main, paste, outputs)
+        if main.rank != RESOLVED_RANK and (doubt := doubt_about(main)):
+            diagnosis = _apply_doubt(diagnosis, doubt, paste)
+        if check:
+            diagnosis = _apply_cross_check(diagnosis, check)
     values = values_in(paste, outputs, main, diagnosis.place)
     return replace(diagnosis, steps=with_values(diagnosis.steps, values))
+
+
+def _apply_reason(diagnosis: Diagnosis, reason: Reason) -> Diagnosis:
+    return replace(
+        diagnosis,
+        says=reason.summary,
+        steps=reason.first_steps + diagnosis.steps,
+        because=(),
+        confidence=reason.confidence,
+        is_tailored=True,
+    )
+
+
+def _apply_doubt(diagnosis: Diagnosis, doubt: Doubt, paste: PastedText) -> Diagnosis:
+    diagnosis = replace(diagnosis, confidence="possible")
+    # A long log has harmless errors by chance, but a user picks a few lines for a reason.
+    if doubt.is_partial and (paste.total <= _PICKED_LINES or not diagnosis.harmless):
+        return replace(
+            diagnosis,
+            says=f"{doubt.sentence} If it concerns etcd: {diagnosis.says}",
+            steps=(_READ_THE_REST, *diagnosis.steps),
+            harmless=False,
+            is_tailored=True,
+        )
+    says = diagnosis.says if diagnosis.harmless else f"{diagnosis.says} {doubt.sentence}"
+    return replace(diagnosis, says=says)
 
 
 def _find_cross_check(

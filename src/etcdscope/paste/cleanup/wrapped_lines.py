@@ -11,9 +11,11 @@ from typing import Final
 from etcdscope.etcd.logs.messages import recognise
 from etcdscope.etcd.logs.wrappings import has_unclosed_json, parse, strip_prefixes
 from etcdscope.model.logs import UNKNOWN
+from etcdscope.paste.reading.commands import PROMPT
 
 _MAX_LINE_CHARS: Final = 16 * 1024
 _TERMINAL_WIDTHS_CHARS: Final = range(60, 280)
+_RAGGED_CHARS, _MAX_RAGGED_LINES = range(50, 130), 12
 
 
 def unwrap_candidates(text: str) -> list[str]:
@@ -28,6 +30,9 @@ def unwrap_candidates(text: str) -> list[str]:
             _join_lines(lines, "", lambda line, _: len(line) == width),
             _join_lines(lines, " ", lambda line, word: len(line) + len(word) >= width),
         ]
+    # A person or an editor wraps at no fixed width.
+    if len(lines) <= _MAX_RAGGED_LINES:
+        candidates.append(_join_ragged(lines))
     return list(dict.fromkeys(candidates))
 
 
@@ -48,10 +53,36 @@ def _join_lines(lines: list[str], separator: str, is_full: Callable[[str, str], 
     return "\n".join(joined)
 
 
+def _join_ragged(lines: list[str]) -> str:
+    """Join each long line of a log record with the next, unless that has a log format itself."""
+    joined = lines[:1]
+    for previous, line in pairwise(lines):
+        is_full = len(previous) in _RAGGED_CHARS and not previous.endswith((">", "…"))
+        if line and is_full and _continues(joined[-1], line):
+            joined[-1] += f" {line.lstrip()}"
+        else:
+            joined.append(line)
+    return "\n".join(joined)
+
+
+def _continues(record: str, line: str) -> bool:
+    """In a log without prefixes, what looks like one, such as an address, is part of a message."""
+    both_prefixed = _has_prefix(record) and _has_prefix(line)
+    return bool(parse(record).level) and not (both_prefixed or _has_own_format(line))
+
+
 def _starts_record(line: str) -> bool:
+    is_message = '":' not in line and '"}' not in line and recognise(line)[0] != UNKNOWN
+    return _has_own_format(line) or _has_prefix(line) or is_message
+
+
+def _has_own_format(line: str) -> bool:
     return (
         line.startswith(('{"', "panic:", "goroutine ", 'time="'))
-        or strip_prefixes(line).text != line.strip()
+        or PROMPT.match(line) is not None
         or ('"' not in line[:24] and bool(parse(line).level))
-        or ('":' not in line and '"}' not in line and recognise(line)[0] != UNKNOWN)
     )
+
+
+def _has_prefix(line: str) -> bool:
+    return strip_prefixes(line).text != line.strip()

@@ -8,6 +8,7 @@ from typing import Final
 from etcdscope.model.regex import regex
 from etcdscope.paste.outputs.reader import find_unreachable, parse_output
 from etcdscope.paste.outputs.rows import EtcdctlOutput, Row
+from etcdscope.paste.reading.commands import HOST_PROMPT
 from etcdscope.reference.patterns import Patterns
 
 # The first line of an output: a table header of etcdctl or talosctl, or the start of JSON.
@@ -28,7 +29,6 @@ _ROW_FORMATS: Final = Patterns(
 )
 # etcdctl writes these to standard error, before its table.
 _CLIENT_ERROR: Final = regex(r"Failed to get the \w+ of endpoint|retrying of unary invoker")
-_PROMPT: Final = regex(r"(?m)^\[?[\w.\-]{1,40}+@([\w.\-]{1,80}+)[: ][^\s#$]{0,200}+ ?[#$] ")
 _LOOPBACK: Final = regex(
     r"(?:127\.0\.0\.1|localhost)(?=:\d++(?: is (?:un)?healthy| ++[|│] ++(?:true|false) ))"
 )
@@ -43,7 +43,7 @@ def split_by_host(text: str) -> dict[str, str]:
 
 
 def _split_at_prompts(text: str) -> Iterator[tuple[str, str]]:
-    pieces = _PROMPT.split(text) if "@" in text else []
+    pieces = HOST_PROMPT.split(text) if "@" in text else []
     return zip(pieces[1::2], pieces[2::2], strict=True)
 
 
@@ -52,7 +52,7 @@ def _replace_loopback(text: str) -> str:
     if sum(bool(_LOOPBACK.search(transcript)) for transcript in split_by_host(text).values()) < 2:
         return text
     named = (_LOOPBACK.sub(host, transcript) for host, transcript in _split_at_prompts(text))
-    return "$ ".join((_PROMPT.split(text, 1)[0], *named))
+    return "$ ".join((HOST_PROMPT.split(text, 1)[0], *named))
 
 
 def mark_disarmed_alarms(text: str) -> str:

@@ -94,6 +94,8 @@ _VERSION: Final = regex(
 # Text copied from a terminal may be cut off at the right edge. Such text is short, so only this
 # many lines at the beginning are checked for truncation.
 _MAX_SCREEN_LINES: Final = 200
+# less marks the edge of the screen with ">", and systemctl status shortens a line with dots.
+_CUT_BY_PAGER: Final = regex(r"^(?=.{79})[^<]*+(?<=[^\-=]>)$|^[^\]]{0,80}+\]: .*\w(?:…|\.{3})\w")
 # Signs that a text is about etcd: etcd terminology, the names of programs that depend on etcd, and
 # etcd source paths such as "embed/etcd.go:131".
 _ETCD_TERMS: Final = regex(
@@ -134,7 +136,9 @@ class SeenLine(Struct):
         """Return whether the line is truncated, and may therefore lack the cause."""
         open_json = '{"level"' in self.raw and not self.raw.rstrip().endswith("}")
         open_json &= '"stacktrace"' not in self.raw and len(self.raw) < LINE_HEAD_BYTES
-        return self.ending_was_guessed or (open_json and self.raw.count("{") > self.raw.count("}"))
+        open_json &= self.raw.count("{") > self.raw.count("}")
+        by_pager = "stacktrace" not in self.raw and bool(_CUT_BY_PAGER.search(self.raw))
+        return self.ending_was_guessed or open_json or by_pager
 
     @property
     def is_prose(self) -> bool:

@@ -8,6 +8,7 @@ A line's tag is the program name that the journal puts before it, as in ``sshd[8
 
 from typing import Final, NamedTuple
 
+from etcdscope.etcd.logs.wrappings import CLIENT_PROGRAM
 from etcdscope.model.logs import FATAL_LEVELS
 from etcdscope.model.regex import regex
 from etcdscope.paste.reading.evidence import PastedText, SeenLine
@@ -27,6 +28,9 @@ _UNRELATED: Final = regex(
     r"^(?:containerd|dockerd|crio|buildkitd|consul|nomad|vault|influxd|loki|prometheus|snapd|sshd)$"
     r"|exporter$"
 )
+# Shells and container runtimes, under whose name the journal has the output of other programs.
+_FORWARDS: Final = regex(r"(?:^|\.)(?:ba)?sh$|docker|podman|conmon|rkt|^env$|^[0-9a-f]{12}$")
+_WRITERS: Final = {"klog": "a Kubernetes component", CLIENT_PROGRAM: "an application"}
 _MENTIONS_ETCD: Final = regex(
     r"(?i)(?<![a-z])(?<!go\.)etcd|:23(?:79|8\d|99)\b|/registry/"
     r"|storage backend|data ?store|/member/|/server/db/|\.(?:db\.)?part\b"
@@ -82,6 +86,19 @@ def find_other_programs(text: PastedText) -> dict[int, OtherProgram]:
         ):
             found[line.number] = OtherProgram(tag or _UNTAGGED)
     return found
+
+
+def writer_of(line: SeenLine) -> str:
+    """Return the program that logged a line, as far as its tag or its format shows it."""
+    if _LOGGED_BY_ETCD.search(line.raw):
+        return "etcd"
+    return _journal_tag(line) or _WRITERS.get(line.parsed.program, line.parsed.program)
+
+
+def foreign_program(line: SeenLine) -> str:
+    """Return the tag of a line that has no log format, unless that program may be running etcd."""
+    tag = "" if line.parsed.level or line.parsed.fields else _journal_tag(line)
+    return "" if _RUNS_ETCD.search(tag) or _FORWARDS.search(tag) else tag
 
 
 def _journal_tag(line: SeenLine) -> str:

@@ -47,6 +47,7 @@ def answer_pasted(
 ) -> ManualPage | None:
     """Return the trouble that a text shows, else what it mentions, else how to go on."""
     from etcdscope.paste.platform import detect_platform
+    from etcdscope.surfaces.explain.pasted import with_cut_lines
     from etcdscope.surfaces.explain.placing import as_guess, with_unit
 
     shown, guessed = (runs_in, False) if runs_in else detect_platform(evidence)
@@ -55,6 +56,7 @@ def answer_pasted(
         text.runs_in = shown or otherwise
     if (found := _chosen(evidence)) is None:
         return None
+    found = with_cut_lines(found, evidence)
     lines = "\n".join(one.raw for one in evidence.lines[:_LINES_FOR_PLATFORM])
     found = _with_platforms(_with_commands(found, shown, otherwise), lines, shown or otherwise)
     return as_guess(found) if guessed else with_unit(found, (one.raw for one in evidence.lines))

@@ -32,9 +32,10 @@ _BY_WORDS: Final = (
     "This answer is based only on your description. For a diagnosis, give etcd's log to"
     " `etcdscope explain`, or run `etcdscope check`."
 )
+_CUT_OFF: Final = "Cut off"
 _CUT: Final = (
-    "These lines are truncated, and the missing end often contains the reason. Pipe the log into"
-    " `etcdscope explain` instead of copying it from the screen."
+    "Lines are truncated, and the missing end often contains the reason. Repeat `journalctl` or"
+    " `systemctl status` with `--no-pager --full`, or pipe the log into `etcdscope explain`."
 )
 _BY_MESSAGE: Final = "Likely: the text shows what has happened, and does not prove why."
 _SURE = {
@@ -116,6 +117,15 @@ def with_alert(found: ManualPage, evidence: PastedText) -> ManualPage:
     return replace(found, facts={**found.facts, **fact})
 
 
+def with_cut_lines(found: ManualPage, evidence: PastedText) -> ManualPage:
+    """Ask for whole lines if the answer names no cause, and a truncated line may hold it."""
+    entry = situations().get(found.name)
+    is_open = found.family == "unknown" or (entry and entry.vague)
+    if is_open and any(line.is_truncated for line in evidence.lines):
+        return replace(found, facts={**found.facts, _CUT_OFF: _CUT})
+    return found
+
+
 def _page(found: Diagnosis) -> ManualPage:
     runbook = found.steps
     if not runbook and found.name in messages():
@@ -123,7 +133,7 @@ def _page(found: Diagnosis) -> ManualPage:
     cause = situations()[found.name].cause if found.name in situations() else ""
     facts = {
         "Sure": _sure(found) if found.understood else "",
-        "Cut off": _CUT * found.truncated,
+        _CUT_OFF: _CUT * found.truncated,
         "Also seen": "; ".join(found.others.values()),
         NOT_KNOWN: " ⏎ ".join(map(_counted, found.unknown)),
         RUNS_IN: places()[found.place].means if found.place else "",

@@ -1,0 +1,97 @@
+"""Decides whether a match explains too little of its lines to be trusted.
+
+A generic ending, such as "context deadline exceeded", says that something failed, but not why.
+Any Go program can write it, and the words before it then hold the cause.
+"""
+
+import re
+from functools import cache
+from typing import Final, NamedTuple
+
+from etcdscope.etcd.logs.messages import recognise
+from etcdscope.model.logs import UNKNOWN
+from etcdscope.model.regex import regex
+from etcdscope.paste.ranking.ranks import RankedProblem
+from etcdscope.paste.reading.evidence import SeenLine
+from etcdscope.paste.reading.unrelated_lines import foreign_program, writer_of
+from etcdscope.reference import errors
+from etcdscope.reference.entries import ErrorEntry, MessageEntry, SituationEntry
+from etcdscope.reference.patterns import Patterns
+
+# What Go's and gRPC's libraries put before an error.
+_WRAPPING: Final = regex(
+    r"rpc error: code = \w+ desc = |connection error: desc = |(?:transport: )?error while dialing"
+    r"|(?:dial|read|write) tcp \S++ (?:connect: |read: )?"
+)
+_DIALS_ETCD: Final = regex(r"dial tcp \S{1,255}:23(?:79|80): ")
+_WORD: Final = regex(r"(?<![^\s\"'=])[a-z]{2,}+(?![^\s\"',.:;]|[.:]\S)")  # no address, path or key
+# Fewer words only name the operation, as in "failed to list keys".
+_MIN_UNKNOWN_WORDS: Final = 6
+
+
+class Doubt(NamedTuple):
+    """What to say about a weak match. ``is_partial``: most of the line is not understood."""
+
+    sentence: str
+    is_partial: bool = False
+
+
+def doubt_about(problem: RankedProblem) -> Doubt | None:
+    """Return why the problem is only a possible cause, or None if its lines support it."""
+    if not problem.lines:
+        return None
+    line = problem.lines[0]
+    if isinstance(problem.entry, MessageEntry):
+        if not all(map(foreign_program, problem.lines)):
+            return None
+        return Doubt(f"This line is from {foreign_program(line)}, which may not be etcd.", True)
+    endings = [_generic_ending(problem, one) for one in problem.lines]
+    if not all(endings):
+        return None
+    if not all(map(_is_mostly_unknown, problem.lines)):
+        return Doubt("Many faults give this error, and the text does not show which.")
+    writer = writer_of(line)
+    origin = f"{writer} wrote it" if writer else "it does not name the program that wrote it"
+    return Doubt(
+        f'The cause is unknown: etcdscope recognizes only "{endings[0]}" in this line, which many'
+        f" faults share, and {origin}.",
+        is_partial=True,
+    )
+
+
+def _is_generic(name: str) -> bool:
+    entry = errors()[name]
+    of_any_program = entry.common or entry.said_by == "gRPC" or name.endswith("deadline exceeded")
+    return of_any_program and entry.vague > 0
+
+
+@cache
+def _endings() -> re.Pattern[str]:
+    generic = ((name, *entry.also) for name, entry in errors().items() if _is_generic(name))
+    texts = sorted({text.lower() for names in generic for text in names}, key=len, reverse=True)
+    return re.compile("|".join(map(re.escape, texts)))
+
+
+def _generic_ending(problem: RankedProblem, line: SeenLine) -> str:
+    """Return the generic error in a line if the match rests on nothing else."""
+    entry, text = problem.entry, line.full_text.lower()
+    if isinstance(entry, ErrorEntry) and _is_generic(problem.match.name):
+        wordings = (name := problem.match.name, *entry.also)
+        return next((one.strip(": ") for one in wordings if one.lower() in text), name)
+    if not isinstance(entry, SituationEntry) or not entry.common or entry.also or entry.check:
+        return ""
+    for ending in _endings().finditer(text):
+        dial = text.rfind("dial tcp ", 0, ending.end())
+        if Patterns(entry.lines).found_in(
+            text[ending.start() if dial < 0 else dial : ending.end()]
+        ):
+            return ending[0].strip(": ")
+    return ""
+
+
+def _is_mostly_unknown(line: SeenLine) -> bool:
+    is_of_etcd = recognise(line.parsed.text, line.parsed.fields)[0] != UNKNOWN
+    if is_of_etcd or _DIALS_ETCD.search(line.full_text):
+        return False
+    rest = _WRAPPING.sub(" ", _endings().sub(" ", line.full_text.lower()))
+    return len(_WORD.findall(rest)) >= _MIN_UNKNOWN_WORDS

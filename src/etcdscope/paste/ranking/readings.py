@@ -1,0 +1,43 @@
+"""Chooses among the readings of a text whose lines may have been wrapped."""
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from etcdscope.paste.ranking.candidates import find_problems
+from etcdscope.paste.ranking.ranks import ACTIONABLE_RANK, RankedProblem
+from etcdscope.paste.reading.evidence import PastedText, SeenLine
+
+
+class TextReading(NamedTuple):
+    """One way to join the lines, with its problems and its unrecognized serious lines."""
+
+    paste: PastedText
+    problems: list[RankedProblem]
+    unknown: list[SeenLine]
+
+
+def best_reading(texts: Iterable[PastedText]) -> TextReading:
+    """Return the reading with the worst problem, unless that was found in a part of a line."""
+    readings = [TextReading(text, *find_problems(text)) for text in texts]
+    whole = [one for one in readings if not any(_completes(other, one) for other in readings)]
+    return max(whole or readings, key=lambda one: one.problems[0].rank if one.problems else 0)
+
+
+def _completes(joined: TextReading, wrapped: TextReading) -> bool:
+    """Return whether joined lines explain what seemed harmless, or a failure without a reason."""
+    main = next(iter(wrapped.problems), None)
+    if main is None or not (main.is_vague or main.rank < ACTIONABLE_RANK):
+        return False
+    explained = [
+        _without_spaces(line)
+        for problem in joined.problems
+        if not problem.is_vague
+        for line in problem.lines
+        if line.parsed.level  # the rows of a table are no wrapped line
+    ]
+    parts = map(_without_spaces, main.lines)
+    return all(any(part in line and part != line for line in explained) for part in parts)
+
+
+def _without_spaces(line: SeenLine) -> str:
+    return "".join(line.raw.split())
