@@ -115,6 +115,38 @@ def test_another_program_may_use_etcds_words(tag, doubted):
     assert (f"from {tag}, which may not be etcd" in found.says) == doubted
 
 
+@pytest.mark.parametrize(
+    ("text", "contrary"),
+    [
+        (
+            "{}2026-03-01 10:00:09 E | etcdserver: publish error: etcdserver: request timed out",
+            "2026-03-01 10:00:01 I | raft: raft.node: a1000001 elected leader a1000001 at term 7\n",
+        ),
+        (
+            'Traceback (most recent call last):\n  File "shop.py", line 7, in load\nOSError: {}',
+            "[Errno 110] Connection timed out",
+        ),
+    ],
+)
+def test_a_contrary_line_makes_an_answer_only_possible(text, contrary):
+    sure, doubted = answer(text.format("")), answer(text.format(contrary))
+
+    assert not sure.facts["Sure"].startswith("Possible")
+    assert (doubted.name, doubted.facts["Sure"][:8]) == (sure.name, "Possible")
+    assert " But " in doubted.says
+
+
+@pytest.mark.parametrize(("asked", "blamed"), [("192.0.2.11", True), ("127.0.0.1", False)])
+def test_localhost_is_a_wrong_address_only_for_a_remote_client(asked, blamed):
+    found = answer(
+        f"start to sync cluster using endpoints(http://{asked}:2379)\n"
+        "got endpoints(http://127.0.0.1:2379) after sync\n"
+        "Error:  client: etcd cluster is unavailable or misconfigured"
+    )
+
+    assert (found.name == "members-advertise-localhost") == blamed
+
+
 @pytest.mark.parametrize("margins", [(80, 80, 80), (70, 95, 60), (100, 60, 75)])
 def test_a_wrapped_line_is_read_joined(margins):
     rest = (

@@ -201,7 +201,7 @@ def _adapt_to_input(
         diagnosis = _apply_reason(diagnosis, reason)
     else:
         check = None if diagnosis.harmless else _find_cross_check(main, paste, outputs)
-        if main.rank != RESOLVED_RANK and (doubt := doubt_about(main)):
+        if main.rank != RESOLVED_RANK and (doubt := doubt_about(main, paste)):
             diagnosis = _apply_doubt(diagnosis, doubt, paste)
         if check:
             diagnosis = _apply_cross_check(diagnosis, check)

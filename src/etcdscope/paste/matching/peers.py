@@ -186,15 +186,20 @@ def _stepped_down(leader: str, paste: PastedText) -> bool:
     return any(line.full_text.startswith(leader) for line in paste.newest(_STEPS_DOWN))
 
 
+def ends_with_leader(paste: PastedText) -> bool:
+    """Return whether the last leadership event is an election that a member won."""
+    return any(_ELECTION_WON.search(line.full_text) for line in paste.newest(_LEADERSHIP)[-1:])
+
+
 def _leaderless(paste: PastedText) -> Mapping[str, str] | None:
     """Match unless the last leadership event is an election that explains the errors.
 
     That is the case after a leadership transfer, or if requests to the previous leader failed.
     """
-    elected = any(_ELECTION_WON.search(line.full_text) for line in paste.newest(_LEADERSHIP)[-1:])
     return (
         None
-        if elected and (paste.count_lines(_OLD_REQUEST) or _only_leadership_transfers(paste))
+        if ends_with_leader(paste)
+        and (paste.count_lines(_OLD_REQUEST) or _only_leadership_transfers(paste))
         else {}
     )
 

@@ -1,4 +1,4 @@
-"""Decides whether a match explains too little of its lines to be trusted.
+"""Decides whether a match explains too little of a text to be trusted.
 
 A generic ending, such as "context deadline exceeded", says that something failed, but not why.
 Any Go program can write it, and the words before it then hold the cause.
@@ -12,7 +12,7 @@ from etcdscope.etcd.logs.messages import recognise
 from etcdscope.model.logs import UNKNOWN
 from etcdscope.model.regex import regex
 from etcdscope.paste.ranking.ranks import RankedProblem
-from etcdscope.paste.reading.evidence import SeenLine
+from etcdscope.paste.reading.evidence import PastedText, SeenLine
 from etcdscope.paste.reading.unrelated_lines import foreign_program, writer_of
 from etcdscope.reference import errors
 from etcdscope.reference.entries import ErrorEntry, MessageEntry, SituationEntry
@@ -24,6 +24,7 @@ _WRAPPING: Final = regex(
     r"|(?:dial|read|write) tcp \S++ (?:connect: |read: )?"
 )
 _DIALS_ETCD: Final = regex(r"dial tcp \S{1,255}:23(?:79|80): ")
+_NO_CONNECTION: Final = regex(r"(?i)timed out|connection ?(?:refused|reset|error)|unreachable")
 _WORD: Final = regex(r"(?<![^\s\"'=])[a-z]{2,}+(?![^\s\"',.:;]|[.:]\S)")  # no address, path or key
 # Fewer words only name the operation, as in "failed to list keys".
 _MIN_UNKNOWN_WORDS: Final = 6
@@ -36,27 +37,43 @@ class Doubt(NamedTuple):
     is_partial: bool = False
 
 
-def doubt_about(problem: RankedProblem) -> Doubt | None:
+def doubt_about(problem: RankedProblem, paste: PastedText) -> Doubt | None:
     """Return why the problem is only a possible cause, or None if its lines support it."""
     if not problem.lines:
         return None
-    line = problem.lines[0]
-    if isinstance(problem.entry, MessageEntry):
-        if not all(map(foreign_program, problem.lines)):
-            return None
-        return Doubt(f"This line is from {foreign_program(line)}, which may not be etcd.", True)
+    if isinstance(problem.entry, SituationEntry) and (fact := _contrary_fact(problem.entry, paste)):
+        return Doubt(fact)
+    if isinstance(problem.entry, MessageEntry) and all(map(foreign_program, problem.lines)):
+        program = foreign_program(problem.lines[0])
+        return Doubt(f"This line is from {program}, which may not be etcd.", is_partial=True)
+    return _doubt_about_ending(problem)
+
+
+def _doubt_about_ending(problem: RankedProblem) -> Doubt | None:
     endings = [_generic_ending(problem, one) for one in problem.lines]
     if not all(endings):
         return None
     if not all(map(_is_mostly_unknown, problem.lines)):
         return Doubt("Many faults give this error, and the text does not show which.")
-    writer = writer_of(line)
+    writer = writer_of(problem.lines[0])
     origin = f"{writer} wrote it" if writer else "it does not name the program that wrote it"
     return Doubt(
         f'The cause is unknown: etcdscope recognizes only "{endings[0]}" in this line, which many'
         f" faults share, and {origin}.",
         is_partial=True,
     )
+
+
+def _contrary_fact(entry: SituationEntry, paste: PastedText) -> str:
+    """Return what speaks against a situation in the lines that it did not match."""
+    if entry.elsewhere and paste.count_lines(_NO_CONNECTION):
+        return "But a connection failed, and the text does not show whether that server is etcd."
+    if entry.cause == "member-without-leader":
+        from etcdscope.paste.matching.peers import ends_with_leader  # noqa: PLC0415  # rarely needed
+
+        if ends_with_leader(paste):
+            return "But the last election in this log had a winner, so etcd may only be too slow."
+    return ""
 
 
 def _is_generic(name: str) -> bool:
