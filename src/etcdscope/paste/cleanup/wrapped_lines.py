@@ -11,7 +11,7 @@ from typing import Final
 from etcdscope.etcd.logs.messages import recognise
 from etcdscope.etcd.logs.wrappings import has_unclosed_json, parse, strip_prefixes
 from etcdscope.model.logs import UNKNOWN
-from etcdscope.paste.reading.commands import PROMPT
+from etcdscope.paste.cleanup.prompts import PROMPT
 
 _MAX_LINE_CHARS: Final = 16 * 1024
 _TERMINAL_WIDTHS_CHARS: Final = range(60, 280)

@@ -6,9 +6,9 @@ from itertools import pairwise
 from typing import Final
 
 from etcdscope.model.regex import regex
+from etcdscope.paste.cleanup.prompts import HOST_PROMPT
 from etcdscope.paste.outputs.reader import find_unreachable, parse_output
 from etcdscope.paste.outputs.rows import EtcdctlOutput, Row
-from etcdscope.paste.reading.commands import HOST_PROMPT
 from etcdscope.reference.patterns import Patterns
 
 # The first line of an output: a table header of etcdctl or talosctl, or the start of JSON.

@@ -1,12 +1,8 @@
 """Reads the commands that a user typed, with their hosts and outputs, from a terminal's text."""
 
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
-from etcdscope.model.regex import regex
-
-# The group is the host: "root@cp-1:~# " or "[root@cp-1 ~]# ".
-HOST_PROMPT: Final = regex(r"(?m)^\[?[\w.\-]{1,40}+@([\w.\-]{1,80}+)[: ][^\s#$]{0,200}+ ?[#$] ")
-PROMPT: Final = regex(rf"{HOST_PROMPT.pattern}|^[#$] ")
+from etcdscope.paste.cleanup.prompts import PROMPT
 
 
 class TypedCommand(NamedTuple):
