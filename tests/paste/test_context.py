@@ -120,7 +120,10 @@ def test_another_program_may_use_etcds_words(tag, doubted):
     [
         (
             "{}2026-03-01 10:00:09 E | etcdserver: publish error: etcdserver: request timed out",
-            "2026-03-01 10:00:01 I | raft: raft.node: a1000001 elected leader a1000001 at term 7\n",
+            (
+                "2026-03-01 10:00:01 I | raft: a1000001 is starting a new election at term 6\n"
+                "2026-03-01 10:00:01 I | raft.node: a1000001 elected leader a1000001 at term 7\n"
+            ),
         ),
         (
             'Traceback (most recent call last):\n  File "shop.py", line 7, in load\nOSError: {}',

@@ -41,7 +41,7 @@ def doubt_about(problem: RankedProblem, paste: PastedText) -> Doubt | None:
     """Return why the problem is only a possible cause, or None if its lines support it."""
     if not problem.lines:
         return None
-    if isinstance(problem.entry, SituationEntry) and (fact := _contrary_fact(problem.entry, paste)):
+    if fact := _contrary_fact(problem, paste):
         return Doubt(fact)
     if isinstance(problem.entry, MessageEntry) and all(map(foreign_program, problem.lines)):
         program = foreign_program(problem.lines[0])
@@ -64,11 +64,12 @@ def _doubt_about_ending(problem: RankedProblem) -> Doubt | None:
     )
 
 
-def _contrary_fact(entry: SituationEntry, paste: PastedText) -> str:
+def _contrary_fact(problem: RankedProblem, paste: PastedText) -> str:
     """Return what speaks against a situation in the lines that it did not match."""
-    if entry.elsewhere and paste.count_lines(_NO_CONNECTION):
+    is_elsewhere = isinstance(problem.entry, SituationEntry) and problem.entry.elsewhere
+    if is_elsewhere and paste.count_lines(_NO_CONNECTION):
         return "But a connection failed, and the text does not show whether that server is etcd."
-    if entry.cause == "member-without-leader":
+    if problem.match.name == "cannot-announce-itself":  # it infers a missing leader from a timeout
         from etcdscope.paste.matching.peers import ends_with_leader  # noqa: PLC0415  # rarely needed
 
         if ends_with_leader(paste):
