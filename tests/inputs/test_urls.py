@@ -2,6 +2,7 @@
 
 import pytest
 
+from etcdscope.backup.s3_settings import s3_settings
 from etcdscope.cli import operations
 from etcdscope.cli.access import Cluster
 from etcdscope.cli.agent_client import AgentFlags
@@ -14,9 +15,12 @@ from etcdscope.cli.settings import access_of, settings_of
 from etcdscope.etcd.settings import Security
 from etcdscope.inputs.lists import lines_without_comments
 from etcdscope.inputs.urls import without_invisible
+from etcdscope.net.proxies import proxy_for
 from etcdscope.sinks.http import receivers_at
+from etcdscope.sinks.receivers.mail import EmailOptions
 
 URL = "http://m1.example:2379"
+KEYS = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"}
 
 
 def discovered(url):
@@ -45,6 +49,9 @@ READERS = OF_A_MEMBER | {
     "--external-url": lambda url: external_url(Agent(external_url=url)),
     "--prometheus": lambda url: Prometheus(prometheus=url).settings(Security(), Configuration()),
     "--slack": lambda url: receivers_at("--slack", [f"{url}, {url}"]),
+    "--smtp": lambda url: EmailOptions()._server(url.replace("http:", "smtp:")),
+    "HTTPS_PROXY": lambda url: proxy_for("https://etcd.example", {"HTTPS_PROXY": url}),
+    "AWS_ENDPOINT_URL": lambda url: s3_settings("s3://bucket", {**KEYS, "AWS_ENDPOINT_URL": url}),
     "--slack-file": lines_without_comments,
 }
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from etcdscope.inputs.errors import SettingsError
+from etcdscope.inputs.urls import without_invisible
 from etcdscope.model.addresses import split_url
 
 _URL: Final = re.compile(r"s3://([A-Za-z0-9._-]+)(?:/(.*))?", re.IGNORECASE)
@@ -39,7 +40,7 @@ def s3_settings(url: str, environ: Mapping[str, str], *, instance_role: bool = F
             " --s3-instance-role on EC2."
         )
     variables = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT")
-    endpoint = next(filter(None, map(environ.get, variables)), "")
+    endpoint = without_invisible(next(filter(None, map(environ.get, variables)), ""))
     if endpoint and not _is_http_url(endpoint):
         raise SettingsError("AWS_ENDPOINT_URL must be a URL such as https://s3.example.com.")
     key = (parts[2] or "").strip("/")

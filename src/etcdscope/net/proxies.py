@@ -4,6 +4,7 @@ import os
 from collections.abc import Mapping
 from ipaddress import ip_address, ip_network
 
+from etcdscope.inputs.urls import without_invisible
 from etcdscope.model.addresses import host_of, is_loopback, split_url
 
 _DEFAULT_PORTS = {"http": "80", "https": "443"}
@@ -13,7 +14,7 @@ def proxy_for(url: str, environ: Mapping[str, str] = os.environ) -> str:
     """Return the proxy in $HTTPS_PROXY or $HTTP_PROXY; empty for loopback and $NO_PROXY."""
     parts = split_url(url)
     variable = f"{parts.scheme}_proxy"
-    proxy = (environ.get(variable.upper()) or environ.get(variable, "")).strip()
+    proxy = without_invisible(environ.get(variable.upper()) or environ.get(variable, ""))
     excluded = (environ.get("NO_PROXY") or environ.get("no_proxy", "")).split(",")
     host = host_of(url)
     port = _split_port(parts.netloc.rpartition("@")[2])[1] or _DEFAULT_PORTS.get(parts.scheme, "")

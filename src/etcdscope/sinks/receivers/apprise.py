@@ -11,6 +11,7 @@ from urllib.parse import unquote
 
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.extras import missing_extra
+from etcdscope.inputs.urls import without_invisible
 from etcdscope.model.finding import Severity
 from etcdscope.model.printable import MAX_LINE_CHARS, one_line
 from etcdscope.model.protocols import Clock
@@ -54,7 +55,10 @@ class AppriseOptions:
     )
 
     def queues(self, clock: Clock) -> Iterator[ReceiverQueue]:  # noqa: ARG002
-        urls = (*self.apprise, *urls_in("--apprise-file", self.apprise_file))
+        urls = (
+            *map(without_invisible, self.apprise),
+            *urls_in("--apprise-file", self.apprise_file),
+        )
         for number, url in enumerate(urls, 1):
             sink = AppriseSink(_service(url, number), url, numbered("apprise", number))
             yield ReceiverQueue(

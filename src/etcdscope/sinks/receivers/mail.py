@@ -15,6 +15,7 @@ from urllib.parse import unquote
 import msgspec
 
 from etcdscope.inputs.errors import SettingsError
+from etcdscope.inputs.urls import without_invisible
 from etcdscope.model.addresses import split_url
 from etcdscope.model.incident import EventKind
 from etcdscope.model.printable import one_line
@@ -107,6 +108,7 @@ class EmailOptions:
             )
 
     def _server(self, text: str) -> SmtpServer:
+        text = without_invisible(text)
         scheme = "smtps" if text.endswith(":465") else "smtp"
         url = split_url(text if "://" in text else f"{scheme}://{text}")
         if url.scheme not in _PORTS or not url.hostname:
