@@ -4,12 +4,24 @@ import base64
 import json
 import re
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from etcdscope.inputs.errors import SettingsError, reason_of
 from etcdscope.inputs.text import decode_text, read_text
 
+if TYPE_CHECKING:
+    from yaml import SafeLoader
+
+# What copying from a web page or a chat does to a file.
+_CAUSES = {
+    r"^ *(?:```|~~~)": "is a Markdown fence; remove it",
+    r"[\xa0\u2007\u202f]": "has a non-breaking space; replace it with an ordinary one",
+    r"^[ -]*\t|:\t|\t$": "has a tab; use spaces",
+    r"[\u200b-\u200d\u2060]": "has an invisible character; remove it",
+    r"[\u2018\u2019\u201c\u201d]": "has typographic quotes; use straight ones",
+}
 # What `kubectl config view` prints in place of certificates and secrets.
 _HIDDEN = ("DATA+OMITTED", "REDACTED")
 _PEM_BLOCK = re.compile(
@@ -41,14 +53,35 @@ def parse_document(text: str, label: str) -> object:
 
     try:
         # kubectl too reads only the first document.
-        return next((one for one in yaml.safe_load_all(text) if one is not None), {})
+        return next((one for one in yaml.load_all(text, _loader()) if one is not None), {})
     # PyYAML lets out what a wrong date, number or nesting raises.
     except (yaml.YAMLError, ValueError, AttributeError, RecursionError) as error:
         # Its own message quotes the line, which may hold a token.
         mark = getattr(error, "problem_mark", None)
         where = f": see line {mark.line + 1}, column {mark.column + 1}" if mark else ""
         what = "neither JSON nor YAML" if like_json else "not valid YAML"
-        raise SettingsError(f"{label} is {what}{where}.") from None
+        raise SettingsError(f"{label} is {what}{where}.{likely_cause(text)}") from None
+
+
+@cache
+def _loader() -> "type[SafeLoader]":
+    """Return a loader that keeps a date as text, as Kubernetes does."""
+    import yaml  # noqa: PLC0415
+
+    class Loader(yaml.SafeLoader):
+        pass
+
+    Loader.add_constructor("tag:yaml.org,2002:timestamp", Loader.construct_yaml_str)
+    return Loader
+
+
+def likely_cause(text: str) -> str:
+    """Return a space and a sentence about a character that breaks the file, or ""."""
+    for pattern, cause in _CAUSES.items():
+        if found := re.search(pattern, text, re.MULTILINE):
+            line = text.count("\n", 0, found.end()) + 1
+            return f" Line {line} {cause}."
+    return ""
 
 
 def without_nulls(value: object, depth: int = 4) -> object:
