@@ -179,6 +179,23 @@ async def test_the_loss_of_all_keys_pages_and_outlasts_a_restart(tmp_path, compa
             await reaches(second, lambda _: not pages(second.serious))
 
 
+@pytest.mark.slow
+async def test_the_page_names_the_revision_before_a_deletion_that_began_unseen():
+    async with Lab.start(LabSpec(1, SERIES, "loopback")) as lab:
+        await put(lab, b"/app/junk/", 1)
+        await delete(lab, b"/app/junk/")
+        revision = await put(lab, b"/app/users/", 200)
+        for ten in range(3):
+            await delete(lab, b"/app/users/00%02d" % ten)
+        async with agent(lab, None) as watched:
+            for ten in range(3, 20):
+                await delete(lab, b"/app/users/00%02d" % ten)
+
+            await reaches(watched, lambda _: pages(watched.told()))
+
+            assert f"--from-revision {revision} " in pages(watched.told())[0].runbook[1].run
+
+
 async def test_a_deletion_that_spreads_is_reported_with_a_wider_prefix():
     async with Lab.start(LabSpec(1, SERIES, "loopback")) as lab:
         await put(lab, b"/app/queue/", 200)

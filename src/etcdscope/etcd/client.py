@@ -9,9 +9,9 @@ from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.channel import MAX_RESPONSE_BYTES
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.failures import GRPC_PROXY_MESSAGE, etcd_error
+from etcdscope.etcd.history import old_values
 from etcdscope.etcd.identity import MemberIdentity
 from etcdscope.etcd.mvcc import KeyMetadata, RangePage
-from etcdscope.etcd.old_values import old_values
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.proto import Message
 from etcdscope.etcd.settings import Security
@@ -170,9 +170,13 @@ class EtcdClient:
 
     def old_values(self, prefix: bytes) -> AsyncIterator[bytes]:
         """Return the overwritten and deleted values under a prefix that can still be read."""
+        return old_values(self.watching_caller(), prefix)
+
+    def watching_caller(self) -> Caller:
+        """Return the connection for the functions of ``history``. Errors: EtcdError."""
         if not isinstance(self._call, Caller):
             raise EtcdError(Failure.UNSUPPORTED, "a watch needs a direct connection.")
-        return old_values(self._call, prefix)
+        return self._call
 
     def _translate_errors(self, keys: Iterator[KeyMetadata]) -> Iterator[KeyMetadata]:
         try:

@@ -2,6 +2,8 @@
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
 from typing import Final, Self
 
 from etcdscope.detect.facts.deletions import (
@@ -36,6 +38,9 @@ from etcdscope.sources.poll import Poll
 from etcdscope.sources.registry.places import is_kubernetes_key
 
 _REQUEST_TIMEOUT_SECONDS, _COMPARISON_TIMEOUT_SECONDS = 5.0, 20.0
+# The search for the start of a deletion delays the page, and holds the names of the deleted keys.
+_SEARCH_TIMEOUT_SECONDS: Final = 8.0
+_MAX_SEARCHED_KEYS: Final = 200_000
 # The pause between comparisons while a deletion is in progress.
 _PAUSE_SECONDS: Final = 4.0
 # The keys are compared again only after this further fraction of them has been deleted.
@@ -59,7 +64,8 @@ class DeletionSource:
 
     name = SourceName.DELETIONS
     schedule = Schedule(
-        interval=2.0, timeout=_COMPARISON_TIMEOUT_SECONDS + _REQUEST_TIMEOUT_SECONDS
+        interval=2.0,
+        timeout=_COMPARISON_TIMEOUT_SECONDS + _SEARCH_TIMEOUT_SECONDS + _REQUEST_TIMEOUT_SECONDS,
     )
 
     def __init__(
@@ -148,7 +154,7 @@ class DeletionSource:
         )
         revision = max(start, compacted)
         try:
-            deletion = await self._compare(drop, revision)
+            deletion = await self._compare(drop, revision, is_new=earlier is None)
         except EtcdError as error:
             deletion = drop.without_leases(f"The keys cannot be read: {error.detail.rstrip('.')}.")
         except TimeoutError:
@@ -161,20 +167,35 @@ class DeletionSource:
         large = is_large(deletion.lost, deletion.keys_before, self._limits())
         return deletion if large or not earlier else None
 
-    async def _compare(self, drop: KeyDrop, revision: int) -> KeyDeletion:
+    async def _compare(self, drop: KeyDrop, revision: int, *, is_new: bool) -> KeyDeletion:
         # The import loads numpy, which would slow down `check` on a healthy cluster.
-        from etcdscope.sources.registry.deleted_keys import KeyComparison  # noqa: PLC0415
+        from etcdscope.sources.registry.deleted_keys import (  # noqa: PLC0415
+            KeyComparison,
+            start_of_deletion,
+        )
 
         window = self._window()
         if self._connect is None or not (endpoint := window.polled_url(drop.member)):
             return drop.without_leases(_NO_CONNECTION_REASON)
         version = version_of(window.string(drop.member, VERSION, within=VERSION.keep))
         keys_only = version is None or version < _OMITS_LEASES_SINCE_VERSION
-        async with (
-            asyncio.timeout(_COMPARISON_TIMEOUT_SECONDS),
-            self._connect(endpoint, _REQUEST_TIMEOUT_SECONDS) as client,
-        ):
-            return await KeyComparison(client, self._clock, keys_only=keys_only).since(revision)
+        comparison = partial(KeyComparison, clock=self._clock, keys_only=keys_only)
+        async with self._connect(endpoint, _REQUEST_TIMEOUT_SECONDS) as client:
+            async with asyncio.timeout(_COMPARISON_TIMEOUT_SECONDS):
+                found = await comparison(client).since(revision)
+            is_small = not is_large(found.lost, found.keys_before, self._limits())
+            if is_small or not is_new or found.lost > _MAX_SEARCHED_KEYS:
+                return found
+            # A slow deletion may have begun long before the metrics showed it.
+            with suppress(EtcdError, TimeoutError):
+                async with asyncio.timeout(_SEARCH_TIMEOUT_SECONDS):
+                    caller = client.watching_caller()
+                    began = await start_of_deletion(caller, revision, keys_only=keys_only)
+                    if began is not None and began != found.revision:
+                        whole = await comparison(client).since(began, exact=True)
+                        if is_large(whole.lost, whole.keys_before, self._limits()):
+                            return whole
+            return found
 
 
 def _deletion_from_incident(incident: Incident) -> KeyDeletion | None:

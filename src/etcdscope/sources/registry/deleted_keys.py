@@ -5,9 +5,12 @@ from collections.abc import Sequence
 from os.path import commonprefix
 from typing import Final
 
+from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.mvcc import KeyMetadata, prefix_end
 from etcdscope.model.deletion import DeletedGroup, KeyDeletion
 from etcdscope.model.protocols import Clock
+from etcdscope.sources.registry.bursts import find_bursts, is_routine
+from etcdscope.sources.registry.deletion_history import read_deletions, read_last_writes
 from etcdscope.sources.registry.live import PageReader
 from etcdscope.sources.registry.places import is_kubernetes_key, key_text, locate_key
 
@@ -21,9 +24,27 @@ _SAMPLED_PAGES: Final = 40
 # Up to this many keys may disappear just before a single bulk deletion and still count as ordinary
 # traffic.
 _UNRELATED_KEYS, _UNRELATED_RATIO = 20, 0.01
+# The search for the start of a deletion makes etcd load this many revisions before the drop.
+_EARLIER_REVISIONS: Final = 20_000
+# A burst is a part of the drop if it has this share of the keys of the largest one.
+_BURST_RATIO: Final = 0.1
 _MAX_GROUPS: Final = 10
 _MAX_NAME_LENGTH: Final = 100
 _EVENTS: Final = ("events", "kubernetes.io/events")
+
+
+async def start_of_deletion(caller: Caller, revision: int, *, keys_only: bool) -> int | None:
+    """Return the last revision before the bursts that went on after a revision.
+
+    Errors: EtcdError.
+    """
+    history = await read_deletions(caller, max(revision - _EARLIER_REVISIONS, 0))
+    losses = [one for one in history.deletions if not is_routine(one.key)]
+    await read_last_writes(caller, history.first, losses, keys_only=keys_only)
+    bursts = find_bursts((one for one in losses if not one.leased), history.deletions)
+    recent = [one for one in bursts if one.last > revision and one.remaining]
+    largest = max((one.remaining for one in recent), default=0)
+    return next((one.before for one in recent if one.remaining >= _BURST_RATIO * largest), None)
 
 
 class KeyComparison:
@@ -41,10 +62,14 @@ class KeyComparison:
         self._namespaces = Counter[str]()
         self._estimated = False
 
-    async def since(self, revision: int) -> KeyDeletion:
+    async def since(self, revision: int, *, exact: bool = False) -> KeyDeletion:
+        """Unless ``exact``, compare with a later revision if one request deleted the keys."""
         current = await self._client.page(_ALL, _ALL, limit=0, count_only=True)
         self._new_revision = current.revision
-        self._old_revision, keys_before = await self._recovery_revision(revision, current.total)
+        if exact:
+            self._old_revision, keys_before = revision, await self._count(revision)
+        else:
+            self._old_revision, keys_before = await self._recovery_revision(revision, current.total)
         await self._compare()
         prefixes = +self._prefixes
         objects = Counter(
@@ -73,7 +98,7 @@ class KeyComparison:
         """Return the revision to recover from, and its number of keys.
 
         If one request deleted the keys, a bisection finds the revision just before it, which has
-        their newest values. The start of a gradual deletion is not known that exactly.
+        their newest values. ``start_of_deletion`` finds the start of a gradual deletion.
         """
         keys = await self._count(revision)
         lost = keys - keys_now

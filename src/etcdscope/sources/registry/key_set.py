@@ -22,14 +22,17 @@ class KeySet:
         """Add a batch, and return a mask of the hashes that were seen for the first time."""
         is_first = np.zeros(len(hashes), dtype=np.bool_)
         unique, first_indexes = np.unique(hashes, return_index=True)
-        is_new = np.ones(len(unique), dtype=np.bool_)
-        for run in self._runs:
-            positions = np.minimum(np.searchsorted(run, unique), len(run) - 1)
-            is_new &= run[positions] != unique
+        is_new = ~self.has(unique)
         is_first[first_indexes[is_new]] = True
         if is_new.any():
             self._add_run(unique[is_new])
         return is_first
+
+    def has(self, hashes: Hashes) -> npt.NDArray[np.bool_]:
+        found = np.zeros(len(hashes), dtype=np.bool_)
+        for run in self._runs:
+            found |= run[np.minimum(np.searchsorted(run, hashes), len(run) - 1)] == hashes
+        return found
 
     def _add_run(self, run: Hashes) -> None:
         while self._runs and len(self._runs[-1]) < 2 * len(run):

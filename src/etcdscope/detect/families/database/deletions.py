@@ -68,9 +68,10 @@ def keys_deleted(window: Window, limits: Limits) -> Iterator[Finding | BlindSpot
     Signal:  the number of keys falls on most members. Only then does etcdscope compare the names
              of the keys before and after. The incident ends when the number has recovered, or after
              half an hour.
-    Source:  etcd_debugging_mvcc_keys_total, then KV.Range without values. If the keys cannot be
-             read, as through a Prometheus, a drop counts only while no lease ends, and is otherwise
-             a blind spot.
+    Source:  etcd_debugging_mvcc_keys_total, then KV.Range without values. After a large loss, a
+             watch of the recent history finds the revision before the deletion began, as
+             `undelete --since` does. If the keys cannot be read, as through a Prometheus, a drop
+             counts only while no lease ends, and is otherwise a blind spot.
     Means:   A person, a script or a controller deleted a prefix, a namespace or a resource. A work
              queue without leases that drains looks the same: set least_keys above its length.
     Not:     keys on leases, Kubernetes Events, or the keys of `etcdscope bench`. A deletion that
