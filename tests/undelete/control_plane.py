@@ -22,6 +22,17 @@ from etcdscope_lab.programs import find
 
 VERSION = "1.34"
 TOKEN = "admin-token"
+# The permissions that docs/undelete.md names, without the optional one to patch.
+RBAC = "rbac.authorization.k8s.io"
+RULES = [
+    {"apiGroups": [""], "resources": ["namespaces"], "verbs": ["list"]},
+    {"apiGroups": ["*"], "resources": ["*"], "verbs": ["get", "create"]},
+    {"apiGroups": [RBAC], "resources": ["roles", "clusterroles"], "verbs": ["bind", "escalate"]},
+]
+USERS = {
+    "creator": RULES,
+    "operator": [*RULES, {"apiGroups": ["*"], "resources": ["*"], "verbs": ["patch"]}],
+}
 PROVIDERS = {"secrets": "aescbc", "configmaps": "aesgcm", "*.example.com": "secretbox"}
 
 
@@ -38,6 +49,9 @@ class ControlPlane:
         await children.end(self.apiserver)
         self.apiserver = await self.start_apiserver()
         await self.until("/readyz")
+
+    def kubeconfig_of(self, user):
+        return self.kubeconfig.with_name(f"{user}.kubeconfig")
 
     async def get(self, path):
         async with self.http.get(path) as answer:
@@ -91,7 +105,8 @@ async def control_plane(folder):
         with socket.create_server(("127.0.0.1", 0)) as free:
             port = free.getsockname()[1]
         files, server = authority(folder), f"https://127.0.0.1:{port}"
-        (folder / "tokens.csv").write_text(f"{TOKEN},admin,1,system:masters\n")
+        tokens = [f"{TOKEN},admin,1,system:masters", *(f"{one}-token,{one},{one}" for one in USERS)]
+        (folder / "tokens.csv").write_text("\n".join(tokens))
         http = aiohttp.ClientSession(
             server,
             headers={"Authorization": f"Bearer {TOKEN}"},
@@ -133,6 +148,15 @@ async def control_plane(folder):
             f"--flex-volume-plugin-dir={folder / 'plugins'}",
             "--secure-port=0",
             "--leader-elect=false",
+            "--kube-api-qps=500",
+            "--kube-api-burst=500",
         )
+        for user, rules in USERS.items():
+            named = {"metadata": {"name": user}}
+            binding = {"roleRef": {"kind": "ClusterRole", "name": user}}
+            binding["subjects"] = [{"kind": "User", "name": user}]
+            await plane.send("POST", f"/apis/{RBAC}/v1/clusterroles", named | {"rules": rules})
+            await plane.send("POST", f"/apis/{RBAC}/v1/clusterrolebindings", named | binding)
+            kubeconfig(plane.kubeconfig_of(user), server, files.ca, f"{user}-token")
         await plane.until("/api/v1/namespaces/default/serviceaccounts/default")
         yield plane

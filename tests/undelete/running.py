@@ -1,5 +1,6 @@
 """Runs undelete as a process, or in this one with a hook at a chosen moment."""
 
+import shlex
 from contextlib import nullcontext
 
 import jsonschema
@@ -22,7 +23,19 @@ async def undelete(*words, code=0):
     assert ran.code == code, ran.told
     assert SECRET not in ran.told
     jsonschema.validate(ran.json, schema())
+    listed = [one["key"] for one in (*ran.json["keys"], *ran.json.get("outside_selection", ()))]
+    assert len(listed) == len(set(listed)), "a key is in two lists"
     return ran.json
+
+
+def step(result, word):
+    """Return the arguments of the one next step that has this word."""
+    (command,) = (one["run"] for one in result["next_steps"] if word in one["run"])
+    return shlex.split(command)[1:]
+
+
+def outside(result):
+    return [one["key"] for one in result.get("outside_selection", ())]
 
 
 def reasons(result, state):

@@ -1,5 +1,6 @@
 """Decrypting, decoding and planning, with values that kube-apiserver 1.34 stored."""
 
+import asyncio
 import json
 from base64 import b64decode
 from pathlib import Path
@@ -11,14 +12,18 @@ from tests.undelete.running import SECRET
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.records import replace
 from etcdscope.model.undelete import KeySelection, KeyState
+from etcdscope.sources.registry.object_marks import marks_of
 from etcdscope.undelete.errors import KeyRejectedError
+from etcdscope.undelete.kubernetes.comparison import differences
 from etcdscope.undelete.kubernetes.edits import make_new
 from etcdscope.undelete.kubernetes.encryption import decrypt, load_keys
+from etcdscope.undelete.kubernetes.old_objects import OldObjects
 from etcdscope.undelete.kubernetes.planner import ObjectPlanner
 from etcdscope.undelete.kubernetes.rejections import rejection_of
 from etcdscope.undelete.kubernetes.selection import selects
 from etcdscope.undelete.kubernetes.stored import parse_object
-from etcdscope.undelete.old_keys import OldKey, is_object
+from etcdscope.undelete.kubernetes.versions import ServedVersions
+from etcdscope.undelete.old_keys import OldKey, OldKeys, is_object
 from etcdscope.undelete.target import Ledger
 
 RECORDED = Path(__file__).parents[1] / "recorded" / "undelete"
@@ -42,7 +47,8 @@ def load(key, values=VALUES):
 def plan(values=VALUES, **selection):
     old = {k: OldKey(k, 9, len(v), False, is_object(k, v), 0, 0) for k, v in values.items()}
     planner = ObjectPlanner(KeySelection(**selection), old, lambda k: load(k, values), (), Ledger())
-    return [group.action.what.split()[0] for group in planner.plan(old)], planner.ledger
+    planner.decide(old)
+    return [group.action.what.split()[0] for group in planner.groups()], planner.ledger
 
 
 def as_json(kind, name, owner="", **content):
@@ -89,6 +95,68 @@ def test_a_wrong_configuration_is_refused_without_a_quotation(tmp_path, text):
         load_keys(path)
 
     assert SECRET not in str(raised.value)
+
+
+def test_a_key_may_be_named_by_its_date(tmp_path):
+    (path := tmp_path / "a.yaml").write_text(
+        CONFIGURATION.read_text().replace("key1", "2026-12-01")
+    )
+
+    assert load_keys(path) == tuple(replace(one, name="2026-12-01") for one in KEYS)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "cause"),
+    [
+        ("apiVersion", "```yaml\napiVersion", "Line 1 is a Markdown fence"),
+        ("      keys:", "\tkeys:", "Line 6 has a tab"),
+        ("name: key1", "name:\xa0key1", "Line 7 has a non-breaking space"),
+        ("      keys:", "      \xa0keys:", "Line 6 has a non-breaking space"),
+        ("  - ", "\xa0\xa0- ", "Line 5 has a non-breaking space"),
+    ],
+)
+def test_a_character_from_a_web_page_is_named(tmp_path, old, new, cause):
+    (path := tmp_path / "a.yaml").write_text(CONFIGURATION.read_text().replace(old, new))
+
+    with pytest.raises(SettingsError, match=cause):
+        load_keys(path)
+
+
+@pytest.mark.parametrize(
+    ("old", "now", "strictly", "for_a_new_object"),
+    [
+        ({"spec": {"a": 1}, "status": {"b": 1}}, {"spec": {"a": 1}}, False, False),
+        ({"spec": {"a": [1]}}, {"spec": {"a": [0, 1], "b": 2}}, True, False),
+        ({"spec": {"a": [1, 2]}}, {"spec": {"a": [2, 1]}}, True, True),
+        ({"spec": {"a": False}}, {"spec": {}}, True, True),
+    ],
+)
+def test_only_a_new_object_may_have_more_than_the_old_one(old, now, strictly, for_a_new_object):
+    def differ(**options):
+        pair = (parse_object(as_json("Widget", "a", **content)) for content in (old, now))
+        return bool(differences(*pair, has_status=True, **options))
+
+    assert (differ(), differ(allow_additions=True)) == (strictly, for_a_new_object)
+
+
+@pytest.mark.parametrize("key", VALUES)
+def test_each_object_shows_when_it_was_written(key):
+    marks = marks_of(decrypt(key, VALUES[key], KEYS))
+
+    assert 1.7e9 < marks.not_before < 1.9e9
+    assert marks_of(decrypt(key, VALUES[key], KEYS)[:30]).not_before == 0
+
+
+def test_a_kind_that_is_not_served_is_rejected_with_the_remedy():
+    class NothingServed:
+        async def served(self, *_):
+            return None
+
+    stored = parse_object(as_json("Thing", "a", apiVersion="a.k8s.io/v1alpha1"))
+    versions = ServedVersions(NothingServed(), OldObjects(OldKeys(1, bytes), None))
+
+    with pytest.raises(KeyRejectedError, match=r"--runtime-config a\.k8s\.io/v1alpha1=true"):
+        asyncio.run(versions.adapt(stored))
 
 
 @pytest.mark.parametrize("key", VALUES)
@@ -164,6 +232,7 @@ def test_a_misspelled_resource_gets_a_warning():
         ("Ingress", "ingress/a/b", True),
         ("networkpolicy.networking.k8s.io", "networkpolicies/a/b", True),
         ("deployments.apps", "deployments/a/b", True),
+        ("deployments.v1.apps", "deployments/a/b", True),
         ("nodes", "minions/b", True),
         ("widgets", "example.com/widgets/a/b", True),
         ("widgets.example.org", "example.com/widgets/a/b", False),

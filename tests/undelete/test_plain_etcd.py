@@ -1,12 +1,15 @@
 """undelete against real etcd."""
 
+import asyncio
 import os
 import signal
 import subprocess
+from hashlib import sha256
+from pathlib import Path
 
 import pytest
 import pytest_asyncio
-from bench.operations import caller_of, flags_of
+from bench.operations import caller_of, flags_of, security_of
 from tests.deadline import HANG_S
 from tests.e2e.commands import run, running
 from tests.undelete.running import (
@@ -14,9 +17,11 @@ from tests.undelete.running import (
     compact,
     delete_prefix,
     kv,
+    outside,
     reasons,
     revision_of,
     save,
+    step,
     undelete,
     undelete_with_hooks,
 )
@@ -55,7 +60,7 @@ def numbered(prefix, keys, padding=0):
 
 
 async def stored(lab, prefix):
-    answer = await kv(lab, "Range", key=prefix, range_end=prefix_end(prefix))
+    answer = await kv(lab, "Range", key=prefix or b"\0", range_end=prefix_end(prefix))
     return {pair.key: pair.value for pair in answer.kvs}
 
 
@@ -74,11 +79,13 @@ async def test_missing_keys_return_from_history_except_those_with_a_lease(lab):
     flags = await lose(lab, b"/a/", values)
     newer = await put(lab, {b"/a/000001": b"newer"})
 
-    result = await undelete(*flags, "--yes")
+    result = await undelete(*flags, "--yes", code=2)
 
     assert await stored(lab, b"/a/") == values | newer
-    assert (result["status"], result["counts"]["created"]) == ("done", 302)
+    assert (result["status"], result["counts"]["created"]) == ("failed", 302)
     assert list(reasons(result, "skipped")) == ["/a/lock"]
+    assert list(reasons(result, "exists")) == ["/a/000001"]
+    await put(lab, {b"/a/000001": values[b"/a/000001"]})
     assert (await undelete(*flags, "--yes"))["status"] == "nothing-to-do"
 
 
@@ -106,7 +113,7 @@ async def test_a_write_and_a_compaction_after_the_plan_lose_nothing(lab):
     result = await undelete_with_hooks(lab, b"/c/", revision, asked=meanwhile)
 
     assert await stored(lab, b"/c/") == values | {b"/c/000200": b"theirs"}
-    assert result.operation.status == "done"
+    assert result.operation.status == "failed"
     assert [one.key for one in result.keys if one.state == "exists"] == [b"/c/000200"]
 
 
@@ -179,6 +186,144 @@ async def test_a_snapshot_that_is_foreign_damaged_or_compacted_is_refused(lab, t
     assert await stored(lab, b"/g/") == {}
     await undelete(*flags, path, "--allow-other-cluster")
     assert await stored(lab, b"/g/") == values
+
+
+async def rotate_and_lose(lab, prefix):
+    """Return the last values, and the last revision that had them."""
+    await put(lab, {prefix + b"pw": b"outdated", prefix + b"junk": b""})
+    await kv(lab, "DeleteRange", key=prefix + b"junk")
+    values = await put(lab, {prefix + b"pw": SECRET.encode(), prefix + b"late": b""})
+    return values, await delete_prefix(lab, prefix)
+
+
+@pytest.mark.slow
+async def test_the_suggested_revision_is_that_of_the_accident_and_not_of_a_clean_up(lab, tmp_path):
+    values, revision = await rotate_and_lose(lab, b"/i/")
+    flags = ("--prefix=/i/", f"--from-snapshot={await save(lab, tmp_path)}", *flags_of(lab))
+
+    suggested = await undelete(*flags, "--dry-run")
+    early = await undelete(*flags, f"--from-revision={revision - 2}", "--dry-run")
+    await undelete(*flags, "--since=10m", "--yes")
+
+    assert f"use --from-revision {revision}." in suggested["notes"][0]
+    listed = [(one["from_revision"], one["keys"]) for one in suggested["deletions"]]
+    assert listed == [(revision - 2, 1), (revision, 2)]
+    assert "add --latest-values" in early["warnings"][0]
+    assert "later value" in reasons(early, "missing")["/i/pw"]
+    assert list(reasons(early, "skipped")) == ["/i/late"]
+    assert await stored(lab, b"/i/") == values
+
+
+@pytest.mark.slow
+async def test_since_finds_a_slow_deletion_and_then_a_second_one(lab):
+    values = await put(lab, numbered(b"/j/", 30) | {b"/j-too": b""})
+    await lab.call("lease/grant", ID=8, TTL=600)
+    await kv(lab, "Put", key=b"/j-leased", lease=8)
+    start = await revision_of(lab)
+    async with caller_of(lab) as caller:
+        for number, key in enumerate([*values, b"/j-leased"]):
+            await caller.once("KV", "DeleteRange", key=key)
+            await caller.once("KV", "Put", key=b"/heartbeat")
+            if number == 12:
+                values |= await put(lab, {b"/j/000020": b"rotated", b"/j/000029": b"too"})
+    flags = ("--prefix=/j/", "--since=10m", "--yes", *flags_of(lab))
+
+    first = await undelete(*flags)
+    await undelete(*step(first, "/j-too")[1:], f"--password={security_of(lab).password}", "--yes")
+    assert await stored(lab, b"/j") == values
+    values |= await put(lab, {b"/j/000001": b"rotated"})
+    await delete_prefix(lab, b"/j/00000")
+    second, again = await undelete(*flags), await undelete(*flags)
+
+    assert (first["revision"], outside(first)) == (start, ["/j-too"])
+    assert "no times" in first["warnings"][0]
+    assert (second["counts"]["created"], second["counts"]["identical"]) == (10, 20)
+    assert (again["status"], again["counts"]["identical"]) == ("nothing-to-do", 30)
+    assert await stored(lab, b"/j") == values
+
+
+@pytest.mark.slow
+async def test_a_backup_that_is_older_than_a_rotation_gets_a_warning(lab, tmp_path):
+    await put(lab, {b"/k/pw": b"outdated"})
+    flags = ("--prefix=/k/", f"--from-snapshot={await save(lab, tmp_path)}", *flags_of(lab))
+    values = await put(lab, {b"/k/pw": SECRET.encode()})
+    await delete_prefix(lab, b"/k/")
+
+    warned = await undelete(*flags, "--dry-run")
+    await undelete(*flags, "--latest-values", "--yes")
+
+    assert "later value" in warned["warnings"][0]
+    assert await stored(lab, b"/k/") == values
+
+
+@pytest.mark.slow
+async def test_overwritten_values_are_exported_to_private_files(lab, tmp_path):
+    names = (b"/l/../../x", b"/l/a", b"/l/a/b", b"/l/" + b"long" * 100)
+    values = await put(lab, {name: SECRET.encode() + name for name in names} | {b"/l/same": b""})
+    flags = ("--prefix=/l/", f"--from-revision={await revision_of(lab)}", *flags_of(lab))
+    await put(lab, dict.fromkeys(names, b"wrong"))
+    before, folder = await revision_of(lab), tmp_path / "old"
+
+    refused = await run("undelete", *flags, "--yes")
+    exported = await undelete(*flags, f"--export={folder}")
+    files = {one["key"].encode(): Path(one["file"]) for one in exported["keys"] if "file" in one}
+
+    assert (refused.code, await revision_of(lab)) == (2, before)
+    assert "Exists, but differs (4)" in refused.out
+    assert "--export old-values" in refused.out
+    assert security_of(lab).password not in refused.told
+    assert {key: file.read_bytes() for key, file in files.items()} == {k: values[k] for k in names}
+    modes = {file.stat().st_mode & 0o777 for file in files.values()}
+    assert (modes, folder.stat().st_mode & 0o777) == ({0o600}, 0o700)
+    assert {file.parent for file in files.values()} == {folder}
+    files[b"/l/a"].write_text("edited")
+    await undelete(*flags, f"--export={folder}", code=2)
+    assert files[b"/l/a"].read_text() == "edited"
+
+
+@pytest.mark.slow
+async def test_since_tells_an_idle_cluster_from_a_history_that_is_gone():
+    async with Lab.start(spec(version="3.4")) as lab:
+        flags = ("--prefix=/", "--since=10m", "--yes", *flags_of(lab))
+        await put(lab, numbered(b"/", 3))
+        idle = await undelete(*flags)
+        await delete_prefix(lab, b"/")
+        await put(lab, {b"other": b""})
+        await compact(lab)
+
+        gone = await undelete(*flags, code=3)
+
+    assert (idle["status"], idle["counts"]["identical"]) == ("nothing-to-do", 3)
+    assert "--from-snapshot" in gone["summary"]
+
+
+@pytest.mark.slow
+async def test_a_twin_with_the_same_member_ids_is_another_cluster(lab, tmp_path):
+    await put(lab, {b"/m/pw": b"the value of the twin"})
+    path = tmp_path / await save(lab, tmp_path)
+    content = path.read_bytes()[:-32].replace(b"of the twin", b"of staging!")
+    path.write_bytes(content + sha256(content).digest())
+    await delete_prefix(lab, b"/m/")
+
+    flags = ("--prefix=/m/", f"--from-snapshot={path}", "--yes", *flags_of(lab))
+
+    assert "another cluster" in (await undelete(*flags, code=2))["summary"]
+
+
+@pytest.mark.slow
+async def test_the_record_of_a_bumped_revision_is_no_key(tmp_path):
+    async with Lab.start(spec()) as lab:
+        values = await put(lab, numbered(b"/", 3))
+        restore = (*find("etcdutl", "3.5").argv, "snapshot", "restore", await save(lab, tmp_path))
+        bump = ("--bump-revision=1000000", "--mark-compacted", f"--data-dir={tmp_path / 'new'}")
+        await asyncio.to_thread(subprocess.run, [*restore, *bump], check=True, capture_output=True)
+        await delete_prefix(lab, b"/")
+        source = (f"--from-snapshot={tmp_path / 'new/member/snap/db'}", "--allow-other-cluster")
+
+        result = await undelete("--prefix=", *source, "--yes", *flags_of(lab))
+
+        assert await stored(lab, b"") == values
+    assert len(result["keys"]) == len(values)
 
 
 async def test_kubernetes_objects_never_go_straight_into_etcd(lab):

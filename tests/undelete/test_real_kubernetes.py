@@ -2,6 +2,11 @@
 
 import asyncio
 import json
+import os
+import subprocess
+from base64 import b64decode
+from functools import partial
+from hashlib import sha256
 
 import pytest
 import pytest_asyncio
@@ -9,19 +14,24 @@ from bench.operations import flags_of
 from pyrage import x25519
 from tests.deadline import HANG_S
 from tests.e2e.commands import run, running
-from tests.undelete.control_plane import control_plane
+from tests.undelete.control_plane import VERSION, control_plane
 from tests.undelete.running import (
     SECRET,
     compact,
     delete_prefix,
     kv,
+    outside,
     reasons,
     revision_of,
     save,
+    step,
     undelete,
 )
+from tests.undelete.specimens import SPECIMENS, content, create_specimens, stored_kinds
 
+from etcdscope.undelete.kubernetes.selection import means_resource
 from etcdscope_lab.cluster import Lab, LabSpec
+from etcdscope_lab.programs import find
 
 pytestmark = [
     pytest.mark.etcd,
@@ -41,13 +51,28 @@ async def plane(tmp_path_factory):
         yield plane
 
 
-def api_flags(plane):
-    return f"--kubeconfig={plane.kubeconfig}", f"--encryption-config={plane.encryption_config}"
+def api_flags(plane, user="operator"):
+    """Without a user, return those of the administrator."""
+    kubeconfig = plane.kubeconfig_of(user) if user else plane.kubeconfig
+    return f"--kubeconfig={kubeconfig}", f"--encryption-config={plane.encryption_config}"
 
 
-async def from_now(plane, *selection):
+async def from_now(plane, *selection, user="operator"):
     revision = f"--from-revision={await revision_of(plane.lab)}"
-    return (*selection, revision, "--yes", *flags_of(plane.lab), *api_flags(plane))
+    return (*selection, revision, "--yes", *flags_of(plane.lab), *api_flags(plane, user))
+
+
+def recently(plane, *selection):
+    return (*selection, "--since=10m", "--yes", *flags_of(plane.lab), *api_flags(plane))
+
+
+async def program(name, version, folder, *words):
+    argv = (await asyncio.to_thread(find, name, version)).argv
+    environment = os.environ | {"HOME": str(folder)}
+    options = {"env": environment, "capture_output": True, "text": True, "timeout": 2 * HANG_S}
+    ran = await asyncio.to_thread(subprocess.run, [*argv, *map(str, words)], **options)
+    assert ran.returncode == 0, ran.stderr
+    return ran.stdout
 
 
 async def create(plane, collection, name, metadata=None, **content):
@@ -152,7 +177,7 @@ async def test_the_run_waits_for_a_terminating_namespace_with_the_values_in_hand
         await compact(plane.lab)
         await patient.until(lambda: patient.lines)
 
-    assert "Terminating" in reasons(impatient, "rejected")["/registry/secrets/stuck/a"]
+    assert "/registry/secrets/stuck/a" in reasons(impatient, "being-deleted")
     assert patient.lines[0]["status"] == "done", patient
     assert "already being deleted" in patient.lines[0]["warnings"][0]
     assert (await plane.get(core))["status"]["phase"] == "Active"
@@ -214,8 +239,10 @@ async def test_a_value_that_the_api_server_quotes_is_not_printed(plane):
                     break
             await asyncio.sleep(0.2)
 
+    planned = await undelete(*flags, "--dry-run")
     result = await undelete(*flags, code=2)
 
+    assert "policy quoting denies" in reasons(planned, "missing")["/registry/configmaps/quoted/a"]
     assert "policy quoting denies" in reasons(result, "rejected")["/registry/configmaps/quoted/a"]
 
 
@@ -283,6 +310,231 @@ async def test_crds_and_api_services_are_converted_from_their_storage_version(pl
     await plane.delete(paths["service"])  # nothing serves it, which would block namespace deletion
 
 
+async def test_every_kind_comes_back_equal_or_the_plan_says_why_not(plane, tmp_path):
+    kinds = await stored_kinds(plane)
+    assert {one["kind"] for one in SPECIMENS} == {*kinds, "Specimen"}
+    paths = await create_specimens(plane, kinds)
+    core = f"{NAMESPACES}/specimen"
+    debugger = {"spec": {"ephemeralContainers": [{"name": "debug", "image": "sh"}]}}
+    await plane.send("PATCH", f"{core}/pods/specimen/ephemeralcontainers", debugger)
+    await plane.until(claim := f"{core}/persistentvolumeclaims/specimen", is_bound)
+    await plane.until(next(p for p in paths if "aggregated" in p), lambda role: role["rules"])
+    before = {path: content(await plane.get(path)) for path in paths}
+    names = ",".join({path.rpartition("/")[2] for path in paths})
+    resources = ",".join(["specimens", *(one["name"] for one in kinds.values())])
+    flags = await from_now(plane, f"--name={names}", f"--resource={resources}", user="creator")
+    present = await undelete(*flags)
+    cluster_scoped = [path for path in reversed(paths) if "/namespaces/specimen/" not in path]
+    # In this order, the APIService that nothing serves does not block the namespace, and the
+    # controller does not apply the aggregated role again.
+    for path in cluster_scoped:
+        await plane.send("DELETE", path)
+    for path in cluster_scoped:
+        await plane.until(path, lambda found: found is None)
+
+    planned = await undelete(*flags, "--dry-run")
+    exported = await undelete(*flags, f"--export={tmp_path}")
+    result = await undelete(*flags)
+
+    after = {path: await plane.get(path) for path in paths}
+    again = await undelete(*flags)
+    await plane.delete(cluster_scoped[0])
+    assert (present["status"], again["status"]) == ("nothing-to-do", "nothing-to-do")
+    lost = {path for path in paths if after[path] is None}
+    addresses = "/apis/networking.k8s.io/v1/ipaddresses"
+    assert lost == {f"{core}/events/specimen", f"{core}/secrets/token", f"{addresses}/192.0.2.7"}
+    assert reasons(planned, "missing").keys() == reasons(result, "created").keys()
+    assert len(reasons(result, "created")) >= len(paths) - len(lost)
+    assert {"/registry/secrets/specimen/token", "/registry/ipaddresses/192.0.2.7"} <= set(
+        reasons(planned, "skipped")
+    )
+    assert "ephemeral" in reasons(planned, "missing")["/registry/pods/specimen/specimen"]
+    for path in set(paths) - lost:
+        assert content(after[path]) == before[path], path
+    assert sum("file" in one for one in exported["keys"]) == result["counts"]["created"]
+    await plane.until(claim, is_bound)
+    makers = {"ReplicaSet", "StatefulSet", "Job"}
+    await plane.until(f"{core}/pods", lambda pods: makers <= owner_kinds(pods["items"]))
+
+
+def is_bound(found):
+    return found and found["status"]["phase"] == "Bound"
+
+
+def owner_kinds(objects):
+    return {
+        owner["kind"] for one in objects for owner in one["metadata"].get("ownerReferences", ())
+    }
+
+
+async def test_every_name_that_kubectl_has_for_a_resource_selects_it(plane):
+    for kind, resource in (await stored_kinds(plane)).items():
+        group = resource["root"].split("/")[2]
+        is_like_custom = kind in ("CustomResourceDefinition", "APIService")
+        stored = f"{resource['name']}.{group}" if is_like_custom else resource["name"]
+        for word in (kind, resource["singularName"], *resource.get("shortNames", ())):
+            assert means_resource(word, stored), word
+
+
+async def test_since_finds_the_moment_after_a_rotation_and_names_what_was_created_anew(plane):
+    core = await create(plane, NAMESPACES, "rotated")
+    account = f"{core}/serviceaccounts/default"
+    await plane.until(account)
+    await plane.send("PATCH", account, {"imagePullSecrets": [{"name": "registry"}]})
+    secret = await create(plane, f"{core}/secrets", "db", stringData={"a": "outdated"})
+    await create(plane, f"{core}/secrets", "gitops", stringData={"a": SECRET})
+    await plane.delete(await create(plane, f"{core}/configmaps", "junk"))
+    await plane.delete(await create(plane, f"{core}/pods", "routine", spec=POD))
+    await plane.send("PATCH", secret, {"stringData": {"a": SECRET}})
+    await plane.delete(core)
+    await create(plane, NAMESPACES, "rotated")
+    await create(plane, f"{core}/secrets", "gitops", stringData={"a": "generated"})
+    await plane.until(account)
+
+    result = await undelete(*recently(plane, "-n", "rotated"), code=2)
+
+    assert b64decode((await plane.get(secret))["data"]["a"]).decode() == SECRET
+    assert await plane.get(f"{core}/configmaps/junk") is None
+    assert (await plane.get(account))["imagePullSecrets"] == [{"name": "registry"}]
+    assert list(reasons(result, "exists")) == ["/registry/secrets/rotated/gitops"]
+    assert "/registry/namespaces/rotated" in reasons(result, "identical")
+    junk, accident = result["deletions"]
+    assert (junk["keys"], accident["from_revision"]) == (1, result["revision"])
+    assert junk["time"] <= accident["time"]
+
+
+async def test_without_the_permission_to_patch_the_command_is_printed(plane, tmp_path):
+    core = await create(plane, NAMESPACES, "unpatched")
+    await plane.until(account := f"{core}/serviceaccounts/default")
+    await plane.send("PATCH", account, {"imagePullSecrets": [{"name": "registry"}]})
+    flags = await from_now(plane, "-n", "unpatched", user="creator")
+    await plane.send("DELETE", account)
+    await plane.until(account, lambda found: found and "imagePullSecrets" not in found)
+
+    result = await undelete(*flags, code=2)
+    admin = f"--kubeconfig={plane.kubeconfig}"
+    await program("kubectl", VERSION, tmp_path, *step(result, "kubectl"), admin)
+
+    assert (await undelete(*flags))["status"] == "nothing-to-do"
+
+
+async def test_overwritten_objects_are_exported_as_files_that_kubectl_applies(plane, tmp_path):
+    paths = await application(plane, "typo")
+    before, flags = await contents(plane, paths), await from_now(plane, "-n", "typo")
+    changes = {
+        "configmap": {"data": {"a": "wrong"}},
+        "secret": {"stringData": {"a": "wrong"}},
+        "custom": {"spec": {"n": 1}},
+        "deployment": {"spec": {"replicas": 1}},
+        "service": {"spec": {"selector": {"app": "wrong"}}},
+    }
+    for role, change in changes.items():
+        await plane.send("PATCH", paths[role], change)
+
+    refused = await undelete(*flags, code=2)
+    await undelete(*step(refused, "--export")[1:-1], tmp_path / "old")
+    admin = f"--kubeconfig={plane.kubeconfig}"
+    await program("kubectl", VERSION, tmp_path, admin, "replace", "-f", tmp_path / "old")
+
+    assert refused["counts"]["exists"] == len(changes)
+    assert await contents(plane, paths) == before
+
+
+async def test_what_the_garbage_collector_took_returns_with_its_owner(plane, tmp_path):
+    paths = await application(plane, "gadget")
+    before = await contents(plane, paths)
+    snapshot = f"--from-snapshot={await save(plane.lab, tmp_path)}"
+    await plane.delete(paths["custom"])
+    await plane.delete(paths["crd"])
+    await plane.until(paths["secret"], lambda found: found is None)
+
+    result = await undelete("--resource=gadgets.example.com", snapshot, *api_flags(plane), "--yes")
+
+    assert await contents(plane, paths) == before
+    assert result["counts"]["created"] == 3
+
+
+async def test_claims_return_before_their_stateful_set_and_bind_to_retained_volumes(
+    plane, tmp_path
+):
+    core = await create(plane, NAMESPACES, "stateful")
+    modes = {"accessModes": ["ReadWriteOnce"], "storageClassName": "kept"}
+    for name in ("kept-0", "kept-1"):
+        source = {"csi": {"driver": "example.com", "volumeHandle": name}}
+        spec = modes | source | {"capacity": {"storage": "1Gi"}}
+        await create(plane, "/api/v1/persistentvolumes", name, spec=spec)
+    claim = modes | {"resources": {"requests": {"storage": "1Gi"}}}
+    spec = {
+        "replicas": 2,
+        "podManagementPolicy": "Parallel",
+        "selector": {"matchLabels": LABELS},
+        "template": {"metadata": {"labels": LABELS}, "spec": POD},
+        "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": claim}],
+        "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Delete"},
+    }
+    await create(plane, "/apis/apps/v1/namespaces/stateful/statefulsets", "db", spec=spec)
+    claims = {n: f"{core}/persistentvolumeclaims/data-db-{n}" for n in range(2)}
+
+    async def bound_and_owned():
+        for path in claims.values():
+            await plane.until(path, lambda found: is_bound(found) and owner_kinds([found]))
+        return await contents(plane, claims)
+
+    before, flags = await bound_and_owned(), await from_now(plane, "-n", "stateful")
+    await plane.delete(core)
+
+    result = await undelete(*flags, code=2)
+    unrepaired = await undelete(*flags, code=2)
+    for volume in ("kept-0", "kept-1"):
+        await program("kubectl", VERSION, tmp_path, *step(result, volume))
+
+    order = [one["say"].split()[1] for one in result["plan"]]
+    assert order == ["namespaces", "persistentvolumeclaims", "statefulsets"]
+    assert len(unrepaired["next_steps"]) == 2
+    assert await bound_and_owned() == before
+    assert (await undelete(*flags))["status"] == "nothing-to-do"
+
+
+async def test_a_helm_release_can_be_upgraded_again(plane, tmp_path):
+    (templates := tmp_path / "blog" / "templates").mkdir(parents=True)
+    (templates.parent / "Chart.yaml").write_text("{apiVersion: v2, name: blog, version: 1.0.0}")
+    for kind, version, rest in (
+        ("ConfigMap", "v1", "data: {a: '{{ .Values.a }}'}"),
+        ("Service", "v1", "spec: {selector: {a: b}, ports: [{port: 80}]}"),
+        ("ClusterRole", "rbac.authorization.k8s.io/v1", "rules: []"),
+    ):
+        text = f"apiVersion: {version}\nkind: {kind}\nmetadata: {{name: blog}}\n{rest}"
+        (templates / f"{kind}.yaml").write_text(text)
+    core = await create(plane, NAMESPACES, "blog")
+    helm = partial(program, "helm", "4", tmp_path, f"--kubeconfig={plane.kubeconfig}", "-n=blog")
+    await helm("install", "blog", templates.parent, "--set=a=first")
+    await helm("uninstall", "blog")
+
+    result = await undelete(*recently(plane, "-n", "blog"))
+    await undelete(*step(result, "clusterroles")[1:], "--yes")
+    status = json.loads(await helm("status", "blog", "-o=json"))["info"]["status"]
+    await helm("upgrade", "--install", "blog", templates.parent, "--set=a=second")
+
+    assert (status, outside(result)) == ("deployed", ["/registry/clusterroles/blog"])
+    assert (await plane.get(f"{core}/configmaps/blog"))["data"] == {"a": "second"}
+
+
+async def test_another_uid_of_kube_system_overrules_equal_member_ids(plane, tmp_path):
+    core = await create(plane, NAMESPACES, "staging")
+    secret = await create(plane, f"{core}/secrets", "db", stringData={"a": SECRET})
+    path = tmp_path / await save(plane.lab, tmp_path)
+    uid = (await plane.get(f"{NAMESPACES}/kube-system"))["metadata"]["uid"].encode()
+    twin = path.read_bytes()[:-32].replace(uid, uid[::-1])
+    path.write_bytes(twin + sha256(twin).digest())
+    await plane.delete(secret)
+    flags = (f"--from-snapshot={path}", "--yes", *flags_of(plane.lab), *api_flags(plane))
+
+    result = await undelete("-n", "staging", *flags, code=2)
+
+    assert "another cluster" in result["summary"]
+    assert await plane.get(secret) is None
+
+
 async def test_the_api_server_of_another_cluster_gets_nothing(plane):
     async with Lab.start(LabSpec(members=1, network="loopback")) as other:
         value = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "foreign"}}
@@ -301,7 +553,10 @@ async def test_the_api_server_of_another_cluster_gets_nothing(plane):
 async def test_objects_return_after_all_of_the_registry_was_deleted(tmp_path):
     async with control_plane(tmp_path) as plane:
         paths = await application(plane, "shop")
-        before, flags = await contents(plane, paths), await from_now(plane, "--prefix=/registry/")
+        before, flags = (
+            await contents(plane, paths),
+            await from_now(plane, "--prefix=/registry/", user=None),
+        )
         await delete_prefix(plane.lab, b"/registry/")
 
         first = (await run("undelete", *flags, "--json")).json

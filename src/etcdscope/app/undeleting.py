@@ -54,7 +54,7 @@ async def undelete(
                 waiting=dialog.waiting,
             )
         elif guard:
-            target = PlainTarget(request, guard, ledger, dialog.waiting)
+            target = PlainTarget(request, guard, ledger, dialog.waiting, from_history=not snapshot)
         else:
             return UndeleteResult(OperationResult(OperationStatus.UNKNOWN, NO_CONNECTION))
         return await UndeleteRun(

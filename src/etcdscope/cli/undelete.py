@@ -1,10 +1,12 @@
 """The command undelete."""
 
 import os
+import time
+from collections.abc import Iterator
 from contextlib import nullcontext
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Final
 
 from cyclopts import Group, Parameter
 
@@ -16,13 +18,22 @@ from etcdscope.cli.running import run
 from etcdscope.cli.settings import settings_of
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError, reason_of
+from etcdscope.inputs.moments import parse_moment
 from etcdscope.inputs.paths import expand_path
 from etcdscope.inputs.sizes import parse_size
 from etcdscope.model.records import replace
+from etcdscope.model.redact import masked_url
 from etcdscope.model.undelete import KeySelection, UndeleteRequest
 
 if TYPE_CHECKING:
     from etcdscope.etcd.bolt.file import BoltFile
+
+# The flags of the cluster that a suggested command repeats. It leaves out passwords and tokens.
+_CONNECTION_FLAGS: Final = (
+    *("cacert", "cert", "key", "password_file", "insecure_skip_tls_verify", "insecure_transport"),
+    *("discovery_srv", "discovery_srv_name", "insecure_discovery", "endpoints", "metrics_url"),
+    *("kubernetes", "kubeconfig", "context", "in_cluster", "config", "cluster"),
+)
 
 
 @Parameter(name="*", group=Group("Selection", sort_key=5), negative=())
@@ -89,6 +100,28 @@ def undelete(
     from_snapshot: Annotated[
         Path | None, Parameter(help="A snapshot with the keys: plain, compressed or encrypted.")
     ] = None,
+    since: Annotated[
+        str | None,
+        Parameter(
+            help="Find the last large deletion since this time, e.g. 10m or 14:30, and start from"
+            " the moment before it began. Implies --latest-values."
+        ),
+    ] = None,
+    latest_values: Annotated[
+        bool,
+        Parameter(
+            help="Take the value that a key had when it was deleted, if it was written after the"
+            " revision.",
+            negative="",
+        ),
+    ] = False,
+    export: Annotated[
+        Path | None,
+        Parameter(
+            help="Create nothing. Write the old values of the keys that are missing or differ to"
+            " private files in this directory."
+        ),
+    ] = None,
     identity: IdentityFiles = None,
     encryption_config: Annotated[
         Path | None,
@@ -114,10 +147,12 @@ def undelete(
 ) -> int:
     """Create deleted keys or Kubernetes objects again, from etcd's history or from a snapshot.
 
-    Lists what existed then and is missing now, and asks for confirmation. Never overwrites or
-    deletes anything, and prints no value. Kubernetes objects go through the API server.
+    Compares the selected keys with what they were then, asks for confirmation, creates the missing
+    ones and reads them back. Never overwrites or deletes anything, and prints no value. Kubernetes
+    objects go through the API server.
 
-    Exit codes: 0 done or nothing to do, 2 refused or failed, 3 could not evaluate.
+    Exit codes: 0 all keys have their old values or are skipped, 2 refused or something is left to
+    do, 3 could not evaluate.
     """
     from etcdscope.app import undeleting
     from etcdscope.cli.undelete_dialog import KeyListDialog
@@ -126,10 +161,25 @@ def undelete(
     from etcdscope.undelete.run import SAVE_HISTORY
 
     output.open_log()
-    _require_source(from_revision, from_snapshot)
+    _require_source(from_revision, from_snapshot, since)
+    repeated = {
+        "from_snapshot": from_snapshot,
+        "identity": identity,
+        "encryption_config": encryption_config,
+        "allow_other_cluster": allow_other_cluster or None,
+        "reassign_addresses": reassign_addresses or None,
+        "quota_backend_bytes": quota_backend_bytes,
+        "etcd_namespace": cluster.namespace,
+        "user": cluster.user and cluster.user.partition(":")[0],
+    } | {name: getattr(cluster, name) for name in _CONNECTION_FLAGS}
     request = UndeleteRequest(
         selection=select.selection(),
         revision=from_revision,
+        since=None if since is None else _past_moment(since),
+        latest_values=latest_values or since is not None,
+        export=expand_path(export) if export else None,
+        flags=tuple(_flag_words(repeated)),
+        kubectl_flags=tuple(_flag_words({key: repeated[key] for key in ("kubeconfig", "context")})),
         allow_other_cluster=allow_other_cluster,
         reassign_addresses=reassign_addresses,
         quota_bytes=parse_size(quota_backend_bytes or "0", "--quota-backend-bytes") or None,
@@ -142,6 +192,7 @@ def undelete(
     settings, notices = settings_of(cluster)
     notice(*notices)
     dialog = KeyListDialog(output.color, json=flags.json, yes=flags.yes, dry_run=flags.dry_run)
+    dialog.exports = export is not None
     with _open(from_snapshot, identity) if from_snapshot else nullcontext() as snapshot:
         try:
             result = run(undeleting.undelete(settings, request, dialog, snapshot, keys))
@@ -155,13 +206,34 @@ def undelete(
     return result.operation.status.exit_code
 
 
-def _require_source(revision: int | None, snapshot: Path | None) -> None:
-    if revision is None and snapshot is None:
+def _past_moment(text: str) -> float:
+    now = time.time()
+    if (at := parse_moment(text, "--since", now)) > now:
+        raise SettingsError(f"--since {text} is in the future.")
+    return at
+
+
+def _flag_words(values: dict[str, object]) -> Iterator[str]:
+    for name, value in values.items():
+        flag = f"--{name.replace('_', '-')}"
+        if isinstance(value, bool):
+            yield flag if value else f"{flag}=false"
+        elif value:
+            for one in value if isinstance(value, list | tuple) else [value]:
+                parts = (
+                    masked_url(part) if "://" in part else part for part in str(one).split(",")
+                )
+                yield f"{flag}={','.join(parts)}"
+
+
+def _require_source(revision: int | None, snapshot: Path | None, since: str | None) -> None:
+    if revision is None and snapshot is None and since is None:
         raise SettingsError(
-            "undelete: give --from-revision N, --from-snapshot FILE, or both. If you do not know"
-            " the revision, run etcdscope backup save DIRECTORY now: with that snapshot, undelete"
-            " finds it."
+            "undelete: give --since 10m, --from-revision N or --from-snapshot FILE. The next"
+            " compaction destroys deleted values, so first run etcdscope backup save DIRECTORY."
         )
+    if revision is not None and since is not None:
+        raise SettingsError("undelete: give either --since or --from-revision.")
     if revision is not None and revision < 1:
         raise SettingsError(f"--from-revision {revision}: write 1 or more.")
 

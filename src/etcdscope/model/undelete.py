@@ -1,9 +1,12 @@
 """The request and the outcome of ``undelete``. They contain keys, but never stored values."""
 
+from collections.abc import Mapping, Sequence
 from enum import StrEnum
+from pathlib import Path
 
 from msgspec import Struct
 
+from etcdscope.model.incident import Step
 from etcdscope.model.operation import OperationResult
 
 
@@ -23,12 +26,21 @@ class KeySelection(Struct, frozen=True, kw_only=True):
 class UndeleteRequest(Struct, frozen=True, kw_only=True):
     """The arguments of ``undelete``.
 
-    ``revision``: None selects the last revision of the snapshot.
+    ``revision``: None selects the last revision of the snapshot, unless ``since`` is set.
+    ``since``: the Unix time after which to search for the deletion.
+    ``latest_values``: take the value that a key had when it was deleted, even after ``revision``.
+    ``export``: write the old values to this directory, and create nothing.
+    ``flags``, ``kubectl_flags``: those that a suggested command must repeat to reach the same data.
     ``quota_bytes``: used if the members do not report their quota.
     """
 
     selection: KeySelection
     revision: int | None = None
+    since: float | None = None
+    latest_values: bool = False
+    export: Path | None = None
+    flags: tuple[str, ...] = ()
+    kubectl_flags: tuple[str, ...] = ()
     allow_other_cluster: bool = False
     reassign_addresses: bool = False
     quota_bytes: int | None = None
@@ -37,11 +49,13 @@ class UndeleteRequest(Struct, frozen=True, kw_only=True):
 
 
 class KeyState(StrEnum):
-    """What became of a key that was missing."""
+    """What became of a selected key."""
 
     MISSING = "missing"  # it is in the plan, and not known to be created
     CREATED = "created"
-    EXISTS = "exists"  # another client created it during the run
+    IDENTICAL = "identical"
+    EXISTS = "exists"  # with another value
+    BEING_DELETED = "being-deleted"
     SKIPPED = "skipped"
     REJECTED = "rejected"
 
@@ -54,9 +68,35 @@ class KeyOutcome(Struct, frozen=True, gc=False):
     reason: str = ""
 
 
+class DeletionCandidate(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A burst of deletions of selected keys.
+
+    ``from_revision``: the last revision before it began. ``last_revision``: where it ended.
+    ``time``: Unix time of its start, estimated from the objects that were written around it.
+    ``suggested``: it is the last large one.
+    """
+
+    from_revision: int
+    last_revision: int
+    keys: int
+    first_key: str
+    time: float | None = None
+    suggested: bool = False
+
+
 class UndeleteResult(Struct, frozen=True):
-    """The outcome of ``undelete``. ``revision`` is the revision that the keys were read from."""
+    """The outcome of ``undelete``. ``revision`` is the revision that the keys were read from.
+
+    Each selected key is either in ``identical`` or in ``keys``.
+    ``outside``: missing keys that the same deletion took, and that are not selected.
+    ``files``: where the old values were exported, by key.
+    """
 
     operation: OperationResult
     revision: int | None = None
     keys: tuple[KeyOutcome, ...] = ()
+    identical: Sequence[bytes] = ()
+    outside: Sequence[bytes] = ()
+    candidates: tuple[DeletionCandidate, ...] = ()
+    next_steps: tuple[Step, ...] = ()
+    files: Mapping[bytes, Path] = {}

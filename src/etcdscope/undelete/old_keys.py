@@ -1,11 +1,12 @@
 """The keys of an earlier revision. Their values stay on disk until they are needed."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 import numpy as np
 from msgspec import Struct
 
+from etcdscope.etcd.proto import Message
 from etcdscope.sources.registry import envelopes, places
 from etcdscope.sources.registry.key_set import KeySet
 
@@ -13,7 +14,7 @@ Progress = Callable[[int, int], None]  # done, total
 
 
 class OldKey(Struct, frozen=True, gc=False):
-    """``offset`` and ``length``: of its record in the file that holds the value."""
+    """``digest``: the value's ``hash``. ``offset``, ``length``: of the record that holds it."""
 
     key: bytes
     mod_revision: int
@@ -22,35 +23,52 @@ class OldKey(Struct, frozen=True, gc=False):
     is_object: bool
     offset: int
     length: int
+    digest: int = 0
+
+
+def old_key(pair: Message, offset: int, length: int) -> OldKey:
+    key, value = pair.key, pair.value
+    facts = pair.mod_revision, len(value), bool(pair.lease), is_object(key, value)
+    return OldKey(key, *facts, offset, length, hash(value))
 
 
 @dataclass
 class OldKeys:
     """``incomplete``: why these are not all keys that were asked for.
 
-    ``deletions``: the revisions at which selected keys were deleted before ``revision``.
+    ``unchanged``: further keys, which were not read because nothing has written them since.
     """
 
     revision: int
     value_of: Callable[[OldKey], bytes]
     keys: list[OldKey] = field(default_factory=list)
     incomplete: str = ""
-    deletions: dict[bytes, int] = field(default_factory=dict)
+    unchanged: list[bytes] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
 class KeyFilter:
-    """The keys to read: below ``prefixes``, accepted by ``matches``, and not ``seen``."""
+    """The keys to read: below ``prefixes``, and accepted by ``matches``.
+
+    ``present``: returns the keys of a batch that are not needed because they exist.
+    ``unchanged``: pairs of a key and its current mod_revision, whose values are not needed.
+    """
 
     prefixes: tuple[bytes, ...]
     matches: Callable[[bytes], bool] = lambda _: True
-    seen: KeySet = field(default_factory=KeySet)
+    present: Callable[[Sequence[bytes]], set[bytes]] = lambda _: set()
+    unchanged: KeySet = field(default_factory=KeySet)
 
 
-def add_new(seen: KeySet, keys: Sequence[bytes]) -> list[bool]:
+def add_new(seen: KeySet, keys: Sequence[Hashable]) -> list[bool]:
     """Add the keys to the set, and return for each whether it was new."""
     new: list[bool] = seen.new(np.fromiter(map(hash, keys), np.int64)).tolist()
     return new
+
+
+def contained(known: KeySet, keys: Sequence[Hashable]) -> list[bool]:
+    found: list[bool] = known.has(np.fromiter(map(hash, keys), np.int64)).tolist()
+    return found
 
 
 def outermost(prefixes: Iterable[bytes]) -> tuple[bytes, ...]:

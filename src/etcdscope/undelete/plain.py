@@ -1,14 +1,15 @@
 """Creates keys in etcd, in transactions that apply only while all their keys are absent."""
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, field
-from itertools import compress
 from typing import Final
+from urllib.parse import quote
 
 from etcdscope.etcd.admin import PROPOSAL_SECONDS
 from etcdscope.etcd.caller import OutcomeUnknownError
 from etcdscope.etcd.errors import EtcdError
+from etcdscope.etcd.history import pairs_of
 from etcdscope.etcd.identity import MemberIdentity
 from etcdscope.model.formatting import count, size
 from etcdscope.model.plan import CreateMissing
@@ -16,9 +17,16 @@ from etcdscope.model.reading import CONNECTION_FAILURES, Failure
 from etcdscope.model.undelete import KeyState, UndeleteRequest
 from etcdscope.operations.executor import POLL_SECONDS
 from etcdscope.undelete.guard import ClusterGuard, stored_bytes
-from etcdscope.undelete.history import current_keys
-from etcdscope.undelete.old_keys import KeyFilter, OldKey, OldKeys, Progress, add_new, outermost
-from etcdscope.undelete.target import HAD_LEASE, WRITTEN_MEANWHILE, KeyGroup, Ledger
+from etcdscope.undelete.history import current_versions
+from etcdscope.undelete.old_keys import KeyFilter, OldKey, OldKeys, Progress, outermost
+from etcdscope.undelete.target import (
+    DELETED_AGAIN,
+    HAD_LEASE,
+    WRITTEN_MEANWHILE,
+    ExportedFile,
+    KeyGroup,
+    Ledger,
+)
 
 # The default of --max-txn-ops, and two thirds of the default of --max-request-bytes. If a cluster
 # has lower limits, transactions shrink until it accepts them.
@@ -31,32 +39,52 @@ _IS_OBJECT: Final = (
     "It is a Kubernetes object, which must go through the API server. Add --kubernetes or"
     " --kubeconfig."
 )
+_CHANGED_SINCE: Final = "It was created, and then another client changed it."
 
 
 @dataclass
 class PlainTarget:
+    """``from_history``: the old keys are this cluster's, so equal revisions mean equal values."""
+
     request: UndeleteRequest
     guard: ClusterGuard
     ledger: Ledger
     waiting: Callable[[str], None]
+    from_history: bool
     _max_keys: int = field(default=TRANSACTION_KEYS, init=False)
     _max_bytes: int = field(default=TRANSACTION_BYTES, init=False)
 
     async def key_filter(self) -> KeyFilter:
         prefixes = outermost(self.request.selection.prefixes)
-        return KeyFilter(prefixes, seen=await current_keys(self.guard.caller(), prefixes))
+        if not self.from_history:
+            return KeyFilter(prefixes)
+        return KeyFilter(prefixes, unchanged=await current_versions(self.guard.caller(), prefixes))
 
-    def would_create(self, _key: bytes, /) -> bool:
-        return True
+    def selects(self, key: bytes, /) -> bool:
+        return key.startswith(self.request.selection.prefixes)
 
-    async def recognizes(self, _old: OldKeys, /) -> bool:
-        return False
+    def is_loss(self, key: bytes, /) -> bool:
+        return key.startswith(self.request.selection.prefixes)
+
+    def decrypted(self, _key: bytes, value: bytes, /) -> bytes:
+        return value
+
+    def is_same(self, _key: bytes, value: bytes, other: bytes, /) -> bool:
+        return value == other
+
+    async def recognizes(self, _old: OldKeys, /) -> None:
+        return None
 
     async def plan(self, old: OldKeys) -> list[KeyGroup]:
+        self.ledger.identical += old.unchanged
         keys = []
-        for one in old.keys:
-            if one.has_lease:
+        async for one, is_equal in self._compared(old.keys):
+            if is_equal:
+                self.ledger.set(one.key, KeyState.IDENTICAL)
+            elif one.has_lease:
                 self.ledger.set(one.key, KeyState.SKIPPED, HAD_LEASE)
+            elif is_equal is not None:
+                self.ledger.set(one.key, KeyState.EXISTS)
             elif one.is_object:
                 self.ledger.set(one.key, KeyState.REJECTED, _IS_OBJECT)
             else:
@@ -66,8 +94,31 @@ class PlainTarget:
         what = f"{count(len(keys))} {'key' if len(keys) == 1 else 'keys'} ({total})"
         return [KeyGroup(CreateMissing(what), keys)] if keys else []
 
-    async def absent(self, keys: Sequence[bytes], _old: OldKeys, /) -> list[bytes]:
-        return list(compress(keys, add_new((await self.key_filter()).seen, keys)))
+    async def read_back(self, groups: Sequence[KeyGroup], _old: OldKeys, /) -> None:
+        for group in groups:
+            async for one, is_equal in self._compared(group.keys):
+                state = self.ledger.outcomes[one.key].state
+                if is_equal:
+                    if state is not KeyState.CREATED:
+                        self.ledger.set(one.key, KeyState.IDENTICAL)
+                elif is_equal is None and state is not KeyState.REJECTED:
+                    self.ledger.set(one.key, KeyState.REJECTED, DELETED_AGAIN)
+                elif state is KeyState.CREATED:
+                    self.ledger.set(one.key, KeyState.EXISTS, _CHANGED_SINCE)
+
+    async def exported(self, key: OldKey, old: OldKeys, /) -> ExportedFile:
+        return ExportedFile(quote(key.key, safe=""), old.value_of(key))
+
+    async def _compared(self, keys: Sequence[OldKey]) -> AsyncIterator[tuple[OldKey, bool | None]]:
+        """Yield each of the sorted keys with whether it has its old value; None if it is absent."""
+        pending = iter(keys)
+        async for pair in pairs_of(self.guard.caller(), [one.key for one in keys]):
+            key = pair.key
+            while (one := next(pending)).key != key:
+                yield one, None
+            yield one, hash(pair.value) == one.digest
+        for one in pending:
+            yield one, None
 
     async def create(self, group: KeyGroup, old: OldKeys, progress: Progress) -> None:
         pending = deque(group.keys)

@@ -1,11 +1,13 @@
-"""One run: read the old keys, show the plan, ask, create the keys, and check that they exist.
+"""One run: read the old keys, show the plan, ask, create the keys, and read them back.
 
 The cluster is the only state, so a run that was killed needs no saved position.
 """
 
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import AbstractContextManager, closing
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Final, Protocol
 
 from etcdscope.etcd.bolt.file import BoltFile
@@ -18,12 +20,13 @@ from etcdscope.model.protocols import Clock
 from etcdscope.model.reading import Failure
 from etcdscope.model.undelete import KeyState, UndeleteRequest, UndeleteResult
 from etcdscope.operations.executor import GRACE_SECONDS, ExecutionListener
-from etcdscope.threads import in_thread
-from etcdscope.undelete.errors import UndeleteError, UnknownStateError
-from etcdscope.undelete.guard import NO_CONNECTION, ClusterGuard, stored_bytes
-from etcdscope.undelete.history import read_history
+from etcdscope.undelete.errors import KeyRejectedError, UndeleteError, UnknownStateError
+from etcdscope.undelete.export import prepare_directory, write_file
+from etcdscope.undelete.guard import ClusterGuard, stored_bytes
+from etcdscope.undelete.history import USE_SNAPSHOT
+from etcdscope.undelete.next_steps import next_steps
 from etcdscope.undelete.old_keys import OldKeys, Progress
-from etcdscope.undelete.snapshot import member_ids, read_snapshot
+from etcdscope.undelete.source import KeySource
 from etcdscope.undelete.spool import ValueSpool
 from etcdscope.undelete.target import KeyGroup, Ledger, UndeleteTarget
 
@@ -31,7 +34,8 @@ SAVE_HISTORY: Final = (
     "The next compaction, also one by etcdscope fix, destroys the old values. Keep them first"
     " with etcdscope backup save DIRECTORY, and add --from-snapshot to later runs."
 )
-_DELETED_AGAIN: Final = "It was created, and then deleted again. Stop the client that deletes it."
+_UNFINISHED: Final = {KeyState.MISSING, KeyState.EXISTS, KeyState.BEING_DELETED, KeyState.REJECTED}
+_TOTALS: Final = {KeyState.EXISTS: "with another value", KeyState.BEING_DELETED: "being deleted"}
 
 
 class UndeleteDialog(ExecutionListener, Protocol):
@@ -53,10 +57,21 @@ class UndeleteRun:
     ledger: Ledger
     dialog: UndeleteDialog
     clock: Clock
+    _source: KeySource = field(init=False)
     _old: OldKeys | None = field(default=None, init=False)
     _plan: Plan = field(default_factory=Plan, init=False)
     _writing: bool = field(default=False, init=False)
     _completed: list[CompletedAction] = field(default_factory=list, init=False)
+
+    def __post_init__(self) -> None:
+        self._source = KeySource(
+            request=self.request,
+            snapshot=self.snapshot,
+            guard=self.guard,
+            target=self.target,
+            ledger=self.ledger,
+            progress=self.dialog.progress,
+        )
 
     async def run(self) -> UndeleteResult:
         try:
@@ -67,88 +82,82 @@ class UndeleteRun:
             return self._result(status, str(error))
 
     async def _run(self, spool: ValueSpool) -> UndeleteResult:
+        ledger = self.ledger
         if self.guard:
             await self.guard.refresh()
-        else:
-            self.ledger.warnings.append("etcd's quota and alarms cannot be checked from here.")
-        old = self._old = await self._read(spool)
-        await self._require_same_cluster(old)
+        elif not self.request.export:
+            ledger.warnings.append("etcd's quota and alarms cannot be checked from here.")
+        old = self._old = await self._source.read(spool)
         groups = await self.target.plan(old)
+        self._source.report_later_values()
+        ledger.outside = sorted(set(ledger.outside).difference(ledger.outcomes, ledger.identical))
         self._plan = Plan(
-            tuple(group.action for group in groups),
-            warnings=tuple(filter(None, (old.incomplete, *self.ledger.warnings))),
-            notes=self._earlier_deletions(old),
+            () if self.request.export else tuple(group.action for group in groups),
+            warnings=tuple(filter(None, (old.incomplete, *ledger.warnings))),
+            notes=tuple(self._source.notes),
         )
+        if self.request.export:
+            return await self._export(old, self.request.export)
         if not groups:
             return self._without_actions(old)
-        await self._require_room(groups)
-        planned = self._result(OperationStatus.PLANNED, "")
-        self.dialog.show_keys(planned)
+        needed_bytes = sum(stored_bytes(key) for group in groups for key in group.keys)
+        await self._require_room(needed_bytes)
+        self.dialog.show_keys(self._result(OperationStatus.PLANNED, ""))
         if self.request.dry_run:
-            return planned
+            return self._result(OperationStatus.PLANNED, "")
         if not await self.dialog.approves():
             raise UndeleteError("The plan was not confirmed.")
-        await self._require_room(groups)  # the question may have been open for long
+        await self._require_room(needed_bytes)  # the question may have been open for long
         self._writing = True
         for group in groups:
             await self._create(group, old)
-        return await self._verified(old)
-
-    async def _read(self, spool: ValueSpool) -> OldKeys:
-        wanted, revision = await self.target.key_filter(), self.request.revision
-        if file := self.snapshot:
-            with self.dialog.progress("reading", "bytes") as progress:
-                return await in_thread(lambda: read_snapshot(file, revision, wanted, progress))
-        if self.guard is None:
-            raise UnknownStateError(NO_CONNECTION)
-        with self.dialog.progress("reading", "keys") as progress:
-            return await read_history(self.guard.caller(), revision or 0, wanted, spool, progress)
-
-    async def _require_same_cluster(self, old: OldKeys) -> None:
-        if self.snapshot is None:
-            return
-        shared = member_ids(self.snapshot) & {member.id for member in self._cluster.members}
-        # Members with the same peer URL and token have the same id in any cluster.
-        is_past = old.revision <= (self._cluster.revision or 0)
-        if (shared and is_past) or await self.target.recognizes(old):
-            return
-        doubt = f"{self.snapshot.path} seems to be a snapshot of another cluster."
-        if not self.request.allow_other_cluster:
-            raise UndeleteError(
-                f"{doubt} If that is intended, or this cluster was restored or rebuilt since, add"
-                " --allow-other-cluster."
-            )
-        self.ledger.warnings.append(doubt)
-
-    def _earlier_deletions(self, old: OldKeys) -> tuple[str, ...]:
-        """Suggest a revision, since the snapshot may have been saved after the deletion."""
-        revisions = [at for key, at in old.deletions.items() if self.target.would_create(key)]
-        if not revisions:
-            return ()
-        first, last = min(revisions), max(revisions)
-        when = f"at revision {first}" if first == last else f"at the revisions {first} to {last}"
-        note = (
-            f"The snapshot's history has selected keys that were deleted earlier, {when}"
-            f" ({count(len(revisions))} in all). To bring them back, use --from-revision"
-            f" {first - 1}."
-        )
-        return (note,)
+        return await self._verified(groups, old)
 
     def _without_actions(self, old: OldKeys) -> UndeleteResult:
-        if old.incomplete or self.ledger.keys_in(KeyState.REJECTED):
-            raise UndeleteError(old.incomplete or "None of the missing keys can be created.")
+        if old.incomplete:
+            raise UndeleteError(old.incomplete)
+        if self._is_unfinished():
+            raise UndeleteError(f"No key can be created: {self._totals()}.")
+        if self._source.blind:
+            raise UnknownStateError(f"{self._source.blind} {USE_SNAPSHOT}")
         summary = (
             f"No selected key of revision {old.revision} is missing. If you expected some, check"
             " the selection, or try an earlier revision."
         )
         if self.ledger.outcomes:
-            summary = "All missing keys are skipped."
+            summary = f"{self._totals()}."
         return self._result(OperationStatus.NOTHING_TO_DO, summary)
 
-    async def _require_room(self, groups: Sequence[KeyGroup]) -> None:
+    async def _export(self, old: OldKeys, directory: Path) -> UndeleteResult:
+        states = ((one, self.ledger.state_of(one.key)) for one in old.keys)
+        keys = [
+            one
+            for one, state in states
+            if state and not (one.is_object and state is KeyState.SKIPPED)
+        ]
+        if not keys:
+            return self._without_actions(old)
+        what = f"{count(len(keys))} old {'value' if len(keys) == 1 else 'values'}"
+        if self.request.dry_run:
+            return self._result(OperationStatus.PLANNED, f"{what} would go to {directory}.")
+        prepare_directory(directory)
+        self._writing = True
+        for one in keys:
+            try:
+                file = await self.target.exported(one, old)
+                self.ledger.files[one.key] = write_file(directory, file)
+                if file.remark:
+                    self.ledger.remark(one.key, file.remark)
+            except KeyRejectedError as error:
+                self.ledger.set(one.key, KeyState.REJECTED, str(error))
+        written = len(self.ledger.files)
+        is_whole = written == len(keys) and not old.incomplete
+        summary = f"{count(written)} of {what} written to {directory}. The cluster is unchanged."
+        return self._result(OperationStatus.DONE if is_whole else OperationStatus.FAILED, summary)
+
+    async def _require_room(self, needed_bytes: int) -> None:
         if self.guard:
-            needed = sum(stored_bytes(key) for group in groups for key in group.keys)
-            await self.guard.require_room(needed, GRACE_SECONDS)
+            await self.guard.require_room(needed_bytes, GRACE_SECONDS)
 
     async def _create(self, group: KeyGroup, old: OldKeys) -> None:
         began = self.clock.now()
@@ -160,30 +169,45 @@ class UndeleteRun:
         self._completed.append(CompletedAction(group.action, result, self.clock.now() - began))
         self.dialog.completed(self._completed[-1])
 
-    async def _verified(self, old: OldKeys) -> UndeleteResult:
-        for key in await self.target.absent(self.ledger.keys_in(KeyState.CREATED), old):
-            self.ledger.set(key, KeyState.REJECTED, _DELETED_AGAIN)
-        totals = {state: len(self.ledger.keys_in(state)) for state in KeyState}
-        words = {KeyState.EXISTS: "created by others"}
-        summary = ", ".join(f"{count(n)} {words.get(s, s)}" for s, n in totals.items() if n)
-        failed = totals[KeyState.REJECTED] or old.incomplete
+    async def _verified(self, groups: Sequence[KeyGroup], old: OldKeys) -> UndeleteResult:
+        await self.target.read_back(groups, old)
+        failed = self._is_unfinished() or old.incomplete
         status = OperationStatus.FAILED if failed else OperationStatus.DONE
-        return self._result(status, f"{summary}. {old.incomplete}".strip())
+        return self._result(status, f"{self._totals()}. {old.incomplete}".strip())
 
-    @property
-    def _cluster(self) -> ClusterState:
-        return self.guard.cluster if self.guard else ClusterState()
+    def _is_unfinished(self) -> bool:
+        outcomes = self.ledger.outcomes.values()
+        return bool(self.ledger.repairs) or any(one.state in _UNFINISHED for one in outcomes)
+
+    def _totals(self) -> str:
+        totals = Counter(one.state for one in self.ledger.outcomes.values())
+        totals[KeyState.IDENTICAL] = len(self.ledger.identical)
+        parts = [f"{count(totals[s])} {_TOTALS.get(s, s)}" for s in KeyState if totals[s]]
+        if self.ledger.repairs:
+            parts.append(f"{count(len(self.ledger.repairs))} to repair by hand")
+        if self.ledger.outside:
+            parts.append(f"{count(len(self.ledger.outside))} missing outside the selection")
+        return ", ".join(parts)
 
     def _result(self, status: OperationStatus, summary: str) -> UndeleteResult:
-        old = self._old
+        old, ledger, source = self._old, self.ledger, self._source
         unfinished = status not in (OperationStatus.DONE, OperationStatus.NOTHING_TO_DO)
-        if unfinished and self.snapshot is None and old and not old.incomplete:
+        if unfinished and self.snapshot is None and old and not (old.incomplete or source.blind):
             summary = f"{summary} {SAVE_HISTORY}".strip()
-        operation = OperationResult(
-            status, summary, self._cluster, self._plan, completed=tuple(self._completed)
+        cluster = self.guard.cluster if self.guard else ClusterState()
+        steps = (
+            next_steps(self.request, ledger, old.revision, source.outside_revision) if old else ()
         )
-        keys = tuple(self.ledger.outcomes.values())
-        return UndeleteResult(operation, old.revision if old else None, keys)
+        return UndeleteResult(
+            OperationResult(status, summary, cluster, self._plan, completed=tuple(self._completed)),
+            revision=old.revision if old else None,
+            keys=tuple(ledger.outcomes.values()),
+            identical=ledger.identical,
+            outside=ledger.outside,
+            candidates=source.candidates,
+            next_steps=tuple(steps),
+            files=ledger.files,
+        )
 
 
 def _status_before_writing(error: UndeleteError | EtcdError | KubernetesError) -> OperationStatus:

@@ -1,6 +1,7 @@
-"""Reads the keys of one revision from a snapshot."""
+"""Reads the keys of one revision from a snapshot, and the deletions in its history."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
 from functools import partial
 from itertools import compress, islice
 from typing import Final
@@ -9,13 +10,13 @@ from google.protobuf.message import DecodeError
 
 from etcdscope.etcd import mvcc
 from etcdscope.etcd.bolt.file import BoltFile
-from etcdscope.etcd.proto import message
+from etcdscope.etcd.proto import Message, message
+from etcdscope.sources.registry.deletion_history import Decrypt, DeletionCollector, DeletionHistory
+from etcdscope.sources.registry.key_set import KeySet
 from etcdscope.undelete.errors import UndeleteError
-from etcdscope.undelete.old_keys import KeyFilter, OldKey, OldKeys, Progress, add_new, is_object
+from etcdscope.undelete.old_keys import KeyFilter, OldKey, OldKeys, Progress, add_new, old_key
 
 _BATCH_KEYS: Final = 4096
-# The deletions only serve to suggest a revision.
-_MAX_DELETIONS: Final = 200_000
 # A compaction that is only scheduled has removed some of its revisions already.
 _COMPACTION_KEYS: Final = (b"finishedCompactRev", b"scheduledCompactRev")
 _KeyValue: Final = type(message("PutResponse")().prev_kv)
@@ -26,24 +27,49 @@ def member_ids(file: BoltFile) -> set[str]:
     return {entry.key.decode(errors="replace") for entry in file.bucket(b"members")}
 
 
-def read_snapshot(
-    file: BoltFile, revision: int | None, wanted: KeyFilter, progress: Progress
-) -> OldKeys:
-    """List the wanted keys of a revision, by default the last. Errors: UndeleteError."""
+def require_intact(file: BoltFile) -> None:
     if file.intact() is False:
         raise _damaged(file, "its checksum is wrong")
+
+
+def read_snapshot(
+    file: BoltFile, revision: int | None, wanted: KeyFilter, decrypt: Decrypt, progress: Progress
+) -> tuple[OldKeys, DeletionHistory]:
+    """List the wanted keys of a revision, by default the last. Errors: UndeleteError."""
+    with _reading(file):
+        return _read(file, revision, wanted, decrypt, progress)
+
+
+def read_versions(file: BoltFile, versions: Collection[tuple[bytes, int]]) -> Iterator[Message]:
+    """Yield the KeyValues with these keys and mod_revisions. Errors: UndeleteError."""
+    revisions = {revision for _, revision in versions}
+    oldest = min(revisions)
+    with _reading(file):
+        for entry in file.bucket(b"key"):
+            revision, deleted = mvcc.revision(entry.key)
+            if revision < oldest:
+                break
+            if revision in revisions and not deleted:
+                pair = _KeyValue.FromString(file.value(entry))
+                if (pair.key, revision) in versions:
+                    yield pair
+
+
+@contextmanager
+def _reading(file: BoltFile) -> Iterator[None]:
     try:
-        old = _read(file, revision, wanted, progress)
+        yield
     except (mvcc.MalformedMessageError, DecodeError):
         file.note("a key cannot be decoded")
     _require_unchanged(file)
     # With a page missing, an outdated value would pass for the last one.
     if file.damage_count:
         raise _damaged(file, file.damaged[0])
-    return old
 
 
-def _read(file: BoltFile, revision: int | None, wanted: KeyFilter, progress: Progress) -> OldKeys:
+def _read(
+    file: BoltFile, revision: int | None, wanted: KeyFilter, decrypt: Decrypt, progress: Progress
+) -> tuple[OldKeys, DeletionHistory]:
     first, last = _revisions(file)
     if revision is not None and not first <= revision <= last and not file.damage_count:
         why = "had been compacted. Use an older" if revision < first else "came later. Use a newer"
@@ -52,15 +78,15 @@ def _read(file: BoltFile, revision: int | None, wanted: KeyFilter, progress: Pro
             " or leave out --from-revision."
         )
     old = OldKeys(revision or last, partial(_value_of, file))
-    changes = _changes(file, old.revision, wanted, progress)
+    collector, seen = DeletionCollector(first, last, decrypt), KeySet()
+    changes = _changes(file, old.revision, wanted, collector, progress)
     while batch := list(islice(changes, _BATCH_KEYS)):
-        for key, deleted in compress(batch, add_new(wanted.seen, [one.key for one, _ in batch])):
-            if not deleted:
-                old.keys.append(key)
-            elif key.mod_revision > first and len(old.deletions) < _MAX_DELETIONS:
-                old.deletions[key.key] = key.mod_revision
+        newest = compress(batch, add_new(seen, [key for key, _ in batch]))
+        alive = [one for _, one in newest if one]
+        needless = wanted.present([one.key for one in alive])
+        old.keys += (one for one in alive if one.key not in needless)
     old.keys.sort(key=lambda one: one.key)
-    return old
+    return old, collector.history()
 
 
 def _revisions(file: BoltFile) -> tuple[int, int]:
@@ -72,9 +98,9 @@ def _revisions(file: BoltFile) -> tuple[int, int]:
 
 
 def _changes(
-    file: BoltFile, until: int, wanted: KeyFilter, progress: Progress
-) -> Iterator[tuple[OldKey, bool]]:
-    """Yield the changes of matching keys, newest first, each with whether it is a deletion."""
+    file: BoltFile, until: int, wanted: KeyFilter, collector: DeletionCollector, progress: Progress
+) -> Iterator[tuple[bytes, OldKey | None]]:
+    """Yield the changes of matching keys, newest first. A deletion has no OldKey."""
     done_bytes = 0
     for number, entry in enumerate(file.bucket(b"key")):
         length = entry.end - entry.begin
@@ -82,13 +108,15 @@ def _changes(
         if number % _BATCH_KEYS == 0:
             progress(done_bytes, file.bytes)
         revision, deleted = mvcc.revision(entry.key)
-        if revision > until:
-            continue
         pair = _KeyValue.FromString(file.value(entry))
-        if (key := pair.key).startswith(wanted.prefixes) and wanted.matches(key):
-            value = pair.value
-            facts = revision, len(value), bool(pair.lease), is_object(key, value)
-            yield OldKey(key, *facts, entry.offset + entry.begin, length), deleted
+        if not (key := pair.key):  # etcdutl --bump-revision stores an empty record
+            continue
+        if deleted:
+            collector.deleted(key, revision)
+        elif collector.needs(key, revision):
+            collector.written(key, revision, *collector.facts_of(pair))
+        if revision <= until and key.startswith(wanted.prefixes) and wanted.matches(key):
+            yield key, None if deleted else old_key(pair, entry.offset + entry.begin, length)
 
 
 def _value_of(file: BoltFile, old: OldKey) -> bytes:

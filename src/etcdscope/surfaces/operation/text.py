@@ -92,7 +92,7 @@ def plan_lines(planned: OperationResult, width: int | None, *, commands: bool) -
     leader = f" (leader {replace_unprintable(cluster.leader.label)})" if cluster.leader else ""
     yield [(f"Plan for cluster {cluster.id}{leader}" if cluster.id else "Plan", "bold")]
     described = (Step(describe(action)) for action in plan.actions)
-    yield from _steps(render(plan, cluster, planned.platform) if commands else described, width)
+    yield from step_lines(render(plan, cluster, planned.platform) if commands else described, width)
     for note in plan.notes:
         yield from paragraph(note, width)
     if cluster.members:
@@ -104,7 +104,7 @@ def result_lines(result: OperationResult, width: int | None) -> Lines:
     for incident in result.unresolved:
         head = f"Needs manual work ({incident.cause}): {incident.summary}"
         yield from paragraph(head, width, "bold")
-        yield from _steps((step for step in incident.runbook if not step.offers_fix), width)
+        yield from step_lines((step for step in incident.runbook if not step.offers_fix), width)
         yield []
     if result.keyspace:
         yield from _largest(result.keyspace, width)
@@ -120,7 +120,7 @@ def paragraph(text: str, width: int | None, style: str = "", indent: str = "") -
     return wrapped([(indent, ""), (text, style)], width)
 
 
-def _steps(steps: Iterable[Step], width: int | None) -> Lines:
+def step_lines(steps: Iterable[Step], width: int | None) -> Lines:
     for number, step in enumerate(steps, 1):
         yield from paragraph(step.say, width, indent=f"{number:>3}. ")
         if step.run:

@@ -24,6 +24,8 @@ def convert_to_served_version(fields: Fields) -> None:
 
 def _convert_crd(spec: Fields) -> None:
     spec.pop("version", None)
+    if not spec.get("preserveUnknownFields"):  # v1 leaves out that default
+        spec.pop("preserveUnknownFields", None)
     shared = {new: spec.pop(old) for old, new in _PER_VERSION.items() if old in spec}
     for version in spec["versions"]:
         version.update(shared)

@@ -1,6 +1,6 @@
-"""Removes from an object what refers to old UIDs, or to its deletion."""
+"""Removes from an object what refers to old UIDs or its deletion, and what a POST cannot set."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from etcdscope.undelete.kubernetes.protobuf import Fields
@@ -32,6 +32,38 @@ def make_new(stored: StoredObject) -> None:
             _remove(stored.section("spec"), "selector")
             _remove(stored.section("metadata", "labels"), *_JOB_UID_LABELS)
             _remove(stored.section("spec", "template", "metadata", "labels"), *_JOB_UID_LABELS)
+        case "certificates.k8s.io/v1/CertificateSigningRequest":
+            _remove(stored.section("spec"), "username", "uid", "groups", "extra")
+        case "v1/Pod":
+            _remove(stored.section("spec"), "ephemeralContainers")
+            for term in _terms_with_label_keys(stored):
+                _remove_merged_expressions(term)
+
+
+def _terms_with_label_keys(pod: StoredObject) -> Iterator[Fields]:
+    yield from _objects(pod.section("spec"), "topologySpreadConstraints")
+    for name in ("podAffinity", "podAntiAffinity"):
+        affinity = pod.section("spec", "affinity", name)
+        yield from _objects(affinity, "requiredDuringSchedulingIgnoredDuringExecution")
+        for weighted in _objects(affinity, "preferredDuringSchedulingIgnoredDuringExecution"):
+            if isinstance(term := weighted.get("podAffinityTerm"), dict):
+                yield term
+
+
+def _remove_merged_expressions(term: Fields) -> None:
+    """The API server adds an expression for each of these keys, and rejects one that is there."""
+    keys = [*_items(term, "matchLabelKeys"), *_items(term, "mismatchLabelKeys")]
+    if keys and isinstance(selector := term.get("labelSelector"), dict):
+        expressions = _objects(selector, "matchExpressions")
+        selector["matchExpressions"] = [one for one in expressions if one.get("key") not in keys]
+
+
+def _items(fields: Fields, name: str) -> list[object]:
+    return items if isinstance(items := fields.get(name), list) else []
+
+
+def _objects(fields: Fields, name: str) -> list[Fields]:
+    return [one for one in _items(fields, name) if isinstance(one, dict)]
 
 
 def relink_owners(stored: StoredObject, new_uids: Mapping[str, str]) -> None:

@@ -21,7 +21,7 @@ from nacl.secret import SecretBox
 
 from etcdscope.inputs.errors import SettingsError, reason_of
 from etcdscope.inputs.text import read_text
-from etcdscope.kubernetes.kubeconfig_files import parse_document
+from etcdscope.kubernetes.kubeconfig_files import likely_cause, parse_document
 from etcdscope.sources.registry import envelopes
 from etcdscope.undelete.errors import KeyRejectedError
 
@@ -94,6 +94,14 @@ def decrypt(etcd_key: bytes, value: bytes, keys: tuple[EncryptionKey, ...] | Non
     )
 
 
+def decrypt_if_possible(
+    etcd_key: bytes, value: bytes, keys: tuple[EncryptionKey, ...] | None
+) -> bytes:
+    with suppress(KeyRejectedError):
+        return decrypt(etcd_key, value, keys)
+    return value
+
+
 class _Key(msgspec.Struct):
     name: str
     secret: str
@@ -114,15 +122,23 @@ class _Configuration(msgspec.Struct):
 def load_keys(path: Path) -> tuple[EncryptionKey, ...]:
     """Errors: SettingsError, which never quotes the file."""
     try:
-        document = parse_document(read_text(path), f"{_FLAG} {path}")
-        return tuple(_keys_of(msgspec.convert(document, _Configuration), path))
+        text = read_text(path)
     except OSError as error:
         raise SettingsError(f"{_FLAG} {path}: {reason_of(error)}.") from None
+    try:
+        configuration = msgspec.convert(parse_document(text, f"{_FLAG} {path}"), _Configuration)
     except msgspec.ValidationError as error:
+        why = (
+            likely_cause(text) or " Use the file of the API server's --encryption-provider-config."
+        )
         raise SettingsError(
-            f"{_FLAG} {path} is not an EncryptionConfiguration ({error}). Use the file of the API"
-            " server's --encryption-provider-config."
+            f"{_FLAG} {path} is not an EncryptionConfiguration ({error}).{why}"
         ) from None
+    keys = tuple(_keys_of(configuration, path))
+    # Such a character in a provider's name or in front of its keys hides them without an error.
+    if not keys and (cause := likely_cause(text)):
+        raise SettingsError(f"{_FLAG} {path} has no keys.{cause}")
+    return keys
 
 
 def _keys_of(configuration: _Configuration, path: Path) -> Iterator[EncryptionKey]:

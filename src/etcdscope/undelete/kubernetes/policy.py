@@ -4,7 +4,7 @@ from typing import Final
 
 from etcdscope.model.undelete import KeySelection
 from etcdscope.undelete.kubernetes.selection import CRDS, NAMESPACES, ObjectName, names_resource
-from etcdscope.undelete.kubernetes.stored import StoredObject
+from etcdscope.undelete.kubernetes.stored import ObjectHead, StoredObject
 
 RECREATED: Final = "Kubernetes creates it again by itself."
 # The API server's own bookkeeping. An old IPAddress would block the Service that had it.
@@ -70,13 +70,26 @@ def skipped_by_content(name: ObjectName, stored: StoredObject, selection: KeySel
     if controller and name.resource not in _IRREPLACEABLE:
         return f"The controller of its {controller.kind} creates it again."
     managed = not _MANAGED_LABELS.isdisjoint(stored.section("metadata", "labels"))
-    return RECREATED if managed or _is_plain_default_account(name, stored) else ""
+    return RECREATED if managed or is_plain_default_account(stored) else ""
 
 
-def _is_plain_default_account(name: ObjectName, stored: StoredObject) -> bool:
+def caveat(stored: StoredObject) -> str:
+    """Return how the new object will differ from the old one, or ""."""
+    if stored.head.type == "v1/Pod" and stored.section("spec").get("ephemeralContainers"):
+        return "A new Pod cannot have its ephemeral containers."
+    if stored.head.kind == "CertificateSigningRequest":
+        return "The new request is in your name, and needs a new approval."
+    return ""
+
+
+def is_default_account(head: ObjectHead) -> bool:
+    return (head.type, head.metadata.name) == ("v1/ServiceAccount", "default")
+
+
+def is_plain_default_account(stored: StoredObject) -> bool:
     settings = {"imagePullSecrets", "automountServiceAccountToken", "labels", "annotations"}
-    is_default = (name.resource, name.name) == ("serviceaccounts", "default")
-    return is_default and settings.isdisjoint([*stored.fields, *stored.section("metadata")])
+    names = [*stored.fields, *stored.section("metadata")]
+    return is_default_account(stored.head) and settings.isdisjoint(names)
 
 
 def stage_of(resource: str) -> int:

@@ -59,6 +59,15 @@ def encode(fields: Fields, schema: Schema) -> bytes:
     return b"".join((*records, fields.get(_OTHER_FIELDS, b"")))
 
 
+def records_of(data: bytes) -> dict[int, list[object]]:
+    """Return the values of a message without a schema, by field number. Errors: DecodeError."""
+    found: dict[int, list[object]] = {}
+    records = UnknownFieldSet(Empty.FromString(data))
+    for index in range(len(records)):
+        found.setdefault(records[index].field_number, []).append(records[index].data)
+    return found
+
+
 def _wire_type(known: Field) -> int:
     return _VARINT if known.shape is int else _LENGTH_DELIMITED
 

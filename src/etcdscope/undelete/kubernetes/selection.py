@@ -1,5 +1,6 @@
 """Selects objects by their keys, which can be read without decrypting anything."""
 
+import re
 from typing import Final, NamedTuple
 
 from etcdscope.model.undelete import KeySelection
@@ -7,6 +8,7 @@ from etcdscope.sources.registry import places
 
 ROOT_PREFIXES: Final = tuple(sorted(b"/" + root + b"/" for root in places.ROOTS))
 NAMESPACES: Final = "namespaces"
+CLAIMS: Final = "persistentvolumeclaims"
 CRDS: Final = "customresourcedefinitions.apiextensions.k8s.io"
 # Resources that are stored under another name than they have in the API.
 _STORED_AS: Final = {
@@ -21,21 +23,33 @@ _SHORT_NAMES: Final = {
     "cm": "configmaps",
     "crd": CRDS,
     "crds": CRDS,
+    "csr": "certificatesigningrequests",
     "deploy": "deployments",
     "ds": "daemonsets",
+    "ep": "endpoints",
+    "ev": "events",
     "hpa": "horizontalpodautoscalers",
     "ing": "ingresses",
+    "ip": "ipaddresses",
+    "limits": "limitranges",
     "netpol": "networkpolicies",
+    "no": "nodes",
     "ns": NAMESPACES,
+    "pc": "priorityclasses",
     "pdb": "poddisruptionbudgets",
     "po": "pods",
     "pv": "persistentvolumes",
     "pvc": "persistentvolumeclaims",
+    "quota": "resourcequotas",
+    "rc": "replicationcontrollers",
     "rs": "replicasets",
     "sa": "serviceaccounts",
+    "sc": "storageclasses",
     "sts": "statefulsets",
     "svc": "services",
+    "vac": "volumeattributesclasses",
 }
+_VERSION: Final = re.compile(r"^v[0-9]+(?:(?:alpha|beta)[0-9]+)?(?:\.|$)")
 
 
 class ObjectName(NamedTuple):
@@ -87,6 +101,7 @@ def names_resource(selection: KeySelection, resource: str) -> bool:
 def means_resource(word: str, resource: str) -> bool:
     """Accept what kubectl does: deployments, Deployment, deploy and deployments.apps."""
     name, _, group = _SHORT_NAMES.get(word.lower(), word.lower()).partition(".")
+    group = _VERSION.sub("", group)  # as in deployments.v1.apps
     plural, _, stored_group = resource.partition(".")
     # The keys of built-in resources do not have their group.
     built_in = not stored_group and ("." not in group or group.endswith(".k8s.io"))

@@ -7,6 +7,7 @@ from typing import Final
 import msgspec
 from google.protobuf.message import DecodeError
 
+from etcdscope.model.records import replace
 from etcdscope.sources.registry import envelopes
 from etcdscope.undelete.errors import KeyRejectedError
 from etcdscope.undelete.kubernetes.conversion import convert_to_served_version
@@ -38,6 +39,7 @@ _METADATA: Final = Field(
         12: Field("annotations", dict),
         13: Field("ownerReferences", _OWNER, repeated=True),
         14: Field("finalizers", repeated=True),
+        17: Field("managedFields", bytes, repeated=True),
     },
 )
 _SERVICE_SPEC: Final[Schema] = {
@@ -53,14 +55,49 @@ _JOB_SPEC: Final[Schema] = {
     6: Field("template", {1: _METADATA}),
 }
 _VOLUME_SPEC: Final[Schema] = {4: Field("claimRef", {4: Field("uid"), 6: Field("resourceVersion")})}
+_SELECTOR: Final = Field("labelSelector", {2: Field("matchExpressions", {1: Field("key")}, True)})
+_AFFINITY_TERM: Final[Schema] = {
+    1: _SELECTOR,
+    5: Field("matchLabelKeys", repeated=True),
+    6: Field("mismatchLabelKeys", repeated=True),
+}
+_POD_AFFINITY: Final[Schema] = {
+    1: Field("requiredDuringSchedulingIgnoredDuringExecution", _AFFINITY_TERM, repeated=True),
+    2: Field(
+        "preferredDuringSchedulingIgnoredDuringExecution",
+        {2: Field("podAffinityTerm", _AFFINITY_TERM)},
+        repeated=True,
+    ),
+}
+_POD_SPEC: Final[Schema] = {
+    18: Field(
+        "affinity",
+        {2: Field("podAffinity", _POD_AFFINITY), 3: Field("podAntiAffinity", _POD_AFFINITY)},
+    ),
+    33: Field(
+        "topologySpreadConstraints",
+        {4: _SELECTOR, 8: Field("matchLabelKeys", repeated=True)},
+        repeated=True,
+    ),
+    34: Field("ephemeralContainers", bytes, repeated=True),
+}
+_REQUESTER: Final[Schema] = {
+    2: Field("username"),
+    3: Field("uid"),
+    4: Field("groups", repeated=True),
+    6: Field("extra", bytes, repeated=True),
+}
 _SCHEMAS: Final[dict[str, Schema]] = {
     "v1/Service": {2: Field("spec", _SERVICE_SPEC)},
     "v1/PersistentVolume": {2: Field("spec", _VOLUME_SPEC)},
+    "v1/PersistentVolumeClaim": {2: Field("spec", {3: Field("volumeName")})},
+    "v1/Pod": {2: Field("spec", _POD_SPEC)},
     "v1/Secret": {3: Field("type")},
     "v1/ServiceAccount": {
-        3: Field("imagePullSecrets", bytes, repeated=True),
+        3: Field("imagePullSecrets", {1: Field("name")}, repeated=True),
         4: Field("automountServiceAccountToken", int),
     },
+    "certificates.k8s.io/v1/CertificateSigningRequest": {2: Field("spec", _REQUESTER)},
     "batch/v1/Job": {2: Field("spec", _JOB_SPEC)},
 }
 
@@ -109,6 +146,16 @@ class StoredObject:
         for name in path:
             found = inner if isinstance(inner := found.get(name), dict) else {}
         return found
+
+    def relabel(self, api_version: str) -> None:
+        """Declare it to be of another version that has the same fields."""
+        self.head = replace(self.head, api_version=api_version)
+        self.fields["apiVersion"] = api_version
+
+    def content(self) -> bytes:
+        """Return the message of a protobuf object without its metadata."""
+        fields = {name: value for name, value in self.fields.items() if name != "metadata"}
+        return encode(fields, _schema_of(self.fields))
 
     def request(self) -> tuple[str, bytes]:
         """Return the content type and the body."""

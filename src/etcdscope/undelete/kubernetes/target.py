@@ -2,33 +2,45 @@
 
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import cached_property
 from itertools import compress, count
 from typing import Final
 
+from etcdscope.etcd.caller import Caller
+from etcdscope.etcd.history import current_revision
 from etcdscope.model.formatting import join_with_and
 from etcdscope.model.protocols import Clock
 from etcdscope.model.undelete import KeyState, UndeleteRequest
 from etcdscope.operations.executor import POLL_SECONDS
+from etcdscope.sources.registry.bursts import is_routine
+from etcdscope.sources.registry.key_set import KeySet
 from etcdscope.undelete.errors import KeyRejectedError, UndeleteError
 from etcdscope.undelete.guard import ClusterGuard, stored_bytes
-from etcdscope.undelete.history import current_keys, current_revision
+from etcdscope.undelete.history import current_keys
 from etcdscope.undelete.kubernetes.api import ObjectApi, for_each
-from etcdscope.undelete.kubernetes.creator import ObjectCreator, exists
-from etcdscope.undelete.kubernetes.encryption import EncryptionKey, decrypt
-from etcdscope.undelete.kubernetes.planner import ObjectPlanner
-from etcdscope.undelete.kubernetes.policy import skipped_by_name
+from etcdscope.undelete.kubernetes.assessment import assess
+from etcdscope.undelete.kubernetes.comparison import differences, may_have_status
+from etcdscope.undelete.kubernetes.completion import account_steps
+from etcdscope.undelete.kubernetes.creator import ObjectCreator
+from etcdscope.undelete.kubernetes.encryption import EncryptionKey, decrypt, decrypt_if_possible
+from etcdscope.undelete.kubernetes.manifests import manifest
+from etcdscope.undelete.kubernetes.old_objects import OldObjects
 from etcdscope.undelete.kubernetes.selection import (
     CRDS,
     NAMESPACES,
     ROOT_PREFIXES,
     ObjectName,
     name_of,
+    names_resource,
     selects,
 )
-from etcdscope.undelete.kubernetes.stored import StoredObject, parse_object
-from etcdscope.undelete.old_keys import KeyFilter, OldKey, OldKeys, Progress, add_new, outermost
-from etcdscope.undelete.target import KeyGroup, Ledger
+from etcdscope.undelete.kubernetes.stored import parse_object
+from etcdscope.undelete.kubernetes.survey import ObjectSurvey
+from etcdscope.undelete.kubernetes.versions import ServedVersions
+from etcdscope.undelete.kubernetes.volumes import ClaimBindings, require_claims
+from etcdscope.undelete.old_keys import KeyFilter, OldKey, OldKeys, Progress, contained, outermost
+from etcdscope.undelete.target import DELETED_AGAIN, ExportedFile, KeyGroup, Ledger
 
 # Pods have 30 s to stop by default. A namespace that takes much longer is stuck on a finalizer.
 TERMINATING_SECONDS: Final = 90.0
@@ -45,96 +57,150 @@ class KubernetesTarget:
     ledger: Ledger
     clock: Clock
     waiting: Callable[[str], None]
+    _objects: OldObjects = field(init=False)
+    _survey: ObjectSurvey = field(init=False)
+    _creator: ObjectCreator = field(init=False)
+    _claims: ClaimBindings = field(init=False)
 
     async def key_filter(self) -> KeyFilter:
-        """Include objects that still exist: their namespace may be about to delete them."""
+        """Include missing objects outside the selection, which may have gone with selected ones."""
+        selection = self.request.selection
+        existing = await current_keys(self._caller(), self._prefixes) if self._caller else KeySet()
+
+        def is_required(key: bytes) -> bool:
+            return name_of(key).resource in (NAMESPACES, CRDS) or selects(selection, key)
 
         def matches(key: bytes) -> bool:
-            is_prerequisite = name_of(key).resource in (NAMESPACES, CRDS)
-            return is_prerequisite or selects(self.request.selection, key)
+            is_near = not selection.namespaces or name_of(key).namespace in nearby
+            return is_near and (not is_routine(key) or is_required(key))
 
-        return KeyFilter(self._prefixes, matches)
+        def present(keys: Sequence[bytes]) -> set[bytes]:
+            found = compress(keys, contained(existing, keys))
+            return {key for key in found if not is_required(key)}
 
-    def would_create(self, key: bytes, /) -> bool:
-        selection = self.request.selection
-        return selects(selection, key) and not skipped_by_name(name_of(key), selection)
+        nearby = {"", *selection.namespaces}
+        return KeyFilter(self._prefixes, matches, present)
 
-    async def recognizes(self, old: OldKeys, /) -> bool:
-        for key in (one for one in old.keys if name_of(one.key) == _KUBE_SYSTEM):
-            with suppress(KeyRejectedError):
-                now = await self.api.find("v1", "Namespace", "", _KUBE_SYSTEM.name)
-                return now is not None and now.uid == self._load(key, old).head.metadata.uid
+    def selects(self, key: bytes, /) -> bool:
+        return key.startswith(self._prefixes) and selects(self.request.selection, key)
+
+    def is_loss(self, key: bytes, /) -> bool:
+        return self.selects(key) and (
+            not is_routine(key) or names_resource(self.request.selection, name_of(key).resource)
+        )
+
+    def decrypted(self, key: bytes, value: bytes, /) -> bytes:
+        return decrypt_if_possible(key, value, self.encryption_keys)
+
+    def is_same(self, key: bytes, value: bytes, other: bytes, /) -> bool:
+        with suppress(KeyRejectedError):
+            first, second = (parse_object(self.decrypted(key, one)) for one in (value, other))
+            if (first.head.type, first.is_protobuf) == (second.head.type, second.is_protobuf):
+                return not differences(first, second, has_status=may_have_status(first))
         return False
 
+    async def recognizes(self, old: OldKeys, /) -> bool | None:
+        for key in (one for one in old.keys if name_of(one.key) == _KUBE_SYSTEM):
+            with suppress(KeyRejectedError):
+                if now := await self.api.namespace(_KUBE_SYSTEM.name):
+                    value = decrypt(key.key, old.value_of(key), self.encryption_keys)
+                    return now.uid == parse_object(value).head.metadata.uid
+        return None
+
     async def plan(self, old: OldKeys) -> list[KeyGroup]:
-        keys = {one.key: one for one in old.keys}
-        names = (name_of(key) for key in keys if selects(self.request.selection, key))
-        namespaces = {n.name if n.resource == NAMESPACES else n.namespace for n in names} - {""}
-        try:
-            await self._require_same_etcd()
-            terminating = await self._wait_for_deletion(namespaces)
-        except KeyRejectedError as error:
-            raise UndeleteError(
-                f"Namespaces cannot be read. {error} If the RBAC objects were deleted too, use a"
-                " kubeconfig of the group system:masters, such as kubeadm's super-admin.conf."
-            ) from None
-        missing = set(await self.absent(list(keys), old))
-        # What is left in those namespaces is about to go, so it must not pass as present.
-        missing.update(key for key in keys if name_of(key).namespace in terminating)
+        objects = self._objects = OldObjects(old, self.encryption_keys)
+        self._survey = ObjectSurvey(
+            self.api, self._caller, objects, ServedVersions(self.api, objects)
+        )
+        self._creator = ObjectCreator(self.api, self.clock, self.request.reassign_addresses)
+        self._claims = ClaimBindings(self.api, objects, self.ledger, self.request.kubectl_flags)
+        selected = [one.key for one in old.keys if self.selects(one.key)]
+        terminating = await self._terminating_namespaces(selected)
+        planner = await assess(
+            self.request.selection, selected, terminating, self._survey, self._claims, self.ledger
+        )
+        if self.request.dry_run and not self.request.export:
+            planned = set(map(name_of, planner.heads))
+            ready = (key for key in planner.heads if planned.isdisjoint(name_of(key).prerequisites))
+            await for_each(ready, self._rehearse)
+        return planner.groups()
 
-        def load(key: bytes) -> StoredObject:
-            return self._load(keys[key], old)
-
-        planner = ObjectPlanner(self.request.selection, keys, load, terminating, self.ledger)
-        return planner.plan(sorted(missing))
-
-    async def create(self, group: KeyGroup, old: OldKeys, progress: Progress) -> None:
-        creator = ObjectCreator(self.api, self.clock, self.request.reassign_addresses)
-        done = count(1)
+    async def create(self, group: KeyGroup, _old: OldKeys, progress: Progress) -> None:
+        done, rejected_claims = count(1), self._claims.rejected()
 
         async def create(one: OldKey) -> None:
             if self.guard:
                 await self.guard.before_write(stored_bytes(one), self.request.timeout_seconds)
             try:
-                self.ledger.set(one.key, *await creator.create(self._load(one, old)))
+                require_claims(one.key, rejected_claims)
+                stored = await self._survey.sendable(one.key)
+                self.ledger.set(one.key, *await self._creator.create(stored))
             except KeyRejectedError as error:
                 self.ledger.set(one.key, KeyState.REJECTED, str(error))
             progress(next(done), len(group.keys))
 
         await for_each(group.keys, create)
 
-    async def absent(self, keys: Sequence[bytes], old: OldKeys, /) -> list[bytes]:
-        """Ask etcd if possible, which takes few requests and no decryption."""
-        if self.guard and self.guard.connect:
-            present = await current_keys(self.guard.caller(), self._prefixes)
-            return list(compress(keys, add_new(present, keys)))
-        absent = set(keys)
+    async def read_back(self, groups: Sequence[KeyGroup], _old: OldKeys, /) -> None:
+        ledger, keys = self.ledger, [one.key for group in groups for one in group.keys]
+        theirs = [key for key in keys if ledger.state_of(key) is KeyState.EXISTS]
+        ours = [key for key in keys if ledger.state_of(key) is KeyState.CREATED]
+        found = await self._survey.present(ours, self._creator) | await self._survey.present(theirs)
+        for key in (*ours, *theirs):
+            if (now := found.get(key)) is None:
+                ledger.set(key, KeyState.REJECTED, DELETED_AGAIN)
+            elif now.state is KeyState.MISSING:
+                ledger.set(key, KeyState.EXISTS, now.reason)
+                ledger.repairs += account_steps(self._objects.load(key), self.request.kubectl_flags)
+            elif now.state is not KeyState.IDENTICAL:
+                ledger.set(key, now.state, now.reason)
+            elif ledger.state_of(key) is KeyState.EXISTS:
+                ledger.set(key, KeyState.IDENTICAL)
+        await self._claims.check_bindings((*ours, *theirs))
 
-        async def look_up(one: OldKey) -> None:
-            with suppress(KeyRejectedError):  # planning or creating it reports the reason
-                if await exists(self.api, self._load(one, old).head):
-                    absent.remove(one.key)
+    async def exported(self, key: OldKey, _old: OldKeys, /) -> ExportedFile:
+        if not key.is_object:
+            raise KeyRejectedError("It is not a Kubernetes object.")
+        stored = self._objects.load(key.key)
+        with suppress(KeyRejectedError):
+            await self._survey.versions.adapt(stored)
+        return await manifest(self.api, name_of(key.key), stored)
 
-        await for_each([one for one in old.keys if one.key in absent], look_up)
-        return sorted(absent)
+    async def _rehearse(self, key: bytes) -> None:
+        with suppress(KeyRejectedError):
+            if objection := await self._creator.objection(await self._survey.sendable(key)):
+                self.ledger.remark(key, f"As things are now, it would be rejected. {objection}")
 
-    @property
+    @cached_property
     def _prefixes(self) -> tuple[bytes, ...]:
         return outermost((*ROOT_PREFIXES, *self.request.selection.prefixes))
 
-    def _load(self, one: OldKey, old: OldKeys) -> StoredObject:
-        return parse_object(decrypt(one.key, old.value_of(one), self.encryption_keys))
+    @property
+    def _caller(self) -> Callable[[], Caller] | None:
+        return self.guard.caller if self.guard and self.guard.connect else None
+
+    async def _terminating_namespaces(self, selected: Iterable[bytes]) -> set[str]:
+        names = map(name_of, selected)
+        namespaces = {n.name if n.resource == NAMESPACES else n.namespace for n in names} - {""}
+        try:
+            await self._require_same_etcd()
+            return await self._wait_for_deletion(namespaces)
+        except KeyRejectedError as error:
+            raise UndeleteError(
+                f"Namespaces cannot be read. {error} If the RBAC objects were deleted too, use a"
+                " kubeconfig of the group system:masters, such as kubeadm's super-admin.conf."
+            ) from None
 
     async def _require_same_etcd(self) -> None:
         """Keep a wrong kubeconfig context from receiving this cluster's Secrets.
 
         The resourceVersion of a list is etcd's revision, even when all objects are gone.
         """
-        if not (self.guard and self.guard.connect):
+        if self._caller is None:
             return
-        before = await current_revision(self.guard.caller(), self._prefixes[0])
+        before = await current_revision(self._caller(), self._prefixes[0])
         revision = await self.api.revision()
-        after = await current_revision(self.guard.caller(), self._prefixes[0])
+        after = await current_revision(self._caller(), self._prefixes[0])
         if revision is None or not before <= revision <= after:
             raise UndeleteError(
                 f"The API server {self.api.server} does not use this etcd: it is at revision"
@@ -147,13 +213,13 @@ class KubernetesTarget:
         terminating = set(namespaces)
 
         async def look_up(name: str) -> None:
-            now = await self.api.find("v1", "Namespace", "", name)
+            now = await self.api.namespace(name)
             if now is None or now.deletion_timestamp is None:
                 terminating.remove(name)
 
         while True:
             await for_each(sorted(terminating), look_up)
-            if not terminating or self.clock.now() >= deadline:
+            if not terminating or self.request.export or self.clock.now() >= deadline:
                 return terminating
             self.waiting(
                 f"Waiting for Terminating namespaces: {join_with_and(sorted(terminating))}."

@@ -1,0 +1,111 @@
+"""Gives each selected object its state before the run, and says beforehand what cannot work."""
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Final
+
+from etcdscope.model.undelete import KeySelection, KeyState
+from etcdscope.undelete.errors import KeyRejectedError
+from etcdscope.undelete.kubernetes import related
+from etcdscope.undelete.kubernetes.planner import ObjectPlanner
+from etcdscope.undelete.kubernetes.selection import CLAIMS, name_of
+from etcdscope.undelete.kubernetes.survey import ObjectSurvey, Presence
+from etcdscope.undelete.kubernetes.volumes import ClaimBindings, require_claims
+from etcdscope.undelete.target import Ledger
+
+_NOT_CREATED_ANYWAY: Final = "It exists, and would not be created if it were missing."
+_VOLUME_WAITS: Final = "Its volume still waits for the old claim. The run prints the repair."
+
+
+async def assess(
+    selection: KeySelection,
+    selected: Sequence[bytes],
+    terminating: Collection[str],
+    survey: ObjectSurvey,
+    claims: ClaimBindings,
+    ledger: Ledger,
+) -> ObjectPlanner:
+    objects = survey.objects
+    needed = {name for key in selected for name in name_of(key).prerequisites}
+    known = set(selected)
+    known.update([key for key in objects.keys if key not in known and name_of(key) in needed])
+    found = await survey.present(known)
+    missing = {key for key in known if key not in found or found[key].state is KeyState.MISSING}
+    survey.versions.expect(missing)
+    gone = [key for key in selected if key not in found or found[key].is_successor]
+    others = [key for key, one in objects.keys.items() if one.is_object and key not in known]
+    dependents = await _enter_related(gone, missing, others, survey, ledger)
+    await claims.look_up((*gone, *dependents))
+    retained = {key for key, volume in claims.volumes.items() if volume.is_retained}
+    planner = ObjectPlanner(selection, objects.keys, objects.load, terminating, ledger, retained)
+    for key in selected:
+        if key not in missing:
+            _enter_present(key, found[key], planner)
+    planner.decide(sorted(missing), dependents)
+    await _reject_impossible(planner, found, survey, claims)
+    _remark_volumes(planner, claims)
+    await claims.check_bindings(key for key in found if found[key].state is KeyState.IDENTICAL)
+    return planner
+
+
+async def _enter_related(
+    gone: Sequence[bytes],
+    missing: Collection[bytes],
+    others: Sequence[bytes],
+    survey: ObjectSurvey,
+    ledger: Ledger,
+) -> list[bytes]:
+    """Return the missing dependents, and name the other objects of the same deletion."""
+    dependents = set(related.dependents(gone, others, survey.objects.plain_value))
+    companions = set(related.companions(missing, others, survey.objects.plain_value))
+    found = await survey.present(dependents | companions)
+    for key in sorted(dependents & found.keys()):
+        if found[key].state is KeyState.EXISTS and name_of(key).resource == "secrets":
+            ledger.set(key, KeyState.EXISTS, found[key].reason)  # such as a new password
+    ledger.outside += companions - dependents - found.keys()
+    return sorted(dependents - found.keys())
+
+
+def _enter_present(key: bytes, now: Presence, planner: ObjectPlanner) -> None:
+    name = name_of(key)
+    # What is left in those namespaces is about to go, so it must not pass as identical.
+    if name.namespace in planner.terminating:
+        now = Presence(KeyState.BEING_DELETED)
+    # A claim that differs may be an empty one in place of the old.
+    if now.state is KeyState.IDENTICAL or name.resource == CLAIMS:
+        planner.ledger.set(key, now.state, now.reason)
+    elif reason := planner.skip_reason(key):
+        is_unread = now.state is KeyState.REJECTED
+        planner.ledger.set(key, KeyState.SKIPPED, reason if is_unread else _NOT_CREATED_ANYWAY)
+    else:
+        planner.ledger.set(key, now.state, now.reason)
+
+
+async def _reject_impossible(
+    planner: ObjectPlanner,
+    found: Mapping[bytes, Presence],
+    survey: ObjectSurvey,
+    claims: ClaimBindings,
+) -> None:
+    dying = {name_of(key) for key, now in found.items() if now.state is KeyState.BEING_DELETED}
+    for key, head in list(planner.heads.items()):
+        try:
+            if dying and not dying.isdisjoint(name_of(key).prerequisites):
+                raise KeyRejectedError("Its namespace or its CRD is still being deleted.")
+            await survey.versions.version_for(head)
+        except KeyRejectedError as error:
+            planner.reject(key, str(error))
+    rejected_claims = claims.rejected()
+    for key in list(planner.heads):
+        try:
+            require_claims(key, rejected_claims)
+        except KeyRejectedError as error:
+            planner.reject(key, str(error))
+
+
+def _remark_volumes(planner: ObjectPlanner, claims: ClaimBindings) -> None:
+    planned = {
+        one.metadata.name for one in planner.heads.values() if one.kind == "PersistentVolume"
+    }
+    for key, volume in claims.volumes.items():
+        if key in planner.heads and volume.name not in planned:
+            planner.ledger.remark(key, _VOLUME_WAITS if volume.claim_uid else volume.problem)

@@ -1,0 +1,89 @@
+"""What is left to do after a run, with the commands."""
+
+import shlex
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from etcdscope.model.incident import Step
+from etcdscope.model.undelete import KeySelection, KeyState, UndeleteRequest
+from etcdscope.sources.registry.places import is_kubernetes_key
+from etcdscope.undelete.old_keys import outermost
+from etcdscope.undelete.target import Ledger
+
+_MAX_PREFIXES: Final = 10
+
+
+def next_steps(
+    request: UndeleteRequest, ledger: Ledger, revision: int, outside_revision: int | None
+) -> Iterator[Step]:
+    states = {one.state for one in ledger.outcomes.values()}
+    again = _command(request, revision, _selection_words(request.selection))
+    if not request.export:
+        yield from ledger.repairs
+        if KeyState.EXISTS in states:
+            say = "Compare the keys that differ with their old values, and apply those by hand."
+            yield Step(say, f"{again} --export old-values")
+        if KeyState.BEING_DELETED in states:
+            say = (
+                "Wait until the objects that are being deleted are gone; kubectl describe shows"
+                " the finalizers that hold them. Then run undelete again."
+            )
+            yield Step(say, again)
+        elif KeyState.REJECTED in states:
+            yield Step("Resolve why keys were rejected, and run undelete again.", again)
+    if ledger.outside:
+        words = _prefix_words(_covering(ledger.outside))
+        if any(map(is_kubernetes_key, ledger.outside)) and "--kubernetes" not in request.flags:
+            words.append("--kubernetes")
+        say = "If the keys outside the selection are needed too, bring them back."
+        yield Step(say, _command(request, min(outside_revision or revision, revision), words))
+
+
+def command_line(words: Iterable[str | bytes]) -> str:
+    return " ".join(map(_quoted, words))
+
+
+def _command(request: UndeleteRequest, revision: int, selection: Sequence[str | bytes]) -> str:
+    latest = ("--latest-values",) if request.latest_values else ()
+    source = ("--from-revision", str(revision), *latest)
+    return command_line(("etcdscope", "undelete", *selection, *source, *request.flags))
+
+
+def _selection_words(selection: KeySelection) -> list[str | bytes]:
+    words = _prefix_words(selection.prefixes)
+    for flag, values in (
+        ("--namespace", selection.namespaces),
+        ("--resource", selection.resources),
+        ("--name", selection.names),
+    ):
+        words += (flag, ",".join(sorted(values))) if values else ()
+    return words
+
+
+def _prefix_words(prefixes: Iterable[bytes]) -> list[str | bytes]:
+    words: list[str | bytes] = []
+    for prefix in prefixes:
+        usable = prefix.partition(b"\0")[0]  # no argument can contain that byte
+        words += [b"--prefix=" + usable] if usable.startswith(b"-") else ["--prefix", usable]
+    return words
+
+
+def _covering(keys: Iterable[bytes]) -> tuple[bytes, ...]:
+    """Return the keys, or if they are many, directories that contain them."""
+    prefixes = outermost(set(keys))
+    while len(prefixes) > _MAX_PREFIXES:
+        depth = max(one.count(b"/", 0, -1) for one in prefixes)
+        prefixes = outermost(
+            {
+                one[: one.rfind(b"/", 0, -1) + 1] if one.count(b"/", 0, -1) == depth else one
+                for one in prefixes
+            }
+        )
+    return prefixes
+
+
+def _quoted(word: str | bytes) -> str:
+    data = word if isinstance(word, bytes) else word.encode(errors="surrogateescape")
+    if (text := data.decode(errors="surrogateescape")).isprintable():
+        return shlex.quote(text)
+    return "$'" + "".join(f"\\x{byte:02x}" for byte in data) + "'"
