@@ -349,8 +349,9 @@ async def test_every_kind_comes_back_equal_or_the_plan_says_why_not(plane, tmp_p
         reasons(planned, "skipped")
     )
     assert "ephemeral" in reasons(planned, "missing")["/registry/pods/specimen/specimen"]
-    for path in set(paths) - lost:
-        assert content(after[path]) == before[path], path
+    pairs = {path: (before[path], content(after[path])) for path in set(paths) - lost}
+    changed = {path: pair for path, pair in pairs.items() if pair[0] != pair[1]}
+    assert not changed, changed
     assert sum("file" in one for one in exported["keys"]) == result["counts"]["created"]
     await plane.until(claim, is_bound)
     makers = {"ReplicaSet", "StatefulSet", "Job"}

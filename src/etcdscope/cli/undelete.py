@@ -177,7 +177,7 @@ def undelete(
         revision=from_revision,
         since=None if since is None else _past_moment(since),
         latest_values=latest_values or since is not None,
-        export=expand_path(export) if export else None,
+        export=str(expand_path(export)) if export else None,
         flags=tuple(_flag_words(repeated)),
         kubectl_flags=tuple(_flag_words({key: repeated[key] for key in ("kubeconfig", "context")})),
         allow_other_cluster=allow_other_cluster,

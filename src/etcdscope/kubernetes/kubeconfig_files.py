@@ -71,7 +71,9 @@ def _loader() -> "type[SafeLoader]":
     class Loader(yaml.SafeLoader):
         pass
 
-    Loader.add_constructor("tag:yaml.org,2002:timestamp", Loader.construct_yaml_str)
+    constructors = yaml.SafeLoader.yaml_constructors
+    as_text = {"tag:yaml.org,2002:timestamp": constructors["tag:yaml.org,2002:str"]}
+    Loader.yaml_constructors = constructors | as_text
     return Loader
 
 

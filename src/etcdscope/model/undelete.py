@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
-from pathlib import Path
 
 from msgspec import Struct
 
@@ -38,7 +37,7 @@ class UndeleteRequest(Struct, frozen=True, kw_only=True):
     revision: int | None = None
     since: float | None = None
     latest_values: bool = False
-    export: Path | None = None
+    export: str | None = None
     flags: tuple[str, ...] = ()
     kubectl_flags: tuple[str, ...] = ()
     allow_other_cluster: bool = False
@@ -99,4 +98,4 @@ class UndeleteResult(Struct, frozen=True):
     outside: Sequence[bytes] = ()
     candidates: tuple[DeletionCandidate, ...] = ()
     next_steps: tuple[Step, ...] = ()
-    files: Mapping[bytes, Path] = {}
+    files: Mapping[bytes, str] = {}

@@ -3,7 +3,6 @@
 from base64 import b64encode
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from pathlib import Path
 from typing import Any, Final
 
 from msgspec import Struct
@@ -123,11 +122,11 @@ def undelete_object(result: UndeleteResult) -> UndeleteObject:
 
 
 def _key_object(
-    key: bytes, state: KeyState, reason: str = "", files: Mapping[bytes, Path] | None = None
+    key: bytes, state: KeyState, reason: str = "", files: Mapping[bytes, str] | None = None
 ) -> MissingKeyObject:
     name = key_text(key)
     exact = None if name.encode() == key else b64encode(key).decode()
-    file = str(files[key]) if files and key in files else None
+    file = files.get(key) if files else None
     return MissingKeyObject(name, state, reason or None, exact, file)
 
 

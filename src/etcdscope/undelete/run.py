@@ -97,7 +97,7 @@ class UndeleteRun:
             notes=tuple(self._source.notes),
         )
         if self.request.export:
-            return await self._export(old, self.request.export)
+            return await self._export(old, Path(self.request.export))
         if not groups:
             return self._without_actions(old)
         needed_bytes = sum(stored_bytes(key) for group in groups for key in group.keys)
@@ -145,7 +145,7 @@ class UndeleteRun:
         for one in keys:
             try:
                 file = await self.target.exported(one, old)
-                self.ledger.files[one.key] = write_file(directory, file)
+                self.ledger.files[one.key] = str(write_file(directory, file))
                 if file.remark:
                     self.ledger.remark(one.key, file.remark)
             except KeyRejectedError as error:

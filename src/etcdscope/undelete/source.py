@@ -206,12 +206,15 @@ class KeySource:
             await self._keep_later(self._last_values(later), accident, old, spool)
             await self._name_outside(accident, leases_unknown=True)
         except EtcdError as error:
-            if self.request.latest_values:
-                raise
-            self.ledger.warnings.append(
+            # The run goes on, since after a compaction it has the only copy of the values.
+            problem = (
                 "etcd's history could not be searched for later values, and for deletions outside"
                 f" the selection: {error.detail}"
             )
+            if self.request.latest_values:
+                old.incomplete = problem
+            else:
+                self.ledger.warnings.append(problem)
 
     async def _last_values(self, deletions: Iterable[Deletion]) -> AsyncIterator[Message]:
         by_revision = defaultdict[int, list[bytes]](list)

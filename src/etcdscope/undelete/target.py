@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
 from etcdscope.model.incident import Step
@@ -45,7 +44,7 @@ class Ledger:
     outside: list[bytes] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     repairs: list[Step] = field(default_factory=list)
-    files: dict[bytes, Path] = field(default_factory=dict)
+    files: dict[bytes, str] = field(default_factory=dict)
 
     def set(self, key: bytes, state: KeyState, reason: str = "") -> None:
         if state is KeyState.IDENTICAL:

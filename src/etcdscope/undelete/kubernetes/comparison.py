@@ -54,6 +54,8 @@ def may_have_status(stored: StoredObject) -> bool:
 
 def _parts(stored: StoredObject, *, has_status: bool) -> Fields:
     content: dict[int, list[object]] | Fields
+    if stored.head.kind == "ClusterRole" and "aggregationRule" in stored.fields:
+        stored.fields.pop("rules", None)  # a controller collects them
     if stored.is_protobuf:
         content = records_of(stored.content())
         content.pop(_STATUS_FIELD if has_status else 0, None)

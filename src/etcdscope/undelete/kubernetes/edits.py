@@ -12,6 +12,7 @@ _DELETION_FINALIZERS: Final = (
     "foregroundDeletion",
     "orphan",
 )
+_CONDITION_TAINTS: Final = "node.kubernetes.io/"
 _JOB_UID_LABELS: Final = ("controller-uid", "batch.kubernetes.io/controller-uid")
 
 
@@ -30,10 +31,20 @@ def make_new(stored: StoredObject) -> None:
             _remove(stored.section("metadata", "annotations"), "pv.kubernetes.io/bind-completed")
         case "batch/v1/Job" if not stored.section("spec").get("manualSelector"):
             _remove(stored.section("spec"), "selector")
-            _remove(stored.section("metadata", "labels"), *_JOB_UID_LABELS)
-            _remove(stored.section("spec", "template", "metadata", "labels"), *_JOB_UID_LABELS)
+            own = stored.section("metadata", "labels")
+            of_pods = stored.section("spec", "template", "metadata", "labels")
+            _remove(own, *_JOB_UID_LABELS)
+            _remove(of_pods, *_JOB_UID_LABELS)
+            if own == of_pods:
+                own.clear()  # then it gets those of its Pods again, with the new UID
         case "certificates.k8s.io/v1/CertificateSigningRequest":
             _remove(stored.section("spec"), "username", "uid", "groups", "extra")
+        case "v1/Node":
+            # A controller derives these from the node's conditions.
+            taints = _objects(spec := stored.section("spec"), "taints")
+            spec["taints"] = [
+                t for t in taints if not str(t.get("key")).startswith(_CONDITION_TAINTS)
+            ]
         case "v1/Pod":
             _remove(stored.section("spec"), "ephemeralContainers")
             for term in _terms_with_label_keys(stored):

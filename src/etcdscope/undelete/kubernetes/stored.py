@@ -91,6 +91,7 @@ _SCHEMAS: Final[dict[str, Schema]] = {
     "v1/Service": {2: Field("spec", _SERVICE_SPEC)},
     "v1/PersistentVolume": {2: Field("spec", _VOLUME_SPEC)},
     "v1/PersistentVolumeClaim": {2: Field("spec", {3: Field("volumeName")})},
+    "v1/Node": {2: Field("spec", {5: Field("taints", {1: Field("key")}, repeated=True)})},
     "v1/Pod": {2: Field("spec", _POD_SPEC)},
     "v1/Secret": {3: Field("type")},
     "v1/ServiceAccount": {
@@ -98,6 +99,10 @@ _SCHEMAS: Final[dict[str, Schema]] = {
         4: Field("automountServiceAccountToken", int),
     },
     "certificates.k8s.io/v1/CertificateSigningRequest": {2: Field("spec", _REQUESTER)},
+    "rbac.authorization.k8s.io/v1/ClusterRole": {
+        2: Field("rules", bytes, repeated=True),
+        3: Field("aggregationRule", bytes),
+    },
     "batch/v1/Job": {2: Field("spec", _JOB_SPEC)},
 }
 
