@@ -71,9 +71,8 @@ def _loader() -> "type[SafeLoader]":
     class Loader(yaml.SafeLoader):
         pass
 
-    constructors = yaml.SafeLoader.yaml_constructors
-    as_text = {"tag:yaml.org,2002:timestamp": constructors["tag:yaml.org,2002:str"]}
-    Loader.yaml_constructors = constructors | as_text
+    constructors = Loader.yaml_constructors = yaml.SafeLoader.yaml_constructors.copy()
+    constructors["tag:yaml.org,2002:timestamp"] = constructors["tag:yaml.org,2002:str"]
     return Loader
 
 
