@@ -8,41 +8,40 @@ from etcdscope.model.records import replace
 
 # The first line cannot do without these. The seed also picks the moments to look back at.
 ESSENTIAL_SETTINGS = frozenset({"leader", "seed", "scraped"})
+SHORTEST_SECONDS = 10
 
 
 def shrink(scenario: Scenario, still_fails: Callable[[Scenario], bool]) -> Scenario:
-    """Return a scenario that fails, and in which no simplification does."""
-    rejected: set[str] = set()
-    while True:
-        for smaller in _simplifications(scenario):
-            if str(smaller) not in rejected and still_fails(smaller):
-                scenario = smaller
-                break
-            rejected.add(str(smaller))
-        else:
-            return scenario
+    """Return a smaller scenario that fails. Each simplification is tried once, as it costs a run."""
+    tried: set[str] = set()
+    while untried := [one for one in _simplifications(scenario) if one[0] not in tried]:
+        name, smaller = untried[0]
+        tried.add(name)
+        if still_fails(smaller):
+            scenario = smaller
+    return scenario
 
 
-def _simplifications(scenario: Scenario) -> Iterator[Scenario]:
-    """Yield smaller scenarios, those that save the most first."""
+def _simplifications(scenario: Scenario) -> Iterator[tuple[str, Scenario]]:
+    """Yield smaller scenarios with a name for each change, those that save the most time first."""
     events = scenario.events
-    if events:
-        yield _without(scenario, *events)
-    for who in dict.fromkeys(event.who for event in events):
-        yield _without(scenario, *(event for event in events if event.who == who))
     for end in (scenario.end // 2, scenario.end * 3 // 4):
-        if end >= 10:
-            yield replace(_without(scenario, *(e for e in events if e.at > end)), end=end)
+        if end >= SHORTEST_SECONDS:
+            later = (event for event in events if event.at > end)
+            yield f"end at {end}", replace(_without(scenario, *later), end=end)
+    by_subject = {event.who: [e for e in events if e.who == event.who] for event in events}
+    for who, own in by_subject.items():
+        yield f"nothing happens to {who}", _without(scenario, *own)
+    # An episode is an event and the next one of the same subject, and goes as a whole.
+    for own in by_subject.values():
+        for begin, end in zip(own[::2], own[1::2], strict=False):
+            if len(own) > 2:
+                yield f"without {begin}", _without(scenario, begin, end)
+    if scenario.flags:
+        yield "without flags", replace(scenario, flags=frozenset())
     for name in sorted(scenario.settings.keys() - ESSENTIAL_SETTINGS):
         kept = {key: value for key, value in scenario.settings.items() if key != name}
-        yield replace(scenario, settings=kept)
-    if scenario.flags:
-        yield replace(scenario, flags=frozenset())
-    # An episode is an event and the next one of the same subject, and goes as a whole.
-    for who in dict.fromkeys(event.who for event in events):
-        own = [event for event in events if event.who == who]
-        for begin, end in zip(own[::2], own[1::2], strict=False):
-            yield _without(scenario, begin, end)
+        yield f"without {name}", replace(scenario, settings=kept)
 
 
 def _without(scenario: Scenario, *dropped: ScenarioEvent) -> Scenario:
