@@ -32,6 +32,21 @@ def inspect(
             show_default=False,
         ),
     ] = (),
+    host_data_dir: Annotated[
+        str | None,
+        Parameter(
+            help="etcd's --data-dir on the members' hosts, for the printed commands, if you inspect"
+            " copies. Default: the platform's, or else the directories that you name."
+        ),
+    ] = None,
+    keep: Annotated[
+        tuple[str, ...],
+        Parameter(
+            help="If the directories contradict each other: one whose data is to be kept.",
+            negative="",
+            show_default=False,
+        ),
+    ] = (),
     runs_in: Annotated[
         str | None,
         Parameter(
@@ -63,12 +78,18 @@ def inspect(
         raise SettingsError("Give one --wal-dir for each directory; write '' where there is none.")
     if runs_in and (why := not_a_place(runs_in.lower())):
         raise SettingsError(f"--runs-in {why}")
+    if host_data_dir is not None and not host_data_dir.startswith("/"):
+        raise SettingsError("--host-data-dir takes an absolute path, such as /var/lib/etcd.")
     members = [
         member
         for directory, wal in zip_longest(directories, wal_dir)
         for member in inspect_path(directory, optional_path(wal), _progress)
     ]
-    report = conclude(members, runs_in.lower() if runs_in else place_of_host(Path("/")))
+    readable = [one.report.path for one in members if one.report.status != "unknown"]
+    if wrong := [path for path in keep if path not in readable]:
+        raise SettingsError(f"--keep {wrong[0]}: name an inspected directory as it is printed.")
+    platform = runs_in.lower() if runs_in else place_of_host(Path("/"))
+    report = conclude(members, platform, keep=keep, host_data_dir=host_data_dir or "")
     if json:
         write_json(report)
     else:

@@ -27,7 +27,8 @@ _MESSAGES: Final[Mapping[str, Mapping[str, tuple[int, type]]]] = {
     "SnapshotFile": {"crc": (1, int), "data": (2, bytes)},
     "Snapshot": {"data": (1, bytes), "metadata": (2, bytes)},
     "SnapshotMetadata": {"index": (2, int), "term": (3, int)},
-    "Request": {"method": (2, bytes), "path": (3, bytes)},
+    "Request": {"method": (2, bytes), "path": (3, bytes), "value": (4, bytes)},
+    "ConfChange": {"type": (2, int), "member_id": (3, int), "context": (4, bytes)},
     "KeyValue": {
         "key": (1, bytes),
         "create_revision": (2, int),

@@ -9,13 +9,12 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-import msgspec
 from google.protobuf.message import DecodeError
 
 from etcdscope.etcd.bolt.file import FileError
 from etcdscope.etcd.disk_messages import parse
 from etcdscope.etcd.proto import Message
-from etcdscope.etcd.raft_snapshot import read_raft_snapshot
+from etcdscope.etcd.raft_snapshot import V2Node, read_raft_snapshot, v2_directories
 from etcdscope.etcd.wal import (
     RecordType,
     WalError,
@@ -31,14 +30,6 @@ _METHODS = frozenset({b"DELETE", b"GET", b"POST", b"PUT", b"QGET", b"SYNC"})
 # The v2 requests that etcd 3.6 accepts: v2ToV3Request in server/etcdserver/apply_v2.go.
 _ACCEPTED_PATHS = re.compile(rb"/0/(version|members/[0-9a-f]+/attributes)")
 _CLUSTER, _KEYS, _USERS = "0", "1", "2"  # the directories of the v2 store
-
-
-class _Node(msgspec.Struct):
-    children: "dict[str, _Node] | None" = msgspec.field(name="Children", default=None)
-
-
-class _Store(msgspec.Struct):
-    root: _Node = msgspec.field(name="Root")
 
 
 def v2_data(data_dir: Path, wal_dir: Path | None = None, member: str = "") -> V2Data:
@@ -58,11 +49,10 @@ def _read_snapshot(directory: Path) -> tuple[int, tuple[str, ...]]:
     if not files:
         return 0, ()
     snapshot = read_raft_snapshot(files[-1])
-    store = msgspec.json.decode(snapshot.v2_store, type=_Store)
-    return snapshot.position.entry, tuple(_custom_keys(store.root.children or {}))
+    return snapshot.position.entry, tuple(_custom_keys(v2_directories(snapshot.v2_store)))
 
 
-def _custom_keys(directories: Mapping[str, _Node]) -> Iterator[str]:
+def _custom_keys(directories: Mapping[str, V2Node]) -> Iterator[str]:
     """Yield the keys that IsMetaStoreOnly in etcd's membership/storev2.go treats as custom data."""
     for name, node in directories.items():
         children = node.children or {}

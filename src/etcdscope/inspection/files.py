@@ -22,11 +22,15 @@ _NO_ARCHIVE: Final = (
 
 
 class MemberFiles(NamedTuple):
-    """The files of member/wal and member/snap by name. ``path``: as the user named it."""
+    """The files of member/wal and member/snap by name. ``path``: as the user named it.
+
+    ``data_dir``: the directory that holds `member`; "" in an archive.
+    """
 
     path: str
     wal: Mapping[str, Path]
     snap: Mapping[str, Path]
+    data_dir: str = ""
 
     def total_bytes(self) -> int:
         return sum(file.stat().st_size for file in (*self.wal.values(), *self.snap.values()))
@@ -50,6 +54,13 @@ def member_files(path: str, wal_dir: Path | None = None) -> Iterator[list[Member
         yield [one._replace(wal=_listing(wal_dir)) for one in found] if wal_dir else found
 
 
+def is_emptied(path: str) -> bool:
+    """Return whether a directory has nothing but data that was set aside. Errors: OSError."""
+    directory = expand_path(path)
+    leftovers = ("lost+found", "member.")
+    return directory.is_dir() and all(one.name.startswith(leftovers) for one in directory.iterdir())
+
+
 def _is_data_file(name: str) -> bool:
     return name == DATABASE or (name.endswith((".wal", ".snap", ".snap.db")) and name[0] != ".")
 
@@ -66,7 +77,8 @@ def _in_directory(path: str) -> MemberFiles:
     member = _member_folder(expand_path(path))
     present = {entry.name for entry in member.iterdir()}
     wal, snap = (_listing(member / name) if name in present else {} for name in _FOLDERS)
-    return MemberFiles(path, wal, snap)
+    member = member.absolute()
+    return MemberFiles(path, wal, snap, str(member.parent) if member.name == "member" else "")
 
 
 def _member_folder(directory: Path) -> Path:

@@ -7,13 +7,22 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from etcdscope.etcd.membership import MemberList
+from etcdscope.etcd.raft_snapshot import LogPosition
 from etcdscope.etcd.wal import segments_of
 from etcdscope.inputs.errors import reason_of
-from etcdscope.inspection.database import MemberDatabase, check_database
-from etcdscope.inspection.files import DATABASE, MemberFiles, member_files
-from etcdscope.inspection.raft_log import RaftLog, check_raft_log
+from etcdscope.inputs.paths import expand_path
+from etcdscope.inspection.contents import Contents
+from etcdscope.inspection.database import (
+    READS_CLUSTER_FROM_DATABASE,
+    MemberDatabase,
+    check_database,
+)
+from etcdscope.inspection.files import DATABASE, MemberFiles, is_emptied, member_files
+from etcdscope.inspection.member_lists import amended
+from etcdscope.inspection.raft_log import RaftLog, check_raft_log, read_snapshots
 from etcdscope.inspection.results import BytesRead, DataProblem, DirectoryReport, Part, PartStatus
-from etcdscope.model.plan import MemberFacts
+from etcdscope.model.records import replace
 
 # Given a path and its size, returns what follows the reading.
 Progress = Callable[[str, int], AbstractContextManager[BytesRead]]
@@ -22,21 +31,50 @@ _IN_USE: Final = (
     "etcd is running on this directory, so its files change while they are read. Use"
     " `etcdscope check`, or stop the member first."
 )
+_EMPTIED: Final = (
+    "It is empty. If a volume belongs here, mount it and inspect it again. Do not start etcd on an"
+    " empty directory with its old flags: it can found a second cluster."
+)
 
 
 class InspectedMember(Struct, frozen=True):
-    """``peers``: the member list in its database.
+    """What is needed to compare a directory with others, and to plan a recovery.
 
-    ``rebuildable``: the WAL reaches back to the cluster's first entry, and etcd replays it all.
+    ``data_dir``, ``wal_dir``: absolute paths; "" for an archive, and for a WAL in its usual place.
+    ``exact``: the member list from where etcd takes it, after the last committed entry that can
+    be read. ``pending``: that list once all entries are committed. ``stored``: the database's.
     ``checksums``: of the committed entries since its raft snapshot, if the log is intact.
+    ``logged_commit``: the committed index in the WAL, which can lag behind the database.
     """
 
     report: DirectoryReport
-    peers: tuple[MemberFacts, ...] = ()
-    rebuildable: bool = False
-    removed: bool = False
-    corrupt_alarm: bool = False
+    data_dir: str = ""
+    wal_dir: str = ""
+    database_file: str = DATABASE
+    exact: MemberList | None = None
+    pending: MemberList = MemberList()
+    stored: MemberList = MemberList()
     checksums: Mapping[int, int] = field(default_factory=dict)
+    contents: Contents = field(default_factory=Contents)
+    logged_commit: int = 0
+    emptied: bool = False  # there are no files
+    founded: bool = False  # the WAL reaches back to a start with an empty database
+    rebuildable: bool = False  # and etcd replays all of it
+    forgets_restore: bool = False  # as a leader, it would send new members a log without that data
+    removed: bool = False
+    alarm_active: bool = False  # CORRUPT, for any member
+    corrupt_alarm: bool = False
+    diverged: bool = False  # its keys differ from those of a majority
+    stray: bool = False  # it would run apart from the other members
+
+    @property
+    def id(self) -> int:
+        return int(self.report.member_id or "0", 16)
+
+    @property
+    def members(self) -> MemberList:
+        """Return the member list as far as this directory shows it."""
+        return amended(self.exact, [self.stored])
 
 
 def _no_progress(_path: str, _total_bytes: int) -> AbstractContextManager[BytesRead]:
@@ -47,9 +85,13 @@ def inspect_path(
     path: str, wal_dir: Path | None = None, progress: Progress = _no_progress
 ) -> list[InspectedMember]:
     """Inspect a directory, or each member in an archive. What cannot be read is "unknown"."""
+    wal = str(wal_dir.absolute()) if wal_dir else ""
     try:
+        if is_emptied(path):
+            report = DirectoryReport(path=path, notes=(_EMPTIED,))
+            return [InspectedMember(report, str(expand_path(path).absolute()), wal, emptied=True)]
         with member_files(path, wal_dir) as members:
-            return [_inspect(files, progress) for files in members]
+            return [replace(_inspect(files, progress), wal_dir=wal) for files in members]
     except OSError as error:
         note = f"Cannot read {error.filename or path}: {reason_of(error)}."
         if isinstance(error, PermissionError):
@@ -66,21 +108,46 @@ def _inspect(files: MemberFiles, progress: Progress) -> InspectedMember:
             log = check_raft_log(files, database.version, advance)
         else:
             log = _missing_log(database)
-        received = f"{log.snapshot.entry:016x}.snap.db"
+            read_snapshots(log, files.snap)
+        name, received = DATABASE, f"{log.snapshot.entry:016x}.snap.db"
         if received in files.snap and not database.problems and _is_behind(database, log):
-            database = check_database(files.snap[received], advance)
+            name, database = received, check_database(files.snap[received], advance)
             log.notes.append(f"A start replaces the database by {received}, which the leader sent.")
-    if log.member_id is None and len(database.members) == 1:
-        (log.member_id,) = database.members
-    report = _report(files, log, database)
+    exact = _exact_list(log, database)
+    members = amended(exact, [database.member_list])
+    if log.member_id is None and len(members.known) == 1:
+        (log.member_id,) = members.known
+    report = _report(files, log, database, members)
     return InspectedMember(
         report,
-        peers=tuple(_peers(database)),
-        rebuildable=report.wal == "intact" and not any(one.entry for one in log.markers),
-        removed=log.member_id in database.removed,
-        corrupt_alarm=log.member_id in database.corrupt,
+        files.data_dir,
+        database_file=name,
+        exact=exact,
+        pending=log.list_after(members, log.unbroken.stop),
+        stored=database.member_list,
         checksums={} if log.problems else _committed_checksums(log),
+        contents=database.contents,
+        logged_commit=log.commit,
+        founded=report.wal == "intact" and LogPosition() in log.markers and not log.restored,
+        rebuildable=report.wal == "intact" and not any(one.entry for one in log.markers),
+        forgets_restore=log.restored and not log.snapshot.entry,
+        removed=log.member_id in members.removed,
+        alarm_active=bool(database.corrupt),
+        corrupt_alarm=log.member_id in database.corrupt,
     )
+
+
+def _exact_list(log: RaftLog, database: MemberDatabase) -> MemberList | None:
+    applied = 0 if database.problems else database.applied_index or 0
+    if applied and database.version and database.version >= READS_CLUSTER_FROM_DATABASE:
+        start = database.member_list
+    elif log.last is not None and not log.problems and applied <= log.last.entry:
+        start = log.lists.get(log.snapshot) or MemberList()
+    else:  # a damaged WAL may not reach the newest raft snapshot
+        readable = filter(None, log.lists.values())
+        start = max(readable, key=lambda one: one.index, default=MemberList())
+    found = log.list_after(start, max(log.commit, applied))
+    return found if found.members else None
 
 
 def _committed_checksums(log: RaftLog) -> dict[int, int]:
@@ -101,7 +168,9 @@ def _is_behind(database: MemberDatabase, log: RaftLog) -> bool:
     return (database.applied_index or 0) < log.snapshot.entry
 
 
-def _mismatches(log: RaftLog, database: MemberDatabase) -> Iterator[DataProblem]:
+def _mismatches(
+    log: RaftLog, database: MemberDatabase, members: MemberList
+) -> Iterator[DataProblem]:
     applied = database.applied_index or 0
     if _is_behind(database, log) and not any(one.prevents_start for one in database.problems):
         message = (
@@ -116,17 +185,19 @@ def _mismatches(log: RaftLog, database: MemberDatabase) -> Iterator[DataProblem]
             " If started, the member can panic, or skip new writes."
         )
         yield DataProblem("wal", message, prevents_start=False)
-    if log.member_id in database.removed:
+    if log.member_id in members.removed:
         yield DataProblem("membership", "It was removed from its cluster.", prevents_start=True)
     if log.member_id in database.corrupt:
         message = "It has a CORRUPT alarm: its data differed from that of the other members."
         yield DataProblem("membership", message, prevents_start=False)
 
 
-def _report(files: MemberFiles, log: RaftLog, database: MemberDatabase) -> DirectoryReport:
-    problems = (*log.problems, *database.problems, *_mismatches(log, database))
+def _report(
+    files: MemberFiles, log: RaftLog, database: MemberDatabase, members: MemberList
+) -> DirectoryReport:
+    problems = (*log.problems, *database.problems, *_mismatches(log, database, members))
     has_wal = bool(segments_of(files.wal))
-    own = database.members.get(log.member_id or 0)
+    own = members.members.get(log.member_id or 0)
     # etcd applies only committed entries, and does not sync the WAL for a commit alone.
     applied = 0 if database.problems else database.applied_index or 0
     return DirectoryReport(
@@ -153,14 +224,3 @@ def _report(files: MemberFiles, log: RaftLog, database: MemberDatabase) -> Direc
 
 def _status(part: Part, problems: Sequence[DataProblem]) -> PartStatus:
     return "damaged" if any(problem.part == part for problem in problems) else "intact"
-
-
-def _peers(database: MemberDatabase) -> Iterator[MemberFacts]:
-    for member_id, stored in sorted(database.members.items(), key=lambda item: item[1].name):
-        yield MemberFacts(
-            id=f"{member_id:x}",
-            name=stored.name,
-            endpoint=next(iter(stored.client_urls or ()), ""),
-            peer_url=next(iter(stored.peer_urls or ()), ""),
-            is_learner=stored.learner,
-        )

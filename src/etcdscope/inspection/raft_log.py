@@ -13,6 +13,7 @@ from zlib import crc32
 
 from google.protobuf.message import DecodeError
 
+from etcdscope.etcd.membership import MemberChange, MemberList, list_in_v2_store, member_change
 from etcdscope.etcd.proto import Message
 from etcdscope.etcd.raft_snapshot import LogPosition, read_raft_snapshot
 from etcdscope.etcd.wal import (
@@ -32,7 +33,8 @@ from etcdscope.model.version import Version
 # etcd 3.4 refuses a longer record outright (maxWALEntrySizeLimit); later releases repair it.
 _LONGEST_RECORD_BYTES_IN_3_4: Final = 10 * 2**20
 _IGNORES_SNAPSHOT_FILES: Final = (3, 7, 0)
-_BOOTSTRAP_TERM: Final = 1  # each member writes these entries itself, from its own flags
+_REFUSES_FIELD_OVERRUN: Final = (3, 7, 0)  # its protobuf decoder reports no io.ErrUnexpectedEOF
+BOOTSTRAP_TERM: Final = 1  # each member writes these entries itself, from its own flags
 
 
 @dataclass(slots=True)
@@ -40,6 +42,8 @@ class RaftLog:
     """``snapshot``: where etcd begins its replay. ``last``: the last entry that it can read.
 
     ``checksums``: of the replayed entries, by index.
+    ``unbroken``: the last series of entries without a gap, even if etcd would refuse the WAL.
+    ``changes``: those of the member list in it. ``lists``: the member list of each raft snapshot.
     """
 
     member_id: int | None = None
@@ -49,12 +53,35 @@ class RaftLog:
     snapshot: LogPosition = field(default_factory=LogPosition)
     last: LogPosition | None = None
     checksums: dict[int, int] = field(default_factory=dict)
+    unbroken: range = range(0)
+    changes: list[MemberChange] = field(default_factory=list)
+    lists: dict[LogPosition, MemberList | None] = field(default_factory=dict)
     problems: list[DataProblem] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
 
+    @property
+    def restored(self) -> bool:
+        """Return whether the WAL still shows the raft snapshot with which a restore begins it."""
+        return any(marker.entry and marker.term == BOOTSTRAP_TERM for marker in self.markers)
+
+    def scan_entry(self, entry: Message) -> None:
+        index = entry.index
+        continues = self.unbroken and self.unbroken.start <= index <= self.unbroken.stop
+        self.unbroken = range(self.unbroken.start if continues else index, index + 1)
+        while self.changes and self.changes[-1].entry >= index:  # a new leader has replaced them
+            self.changes.pop()
+        if change := member_change(entry):
+            self.changes.append(change)
+
+    def list_after(self, start: MemberList, index: int) -> MemberList:
+        """Apply the entries up to ``index`` to a member list, as far as the WAL has them."""
+        if start.index + 1 not in self.unbroken:
+            return start
+        return start.after(self.changes, min(index, self.unbroken.stop - 1))
+
     def add_entry(self, entry: Message) -> None:
         self.last = LogPosition(entry.term, entry.index)
-        if entry.term > _BOOTSTRAP_TERM:
+        if entry.term > BOOTSTRAP_TERM:
             self.checksums[entry.index] = crc32(entry.data, entry.term)
 
     def add_problem(self, message: str, *, prevents_start: bool, part: Part = "wal") -> None:
@@ -96,7 +123,9 @@ def _scan(
     reader = WalReader(segments)
     try:
         for kind, record in _with_progress(reader, progress):
-            if kind == RecordType.HARD_STATE:
+            if kind == RecordType.ENTRY:
+                log.scan_entry(record)
+            elif kind == RecordType.HARD_STATE:
                 log.commit = record.commit
             elif kind == RecordType.SNAPSHOT:
                 log.markers.append(LogPosition(record.term, record.index))
@@ -124,6 +153,8 @@ def _with_progress(reader: WalReader, progress: BytesRead) -> Iterator[tuple[int
 def _is_repaired(error: WalError, segments: Sequence[WalSegment], version: Version | None) -> bool:
     if version and version < (3, 5, 0) and error.claimed_bytes >= _LONGEST_RECORD_BYTES_IN_3_4:
         return False
+    if version and version >= _REFUSES_FIELD_OVERRUN and error.fault is WalFault.OVERRUN:
+        return False
     return error.unfinished and error.segment == segments[-1]
 
 
@@ -143,6 +174,19 @@ def _check_tail(log: RaftLog, reader: WalReader, *, torn: bool) -> None:
         )
 
 
+def read_snapshots(log: RaftLog, snap: Mapping[str, Path]) -> list[str]:
+    """Fill ``log.lists``, and return the names of the damaged files. Errors: OSError."""
+    damaged = []
+    for name in sorted(name for name in snap if name.endswith(".snap")):
+        try:
+            position, store = read_raft_snapshot(snap[name])
+        except DecodeError:
+            damaged.append(name)
+        else:
+            log.lists[position] = list_in_v2_store(store, position.entry)
+    return damaged
+
+
 def _choose_snapshot(log: RaftLog, snap: Mapping[str, Path], version: Version | None) -> None:
     # A crash while a snapshot arrives from the leader leaves a marker that is not committed.
     markers = {marker for marker in log.markers if marker.entry <= log.commit}
@@ -151,13 +195,10 @@ def _choose_snapshot(log: RaftLog, snap: Mapping[str, Path], version: Version | 
         log.snapshot = newest
         return
     needed = f"{newest.term:016x}-{newest.entry:016x}.snap"
-    readable = set()
-    for name in sorted(name for name in snap if name.endswith(".snap")):
-        try:
-            readable.add(read_raft_snapshot(snap[name]).position)
-        except DecodeError:
-            if name != needed:
-                log.notes.append(f"{name} cannot be decoded, but etcd does not need it.")
+    for name in read_snapshots(log, snap):
+        if name != needed:
+            log.notes.append(f"{name} cannot be decoded, but etcd does not need it.")
+    readable = log.lists.keys()
     log.snapshot = max(markers & readable, default=LogPosition())
     # Where the WAL breaks off early, its last marker may be of a file that etcd has purged.
     if log.snapshot != newest and not any(position > newest for position in readable):

@@ -5,10 +5,14 @@ from collections.abc import Sequence
 from etcdscope.inspection.member import InspectedMember
 
 
+def is_suspect(member: InspectedMember) -> bool:
+    return member.corrupt_alarm or member.diverged or member.stray
+
+
 def is_complete(member: InspectedMember) -> bool:
     """Return whether the member can run again with all that it has ever stored."""
     report = member.report
-    if member.removed or member.corrupt_alarm:
+    if member.removed or member.forgets_restore or is_suspect(member):
         return False
     return member.rebuildable or (bool(report.starts) and report.wal == report.database == "intact")
 
@@ -29,14 +33,20 @@ def best_of(members: Sequence[InspectedMember]) -> InspectedMember | None:
     newest = max(usable, key=_rank, default=None)
     voter = max(filter(can_lead, usable), key=_rank, default=None)
     # An election adds entries that change no key. They are no reason to prefer a damaged member.
-    if newest and voter and voter.report.revision == newest.report.revision:
+    if newest and voter and _state(voter) == _state(newest):
         return voter
     return newest
+
+
+def _state(member: InspectedMember) -> tuple[object, ...]:
+    return member.report.database, member.report.revision, member.contents.settings
 
 
 def _rank(member: InspectedMember) -> tuple[int, ...]:
     report = member.report
     return (
+        not member.stray,
+        not member.diverged,
         not member.corrupt_alarm,
         recoverable_index(member),
         can_lead(member),

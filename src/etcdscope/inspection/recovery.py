@@ -3,23 +3,22 @@
 The directories do not show whether other members still run, so each option states its condition.
 """
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+import shlex
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final
 
-from etcdscope.inspection.histories import conflicting_paths
+from etcdscope.inspection.histories import Conflict, compare, other_history
 from etcdscope.inspection.member import InspectedMember
 from etcdscope.inspection.ranking import best_of, can_lead, is_complete, recoverable_index
-from etcdscope.inspection.results import (
-    DirectoryReport,
-    DirectoryStatus,
-    InspectionReport,
-    RecoveryOption,
-)
+from etcdscope.inspection.results import DirectoryStatus, InspectionReport, RecoveryOption
+from etcdscope.inspection.roster import Roster
+from etcdscope.model.cluster import quorum
 from etcdscope.model.formatting import join_with_and
 from etcdscope.model.incident import Step
-from etcdscope.model.plan import ClusterState, MemberFacts
+from etcdscope.model.plan import CORRUPT, MemberFacts
+from etcdscope.model.records import replace
 from etcdscope.model.remedy import Procedure, remedy
+from etcdscope.runbooks import stopped
 from etcdscope.runbooks.advice import advise
 
 _WORST_FIRST: Final[tuple[DirectoryStatus, ...]] = ("damaged", "unknown", "intact")
@@ -28,195 +27,311 @@ _KEEP_COPY: Final = Step(
     "With etcd stopped, keep a copy of the data directory.",
     "cp -a DATA_DIR DATA_DIR.kept-$(date +%s)",
 )
-_MOVE_DATABASE: Final = Step(
-    "Move the damaged database away.", "mv DATA_DIR/member/snap/db DATA_DIR.damaged-db-$(date +%s)"
+_IN_PLACE: Final = (
+    "The commands take the inspected directories for etcd's own. If they are copies, add"
+    " --host-data-dir."
 )
 
 
-def conclude(members: Sequence[InspectedMember], platform: str = "") -> InspectionReport:
-    reports = tuple(member.report for member in members)
-    statuses = {report.status for report in reports}
-    judged = [member for member in members if member.report.status != "unknown"]
-    cluster_ids = sorted({report.cluster_id for report in reports if report.cluster_id})
-    best = None
-    notes: list[str] = []
-    options: list[RecoveryOption] = []
-    if len(cluster_ids) > 1:
+def conclude(
+    inspected: Sequence[InspectedMember],
+    platform: str = "",
+    *,
+    keep: Collection[str] = (),
+    host_data_dir: str = "",
+) -> InspectionReport:
+    """``keep``: paths that are right if others contradict them. ``host_data_dir``: for commands."""
+    members, conflict = compare(inspected, keep)
+    statuses = {member.report.status for member in members}
+    best, notes, options = None, list[str](), list[RecoveryOption]()
+    if conflict:
         statuses.add("unknown")
-        notes.append(
-            "These directories belong to different clusters"
-            f" ({join_with_and(cluster_ids)}) and cannot be"
-            " compared. Inspect one cluster at a time."
-        )
-    elif conflict := conflicting_paths(judged):
-        statuses.add("unknown")
-        notes.append(
-            f"{join_with_and(conflict)} seem to have different"
-            " histories, as from before and after a"
-            " restore or --force-new-cluster. Do not start them together. Decide which history to"
-            " keep, and inspect only its directories."
-        )
-    elif judged:
-        unread = [report.path for report in reports if report.status == "unknown"]
-        best = best_of(judged)
-        advisor = _Advisor(judged, _cluster(judged), platform, unread)
-        notes += advisor.notes()
-        options += advisor.options(best)
+        notes += _choice(conflict, members)
+    elif statuses != {"unknown"}:
+        advisor = _Advisor(members, platform, host_data_dir)
+        options += advisor.options()
+        notes += advisor.notes(options)
+        best = advisor.named_best(options)
     return InspectionReport(
         status=min(statuses, key=_WORST_FIRST.index),
-        members=reports,
+        members=tuple(member.report for member in members),
         best=best.report.path if best else None,
         notes=tuple(notes),
         recovery=tuple(options),
     )
 
 
-def _cluster(members: Sequence[InspectedMember]) -> ClusterState:
-    """Return the cluster according to the newest intact database, or else to a damaged one."""
-    source = max(
-        members, key=lambda one: (one.report.database == "intact", one.report.applied_index or 0)
+def _choice(conflict: Conflict, members: Sequence[InspectedMember]) -> Iterator[str]:
+    pair = conflict.one, conflict.other
+    yield (
+        f"{_paths(pair)} {conflict.reason}. That follows a restore, --force-new-cluster, a start on"
+        " an empty directory, or damage. Do not start them together."
     )
-    return ClusterState(
-        members=source.peers, complete=bool(source.peers), revision=source.report.revision
-    )
+    for one in pair:
+        path, revision = one.report.path, one.report.revision or "unknown"
+        voters = one.pending.voters
+        peers = [other for other in members if other.id in voters and _would_follow(other, one)]
+        own_quorum = len({other.id for other in peers}) >= quorum(len(voters))
+        yield (
+            f"To recover with the data of {path} (revision {revision}), add --keep"
+            f" {shlex.quote(path)}."
+            + f" On its own, {_paths(peers)} would be a quorum."
+            * own_quorum
+        )
 
 
-@dataclass(frozen=True)
+def _would_follow(one: InspectedMember, other: InspectedMember) -> bool:
+    return is_complete(one) and (one is other or not other_history(one, other))
+
+
+def _paths(members: Iterable[InspectedMember]) -> str:
+    return join_with_and(one.report.path for one in members)
+
+
 class _Advisor:
-    members: Sequence[InspectedMember]
-    cluster: ClusterState
-    platform: str
-    unread: Sequence[str]  # the paths that are in use or cannot be read
+    def __init__(
+        self, members: Sequence[InspectedMember], platform: str, host_data_dir: str
+    ) -> None:
+        seen = [one for one in members if one.emptied or one.report.status != "unknown"]
+        self._platform = platform
+        self._in_place = not host_data_dir
+        self._unread = [
+            one for one in members if one.report.status == "unknown" and not one.emptied
+        ]
+        self._strays = [one for one in seen if one.stray]
+        self._trusted = [one for one in seen if not one.stray]
+        self._roster = roster = Roster(seen, platform, host_data_dir)
+        self._cluster = roster.cluster()
+        self._startable = roster.startable()
+        self._voters = {k: one for k, one in self._startable.items() if k in roster.current.voters}
+        self._unseen = [key for key in roster.unseen() if key in roster.current.voters]
+        self._best = best_of(self._trusted)
 
-    def notes(self) -> Iterator[str]:
-        if self.unread:
+    def named_best(self, options: Sequence[RecoveryOption]) -> InspectedMember | None:
+        """A damaged directory is not named if no option recovers from it."""
+        used = {Procedure.RECOVER_QUORUM, Procedure.RESTORE_FILE} & {o.procedure for o in options}
+        return self._best if used or (self._best and is_complete(self._best)) else None
+
+    def notes(self, options: Sequence[RecoveryOption]) -> Iterator[str]:
+        if self._unread:
             yield (
-                f"{join_with_and(self.unread)} could not be compared. Never replace a member's data"
+                f"{_paths(self._unread)} could not be compared. Never replace a member's data"
                 " directory with an older copy."
             )
-        if unseen := self._unseen_voters():
-            names = join_with_and(voter.label for voter in unseen)
+        if self._unseen:
+            names = join_with_and(sorted(self._roster.facts(key).label for key in self._unseen))
             yield f"The data of {names} was not compared, and may be newer."
+        moves = any(option.procedure != "start" for option in options)
+        if moves and self._in_place and any(one.data_dir for one in self._cluster.members):
+            yield _IN_PLACE
 
-    def options(self, best: InspectedMember | None) -> Iterator[RecoveryOption]:
-        for member in self.members:
-            if is_complete(member) and member.report.database != "intact":
-                yield self._rebuild(member)
-        startable = self._startable_voters()
-        quorum = len(self.cluster.voters) // 2 + 1
-        if len(startable) >= quorum:
-            yield from self._with_quorum(startable, certain=True)
-            if best and self._newer_than(startable):
-                yield self._last_resort(best, "To keep the newer data instead")
-        elif not self.cluster.complete:
-            yield from self._with_quorum(startable, certain=False)
-            yield self._last_resort(
-                best, "If it was the only member, or a majority is lost for good"
-            )
-        elif len(startable) + len(self._unseen_voters()) >= quorum:
-            yield from self._with_quorum(startable, certain=False)
-            yield self._last_resort(best, "Only if a majority of the voters is lost for good")
-        elif self.cluster.single:
-            yield self._last_resort(best, "The cluster has no other voter")
+    def options(self) -> Iterator[RecoveryOption]:
+        if self._roster.is_quorum(list(self._voters)):
+            yield from self._with_quorum(certain=True)
+            if self._best and self._newer_than_quorum():
+                yield self._last_resort("To keep the newer data instead", alternative=True)
+        elif not self._cluster.complete or self._roster.is_quorum([*self._voters, *self._unseen]):
+            condition = "Only if a majority of the voters is lost for good"
+            if not self._cluster.complete:
+                condition = "If it was the only member, or a majority is lost for good"
+            first = list(self._with_quorum(certain=False))
+            yield from first
+            yield self._last_resort(condition, alternative=bool(first))
         else:
-            yield self._last_resort(best, "Too few voters are intact for a quorum")
+            if self._best and self._can_force(self._best):
+                yield from self._rebuilds([self._best])
+            if self._cluster.single:
+                yield self._last_resort("The cluster has no other voter", alternative=False)
+            else:
+                yield self._last_resort("Too few voters are intact for a quorum", alternative=False)
 
-    def _with_quorum(
-        self, startable: Sequence[DirectoryReport], *, certain: bool
-    ) -> Iterator[RecoveryOption]:
-        if startable:
-            yield self._start(startable, certain=certain)
-        started_ids = {report.member_id for report in startable}
-        for member in self.members:
-            if not is_complete(member) and member.report.member_id not in started_ids:
-                yield self._replace(member, certain=certain)
+    def _with_quorum(self, *, certain: bool) -> Iterator[RecoveryOption]:
+        yield from self._rebuilds(self._startable.values())
+        if self._startable:
+            yield self._start(certain=certain)
+        yield from self._replacements(
+            "When the quorum is back" if certain else "If the other members have a quorum"
+        )
 
-    def _newer_than(self, startable: Sequence[DirectoryReport]) -> list[str]:
+    def _newer_than_quorum(self) -> list[InspectedMember]:
         """A quorum has every committed entry, unless some of its directories are older copies."""
-        last = max(report.last_index or 0 for report in startable)
-        return [one.report.path for one in self.members if (one.report.committed_index or 0) > last]
+        last = max(one.report.last_index or 0 for one in self._voters.values())
+        return [one for one in self._trusted if (one.report.committed_index or 0) > last]
 
-    def _unseen_voters(self) -> list[MemberFacts]:
-        seen = {member.report.member_id for member in self.members}
-        unseen = [voter for voter in self.cluster.voters if voter.id not in seen]
-        nameless = sum(member.report.member_id is None for member in self.members)
-        return unseen if len(unseen) > nameless else []
+    def _rebuilds(self, members: Iterable[InspectedMember]) -> Iterator[RecoveryOption]:
+        for member in members:
+            if member.report.database != "intact":
+                move = stopped.move_database(self._roster.facts_of(member))
+                damaged = member.report.database == "damaged"
+                yield RecoveryOption(
+                    procedure="rebuild-database",
+                    summary=f"Let etcd rebuild the database of {member.report.path} when it starts:"
+                    " its WAL still has every write since the cluster was created.",
+                    loses=_NOTHING,
+                    steps=stopped.steps_of(move, self._platform) if damaged else (),
+                )
 
-    def _startable_voters(self) -> list[DirectoryReport]:
-        """Of several copies of a member, only the newest may start: the others lack its votes."""
-        newest = (
-            best_of([one for one in self.members if one.report.member_id == voter.id])
-            for voter in self.cluster.voters
-        )
-        return [one.report for one in newest if one and can_lead(one)]
-
-    def _rebuild(self, member: InspectedMember) -> RecoveryOption:
-        move = (_MOVE_DATABASE,) if member.report.database == "damaged" else ()
-        return RecoveryOption(
-            procedure="rebuild-database",
-            summary=f"Let etcd rebuild the database of {member.report.path}: its WAL still has"
-            " every write since the cluster was created.",
-            loses=_NOTHING,
-            steps=advise((_KEEP_COPY, *move, Step("Start etcd as usual.")), self.platform),
-        )
-
-    def _start(self, startable: Sequence[DirectoryReport], *, certain: bool) -> RecoveryOption:
-        summary = (
-            f"Start etcd as usual with the data of {join_with_and(one.path for one in startable)}."
-        )
-        loses = _NOTHING
-        if self.unread:
+    def _start(self, *, certain: bool) -> RecoveryOption:
+        summary = f"Start etcd as usual with the data of {_paths(self._startable.values())}."
+        loses = self._stray_loss() or _NOTHING
+        if self._unread:
             loses = (
-                f"If you start copies in place of {join_with_and(self.unread)},"
-                " all writes since then."
+                f"If you start copies in place of {_paths(self._unread)}, all writes since then."
             )
         if not certain:
             summary += " It serves as soon as a majority of the voters runs."
-        elif newer := self._newer_than(startable):
-            loses = f"The newer writes in {join_with_and(newer)}."
-        elif len(startable) > 1:
+        elif newer := self._newer_than_quorum():
+            loses = f"The newer writes in {_paths(newer)}. {self._stray_loss()}".rstrip()
+        elif len(self._voters) > 1:
             summary += " They form a quorum, so do not force a new cluster."
-        return RecoveryOption(procedure="start", summary=summary, loses=loses, steps=())
+        if unfit := [*self._strays, *self._roster.former]:
+            summary += (
+                f" Do not start {join_with_and(dict.fromkeys(o.report.path for o in unfit))}."
+            )
+        later = self._outdated_majority()
+        first = [key for key in self._startable if key not in later]
+        stages = stopped.start(self._sorted_facts(first), self._sorted_facts(later))
+        steps = stopped.steps_of(stages, self._platform)
+        return RecoveryOption(procedure="start", summary=summary, loses=loses, steps=steps)
 
-    def _replace(self, member: InspectedMember, *, certain: bool) -> RecoveryOption:
-        condition = "When the quorum is back" if certain else "If the other members have a quorum"
-        procedure = Procedure.REPLACE_DIVERGED if member.corrupt_alarm else Procedure.REPLACE_MEMBER
-        return self._option(
-            Procedure.REJOIN_MEMBER if member.removed else procedure,
-            member,
-            f"{condition}, replace the member of {member.report.path}.",
-            "Nothing. It copies the data from the leader.",
+    def _outdated_majority(self) -> list[int]:
+        """Return the voters to hold back, so that older copies cannot elect one of their own."""
+        committed = max(
+            (one.report.committed_index or 0 for one in self._voters.values()), default=0
+        )
+        behind = [k for k, one in self._voters.items() if (one.report.last_index or 0) < committed]
+        return behind[quorum(len(self._roster.current.voters)) - 1 :]
+
+    def _replacements(self, condition: str) -> Iterator[RecoveryOption]:
+        roster = self._roster
+        lost = [k for k in roster.current.members if k not in (*self._startable, *roster.unseen())]
+        returning = [*self._sorted_facts(lost), *map(roster.facts_of, roster.former)]
+        if returning and not stopped.is_managed(self._platform):
+            yield self._replace_together(condition, returning)
+        else:
+            for facts in returning:
+                yield self._replace(condition, facts, facts.label)
+        for one in roster.unplaced if roster.unseen() or not self._cluster.complete else ():
+            if not is_complete(one):
+                yield self._replace(
+                    condition, roster.facts_of(one), f"the member of {one.report.path}"
+                )
+
+    def _procedure(self, returning: Sequence[MemberFacts]) -> Procedure:
+        if self._cluster.complete and not any(
+            one in self._cluster.members or not one.id for one in returning
+        ):
+            return Procedure.REJOIN_MEMBER
+        diverged = self._cluster.has_alarm(CORRUPT) or any(one.diverged for one in self._trusted)
+        return Procedure.REPLACE_DIVERGED if diverged else Procedure.REPLACE_MEMBER
+
+    def _replace_together(self, condition: str, returning: list[MemberFacts]) -> RecoveryOption:
+        procedure = self._procedure(returning)
+        names = join_with_and(one.label for one in returning)
+        what = f"add {names} again" if procedure is Procedure.REJOIN_MEMBER else f"replace {names}"
+        summary = f"{condition}, {what}."
+        learners = [one for one in self._cluster.members if one.is_learner and one not in returning]
+        if learners and not all(one.is_learner for one in returning):
+            summary += f" {learners[0].label} must join again too, because etcd allows one learner."
+            returning = [*returning, *learners]
+        stages = stopped.replacement(self._cluster, returning, self._platform)
+        return self._replacing(procedure, summary, stopped.steps_of(stages, self._platform))
+
+    def _replace(self, condition: str, facts: MemberFacts, label: str) -> RecoveryOption:
+        procedure = self._procedure([facts])
+        before = [remedy(Procedure.SAVE_ALL_MEMBERS)] * (procedure is Procedure.REPLACE_DIVERGED)
+        steps = self._advised(procedure, facts, *before)
+        return self._replacing(procedure, f"{condition}, replace {label}.", steps)
+
+    def _replacing(
+        self, procedure: Procedure, summary: str, steps: tuple[Step, ...]
+    ) -> RecoveryOption:
+        loses = self._stray_loss() or "Nothing. It copies the data from the leader."
+        return RecoveryOption(procedure=procedure.value, summary=summary, loses=loses, steps=steps)
+
+    def _last_resort(self, condition: str, *, alternative: bool) -> RecoveryOption:
+        best = self._best
+        if best is None:
+            unless = ", unless another member has intact data" if self._unseen else ""
+            procedure, what = Procedure.RESTORE, f"restore your newest backup{unless}"
+            loses = "All writes since that backup."
+        elif self._can_force(best):
+            procedure, what = (
+                Procedure.RECOVER_QUORUM,
+                f"make a new cluster from {best.report.path}",
+            )
+            loses = f"Any write after entry {recoverable_index(best)}.{self._known_loss(best)}"
+        else:
+            procedure = Procedure.RESTORE_FILE
+            what = f"restore the database file of {best.report.path}"
+            loses = f"Any write after revision {best.report.revision}.{self._known_loss(best)}"
+        return RecoveryOption(
+            procedure=procedure.value,
+            summary=f"{condition}: {what}.",
+            loses=f"{loses} {self._stray_loss()}".rstrip(),
+            steps=self._new_cluster(procedure, best, alternative=alternative),
+            alternative=alternative,
         )
 
-    def _last_resort(self, best: InspectedMember | None, condition: str) -> RecoveryOption:
+    def _can_force(self, member: InspectedMember) -> bool:
+        """--force-new-cluster drops the entries after the commit in the WAL, even applied ones.
+
+        New members would then lack those writes, and the survivor would skip as many new entries.
+        """
+        ahead = (member.report.committed_index or 0) > member.logged_commit
+        return can_lead(member) and (not ahead or stopped.is_managed(self._platform))
+
+    def _new_cluster(
+        self, procedure: Procedure, best: InspectedMember | None, *, alternative: bool
+    ) -> tuple[Step, ...]:
         if best is None:
-            unless = ", unless another member has intact data" if self._unseen_voters() else ""
-            summary = f"{condition}: restore your newest backup{unless}."
-            return self._option(Procedure.RESTORE, None, summary, "All writes since that backup.")
-        if can_lead(best):
-            summary = f"{condition}: make a new cluster from {best.report.path}."
-            loses = f"Any write after entry {recoverable_index(best)}.{self._known_loss(best)}"
-            return self._option(Procedure.RECOVER_QUORUM, best, summary, loses)
-        summary = f"{condition}: restore the database file of {best.report.path}."
-        loses = f"Any write after revision {best.report.revision}.{self._known_loss(best)}"
-        return self._option(Procedure.RESTORE_FILE, best, summary, loses)
+            return self._advised(procedure, MemberFacts())
+        facts, platform = self._roster.facts_of(best), self._platform
+        if stopped.is_managed(platform) or not facts.peer_url:
+            keep = [_KEEP_COPY] * (procedure is Procedure.RESTORE_FILE)
+            return self._advised(procedure, facts, *keep)
+        everyone = (*self._cluster.members, *map(self._roster.facts_of, self._roster.former))
+        others = [one for one in everyone if one.peer_url != facts.peer_url]
+        if procedure is Procedure.RESTORE_FILE:
+            stages = stopped.restored_cluster(
+                self._cluster, facts, others, best.database_file, platform
+            )
+            return stopped.steps_of(stages, platform)
+        learners = [f"{key:x}" for key, one in best.members.members.items() if one.learner]
+        survivor = replace(facts, is_learner=False)
+        stages = stopped.forced_cluster(self._cluster, survivor, others, learners, platform)
+        # An alternative stands alone, so it repeats the step of rebuild-database.
+        rebuild = alternative and best.report.database == "damaged"
+        return stopped.steps_of(
+            [*(stopped.move_database(facts) if rebuild else ()), *stages], platform
+        )
+
+    def _advised(self, procedure: Procedure, facts: MemberFacts, *before: Step) -> tuple[Step, ...]:
+        """Return the general steps, for a platform with its own or a member that is not known."""
+        written = [*before, remedy(procedure, argument=facts.id)]
+        return advise(written, self._platform, self._cluster, member=facts)
 
     def _known_loss(self, best: InspectedMember) -> str:
-        reports = [member.report for member in self.members]
+        reports = [member.report for member in self._trusted]
         newest = max(max(one.committed_index or 0, one.last_index or 0) for one in reports)
         if (lost := newest - recoverable_index(best)) <= 0:
             return ""
         return f" These directories show {lost} later {'entry' if lost == 1 else 'entries'}."
 
-    def _option(
-        self, procedure: Procedure, member: InspectedMember | None, summary: str, loses: str
-    ) -> RecoveryOption:
-        member_id = (member.report.member_id if member else None) or ""
-        facts = self.cluster.member(member_id) or MemberFacts(id=member_id)
-        written: list[Step] = [remedy(procedure, argument=member_id)]
-        if procedure is Procedure.RESTORE_FILE:
-            written.insert(0, _KEEP_COPY)
-        elif procedure is Procedure.REPLACE_DIVERGED:
-            written.insert(0, remedy(Procedure.SAVE_ALL_MEMBERS))
-        steps = advise(written, self.platform, self.cluster, member=facts)
-        return RecoveryOption(procedure=procedure.value, summary=summary, loses=loses, steps=steps)
+    def _stray_loss(self) -> str:
+        """--force-new-cluster may have dropped the last entries of the members that it removed."""
+        strays = [one for one in self._strays if one.report.revision != 1 or _has_unapplied(one)]
+        unsure = [o for o in self._roster.former if not (o.stray or o.removed or _is_settled(o))]
+        return f"Any write that only {_paths(held)} took." if (held := strays + unsure) else ""
+
+    def _sorted_facts(self, keys: Iterable[int]) -> list[MemberFacts]:
+        return sorted(map(self._roster.facts, keys), key=lambda one: one.label)
+
+
+def _has_unapplied(member: InspectedMember) -> bool:
+    return (member.report.last_index or 0) > (member.report.applied_index or 0)
+
+
+def _is_settled(member: InspectedMember) -> bool:
+    report = member.report
+    return report.wal == "intact" and report.last_index == report.committed_index

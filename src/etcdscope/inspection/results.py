@@ -51,16 +51,23 @@ class DirectoryReport(Struct, frozen=True, kw_only=True):
 
 
 class RecoveryOption(Struct, frozen=True, kw_only=True):
-    """A procedure, the condition under which it fits, and what it loses."""
+    """A procedure, the condition under which it fits, and what it loses.
+
+    Procedures are followed in their order, but an ``alternative`` takes the place of the others.
+    """
 
     procedure: str
     summary: str
     loses: str
     steps: tuple[Step, ...]
+    alternative: bool = False
 
 
 class InspectionReport(Struct, frozen=True, kw_only=True):
-    """``best``: the path to recover from. ``recovery``: the least harmful option comes first."""
+    """``best``: the path with the most data; null if it is damaged and a quorum has that data too.
+
+    ``recovery``: the least harmful option comes first.
+    """
 
     status: DirectoryStatus
     members: tuple[DirectoryReport, ...]

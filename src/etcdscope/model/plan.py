@@ -25,6 +25,8 @@ class MemberFacts(Struct, frozen=True, kw_only=True):
     peer_url: str = ""
     node: str = ""  # in Kubernetes
     data_dir: str = ""
+    wal_dir: str = ""  # only if the WAL is known to be outside the data directory
+    paths_from_user: bool = False  # not from the cluster, so commands may have them in quotes
     version: str = ""
     is_learner: bool = False
     started: bool | None = None  # False: added, but it has never joined

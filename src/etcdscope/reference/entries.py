@@ -413,6 +413,9 @@ class HostStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
 
     say: _Sentence
     run: Annotated[str, Meta(description="The command, if there is one.")] = ""
+    run_with_wal_dir: Annotated[
+        str, Meta(description="The command for a member that is known to have a --wal-dir.")
+    ] = ""
     on: Annotated[
         Literal["member", "others", "voters", "all", "none"],
         Meta(description="The members that it applies to. member: the one the procedure is about."),

@@ -43,7 +43,8 @@ def _action(
 ) -> Manual:
     effects = tuple(HostEffect[name.upper().replace("-", "_")] for name in step.effects)
     ensures = _POSTCONDITIONS[effects[-1]] if effects else ""
-    return Manual(step.say, step.run, member, effects, requires, ensures, step.destroys_data)
+    run = step.run_with_wal_dir if member and member.wal_dir else ""
+    return Manual(step.say, run or step.run, member, effects, requires, ensures, step.destroys_data)
 
 
 _POSTCONDITIONS = {

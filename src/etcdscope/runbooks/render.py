@@ -1,5 +1,6 @@
 """Prints a plan as steps, for incidents, ``explain``, ``upgrade`` and ``--dry-run`` alike."""
 
+import shlex
 from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import Final
@@ -14,6 +15,7 @@ from etcdscope.model.plan import (
     MemberFacts,
     MoveLeader,
     Plan,
+    Promote,
     SaveSnapshot,
     member_of,
 )
@@ -58,7 +60,10 @@ def _steps(action: Action, cluster: ClusterState, adapter: PlatformAdapter, say:
     values = _values(action, cluster, member)
     step = command_of(action, cluster, adapter.platform)
     run = step.run if "healthy_endpoint" in values else step.run.replace(ANY_ENDPOINT, "")
-    if platform_entry(adapter.platform).host_paths and member.data_dir.startswith("/"):
+    if member.paths_from_user:
+        run = run.replace("DATA_DIR", "{data_dir}") if member.data_dir else run
+        values |= {"data_dir": shlex.quote(member.data_dir), "wal_dir": shlex.quote(member.wal_dir)}
+    elif platform_entry(adapter.platform).host_paths and member.data_dir.startswith("/"):
         run = run.replace("DATA_DIR", shell_word(member.data_dir.rstrip("/"), "DATA_DIR"))
     why = "" if isinstance(action, Manual) else action.why
     written = Step(f"{say or step.say} {why}".rstrip(), run)
@@ -75,6 +80,10 @@ def _values(action: Action, cluster: ClusterState, member: MemberFacts) -> dict[
     if member_of(action) and not (member.id or member.peer_url):
         contact = MemberFacts()  # any member may turn out to be the broken one
     values = command_values(cluster, member, contact)
+    if isinstance(action, Promote) and cluster.leader_id is None and contact.endpoint:
+        # With authentication only the leader promotes, and the loop must be able to reach it.
+        running = (one.endpoint for one in cluster.voters if one.up and one.endpoint)
+        values["healthy_endpoint"] = shell_word(",".join(running))
     if isinstance(action, MoveLeader):  # an earlier action may have moved leadership already
         values["leader_url"] = shell_word(action.leader.endpoint)
     return values

@@ -37,6 +37,18 @@ def plan_file_restore(cluster: ClusterState, member: MemberFacts, platform: str 
     return Plan(_restore_actions("verify-file", "restore-file", cluster, member, platform))
 
 
+def restore_own_file(
+    cluster: ClusterState, member: MemberFacts, platform: str, name: str
+) -> tuple[Manual, ...]:
+    """Restore a checked file of member/snap on the host of ``member``, the only voter."""
+    unpack, *rest = host_actions("restore", cluster, member, platform)
+    say = "Make new data from its database file. This changes nothing yet."
+    run = unpack.run.replace("{snapshot}", "{snapshot} --skip-hash-check=true")
+    actions = (replace(unpack, say=say, run=run), *rest)
+    file = f"DATA_DIR/member/snap/{name}"
+    return tuple(_with_options(action, cluster, platform, file) for action in actions)
+
+
 def _restore_actions(
     verify: ProcedurePart,
     restore: ProcedurePart,
@@ -59,21 +71,24 @@ def _with_options(action: Manual, cluster: ClusterState, platform: str, file: st
     if version and version < (3, 5, 0):
         # Where etcdctl is an alias for one in a container, that container is stopped by now.
         tool = "command etcdctl" if platform_entry(platform).etcdctl else "etcdctl"
-    run = action.run.replace("{etcdutl}", tool).replace("{restore_flags}", _flags(cluster, version))
+    flags = _flags(cluster, version, tool)
+    run = action.run.replace("{etcdutl}", tool).replace("{restore_flags}", flags)
     unsure = version is None and run != action.run
     say = f"{action.say} {_OLDER_RELEASES}" if unsure else action.say
     return replace(action, say=say, run=run.replace("{snapshot}", file))
 
 
-def _flags(cluster: ClusterState, version: Version | None) -> str:
+def _flags(cluster: ClusterState, version: Version | None, tool: str) -> str:
     voters = [one for one in cluster.voters if one.started is not False]
     members = (cluster.complete and member_list(voters)) or _ANY_LIST
     # The token decides the cluster's ID. With the file's checksum in it, neither a member with
     # old data nor one that was restored from another file can join.
     token = "restored-$(cksum < {snapshot} | cut -d' ' -f1)"  # noqa: S105  # no secret
     flags = f"--initial-cluster {members} --initial-cluster-token {token}"
-    if version and (version < (3, 4, 27) or (3, 5, 0) <= version < (3, 5, 10)):
-        return flags
     # No revision may repeat, not even one that an earlier bump has produced.
-    bump = ((cluster.revision or 0) // _BUMP + 1) * _BUMP
-    return f"{flags} --bump-revision {bump} --mark-compacted"
+    bump = f"--bump-revision {((cluster.revision or 0) // _BUMP + 1) * _BUMP} --mark-compacted"
+    if not version or version >= (3, 5, 10) or (3, 4, 27) <= version < (3, 5, 0):
+        return f"{flags} {bump}"
+    if any(one.version.count(".") == 1 for one in cluster.members):  # the patch release is unknown
+        return f"{flags} $({tool} snapshot restore --help 2>&1 | grep -q bump-rev && echo {bump})"
+    return flags

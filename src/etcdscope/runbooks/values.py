@@ -39,7 +39,7 @@ def command_values(
         "pod": member.name,
         "member_id": member.id,
         "node": member.node,
-        "node_ip": split_url(member.peer_url).hostname or "",
+        "node_ip": split_url(member.peer_url.partition(",")[0]).hostname or "",
         "peer_url": member.peer_url,
         "one_endpoint": member.endpoint,
         "healthy_endpoint": contact.endpoint,
@@ -56,7 +56,7 @@ def command_values(
 
 def member_list(members: Iterable[MemberFacts]) -> str:
     """Return the value of --initial-cluster, or nothing if a part of it is unknown."""
-    pairs = [(member.name, member.peer_url) for member in members]
+    pairs = [(member.name, url) for member in members for url in member.peer_url.split(",")]
     return shell_word(",".join(map("=".join, pairs))) if all(map(all, pairs)) else ""
 
 

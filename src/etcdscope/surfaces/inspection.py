@@ -11,6 +11,7 @@ _STATUS: Final = {
     "damaged": ("✗ ", "Damaged", "bold red"),
     "unknown": ("? ", "Not inspected", "yellow"),
 }
+_FROM_ONE_COPY: Final = ("recover-quorum", "restore-file")
 _PARTS: Final = {
     "wal": "WAL",
     "raft_snapshots": "Raft snapshots",
@@ -20,22 +21,23 @@ _PARTS: Final = {
 
 
 def report_lines(report: InspectionReport, *, verbose: bool) -> Iterator[WrappedLine]:
-    """Without ``verbose``, only the first option has its steps."""
+    """Without ``verbose``, an alternative is printed without its steps."""
     for number, member in enumerate(report.members):
         if number:
             yield EMPTY
         yield from _member_lines(member)
-    compared = report.best and len(report.members) > 1
+    lossless = all(option.procedure not in _FROM_ONE_COPY for option in report.recovery)
+    compared = report.best and len(report.members) > 1 and not lossless
     if compared or report.notes:
         yield EMPTY
     if compared:
         yield line("", ("Best copy to recover from: ", "bold"), report.best or "", whole=True)
     yield from (line("", note) for note in report.notes)
-    for number, option in enumerate(report.recovery):
+    for option in report.recovery:
         yield EMPTY
         yield line("", (option.summary, "bold"))
         yield line("  Loses: ", option.loses)
-        if verbose or not number:
+        if verbose or not option.alternative:
             yield from runbook_lines(option.steps)
         elif option.steps:
             yield line("  ", ("Add --verbose for the steps.", "dim"))
