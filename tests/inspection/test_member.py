@@ -139,3 +139,29 @@ def test_a_crash_while_a_snapshot_arrives_from_the_leader_is_no_damage(tmp_path,
     found = report(tmp_path)
 
     assert (found.status, found.revision) == ("intact", revision)
+
+
+@pytest.mark.parametrize(("version", "starts"), [("3.6.0", True), ("3.7.0", False)])
+def test_only_37_refuses_a_field_that_is_too_long(tmp_path, version, starts):
+    frame = (8).to_bytes(8, "little") + b"\x08\x02\x1a\x7fdata"
+    overwrite(directory(tmp_path, version=version) / WAL, wal_end(tmp_path), frame)
+
+    assert verdict(tmp_path) == (starts, {"wal"})
+
+
+@pytest.mark.parametrize(("version", "starts"), [("3.5.0", True), ("3.6.0", False)])
+def test_from_36_on_a_member_record_that_cannot_be_decoded_prevents_the_start(
+    tmp_path, version, starts
+):
+    path = directory(tmp_path, version=version) / DB
+    path.write_bytes(path.read_bytes().replace(b'{"name"', b'?"name"'))
+
+    assert verdict(tmp_path) == (starts, {"database"})
+
+
+def test_a_huge_raft_snapshot_is_reported_as_unreadable(tmp_path):
+    os.truncate(directory(tmp_path) / snap(10), 3 * 2**30)
+    found = report(tmp_path)
+
+    assert found.status == "unknown"
+    assert ".snap: it is too large" in found.notes[0]

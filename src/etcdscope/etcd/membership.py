@@ -19,9 +19,11 @@ from etcdscope.etcd.proto import Message
 from etcdscope.etcd.raft_snapshot import V2Node, v2_directories
 from etcdscope.etcd.stored_members import StoredMember
 from etcdscope.model.records import replace
+from etcdscope.model.version import Version, version_of
 
 _ENTRY_CONF_CHANGE: Final = 1
 _ATTRIBUTES: Final = re.compile(rb"/0/members/([0-9a-f]{1,16})/attributes")
+_VERSION: Final = b"/0/version"
 _PATH_WITHIN_BYTES: Final = 64  # only a request's id and method precede its path
 
 
@@ -86,6 +88,25 @@ def list_in_v2_store(store: bytes, index: int) -> MemberList | None:
     except (ValueError, RecursionError):
         return None
     return MemberList(index, members, removed) if members else None
+
+
+def version_in_v2_store(store: bytes) -> Version | None:
+    try:
+        cluster = v2_directories(store).get("0", V2Node()).children or {}
+    except (ValueError, RecursionError):
+        return None
+    return version_of(cluster.get("version", V2Node()).value)
+
+
+def version_in_entry(entry: Message) -> Version | None:
+    """Return the cluster version that a log entry sets, as it does before 3.6."""
+    if entry.data.find(_VERSION, 0, _PATH_WITHIN_BYTES) < 0:
+        return None
+    try:
+        request = parse("Request", entry.data)
+    except DecodeError:
+        return None
+    return version_of(request.value.decode(errors="replace")) if request.path == _VERSION else None
 
 
 def _v2_member(node: V2Node) -> StoredMember:

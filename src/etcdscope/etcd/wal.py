@@ -175,6 +175,8 @@ def has_later_writes(segment: WalSegment, offset: int) -> bool:
     with segment.path.open("rb") as file:
         file.seek(offset)
         while chunk := file.read(_SEARCH_BYTES):
+            if chunk == bytes(len(chunk)):  # preallocated; comparing is far faster than searching
+                continue
             for match in _FRAME_START.finditer(chunk):
                 aligned = match.start() % _LENGTH_BYTES == 0
                 if aligned and match[1][0] == expected[0]:

@@ -51,7 +51,19 @@ def member_files(path: str, wal_dir: Path | None = None) -> Iterator[list[Member
     """Yield the files of each member at a path; an archive may hold several. Errors: OSError."""
     with ExitStack() as stack:
         found = [_in_directory(path)] if expand_path(path).is_dir() else _in_archive(path, stack)
-        yield [one._replace(wal=_listing(wal_dir)) for one in found] if wal_dir else found
+        if wal_dir:
+            wal = {} if _is_absent(wal_dir) else _listing(wal_dir)
+            found = [one._replace(wal=wal) for one in found]
+        yield found
+
+
+def _is_absent(path: Path) -> bool:
+    """Unlike ``Path.exists``, this raises every other error."""
+    try:
+        path.stat()
+    except FileNotFoundError:
+        return True
+    return False
 
 
 def is_emptied(path: str) -> bool:

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from etcdscope.inspection.contents import Difference, difference, share_oldest_key
 from etcdscope.inspection.member import InspectedMember
 from etcdscope.inspection.raft_log import BOOTSTRAP_TERM
-from etcdscope.inspection.ranking import is_complete
+from etcdscope.inspection.ranking import has_data, is_complete
 from etcdscope.inspection.results import DataProblem, Part
 from etcdscope.model.cluster import quorum
 from etcdscope.model.formatting import join_with_and
@@ -202,7 +202,7 @@ def _lists_conflict(one: InspectedMember, other: InspectedMember) -> bool:
 
 
 def _revisions_conflict(one: InspectedMember, other: InspectedMember) -> bool:
-    if any(each.corrupt_alarm or each.report.database != "intact" for each in (one, other)):
+    if any(each.corrupt_alarm or not has_data(each) for each in (one, other)):
         return False
     (index, revision), (later_index, later_revision) = sorted(
         (each.report.applied_index or 0, each.report.revision or 1) for each in (one, other)

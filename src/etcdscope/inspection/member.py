@@ -158,7 +158,7 @@ def _missing_log(database: MemberDatabase) -> RaftLog:
     log = RaftLog()
     log.add_problem(
         "There is no segment, so etcd would take itself for a new member. If it runs with"
-        " --wal-dir, give inspect the same flag.",
+        " --wal-dir, give inspect the same flag, and check that its volume is mounted.",
         prevents_start=len(database.members) > 1,  # "member has already been bootstrapped"
     )
     return log
@@ -197,6 +197,7 @@ def _report(
 ) -> DirectoryReport:
     problems = (*log.problems, *database.problems, *_mismatches(log, database, members))
     has_wal = bool(segments_of(files.wal))
+    version = database.version or log.version
     own = members.members.get(log.member_id or 0)
     # etcd applies only committed entries, and does not sync the WAL for a commit alone.
     applied = 0 if database.problems else database.applied_index or 0
@@ -210,7 +211,7 @@ def _report(
         name=own.name if own and own.name else None,
         member_id=f"{log.member_id:x}" if log.member_id else None,
         cluster_id=f"{log.cluster_id:x}" if log.cluster_id else None,
-        cluster_version="{}.{}".format(*database.version) if database.version else None,
+        cluster_version="{}.{}".format(*version) if version else None,
         learner=own.learner if own else None,
         revision=database.revision,
         applied_index=database.applied_index,

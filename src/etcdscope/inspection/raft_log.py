@@ -13,7 +13,14 @@ from zlib import crc32
 
 from google.protobuf.message import DecodeError
 
-from etcdscope.etcd.membership import MemberChange, MemberList, list_in_v2_store, member_change
+from etcdscope.etcd.membership import (
+    MemberChange,
+    MemberList,
+    list_in_v2_store,
+    member_change,
+    version_in_entry,
+    version_in_v2_store,
+)
 from etcdscope.etcd.proto import Message
 from etcdscope.etcd.raft_snapshot import LogPosition, read_raft_snapshot
 from etcdscope.etcd.wal import (
@@ -48,6 +55,7 @@ class RaftLog:
 
     member_id: int | None = None
     cluster_id: int | None = None
+    version: Version | None = None  # of the cluster
     commit: int = 0
     markers: list[LogPosition] = field(default_factory=list)
     snapshot: LogPosition = field(default_factory=LogPosition)
@@ -72,6 +80,7 @@ class RaftLog:
             self.changes.pop()
         if change := member_change(entry):
             self.changes.append(change)
+        self.version = version_in_entry(entry) or self.version
 
     def list_after(self, start: MemberList, index: int) -> MemberList:
         """Apply the entries up to ``index`` to a member list, as far as the WAL has them."""
@@ -184,6 +193,7 @@ def read_snapshots(log: RaftLog, snap: Mapping[str, Path]) -> list[str]:
             damaged.append(name)
         else:
             log.lists[position] = list_in_v2_store(store, position.entry)
+            log.version = max(filter(None, (log.version, version_in_v2_store(store))), default=None)
     return damaged
 
 

@@ -17,6 +17,12 @@ def is_complete(member: InspectedMember) -> bool:
     return member.rebuildable or (bool(report.starts) and report.wal == report.database == "intact")
 
 
+def has_data(member: InspectedMember) -> bool:
+    """Even a start that fails leaves a new, empty database behind."""
+    report = member.report
+    return report.database == "intact" and bool(report.applied_index or report.revision != 1)
+
+
 def can_lead(member: InspectedMember) -> bool:
     return is_complete(member) and not member.report.learner
 
@@ -29,7 +35,7 @@ def recoverable_index(member: InspectedMember) -> int:
 
 def best_of(members: Sequence[InspectedMember]) -> InspectedMember | None:
     """Compare members of one cluster. Of equal ones, the first is chosen."""
-    usable = [one for one in members if can_lead(one) or one.report.database == "intact"]
+    usable = [one for one in members if can_lead(one) or has_data(one)]
     newest = max(usable, key=_rank, default=None)
     voter = max(filter(can_lead, usable), key=_rank, default=None)
     # An election adds entries that change no key. They are no reason to prefer a damaged member.

@@ -66,7 +66,7 @@ def _restore_actions(
 
 
 def _with_options(action: Manual, cluster: ClusterState, platform: str, file: str) -> Manual:
-    version = min(filter(None, (version_of(one.version) for one in cluster.members)), default=None)
+    version = min(filter(None, map(_oldest_release, cluster.members)), default=None)
     tool = "etcdutl"
     if version and version < (3, 5, 0):
         # Where etcdctl is an alias for one in a container, that container is stopped by now.
@@ -76,6 +76,15 @@ def _with_options(action: Manual, cluster: ClusterState, platform: str, file: st
     unsure = version is None and run != action.run
     say = f"{action.say} {_OLDER_RELEASES}" if unsure else action.say
     return replace(action, say=say, run=run.replace("{snapshot}", file))
+
+
+def _only_series_is_known(member: MemberFacts) -> bool:
+    """A data directory records "3.5", but not the patch release."""
+    return member.version.count(".") == 1
+
+
+def _oldest_release(member: MemberFacts) -> Version | None:
+    return version_of(member.version + ".0" * _only_series_is_known(member))
 
 
 def _flags(cluster: ClusterState, version: Version | None, tool: str) -> str:
@@ -89,6 +98,6 @@ def _flags(cluster: ClusterState, version: Version | None, tool: str) -> str:
     bump = f"--bump-revision {((cluster.revision or 0) // _BUMP + 1) * _BUMP} --mark-compacted"
     if not version or version >= (3, 5, 10) or (3, 4, 27) <= version < (3, 5, 0):
         return f"{flags} {bump}"
-    if any(one.version.count(".") == 1 for one in cluster.members):  # the patch release is unknown
+    if any(map(_only_series_is_known, cluster.members)):
         return f"{flags} $({tool} snapshot restore --help 2>&1 | grep -q bump-rev && echo {bump})"
     return flags
