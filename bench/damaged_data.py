@@ -54,7 +54,7 @@ async def fill(lab: Lab, *, megabytes: int = 0) -> None:
     }
     for _ in range(2 * megabytes):  # aiohttp warns about a body of more than 1 MiB
         await lab.call("kv/txn", member="m1", failure=[unused])
-    lease = (await lab.call("lease/grant", TTL=86400))["ID"]
+    lease = (await lab.call("lease/grant", ID=2**62, TTL=86400))["ID"]
     await lab.call("auth/role/add", name="reader")
     await lab.call("auth/user/add", name="reader", password="reader")
     for number in range(300):
@@ -123,11 +123,16 @@ def _reset(original: Path, member: LabMember) -> None:
     subprocess.run(("cp", "-a", "--sparse=always", original, member.data_dir), check=True)
 
 
-async def damage_trials(version: str, age: str, seeds: Iterable[int]) -> AsyncIterator[Trial]:
+async def damage_trials(
+    version: str, age: str, seeds: Iterable[int], *, same_pages: bool = False
+) -> AsyncIterator[Trial]:
+    """``same_pages``: defragment first, so that a seed hits the same record in every run."""
     async with Lab.start(single_member(version, *AGES[age])) as lab:
         (member,) = lab.members
         await fill(lab, megabytes=130 if age == "purged" else 0)
         await lab.restart_member("m1")  # a start purges old files
+        if same_pages:
+            await lab.call("maintenance/defragment")
         await member.stop()
         original = member.data_dir.rename(member.directory / "original")
         for seed in seeds:

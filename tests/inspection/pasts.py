@@ -75,6 +75,7 @@ class Cluster:
     def __init__(self, lab, directory, *, separate_wal, snapshot_count):
         self.lab, self.directory, self.terminal = lab, directory, Terminal(lab, directory)
         self.writes, self.learner = [], None
+        self.notes = []  # shown if a test fails
         # The check makes every addition wait five seconds. A recovery may turn it on again.
         flags = {"--snapshot-count": snapshot_count, "--strict-reconfig-check": "false"}
         self.hosts = [
@@ -101,6 +102,7 @@ class Cluster:
                 for host in cluster.hosts:
                     state = "runs" if host.member.running else "has stopped"
                     error.add_note(f"{host.name} {state}: {host.member.exit_reason()}")
+                error.add_note("\n".join(cluster.notes))
                 raise
             finally:
                 await cluster.kill()

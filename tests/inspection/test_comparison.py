@@ -202,3 +202,36 @@ def test_the_empty_database_of_a_failed_start_is_never_restored(tmp_path, capsys
     _, report = inspect(capsys, *paths)
 
     assert (report["best"], procedures(report)[-1]) == (None, "restore")
+
+
+def test_a_directory_of_an_unrelated_cluster_is_never_made_a_member(tmp_path, capsys):
+    ours, theirs = lived(tmp_path / "a", 1, FOUNDED), tmp_path / "b"
+    directory(theirs, 2, members=2, cluster=7)
+
+    assert procedures(inspect(capsys, ours, theirs, "--keep", ours)[1]) == ["start"]
+
+
+def test_a_separate_wal_outlives_an_emptied_data_directory(tmp_path, capsys):
+    wal = lived(tmp_path / "old", 1, [*FOUNDED, *puts(2)]) / "member/wal"
+    (tmp_path / "data").mkdir()
+
+    _, report = inspect(capsys, tmp_path / "data", "--wal-dir", wal)
+
+    assert procedures(report) == ["rebuild-database", "start"]
+
+
+def test_a_nospace_alarm_is_announced(tmp_path, capsys):
+    path = lived(tmp_path, 1, FOUNDED, alarm=[(built("Alarm", member_id=1, type=1), b"")])
+
+    assert "NOSPACE" in inspect(capsys, path)[1]["notes"][0]
+
+
+def test_a_member_that_a_forced_cluster_dropped_returns_even_without_its_files(tmp_path, capsys):
+    paths = [tmp_path / "m1", lived(tmp_path / "m2", 2, FORCED), tmp_path / "unknown"]
+    paths[0].mkdir()
+    paths[2].mkdir()
+
+    _, report = inspect(capsys, *paths)
+
+    assert report["recovery"][1]["summary"] == "When the quorum is back, add m1 again."
+    assert f"No listed member fits {paths[2]}" in report["notes"][0]

@@ -6,7 +6,6 @@ ETCDSCOPE_RECOVERY_SEEDS=1000-1059 selects other seeds than the fixed sample.
 import asyncio
 import base64
 import json
-import logging
 import os
 import re
 from random import Random
@@ -22,9 +21,6 @@ from etcdscope.cli import main
 from etcdscope_lab.gateway import encoded
 
 pytestmark = [pytest.mark.etcd, pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
-
-log = logging.getLogger(__name__)  # shown if a test fails
-log.setLevel(logging.INFO)
 
 SHORT_SLEEP = "sleep() { command sleep 0.5; }"
 VERSIONS = ("3.4", "3.5.16", "3.5")  # 3.5.16 never writes a promotion into its database
@@ -106,7 +102,7 @@ def inspect(cluster, capsys, *flags):
         words += ("--wal-dir", str(host.wal_dir or ""))
     main(["inspect", "--json", "--runs-in", "systemd", *words, *flags])
     printed = capsys.readouterr().out
-    log.info(printed)
+    cluster.notes.append(printed)
     return json.loads(printed)
 
 
@@ -130,7 +126,7 @@ async def follow(cluster, step, backup):
                 code, output = await cluster.terminal.run(f"{SHORT_SLEEP}; {run}", host)
                 if code == 0:
                     break
-                log.info("%s: %s", run, output[-400:])
+                cluster.notes.append(f"{run}: {output[-400:]}")
                 assert patient, f"{run}\n{output}"
                 await asyncio.sleep(1)
 
@@ -184,7 +180,7 @@ async def test_the_printed_recovery_loses_only_what_it_announces(
             await accident(cluster, host, random)
         story = [version, voters, with_learner, options, past, ending, lagging and lagging.name]
         story.append({host.name: accident.__name__ for host, accident in chosen.items()})
-        log.info(story)
+        cluster.notes.append(str(story))
 
         report = inspect(cluster, capsys)
         if not report["recovery"]:  # only the operator can know which data is right

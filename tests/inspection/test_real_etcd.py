@@ -23,14 +23,10 @@ pytestmark = [pytest.mark.etcd, pytest.mark.parametrize("version", VERSIONS)]
 
 @pytest.mark.parametrize("age", ["snapshots", pytest.param("purged", marks=pytest.mark.slow)])
 async def test_inspect_predicts_whether_etcd_starts(version, age):
-    trials = [trial async for trial in damage_trials(version, age, range(14))]
+    trials = [trial async for trial in damage_trials(version, age, range(14), same_pages=True)]
 
     assert {trial.started for trial in trials} == {True, False}
-    assert [one for one in trials if one.report.status == "intact" and not one.started] == []
-    # The pages of a database differ from run to run, and etcd survives some damage to them by luck.
-    wrong = [one for one in trials if one.report.starts != one.started]
-    assert [one for one in wrong if one.report.database != "damaged"] == []
-    assert len(wrong) <= 2
+    assert [one for one in trials if one.report.starts != one.started] == []
 
 
 async def test_what_kill_9_leaves_under_load_is_intact(version):

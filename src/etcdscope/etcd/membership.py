@@ -49,11 +49,15 @@ class MemberChange(NamedTuple):
 
 
 class MemberList(Struct, frozen=True):
-    """The members after the log entry ``index``. etcd never uses a removed id again."""
+    """The members after the log entry ``index``. etcd never uses a removed id again.
+
+    ``former``: the last records of removed members, as far as the log still has them.
+    """
 
     index: int = 0
     members: Mapping[int, StoredMember] = field(default_factory=dict)
     removed: frozenset[int] = frozenset()
+    former: Mapping[int, StoredMember] = field(default_factory=dict)
 
     @property
     def voters(self) -> frozenset[int]:
@@ -137,8 +141,9 @@ def _applied(before: MemberList, change: MemberChange) -> MemberList:
     """A rejected change is in the log too. See ValidateConfigurationChange in etcd."""
     member_id, members = change.member_id, dict(before.members)
     if change.kind is ChangeKind.REMOVE:
-        if members.pop(member_id, None):
-            return replace(before, members=members, removed=before.removed | {member_id})
+        if record := members.pop(member_id, None):
+            former = {**before.former, member_id: record}
+            return MemberList(before.index, members, before.removed | {member_id}, former)
     elif member_id not in before.removed and (member := _changed(before, change)):
         return replace(before, members=members | {member_id: member})
     return before

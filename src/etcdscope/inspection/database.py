@@ -21,6 +21,7 @@ from etcdscope.model.version import Version, version_of
 _MESSAGE_OF_BUCKET: Final = {b"lease": "Lease", b"authUsers": "User", b"authRoles": "Role"}
 _CLUSTER_BUCKETS: Final = (b"members", b"members_removed", b"cluster")
 READS_CLUSTER_FROM_DATABASE: Final = (3, 6, 0)  # earlier releases read it from the v2 store
+_NOSPACE_ALARM: Final = 1
 _CORRUPT_ALARM: Final = 2
 _MOST_PROBLEMS: Final = 3  # of each effect; more would not change what to do
 
@@ -38,6 +39,7 @@ class MemberDatabase:
     members: dict[int, StoredMember] = field(default_factory=dict)
     removed: set[int] = field(default_factory=set)
     corrupt: set[int] = field(default_factory=set)
+    out_of_space: bool = False
     contents: Contents = field(default_factory=Contents)
     problems: list[DataProblem] = field(default_factory=list)
 
@@ -136,8 +138,10 @@ def _read_setting(database: MemberDatabase, bucket: bytes, key: bytes, value: by
             database.members[int(key, 16)] = msgspec.json.decode(value, type=StoredMember)
         case b"members_removed", _:
             database.removed.add(int(key, 16))
-        case b"alarm", _ if (alarm := parse_strictly("Alarm", key)).type == _CORRUPT_ALARM:
-            database.corrupt.add(alarm.member_id)
+        case b"alarm", _:
+            alarm = parse_strictly("Alarm", key)
+            database.out_of_space |= alarm.type == _NOSPACE_ALARM
+            database.corrupt |= {alarm.member_id} if alarm.type == _CORRUPT_ALARM else set()
         case _ if bucket in _MESSAGE_OF_BUCKET:
             parse_strictly(_MESSAGE_OF_BUCKET[bucket], value)
             database.contents.settings = crc32(value, database.contents.settings)

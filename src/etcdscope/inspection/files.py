@@ -13,6 +13,7 @@ from etcdscope.inputs.packed import archive_files, temporary_copy
 from etcdscope.inputs.paths import expand_path
 
 DATABASE: Final = "db"
+_MEMBER: Final = "member"
 _FOLDERS: Final = ("wal", "snap")
 _NO_DATA: Final = "it has neither member/wal nor member/snap; name etcd's --data-dir"
 _NO_ARCHIVE: Final = (
@@ -31,6 +32,7 @@ class MemberFiles(NamedTuple):
     wal: Mapping[str, Path]
     snap: Mapping[str, Path]
     data_dir: str = ""
+    emptied: bool = False
 
     def total_bytes(self) -> int:
         return sum(file.stat().st_size for file in (*self.wal.values(), *self.snap.values()))
@@ -66,13 +68,6 @@ def _is_absent(path: Path) -> bool:
     return False
 
 
-def is_emptied(path: str) -> bool:
-    """Return whether a directory has nothing but data that was set aside. Errors: OSError."""
-    directory = expand_path(path)
-    leftovers = ("lost+found", "member.")
-    return directory.is_dir() and all(one.name.startswith(leftovers) for one in directory.iterdir())
-
-
 def _is_data_file(name: str) -> bool:
     return name == DATABASE or (name.endswith((".wal", ".snap", ".snap.db")) and name[0] != ".")
 
@@ -86,11 +81,18 @@ def _listing(folder: Path) -> dict[str, Path]:
 
 
 def _in_directory(path: str) -> MemberFiles:
-    member = _member_folder(expand_path(path))
+    directory = expand_path(path).absolute()
+    if directory.name not in (_MEMBER, *_FOLDERS) and _is_emptied(directory):
+        return MemberFiles(path, {}, {}, str(directory), emptied=True)
+    member = _member_folder(expand_path(path)).absolute()
     present = {entry.name for entry in member.iterdir()}
     wal, snap = (_listing(member / name) if name in present else {} for name in _FOLDERS)
-    member = member.absolute()
-    return MemberFiles(path, wal, snap, str(member.parent) if member.name == "member" else "")
+    return MemberFiles(path, wal, snap, str(member.parent) if member.name == _MEMBER else "")
+
+
+def _is_emptied(directory: Path) -> bool:
+    """Data that was set aside, such as member.old, does not count."""
+    return all(one.name.startswith(("lost+found", f"{_MEMBER}.")) for one in directory.iterdir())
 
 
 def _member_folder(directory: Path) -> Path:

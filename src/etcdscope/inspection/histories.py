@@ -168,7 +168,7 @@ def _lost_touch(one: InspectedMember, newest: InspectedMember) -> bool:
     """Return whether a member lacks committed entries, and may be more than an older copy."""
     if not is_complete(one) or (one.report.last_index or 0) >= (newest.report.committed_index or 0):
         return False
-    listed = newest.exact or one.pending
+    listed = newest.members
     if listed.index > one.pending.index and listed.voters != one.pending.voters:
         return True
     return one.founded and one.report.revision == 1 and not _shared_entries(one, newest)

@@ -11,14 +11,13 @@ from etcdscope.etcd.membership import MemberList
 from etcdscope.etcd.raft_snapshot import LogPosition
 from etcdscope.etcd.wal import segments_of
 from etcdscope.inputs.errors import reason_of
-from etcdscope.inputs.paths import expand_path
 from etcdscope.inspection.contents import Contents
 from etcdscope.inspection.database import (
     READS_CLUSTER_FROM_DATABASE,
     MemberDatabase,
     check_database,
 )
-from etcdscope.inspection.files import DATABASE, MemberFiles, is_emptied, member_files
+from etcdscope.inspection.files import DATABASE, MemberFiles, member_files
 from etcdscope.inspection.member_lists import amended
 from etcdscope.inspection.raft_log import RaftLog, check_raft_log, read_snapshots
 from etcdscope.inspection.results import BytesRead, DataProblem, DirectoryReport, Part, PartStatus
@@ -62,6 +61,7 @@ class InspectedMember(Struct, frozen=True):
     rebuildable: bool = False  # and etcd replays all of it
     forgets_restore: bool = False  # as a leader, it would send new members a log without that data
     removed: bool = False
+    out_of_space: bool = False  # a NOSPACE alarm is active
     alarm_active: bool = False  # CORRUPT, for any member
     corrupt_alarm: bool = False
     diverged: bool = False  # its keys differ from those of a majority
@@ -87,9 +87,6 @@ def inspect_path(
     """Inspect a directory, or each member in an archive. What cannot be read is "unknown"."""
     wal = str(wal_dir.absolute()) if wal_dir else ""
     try:
-        if is_emptied(path):
-            report = DirectoryReport(path=path, notes=(_EMPTIED,))
-            return [InspectedMember(report, str(expand_path(path).absolute()), wal, emptied=True)]
         with member_files(path, wal_dir) as members:
             return [replace(_inspect(files, progress), wal_dir=wal) for files in members]
     except OSError as error:
@@ -100,6 +97,9 @@ def inspect_path(
 
 
 def _inspect(files: MemberFiles, progress: Progress) -> InspectedMember:
+    if files.emptied and not files.wal:
+        report = DirectoryReport(path=files.path, notes=(_EMPTIED,))
+        return InspectedMember(report, files.data_dir, emptied=True)
     if files.in_use():
         return InspectedMember(DirectoryReport(path=files.path, notes=(_IN_USE,)))
     with progress(files.path, files.total_bytes()) as advance:
@@ -132,6 +132,7 @@ def _inspect(files: MemberFiles, progress: Progress) -> InspectedMember:
         rebuildable=report.wal == "intact" and not any(one.entry for one in log.markers),
         forgets_restore=log.restored and not log.snapshot.entry,
         removed=log.member_id in members.removed,
+        out_of_space=database.out_of_space,
         alarm_active=bool(database.corrupt),
         corrupt_alarm=log.member_id in database.corrupt,
     )

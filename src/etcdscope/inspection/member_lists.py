@@ -24,7 +24,7 @@ def amended(exact: MemberList | None, stored: Sequence[MemberList]) -> MemberLis
         elif key not in removed | left_behind and kept.at_address(one) is None:
             # A record without a name was never updated, so it would not show a promotion either.
             members[key] = replace(one, learner=one.learner and bool(one.name))
-    return MemberList(newest.index, members, removed)
+    return MemberList(newest.index, members, removed, exact.former)
 
 
 def with_attributes(current: MemberList, others: Sequence[MemberList]) -> MemberList:

@@ -27,6 +27,10 @@ _KEEP_COPY: Final = Step(
     "With etcd stopped, keep a copy of the data directory.",
     "cp -a DATA_DIR DATA_DIR.kept-$(date +%s)",
 )
+_NO_SPACE: Final = (
+    "A NOSPACE alarm is active, and it outlasts a recovery. etcd will refuse writes, and etcdctl"
+    " can call its members unhealthy, until `etcdscope fix` has freed space."
+)
 _IN_PLACE: Final = (
     "The commands take the inspected directories for etcd's own. If they are copies, add"
     " --host-data-dir."
@@ -121,6 +125,10 @@ class _Advisor:
         if self._unseen:
             names = join_with_and(sorted(self._roster.facts(key).label for key in self._unseen))
             yield f"The data of {names} was not compared, and may be newer."
+        if outsiders := self._roster.outsiders():
+            yield f"No listed member fits {_paths(outsiders)}, so do not start etcd there."
+        if self._best and self._best.out_of_space:
+            yield _NO_SPACE
         moves = any(option.procedure != "start" for option in options)
         if moves and self._in_place and any(one.data_dir for one in self._cluster.members):
             yield _IN_PLACE

@@ -29,6 +29,7 @@ class Roster:
         self._inspected = inspected
         self._trusted = [one for one in inspected if not one.stray]
         self._lists = [each for one in inspected for each in (one.pending, one.stored)]
+        self._lists += (MemberList(members=one.pending.former) for one in inspected)
         self._listed = _newest_list(self._trusted)
         self.current = with_attributes(self._listed, self._lists)
         self.directories: dict[int, InspectedMember] = {}
@@ -46,20 +47,37 @@ class Roster:
     def _place(self, one: InspectedMember) -> None:
         own = self._own_record(one)
         if not one.id or not self.current.members:
-            words = _last_words(one.report.path)
-            named = [key for key in self._vacant() if self.current.members[key].name in words]
-            if len(named) == 1:
-                self.directories[named[0]] = one
-            else:
-                self.unplaced.append(one)
+            self._place_by_name(one)
         elif key := self.current.at_address(own) or (one.id in self.current.members and one.id):
             # Beside a successor that has run, this is only an old copy.
             if one.stray or not self._listed.members[key].client_urls:
                 self.directories.setdefault(key, one)
-        elif (one.id in self.current.removed or (one.stray and own.peer_urls)) and all(
+        elif self._was_member(one) and all(
             self._own_record(other).peer_urls != own.peer_urls for other in self.former
         ):
             self.former.append(one)
+
+    def _place_by_name(self, one: InspectedMember) -> None:
+        words = _last_words(one.report.path)
+        vacant = [key for key in self._vacant() if self.current.members[key].name in words]
+        removed = [
+            key
+            for each in self._lists
+            for key, record in each.members.items()
+            if key in self.current.removed and record.name in words
+            if self.current.at_address(record) is None
+        ]
+        if len(vacant) == 1:
+            self.directories[vacant[0]] = one
+        elif removed and not one.id:
+            self._place(replace(one, report=replace(one.report, member_id=f"{removed[0]:x}")))
+        else:
+            self.unplaced.append(one)
+
+    def _was_member(self, one: InspectedMember) -> bool:
+        """A directory of an unrelated cluster is never touched."""
+        related = any(one.report.cluster_id == other.report.cluster_id for other in self._trusted)
+        return one.id in self.current.removed or (one.stray and related)
 
     def _own_record(self, one: InspectedMember) -> StoredMember:
         lists = (one.pending, one.stored, *self._lists)
@@ -69,6 +87,10 @@ class Roster:
 
     def _vacant(self) -> list[int]:
         return [key for key in self.current.members if key not in self.directories]
+
+    def outsiders(self) -> list[InspectedMember]:
+        """Return the directories that cannot belong to a listed member."""
+        return self.unplaced if self.current.members and not self._vacant() else []
 
     def unseen(self) -> list[int]:
         """Return the members of which no directory was read."""

@@ -4,7 +4,7 @@ import shlex
 from typing import Final
 
 from etcdscope.model.formatting import join_with_and
-from etcdscope.model.plan import ClusterState, Manual, MemberFacts, Plan
+from etcdscope.model.plan import ClusterState, HostEffect, Manual, MemberFacts, Plan
 from etcdscope.model.records import replace
 from etcdscope.model.version import Version, version_of
 from etcdscope.reference.entries import ProcedurePart
@@ -15,6 +15,12 @@ from etcdscope.runbooks.values import healthy_voter, member_list
 # From etcd's recovery guide: more revisions than a week of 1,500 writes a second.
 _BUMP: Final = 1_000_000_000
 _ANY_LIST: Final = "NAME_1=PEER_URL_1,NAME_2=PEER_URL_2,..."
+_FOR_ONE_MEMBER: Final = {
+    HostEffect.STOPS: "Only if that has worked, stop all members.",
+    HostEffect.NEW_CLUSTER: "Put the new data in place of the old, which is kept. This discards"
+    " every later write.",
+    HostEffect.STARTS: "Start etcd on this member, and on no other.",
+}
 _OLDER_RELEASES: Final = (
     "Before 3.5 the program is etcdctl. Before 3.4.27 and 3.5.10, leave out the last two flags."
 )
@@ -44,9 +50,14 @@ def restore_own_file(
     unpack, *rest = host_actions("restore", cluster, member, platform)
     say = "Make new data from its database file. This changes nothing yet."
     run = unpack.run.replace("{snapshot}", "{snapshot} --skip-hash-check=true")
-    actions = (replace(unpack, say=say, run=run), *rest)
+    actions = (replace(unpack, say=say, run=run), *map(_for_one_member, rest))
     file = f"DATA_DIR/member/snap/{name}"
     return tuple(_with_options(action, cluster, platform, file) for action in actions)
+
+
+def _for_one_member(action: Manual) -> Manual:
+    said = [_FOR_ONE_MEMBER[effect] for effect in action.effects if effect in _FOR_ONE_MEMBER]
+    return replace(action, say=" ".join(said) or "Wait until it is healthy.")
 
 
 def _restore_actions(

@@ -106,7 +106,10 @@ def forced_cluster(
     copy, *force = host_actions("recover", alone, survivor, platform)
     yield everyone, host_actions("prepare-recovery", everyone, survivor, platform)
     yield alone, [replace(copy, say="Keep a copy of the survivor's data."), *force]
-    say = "Remove the learner {label} if it is still listed: older releases keep it."
+    say = (
+        "Remove the learner {label} if it is still listed: older releases keep it. If etcd does not"
+        " answer yet, try again."
+    )
     learners = (cluster.member(key) or MemberFacts(id=key) for key in learner_ids)
     yield alone, [Manual(say, _REMOVE_IF_LISTED, replace(one, name="")) for one in learners]
     yield from _after_new_cluster(alone, others, platform)
