@@ -142,14 +142,20 @@ class Cluster:
         return int((await self.call(host, "maintenance/status"))["raftAppliedIndex"])
 
     async def peers_list(self, count):
-        """Wait for the member list in all peers: a new member exits if it gets an older one."""
+        """A new member exits if a peer gives it an older member list, or no cluster version yet."""
         async with asyncio.timeout(HANG_S):
             for host in self.running:
-                while await self._members_known_to(host) != count:  # noqa: ASYNC110
+                while not await self._expects(host, count):  # noqa: ASYNC110
                     await asyncio.sleep(0.1)
 
-    async def _members_known_to(self, host):
-        return len(json.loads(await self.lab.gateway.get(f"{host.member.peer_url}/members")))
+    async def _expects(self, host, count):
+        get, url = self.lab.gateway.get, host.member.peer_url
+        try:
+            decided = "not_decided" not in await get(f"{url}/version")
+            return decided and len(json.loads(await get(f"{url}/members"))) == count
+        except LabError:  # it does not listen yet
+            assert host.member.running
+            return False
 
     async def leader(self):
         """Ask all at once: a member that has just joined can take seconds to answer."""

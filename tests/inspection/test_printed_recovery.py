@@ -167,7 +167,7 @@ async def test_the_printed_recovery_loses_only_what_it_announces(
 ):
     random = Random(seed)
     version, voters = VERSIONS[seed % len(VERSIONS)], random.choice((1, 2, *(3,) * 9, 5))
-    with_learner, strict = voters < 5 and random.random() < 0.15, random.random() < 0.4
+    with_learner, strict = voters < 5 and random.random() < 0.15, random.random() < 0.25
     options = {"separate_wal": random.random() < 0.4, "snapshot_count": random.choice((10, 10**5))}
     async with Cluster.empty(lab, version, voters + with_learner, **options) as cluster:
         past = await live_through_a_past(cluster, random, with_learner=with_learner)

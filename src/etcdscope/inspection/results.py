@@ -51,10 +51,7 @@ class DirectoryReport(Struct, frozen=True, kw_only=True):
 
 
 class RecoveryOption(Struct, frozen=True, kw_only=True):
-    """A procedure, the condition under which it fits, and what it loses.
-
-    Procedures are followed in their order, but an ``alternative`` takes the place of the others.
-    """
+    """A procedure, its condition and its loss. An ``alternative`` replaces the other options."""
 
     procedure: str
     summary: str
@@ -64,10 +61,7 @@ class RecoveryOption(Struct, frozen=True, kw_only=True):
 
 
 class InspectionReport(Struct, frozen=True, kw_only=True):
-    """``best``: the path with the most data; null if it is damaged and a quorum has that data too.
-
-    ``recovery``: the least harmful option comes first.
-    """
+    """``best``: the usable path with the most data. ``recovery``: in the order to follow."""
 
     status: DirectoryStatus
     members: tuple[DirectoryReport, ...]
