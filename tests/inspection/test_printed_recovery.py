@@ -24,7 +24,14 @@ pytestmark = [pytest.mark.etcd, pytest.mark.slow, pytest.mark.asyncio(loop_scope
 
 SHORT_SLEEP = "sleep() { command sleep 0.5; }"
 VERSIONS = ("3.4", "3.5.16", "3.5")  # 3.5.16 never writes a promotion into its database
-SAMPLE = (0, 1, 2)
+SAMPLE = (
+    3003,  # 3.4 with separate WALs loses its quorum
+    3007,  # a forced member leaves a second quorum behind
+    3008,  # a database is rebuilt, and another member replaced
+    3010,  # 3.5.16 has grown through learners, and keeps its quorum
+    3013,  # its founder is wiped and starts again; a database file is restored
+    3024,  # 3.4 was restored before
+)
 PLACEHOLDER = re.compile(r"\b(?!ETCD_INITIAL_CLUSTER|EVERY|CORRUPT|API|WAL\b)[A-Z][A-Z_]{2,}\b")
 
 
