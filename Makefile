@@ -14,24 +14,17 @@ VENV := .venv
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check
 # The programs that the tests run; etcdscope_lab.programs finds or downloads them.
-PROGRAMS := etcd@3.4 etcd@3.5 etcdctl@3.4 etcdctl@3.5 prometheus@3.5 promtool@3.5 alertmanager@0.33 kubectl@1.36
-SLOW_PROGRAMS := etcd@3.5.16 kube-apiserver@1.34 kube-controller-manager@1.34 helm@4 weed age zstd actionlint
-PYTEST := $(BIN)/python -m pytest -q
+QUICK_PROGRAMS := etcd@3.5 etcdctl@3.5
+PROGRAMS := $(QUICK_PROGRAMS) etcd@3.4 etcdctl@3.4 prometheus@3.5 promtool@3.5 alertmanager@0.33 kubectl@1.36
+SLOW_PROGRAMS := $(PROGRAMS) etcd@3.5.16 kube-apiserver@1.34 kube-controller-manager@1.34 helm@4 weed age zstd actionlint
+# Every run has the same hash order and the same examples of Hypothesis. TEST_SEED=17 selects others.
+TEST_SEED ?=
+PYTEST := PYTHONHASHSEED=$(or $(TEST_SEED),0) $(BIN)/python -m pytest -q $(if $(TEST_SEED),--hypothesis-seed=$(TEST_SEED))
 LANES := -n 2 --dist worksteal
-# System tests mostly wait, so several workers share two cores; a file and its cluster stay in one.
-# If only tests listed in tests/second_try.py fail, they run again, alone and on new clusters.
-define system_tests
-$(PYTEST) $(1) -n $(or $(2),3) --dist loadfile --no-loadscope-reorder || {
-  [ $$? = 1 ] &&
-  $(PYTEST) $(1) -vv -p tests.second_try --last-failed --last-failed-no-failures none
-}
-endef
-# Tests marked no_retry run apart from the other system tests, whose faults slow the whole machine.
-NO_RETRY_LANES := -n 2 --dist loadgroup --no-loadscope-reorder
-# `make test test-slow` runs the system tests of both in one pass, so that they share their clusters.
-WITH_QUICK := $(filter test,$(MAKECMDGOALS))
-WITH_SLOW := $(filter test-slow,$(MAKECMDGOALS))
-SPEED := $(if $(WITH_SLOW),$(if $(WITH_QUICK),,and slow),and not slow)
+# System tests mostly wait, so several workers share two cores; a file stays in one worker.
+SYSTEM_LANES := -n 4 --dist loadfile --no-loadscope-reorder
+# Arguments of `make simulate`.
+SEEDS ?=
 # Where `make install` puts the commands.
 PREFIX ?= /usr/local
 # Arguments of `make bench-faults`; see docs/benchmarks.md.
@@ -43,7 +36,7 @@ FUZZ ?=
 
 .PHONY: help
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
 
 .PHONY: install
 install: ## install into PREFIX/libexec/etcdscope, and link the commands into PREFIX/bin
@@ -82,25 +75,39 @@ exhaustive: $(VENV)/dev ## the unit tests that try thousands of inputs, or very 
 	$(PYTEST) -m "exhaustive and not system and not replay" $(LANES)
 
 .PHONY: test
-test: check system-tests ## check, then real etcd with one fault of each family, and the page in a browser
+test: check browser ## check, then the main faults and repairs on real etcd, and the page in a browser
+	$(BIN)/python -m etcdscope_lab.programs $(QUICK_PROGRAMS)
+	$(PYTEST) -m "quick and not slow and not live"
 
 .PHONY: test-slow
-test-slow: exhaustive replays system-tests ## exhaustive, replays and the remaining system tests; needs micromamba, mamba or conda
-	$(call system_tests,-m alone,0)
+test-slow: exhaustive replays system-tests ## all other tests that pass on a machine of any speed; needs micromamba, mamba or conda
 
 .PHONY: system-tests
 system-tests: $(VENV)/dev browser
-	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS) $(if $(WITH_SLOW),$(SLOW_PROGRAMS))
-	$(PYTEST) -m "no_retry $(SPEED)" $(NO_RETRY_LANES)
+	$(BIN)/python -m etcdscope_lab.programs $(SLOW_PROGRAMS)
 	# Chromium drops its connections whenever another test's lab adds a network interface.
-	$(call system_tests,-m "browser and not no_retry and not alone $(SPEED)")
-	$(call system_tests,-m "system and not browser and not no_retry and not alone $(SPEED)")
+	$(PYTEST) -m "browser and slow and not live" $(LANES)
+	$(PYTEST) -m "system and slow and not live and not browser" $(SYSTEM_LANES)
+
+.PHONY: test-live
+test-live: $(VENV)/dev browser ## exact pages and delays on real clusters; needs root and a quiet machine
+	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS)
+	$(PYTEST) -m live
+
+.PHONY: simulate
+simulate: $(VENV)/dev ## simulate the agent: SEEDS=17, or SEEDS=1000-1499
+	$(BIN)/python -m tests.simulation $(SEEDS)
 
 .PHONY: test-etcd
 test-etcd: $(VENV)/dev ## operations, backups and the main faults on another etcd, from PATH or Debian: ETCD=3.6
 	export TESTED_ETCD=$(or $(ETCD),$(error name a version, as in ETCD=3.6))
-	$(PYTEST) -m "no_retry and etcd" tests/live/test_operations.py tests/operations tests/backup $(NO_RETRY_LANES)
-	$(call system_tests,$(patsubst %,tests/live/test_%.py,faults network planned space tls newer_etcd))
+	$(PYTEST) -m "etcd and not live" $(SYSTEM_LANES) tests/operations tests/backup \
+	  $(patsubst %,tests/live/test_%.py,operations main_faults tls newer_etcd)
+
+.PHONY: test-etcd-live
+test-etcd-live: $(VENV)/dev ## the campaigns of test-live on another etcd: ETCD=3.6
+	export TESTED_ETCD=$(or $(ETCD),$(error name a version, as in ETCD=3.6))
+	$(PYTEST) -m live $(patsubst %,tests/live/test_%.py,faults network planned space operations tls)
 
 .PHONY: dist
 dist: $(VENV)/runtime ## wheel, source archive and Helm chart, in dist/

@@ -1,8 +1,9 @@
-"""Options of the whole suite, and the line between its two stages.
+"""Options of the whole suite, and the line between unit and system tests.
 
 ``make check`` runs the unit tests. They start no process, reach no other host and wait for no
 clock, and whatever tries to fails here. A test that must is marked ``system`` and belongs to
-``make test``; ``etcd`` and ``browser`` include that.
+``make test-slow``, unless it is also ``quick`` (``make test``) or ``live`` (``make test-live``).
+``etcd`` and ``browser`` include ``system``.
 """
 
 import asyncio
@@ -17,16 +18,26 @@ from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 from tests.chromium import chromium
+from tests.directories import keep_temporary_files_in_memory
 from tests.stages import SPELLINGS, mentions, outside_the_samples, required_markers, start_order
 from tests.virtual_time import VirtualLoop
 
 from etcdscope_lab.spec import HostUnsupported
 
+pytest_plugins = ["tests.recordings"]
+
 # How long an example takes says something about the machine, not about the code.
+# Each run tries the same examples, unless --hypothesis-seed selects others.
 settings.register_profile(
-    "any machine", deadline=None, suppress_health_check=[HealthCheck.too_slow]
+    "any machine",
+    deadline=None,
+    suppress_health_check=[HealthCheck.too_slow],
+    derandomize=True,
+    database=None,
 )
+settings.register_profile("seeded", settings.get_profile("any machine"), derandomize=False)
 settings.load_profile("any machine")
 # What the tests start shall hear SIGHUP and Ctrl-C, also if nohup or a CI runner started them.
 signal.signal(signal.SIGHUP, signal.SIG_DFL)
@@ -122,8 +133,24 @@ def pytest_sessionstart(session):
         os.setsid()
 
 
-def pytest_configure() -> None:
+@pytest.fixture(
+    scope="module", params=[False, pytest.param(True, marks=pytest.mark.live)], ids=["any", "exact"]
+)
+def exact(request):
+    """Run the test again in `make test-live`, where it also asserts exact pages and delays."""
+    return request.param
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_configure(config) -> None:
     """Watch the boundary from the first test on."""
+    keep_temporary_files_in_memory()
+    if config.getoption("hypothesis_seed", None) is not None:
+        settings.load_profile("seeded")
+    # Hypothesis mixes the literals of all imported modules into its examples, which would then
+    # depend on the tests that a worker ran before. It has no setting for that.
+    assert providers._get_local_constants
+    providers._get_local_constants = providers.Constants
     sys.addaudithook(BOUNDARY.audit)
     _refuse_sleeping()
 
@@ -147,18 +174,27 @@ def pytest_collection_modifyitems(config, items):
         if markers & {"etcd", "browser"}:
             item.add_marker("system")
             markers.add("system")
+        if "system" in markers and not markers & {"quick", "live"}:
+            item.add_marker("slow")
+        if "live" in markers and "system" not in markers:
+            raise pytest.UsageError(f"{item.nodeid} is live, so mark it `system` too.")
         for marker in markers & SPELLINGS.keys():
             if not mentions(item.path, marker):
                 raise pytest.UsageError(
                     f"Write pytest.mark.{marker} in {item.path} itself, or its stage will miss it."
                 )
-        if "no_retry" in markers:  # a file and its cluster stay in one worker
-            item.add_marker(pytest.mark.xdist_group(item.path.stem))
         if MAY_SKIP and "browser" in markers and not chromium():
             item.add_marker(pytest.mark.skip(reason="needs Chromium"))
     yield
     if required_markers(config.option.markexpr):
         items.sort(key=start_order)
+
+
+def pytest_terminal_summary(terminalreporter, config):
+    """Name the seeds of a run that does not use the usual ones."""
+    if (seed := config.getoption("hypothesis_seed", None)) is not None:
+        hashes = os.environ.get("PYTHONHASHSEED", "random")
+        terminalreporter.line(f"PYTHONHASHSEED={hashes} --hypothesis-seed={seed}")
 
 
 @pytest.hookimpl(wrapper=True)

@@ -7,10 +7,10 @@ from itertools import count
 
 # The markers that select a stage, and how a file with such tests spells them.
 SPELLINGS = {
-    "alone": r"mark\.alone",
     "browser": r"mark\.browser",
     "exhaustive": r"mark\.exhaustive",
-    "no_retry": r"mark\.no_retry",
+    "live": r"mark\.live|\bexact\b",
+    "quick": r"mark\.quick",
     "replay": r"mark\.replay",
     "system": r"mark\.(system|etcd|browser)",
 }

@@ -89,7 +89,6 @@ async def test_the_examples_run():
 
 
 @pytest.mark.etcd
-@pytest.mark.slow
 async def test_watch_reports_a_fault_behind_tls_and_a_login_and_leaves_no_task(monkeypatch):
     async with Lab.start(LabSpec(version="3.5", tls=True, auth=True)) as lab:
         monkeypatch.setenv("ETCDCTL_DIAL_TIMEOUT", "of another cluster")

@@ -578,7 +578,7 @@ def test_a_reader_that_leaves_is_no_error() -> None:
         process.stdout.close()
         assert process.stderr
         err = process.stderr.read()
-        process.wait(20)
+        process.wait(HANG_S)
 
     assert process.returncode == 141
     assert not err
@@ -629,10 +629,13 @@ def test_a_thread_that_waits_for_something_holds_up_no_end_that_has_a_limit() ->
     """A name server that does not answer holds such a thread."""
     text = (
         "import asyncio, time; from etcdscope.cli.running import run;"
-        "run(asyncio.to_thread(lambda: print('up', flush=True) or time.sleep(20)), within=0.5)"
+        "run(asyncio.to_thread(lambda: print('up', flush=True) or time.sleep(600)), within=0.5)"
     )
     with subprocess.Popen([sys.executable, "-c", text], stdout=subprocess.PIPE) as process:
         assert process.stdout is not None
         assert process.stdout.readline() == b"up\n"
         process.send_signal(signal.SIGTERM)
-        assert process.wait(5) == 143
+        try:
+            assert process.wait(HANG_S) == 143
+        finally:
+            process.kill()

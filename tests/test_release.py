@@ -25,9 +25,8 @@ def test_packages_chart_and_changelog_have_one_version():
 
 
 @pytest.mark.system
-@pytest.mark.slow
-def test_actionlint_accepts_the_workflow():
-    words = [find("actionlint").path, ROOT / ".github/workflows/ci.yml"]
+def test_actionlint_accepts_the_workflows():
+    words = [find("actionlint").path, *(ROOT / ".github/workflows").iterdir()]
 
     done = subprocess.run(words, capture_output=True, text=True, check=False)
 

@@ -1,33 +1,47 @@
-"""The rules by which the Makefile selects, orders and repeats tests."""
+"""The rules by which the Makefile selects and orders tests."""
 
 import os
+import re
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
-from tests.second_try import SECOND_TRY
+from hypothesis import settings
+from hypothesis.internal.conjecture import providers
+from tests.nested import pytest_output
 from tests.stages import LONGEST_FIRST, required_markers
 
 ROOT = Path(__file__).parent.parent
-FAILS_ONCE = """
-from pathlib import Path
+KINDS = """
 import pytest
 
-{marker}
-def test_fails_once():
-    tried = Path(__file__).with_suffix(".tried")
-    if not tried.exists():
-        tried.touch()
-        pytest.fail("first try")
+def test_unit(): ...
+
+@pytest.mark.exhaustive
+def test_exhaustive(): ...
+
+@pytest.mark.replay
+def test_replay(): ...
+
+@pytest.mark.etcd
+@pytest.mark.quick
+@pytest.mark.parametrize("case", ["main", pytest.param("other", marks=pytest.mark.slow)])
+def test_quick(case, exact): ...
+
+@pytest.mark.browser
+def test_browser(): ...
+
+@pytest.mark.system
+def test_system(): ...
+
+@pytest.mark.etcd
+@pytest.mark.live
+def test_live(): ...
 """
 
 
-def test_the_listed_tests_exist():
-    for entry in (*SECOND_TRY, *LONGEST_FIRST):
-        file, _, function = entry.partition("::")
-        definition = f"def {function}(" if function else "def test_"
-        assert definition in (ROOT / file).read_text(), entry
+def test_the_listed_files_exist():
+    assert [file for file in LONGEST_FIRST if not (ROOT / file).is_file()] == []
 
 
 @pytest.mark.parametrize(
@@ -35,43 +49,43 @@ def test_the_listed_tests_exist():
     [
         ("", set()),
         ("not system and not replay", set()),
-        ("system and slow and not alone", {"system"}),
-        ("replay and system or alone", set()),
-        ("not (slow and system and alone)", set()),
+        ("system and slow and not live", {"system"}),
+        ("replay and system or live", set()),
+        ("not (slow and system and live)", set()),
     ],
 )
 def test_files_are_skipped_only_for_a_marker_that_is_required(expression, required):
     assert required_markers(expression) == required
 
 
+def test_hypothesis_tries_the_same_examples_whatever_was_imported(pytestconfig):
+    seeded = pytestconfig.getoption("hypothesis_seed") is not None
+
+    assert (settings().derandomize, settings().database) == (not seeded, None)
+    assert not providers._get_local_constants()
+
+
 @pytest.mark.system
-@pytest.mark.parametrize(
-    ("names", "marker", "passes"),
-    [
-        (["faults"], "", True),
-        (["faults", "unlisted"], "", False),
-        (["faults"], "@pytest.mark.no_retry", False),
-    ],
-)
-def test_make_repeats_only_listed_tests(tmp_path, names, marker, passes):
-    (tmp_path / "tests/live").mkdir(parents=True)
-    (tmp_path / "tests/second_try.py").symlink_to(ROOT / "tests/second_try.py")
-    (tmp_path / "pytest.ini").write_text("[pytest]\naddopts = -p xdist\nmarkers = no_retry")
-    (tmp_path / "Makefile").write_text(
-        f"include {ROOT}/Makefile\nrun:\n\t$(call system_tests,tests,0)\n"
-    )
-    for name in names:
-        (tmp_path / f"tests/live/test_{name}.py").write_text(FAILS_ONCE.format(marker=marker))
+def test_each_test_belongs_to_exactly_one_stage(tmp_path):
+    (tests := tmp_path / "test_kinds.py").write_text(KINDS)
+    stages = re.findall(r'-m "?([a-z ]+)', dry_run("test", "test-slow", "test-live"))
 
-    made = subprocess.run(
-        ["make", "run", f"BIN={Path(sys.executable).parent}"],
-        cwd=tmp_path,
-        env={"PATH": os.environ["PATH"], "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
+    selected = [re.findall(r"::(\S+)", pytest_output(tests, "--co", "-m", m)) for m in stages]
 
-    output = made.stdout + made.stderr
-    assert (made.returncode == 0) == passes, output
-    assert ("Second try of tests/live/" if passes else "get no second try") in output
+    assert selected == [
+        ["test_unit"],
+        ["test_quick[any-main]"],
+        ["test_exhaustive"],
+        ["test_replay"],
+        ["test_browser"],
+        ["test_quick[any-other]", "test_system"],
+        ["test_quick[exact-main]", "test_quick[exact-other]", "test_live"],
+    ]
+
+
+def dry_run(*targets):
+    """Return the calls of pytest that these targets make."""
+    words = ["make", "--dry-run", *targets]
+    environ = {"PATH": os.environ["PATH"]}
+    made = subprocess.run(words, cwd=ROOT, env=environ, capture_output=True, text=True, check=True)
+    return "\n".join(re.findall(r"-m pytest (.*)", made.stdout))

@@ -84,7 +84,6 @@ def clone(tmp_path_factory, monkeypatch):
 
 
 @pytest.mark.etcd
-@pytest.mark.slow
 async def test_the_tutorial_leads_from_a_page_to_a_post_mortem(clone, unused_tcp_port_factory):
     ports = {port: str(unused_tcp_port_factory()) for port in ("2390", "2391")}
     commands = COMMAND.findall(re.sub(r"\b239[01]\b", lambda old: ports[old[0]], PAGE.read_text()))

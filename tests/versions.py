@@ -9,5 +9,5 @@ CHOSEN = os.environ.get("TESTED_ETCD")
 SERIES = CHOSEN or "3.5"
 OLDER_SERIES = () if CHOSEN else ("3.4",)
 ALL_SERIES = (*OLDER_SERIES, SERIES)
-# As parameters, of which `make test` runs only the first.
+# As parameters, of which a quick test runs only the first in `make test`.
 STAGED_SERIES = (SERIES, *(pytest.param(one, marks=pytest.mark.slow) for one in OLDER_SERIES))

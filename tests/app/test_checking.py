@@ -93,6 +93,7 @@ async def test_a_member_that_cannot_be_looked_at_is_not_waited_for_for_ever() ->
     assert any("m2 (a2) advertises only" in notice for notice in found.notices)
 
 
+@pytest.mark.live
 async def test_response_time_is_not_that_of_the_first_call(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(checking, "TIMED_AGAIN", HANG_S)
     m1, delays = Member(0xA1), [0.3]

@@ -110,7 +110,6 @@ MISTAKES = [
 ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("failing", "weaken"), MISTAKES, ids=[row[0] for row in MISTAKES])
 def test_a_mistake_fails_only_its_checks(member, audit, failing, weaken):
     weaken(member)
@@ -120,7 +119,6 @@ def test_a_mistake_fails_only_its_checks(member, audit, failing, weaken):
     assert (code, ids(report, "fail")) == (2, set(failing.split())), report["notes"]
 
 
-@pytest.mark.slow
 def test_an_old_release_fails_with_its_advisories(member, capsys):
     member.without("tls-min-version")
     with member.running(version="3.4"):
@@ -131,7 +129,6 @@ def test_an_old_release_fails_with_its_advisories(member, capsys):
     assert "CVE-2026-73500" in report["checks"][0]["evidence"]
 
 
-@pytest.mark.slow
 def test_files_are_found_through_a_configuration_file(member, audit):
     for side, prefix in (("client", ""), ("peer", "peer-")):
         section = {name: member.flags.pop(prefix + name) for name in TLS_FLAGS}
@@ -148,7 +145,6 @@ def test_files_are_found_through_a_configuration_file(member, audit):
     )
 
 
-@pytest.mark.slow
 def test_passwords_count_as_authentication_and_unreadable_secrets_are_unknown(member, audit):
     member.without(*VERIFIES)
     with member.running():
@@ -163,7 +159,6 @@ def test_passwords_count_as_authentication_and_unreadable_secrets_are_unknown(me
     assert "secrets-encrypted" in ids(of_guest, "unknown")
 
 
-@pytest.mark.slow
 def test_secrets_are_counted_live_and_in_a_snapshot(member, audit):
     snapshot = member.folder / "snapshot.db"
     with member.running():
@@ -186,7 +181,6 @@ def test_secrets_are_counted_live_and_in_a_snapshot(member, audit):
         assert (code, saved["secrets"]) == (2, live["secrets"] | {"free_pages_searched": True})
 
 
-@pytest.mark.slow
 def test_a_damaged_snapshot_does_not_pass(member, audit):
     snapshot = member.folder / "snapshot.db"
     with member.running():
@@ -200,7 +194,6 @@ def test_a_damaged_snapshot_does_not_pass(member, audit):
     assert (code, ids(report, "pass")) == (3, set())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("scheme", ["http", "https"])
 def test_everything_is_unknown_about_a_member_that_is_down(member, audit, scheme):
     member.listen(client=scheme)
@@ -209,7 +202,7 @@ def test_everything_is_unknown_about_a_member_that_is_down(member, audit, scheme
     assert (code, {check["status"] for check in report["checks"]}) == (3, {"unknown"})
 
 
-@pytest.mark.parametrize("version", ["3.5", pytest.param("3.4", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("version", ["3.5", pytest.param("3.4")])
 def test_rewritten_secrets_pass_only_when_their_plaintext_is_gone(member, audit, capsys, version):
     snapshot = member.folder / "snapshot.db"
 

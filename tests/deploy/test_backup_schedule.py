@@ -11,7 +11,7 @@ from tests.deploy.objects import DEPLOY, Refused, chart, only
 
 from etcdscope.cli.commands import app
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd]
+pytestmark = pytest.mark.etcd
 ENDPOINTS = ["https://10.0.0.1:2379", "https://10.0.0.2:2379"]
 AGENT = {"config": {"clusters": {"prod": {"endpoints": ENDPOINTS}}}, "controlPlane": True}
 

@@ -17,10 +17,11 @@ from tests.deadline import HANG_S
 from tests.deploy.container import Build
 from tests.deploy.objects import DEPLOY, KUSTOMIZE, ROOT, kustomized, only, pod
 from tests.etcd.servers import free_port
+from tests.lab.looks import eventually
 
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd]  # runs real programs; pip downloads
+pytestmark = pytest.mark.etcd  # runs real programs; pip downloads
 TOKEN = "kein-wort-davon"
 AGENT = 65532
 
@@ -143,21 +144,21 @@ async def _running(argv: list[str]) -> AsyncIterator[asyncio.subprocess.Process]
 
 
 async def _well(url: str, process: asyncio.subprocess.Process) -> None:
-    """Wait as the probes of the pod do."""
+    """Wait until the pod's probe succeeds, and the agent has seen all members."""
     probe = pod(yaml.safe_load_all(_text()))["containers"][0]["startupProbe"]
-    period = probe["periodSeconds"]
-    for _ in range(probe["failureThreshold"]):
-        with suppress(aiohttp.ClientError):
-            if (await _get(url + probe["httpGet"]["path"]))[0] == 200:
-                break
+
+    async def started():
         assert process.returncode is None
-        await asyncio.sleep(period)
-    for _ in range(15):
+        with suppress(aiohttp.ClientError):
+            return (await _get(url + probe["httpGet"]["path"]))[0] == 200
+        return False
+
+    async def healthy():
         said = (await _get(f"{url}/api/v1/check", TOKEN))[1]
-        members = said.get("members", ())
-        if said.get("verdict") == "ok" and all(member["reachable"] for member in members):
-            break  # a busy machine may have looked at one member so far
-        await asyncio.sleep(period)
+        return said.get("verdict") == "ok" and all(one["reachable"] for one in said["members"])
+
+    await eventually(started)
+    await eventually(healthy)
 
 
 def _status(pid: int) -> dict[str, str]:

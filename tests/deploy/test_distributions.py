@@ -3,7 +3,7 @@
 import pytest
 from tests.deploy.objects import KUSTOMIZE, chart, kustomized, only, pod
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd]
+pytestmark = pytest.mark.etcd
 ENDPOINTS = {"endpoints": ["https://10.0.0.1:2379"]}
 CONFIG = {"clusters": {"prod": ENDPOINTS}}
 RESTRICTED = {"etcdCidrs": ["10.0.0.0/24"], "apiServerCidrs": ["10.0.1.0/24"]}

@@ -22,7 +22,7 @@ from tests.deploy.objects import (
     pod,
 )
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd]  # runs real programs
+pytestmark = pytest.mark.etcd  # runs real programs
 
 OLDEST, NEWEST = "1.27", "1.37"  # the chart's kubeVersion, and the newest schema there is
 CLUSTER = {

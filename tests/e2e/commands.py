@@ -8,14 +8,18 @@ import re
 import signal
 import sys
 import time
+import tomllib
 from asyncio.subprocess import DEVNULL, PIPE, Process
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, field
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
 from tests.deadline import HANG_S
+from tests.recordings import recorded
 
+AGENTS = ("serve", "top", "watch")
 PROGRAM = Path(sys.executable).with_name("etcdscope")
 # No variable of whoever runs the tests says where etcd is or how we print.
 ENVIRONMENT = {
@@ -149,23 +153,60 @@ class Running:
         self.lines.append(json.loads(line))
 
 
+@contextlib.contextmanager
+def recording_flags(words):
+    """Yield the flags with which this command leaves its readings; none if it is no agent."""
+    words = [part for word in words for part in str(word).split("=", 1)]
+    values = dict(pairwise(words))
+    if words[0] not in AGENTS or {"--record", "--agent"} & values.keys():
+        yield ()
+        return
+    with recorded() as evidence:
+        config, data_dir = values.get("--config"), values.get("--data-dir")
+        if config and data_dir:  # a reload may add clusters
+            evidence.data_dir = Path(data_dir)
+            yield ()
+        elif "--prometheus" in values or (config and not _has_one_cluster(config)):
+            evidence.data_dir = Path(data_dir or evidence.directory / "data")
+            yield () if data_dir else ("--data-dir", evidence.data_dir)
+        else:
+            yield ("--record", evidence.recording)
+
+
+def _has_one_cluster(config):
+    return len(tomllib.loads(Path(config).read_text()).get("clusters", ())) == 1
+
+
 @contextlib.asynccontextmanager
 async def running(*words: str | Path, **environ: str) -> AsyncIterator[Running]:
-    """Begin ``etcdscope … --json``; killed at the end of the block if it still runs."""
-    process = await _spawn((*words, "--json"), environ)
-    run_ = Running(process)
-    listening = asyncio.create_task(run_.listen())
+    """Begin ``etcdscope … --json``; it is ended with the block if it still runs."""
+    with recording_flags(words) as flags:
+        process = await _spawn((*words, *flags, "--json"), environ)
+        run_ = Running(process)
+        listening = asyncio.create_task(run_.listen())
+        try:
+            yield run_
+        finally:
+            await stop(process, gently=words[0] in AGENTS)
+            await listening
+
+
+async def stop(process, *, gently):
+    """End a process. ``gently``: let it complete its recording first."""
     try:
-        yield run_
+        with contextlib.suppress(ProcessLookupError, TimeoutError):
+            if gently:
+                process.terminate()
+                async with asyncio.timeout(HANG_S):
+                    await process.wait()
     finally:
         with contextlib.suppress(ProcessLookupError):
             process.kill()
         await process.wait()
-        await listening
 
 
-def assert_pages(runs, causes, *clusters):
-    """Assert that these runs of an agent paged for one incident of each cause, and for no other.
+def assert_pages(runs, causes, *clusters, exact):
+    """Assert that these runs of an agent paged for each cause; ``exact``: once, and for no other.
 
     An incident may page under several causes in turn. The agent's warnings about itself do not
     count, because a busy test machine really does delay it. ``clusters`` selects by name.
@@ -176,5 +217,7 @@ def assert_pages(runs, causes, *clusters):
             is_page = event["severity"] != "info" and event["subject"]["kind"] != "self"
             if is_page and (not clusters or event.get("cluster_name") in clusters):
                 pages.setdefault(event["incident"], {})[event["cause"]] = event["summary"]
-    assert len(pages) == len(causes), pages
-    assert all(cause in page for cause, page in zip(causes, pages.values(), strict=True)), pages
+    assert {*causes} <= {cause for page in pages.values() for cause in page}, pages
+    if exact:
+        assert len(pages) == len(causes), pages
+        assert all(cause in page for cause, page in zip(causes, pages.values(), strict=True)), pages

@@ -16,7 +16,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 
 from tests.deadline import HANG_S
-from tests.e2e.commands import ENVIRONMENT, PROGRAM
+from tests.e2e.commands import ENVIRONMENT, PROGRAM, recording_flags, stop
 
 # A control sequence, another string that a terminal does not show, or a sign.
 _TOKEN = re.compile(
@@ -152,21 +152,21 @@ async def terminal(
     """Run ``etcdscope`` on a terminal of that size until the block ends."""
     master, slave = pty.openpty()
     fcntl.ioctl(slave, termios.TIOCSWINSZ, struct.pack("HHHH", rows, columns, 0, 0))
-    process = await asyncio.create_subprocess_exec(
-        PROGRAM,
-        *words,
-        stdin=slave,
-        stdout=slave,
-        stderr=slave,
-        start_new_session=True,
-        env=ENVIRONMENT | {"TERM": "xterm-256color", "LANG": "C.UTF-8"} | environ,
-    )
-    shown = Terminal(process, (master, slave), Glass(columns, rows))
-    shown.look()
-    try:
-        yield shown
-    finally:
-        with contextlib.suppress(ProcessLookupError):
-            process.kill()
-        await process.wait()
-        shown.hang_up()
+    with recording_flags(words) as flags:
+        process = await asyncio.create_subprocess_exec(
+            PROGRAM,
+            *words,
+            *flags,
+            stdin=slave,
+            stdout=slave,
+            stderr=slave,
+            start_new_session=True,
+            env=ENVIRONMENT | {"TERM": "xterm-256color", "LANG": "C.UTF-8"} | environ,
+        )
+        shown = Terminal(process, (master, slave), Glass(columns, rows))
+        shown.look()
+        try:
+            yield shown
+        finally:
+            await stop(process, gently=bool(flags))
+            shown.hang_up()

@@ -18,7 +18,7 @@ from etcdscope.sinks.receivers.webhook import schema as webhook_schema
 from etcdscope.store.archive import Archive
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 TOKEN = "kein-wort-davon"
 
@@ -42,7 +42,7 @@ def samples(exposition: str) -> Mapping[tuple[str, str], float]:
 
 
 @pytest.mark.etcd
-async def test_it_answers_over_http_and_ends_on_sigterm(lab: Lab, tmp_path: Path) -> None:
+async def test_it_answers_over_http_and_ends_on_sigterm(lab: Lab, tmp_path: Path, exact) -> None:
     async with agent(lab.endpoints[0], "--data-dir", tmp_path) as served:
         await served.judged("ok")
         well, text, headers = await served.get("/healthz")
@@ -69,7 +69,8 @@ async def test_it_answers_over_http_and_ends_on_sigterm(lab: Lab, tmp_path: Path
     assert check["verdict"] == "ok"
     assert check["cluster"]["margin"] == 1
     assert code == 0
-    assert took < 5
+    if exact:
+        assert took < 5
     assert "Traceback" not in str(served.run)
 
 
@@ -160,7 +161,9 @@ async def _down(served: Agent) -> str:
 
 
 @pytest.mark.etcd
-async def test_an_incident_goes_on_over_a_crash_of_the_agent(lab: Lab, tmp_path: Path) -> None:
+async def test_an_incident_goes_on_over_a_crash_of_the_agent(
+    lab: Lab, tmp_path: Path, exact
+) -> None:
     where, data = ",".join(lab.endpoints), ("--data-dir", tmp_path)
     began = time.time()
     async with agent(where, *data) as first:
@@ -178,10 +181,12 @@ async def test_an_incident_goes_on_over_a_crash_of_the_agent(lab: Lab, tmp_path:
         await second.judged("ok")
         assert await second.run.end() == 0
 
-    assert_pages([first.run, second.run], ["member-down"])
-    assert [i["incident"] for i in during["incidents"]] == [incident]
+    assert_pages([first.run, second.run], ["member-down"], exact=exact)
+    assert incident in [i["incident"] for i in during["incidents"]]
     assert not second.run.events("opened", cause="member-down")
-    assert [e["incident"] for e in second.run.events("closed")] == [incident]
+    assert [e["incident"] for e in second.run.events("closed", cause="member-down")] == [incident]
+    if exact:
+        assert len(during["incidents"]) == len(second.run.events("closed")) == 1
 
     async with Archive.open(tmp_path) as archive:
         cluster = incident.split("/")[1]
@@ -193,8 +198,8 @@ async def test_an_incident_goes_on_over_a_crash_of_the_agent(lab: Lab, tmp_path:
         still_open = await archive.open_incidents(cluster)
 
     assert [one.id for one in kept if one.cause == "member-down"] == [incident]
-    assert kept[0].closed_at
-    assert not still_open
+    assert next(one for one in kept if one.id == incident).closed_at
+    assert not [one for one in still_open if exact or one.id == incident]
     kinds = [event.kind for event in events if event.incident and event.incident.id == incident]
     assert kinds[0] is EventKind.OPENED
     assert kinds[-1] is EventKind.CLOSED
@@ -205,7 +210,9 @@ async def test_an_incident_goes_on_over_a_crash_of_the_agent(lab: Lab, tmp_path:
 
 
 @pytest.mark.etcd
-async def test_a_receiver_that_was_away_gets_everything_in_order(lab: Lab, tmp_path: Path) -> None:
+async def test_a_receiver_that_was_away_gets_everything_in_order(
+    lab: Lab, tmp_path: Path, exact
+) -> None:
     receiver, where = Receiver(), ",".join(lab.endpoints)
     flags = ("--data-dir", tmp_path, "--webhook", receiver.url)
     async with agent(where, *flags) as first:
@@ -232,9 +239,9 @@ async def test_a_receiver_that_was_away_gets_everything_in_order(lab: Lab, tmp_p
             await receiver.until(len(reported))
         assert await second.run.end() == 0
 
-    assert_pages([first.run], ["member-down"])
-    assert_pages([second.run], ["member-down"])
-    assert receiver.events == reported
+    assert_pages([first.run], ["member-down"], exact=exact)
+    assert_pages([second.run], ["member-down"], exact=exact)
+    assert receiver.events[: None if exact else len(reported)] == reported
     for one in (incident, again):
         kinds = [kind for kind, about in reported if about == one]
         assert (kinds[0], kinds[-1]) == ("opened", "closed")

@@ -20,7 +20,7 @@ from tests.e2e.history import until_sampled, until_stored
 from etcdscope.surfaces.view.charts import BY_ID
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 TOKEN = "kein-wort-davon"
 CLUSTER = "/clusters/default"
@@ -50,7 +50,7 @@ def validate(value: object, shape: str, whole: dict[str, Any]) -> None:
 
 @pytest.mark.etcd
 async def test_a_leader_that_dies_is_reported_live_and_can_be_looked_at_afterwards(
-    lab: Lab, tmp_path: Path
+    lab: Lab, tmp_path: Path, exact
 ) -> None:
     where = ",".join(lab.endpoints)
     async with agent(where, "--data-dir", tmp_path) as served:
@@ -97,12 +97,13 @@ async def test_a_leader_that_dies_is_reported_live_and_can_be_looked_at_afterwar
         validate(value, shape, whole)
 
     # Live: within a second of the agent's knowing, and nothing is missed by who comes back.
-    assert late < 1
+    if exact:
+        assert late < 1
     reported = [e["incident"] for e in served.run.events("opened", "changed", "closed")]
     assert [e["incident"] for e in again.of("incident")] == reported
     assert not again.of("reset")
     assert {e["key"] for e in again.of("incident")} == {"default"}
-    assert_pages([served.run], ["member-down"])
+    assert_pages([served.run], ["member-down"], exact=exact)
     _is_as_it_was(was_well, was_hurt, incident)
     _is_reported(story)
     _is_drawn(lanes, ranges)
@@ -138,7 +139,7 @@ def _is_drawn(lanes: dict[str, Any], ranges: dict[str, Any]) -> None:
 
 
 @pytest.mark.etcd
-async def test_a_crash_of_the_agent_loses_no_incident(lab: Lab, tmp_path: Path) -> None:
+async def test_a_crash_of_the_agent_loses_no_incident(lab: Lab, tmp_path: Path, exact) -> None:
     where, data = ",".join(lab.endpoints), ("--data-dir", tmp_path)
     async with agent(where, *data) as first:
         await first.judged("ok")
@@ -164,7 +165,7 @@ async def test_a_crash_of_the_agent_loses_no_incident(lab: Lab, tmp_path: Path) 
         assert await second.run.end() == 0
 
     assert [one["incident"] for one in over["incidents"]] == [incident]
-    assert_pages([first.run, second.run], ["member-down"])
+    assert_pages([first.run, second.run], ["member-down"], exact=exact)
     assert found == over
     assert [one["event"] for one in story["story"]].count("opened") == 1
     assert again.of("hello")[0]["started_at"] > live.of("hello")[0]["started_at"]

@@ -23,7 +23,7 @@ from etcdscope.model.contract import schema
 from etcdscope_lab.certificates import Authority, Certificates
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 SECRET = "kein-wort-davon"
 PEAK_MB = 200.0

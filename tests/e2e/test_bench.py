@@ -1,12 +1,10 @@
-"""`etcdscope bench` against real clusters. No test depends on how fast the machine is."""
+"""`etcdscope bench` against real clusters."""
 
 import asyncio
 import signal
-from functools import partial
 
 import jsonschema
 import pytest
-import pytest_asyncio
 from tests.deadline import HANG_S
 from tests.e2e.agents import agent
 from tests.e2e.commands import run, running
@@ -15,13 +13,12 @@ from etcdscope.surfaces.bench.sentences import schema
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.gateway import after, encoded
 
-pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
-slow = pytest.mark.slow
+pytestmark = pytest.mark.etcd
 PREFIX = b"/etcdscope-bench/"
 BRIEF = ("--yes", "--json", "--duration=1s", "--target-p99=20s")
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
+@pytest.fixture
 async def lab():
     # A frozen follower must not cause an election.
     spec = LabSpec(version="3.5", network="loopback", tls=True, auth=True, election_ms=5_000)
@@ -64,9 +61,7 @@ async def disturbed(lab, disturb, *flags):
     return code, next(iter(command.lines), None)
 
 
-@pytest.mark.parametrize(
-    "workload", ["put", *map(partial(pytest.param, marks=slow), ("read", "watch", "kubernetes"))]
-)
+@pytest.mark.parametrize("workload", ["put", "read", "watch", "kubernetes"])
 async def test_a_run_reports_each_write_and_leaves_no_key(lab, workload):
     before, _ = await state(lab)
     used = int((await lab.call("maintenance/status"))["dbSizeInUse"])
@@ -82,7 +77,6 @@ async def test_a_run_reports_each_write_and_leaves_no_key(lab, workload):
     assert ran.json["latency"]["count"] >= (1500 if workload == "watch" else 500)
 
 
-@slow
 @pytest.mark.parametrize(
     ("flags", "code", "words"),
     [
@@ -101,7 +95,6 @@ async def test_nothing_is_written_without_consent_or_space(lab, flags, code, wor
     assert (ran.code, await state(lab)) == (code, before)
 
 
-@slow
 async def test_the_search_stops_at_its_budget(lab):
     ran = await run("bench", *access(lab), *BRIEF, "--find-max", "--max-bytes=1MB")
 
@@ -109,7 +102,7 @@ async def test_the_search_stops_at_its_budget(lab):
     assert (ran.code, "--max-bytes" in ran.json["stopped"]) == (3, True)
 
 
-@slow
+@pytest.mark.live
 async def test_a_freeze_of_two_seconds_shows_in_the_p99(lab):
     async def freeze(_):
         await lab.fault("freeze", "follower")
@@ -122,7 +115,6 @@ async def test_a_freeze_of_two_seconds_shows_in_the_p99(lab):
     assert code == 2
 
 
-@slow
 async def test_an_election_stops_the_run(lab):
     async def move_leader(_):
         leader = await lab.leader()
@@ -136,7 +128,6 @@ async def test_an_election_stops_the_run(lab):
     assert (await state(lab))[1] == 0
 
 
-@slow
 @pytest.mark.parametrize("sent", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
 async def test_the_keys_go_away_after_a_signal(lab, sent):
     await disturbed(lab, lambda command: command.end(sent), "--duration=10m")
@@ -146,7 +137,6 @@ async def test_the_keys_go_away_after_a_signal(lab, sent):
     assert (await state(lab))[1] == 0
 
 
-@slow
 async def test_an_agent_shows_the_result_also_after_a_restart(lab, tmp_path):
     tiles = []
     for restarted in (False, True):
@@ -163,7 +153,6 @@ async def test_an_agent_shows_the_result_also_after_a_restart(lab, tmp_path):
     assert tiles[0]["say"].startswith(f"{ran.json['summary']} Measured on 20")
 
 
-@slow
 async def test_an_alarm_or_a_missing_voter_prevents_the_run():
     async with Lab.start(LabSpec(version="3.4", network="loopback")) as lab:
         command = ("bench", "--endpoints", ",".join(lab.endpoints), *BRIEF)

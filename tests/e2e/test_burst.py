@@ -17,7 +17,7 @@ from tests.e2e.test_on_call import answers, cluster
 from etcdscope.sinks.bursts import WAITS_SECONDS
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = pytest.mark.etcd
+pytestmark = [pytest.mark.live, pytest.mark.etcd]
 
 # A busy machine causes incidents of its own.
 MATCHERS = "cause=~member-down|quorum-lost|cluster-unreachable"
@@ -75,7 +75,7 @@ async def crash_during_burst(served):
 
 @pytest.mark.parametrize(
     ("count", "workers"),
-    [(12, "1"), pytest.param(60, "2", marks=[pytest.mark.slow, pytest.mark.alone])],
+    [(12, "1"), (60, "2")],
 )
 async def test_every_start_and_end_reaches_a_slow_chat_through_crashes(tmp_path, count, workers):
     names = {f"site-{number:02}" for number in range(count)}
@@ -114,10 +114,13 @@ async def test_every_start_and_end_reaches_a_slow_chat_through_crashes(tmp_path,
             assert await served.run.end() == 0
 
     # A cluster that had not paged before the crash has never answered the next run.
+    paged = set()
     for run in runs:
         events = run.events("opened", "changed")
         pages = [e for e in events if e["severity"] != "info" and e["subject"]["kind"] != "self"]
         assert {page["cause"] for page in pages} <= {"member-down", "cluster-unreachable"}
         incidents = {(page["cluster_name"], page["incident"]) for page in pages}
         assert len(incidents) == len({name for name, _ in incidents})
+        paged |= {name for name, _ in incidents}
+    assert paged == names
     assert len(chat.messages) <= 3 * 5, "five for each run of the agent"

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from tests.e2e.commands import ENVIRONMENT, PROGRAM
 
-pytestmark = [pytest.mark.slow, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 # Does what readline does on TAB: words, the word under the cursor, then the function.
 _PRESS = """

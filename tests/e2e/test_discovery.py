@@ -32,8 +32,8 @@ def groups(**endpoints):
     )
 
 
-@pytest.mark.parametrize("workers", [pytest.param("1", marks=pytest.mark.slow), "2"])
-async def test_an_incident_outlasts_renames_damaged_files_and_restarts(tmp_path, workers):
+@pytest.mark.parametrize("workers", ["1", "2"])
+async def test_an_incident_outlasts_renames_damaged_files_and_restarts(tmp_path, workers, exact):
     config, targets, data = tmp_path / "etcdscope.toml", tmp_path / "etcd.json", tmp_path / "data"
     flags = ("--config", config, "--data-dir", data, "--workers", workers)
     runs = []
@@ -77,15 +77,14 @@ async def test_an_incident_outlasts_renames_damaged_files_and_restarts(tmp_path,
             await shows(served, ["third"])
             assert await served.run.end() == 0
 
-    assert_pages(runs, ["member-down"])
+    assert_pages(runs, ["member-down"], exact=exact)
     assert events(receiver) == [("first", "opened"), ("third", "closed")]
     report = await run("report", "--data-dir", data, "--cluster", "third", "--json")
     assert incident in report.out, report.told
     assert "Traceback" not in str(served.run)
 
 
-@pytest.mark.slow
-async def test_a_rename_needs_no_data_directory_and_a_silence_knows_the_members(tmp_path):
+async def test_a_rename_needs_no_data_directory_and_a_silence_knows_the_members(tmp_path, exact):
     config = tmp_path / "etcdscope.toml"
     async with Lab.start(THREE) as lab, any_json() as receiver:
         config.write_text(cluster("old", lab.endpoints[:1]) + hook("all", receiver))
@@ -100,13 +99,12 @@ async def test_a_rename_needs_no_data_directory_and_a_silence_knows_the_members(
             silence = await run("silence", "add", *words, "--agent", served.url)
             assert await served.run.end() == 0
 
-    assert_pages([served.run], ["member-down"])
+    assert_pages([served.run], ["member-down"], exact=exact)
     assert [event for _, event in events(receiver)] == ["opened"]
     assert "write cluster=new" in silence.told
     assert 'no known member satisfies member="m9"' in silence.told
 
 
-@pytest.mark.slow
 async def test_a_cluster_may_be_listed_before_its_certificate_exists(tmp_path):
     config, targets = tmp_path / "etcdscope.toml", tmp_path / "etcd.json"
     async with Lab.start(LabSpec(members=1, network="loopback", tls=True)) as lab:

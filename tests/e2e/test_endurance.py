@@ -14,7 +14,7 @@ from tests.e2e.agents import Agent, agent
 from tests.e2e.commands import ENVIRONMENT, PROGRAM, Running
 from tests.etcd.servers import free_port, saying, serving
 
-pytestmark = [pytest.mark.slow, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 NOWHERE = "127.0.0.1:1"
 # More than the agent accepts, and less than this process may open.
@@ -41,6 +41,7 @@ def descriptors(served: Agent) -> int:
 
 
 @pytest.mark.parametrize("words", [b"", b"GET /healthz HTTP/1.1\r\nHost: 127"])
+@pytest.mark.live
 async def test_flood_of_unfinished_requests_keeps_nobody_out(words: bytes) -> None:
     async with agent(NOWHERE) as served:
         port = int(served.url.rpartition(":")[2])

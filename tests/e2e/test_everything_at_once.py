@@ -15,7 +15,7 @@ from tests.e2e.commands import assert_pages
 
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd]
+pytestmark = [pytest.mark.live, pytest.mark.etcd]
 
 PEAK_MB = 256 * 1.048576
 # While somebody waits for /healthz, the agent may spend a second on others: of its own CPU, since a
@@ -86,7 +86,7 @@ async def test_others_are_monitored_as_ever(tmp_path: Path) -> None:
 
     deaths = {one["incident"] for one in served.run.events("opened", cause="member-down")}
     assert len(deaths) <= 2, "the second one may join the incident of the first"
-    assert_pages([served.run], ["member-down"] * len(deaths), "prod")
+    assert_pages([served.run], ["member-down"] * len(deaths), "prod", exact=True)
     assert most < HEALTHZ_CPU_S
     assert await killed < usual + SPARE_S
     assert peak < PEAK_MB

@@ -15,7 +15,7 @@ from tests.e2e.history import until_stored
 
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 Pair = tuple[Lab, Lab]
 
@@ -77,7 +77,7 @@ WELL = {"big": "ok", "small": "ok", "gone": "critical", "nameless": "unknown"}
 
 
 @pytest.mark.etcd
-async def test_trouble_of_one_cluster_is_its_own(pair: Pair, tmp_path: Path) -> None:
+async def test_trouble_of_one_cluster_is_its_own(pair: Pair, tmp_path: Path, exact) -> None:
     flags = ("--config", configuration(tmp_path / "two.toml", pair), "--data-dir", tmp_path / "d")
     async with configured(*flags) as served:
         well = await judged(served, WELL)
@@ -96,14 +96,14 @@ async def test_trouble_of_one_cluster_is_its_own(pair: Pair, tmp_path: Path) -> 
         code = await served.run.end()
         lines = served.run.lines
 
-    assert_pages([served.run], ["member-down"], "big")
-    assert_pages([served.run], [], "small")
+    assert_pages([served.run], ["member-down"], "big", exact=exact)
+    assert_pages([served.run], [], "small", exact=exact)
     assert well["big"]["labels"] == {"site": "north"}
     assert [len(well[key]["members"]) for key in ("big", "small", "gone")] == [3, 1, 0]
     assert "127.9.9.9:1 refused the connection" in well["gone"]["headline"]
     assert "nowhere.invalid has no SRV record" in well["nameless"]["headline"]
     assert hurt["incidents"]["warning"] >= 1
-    assert not small.of("incident")
+    assert not [one for one in small.of("incident") if exact or one["key"] != "small"]
     assert {data["key"] for data in small.of("cluster")} == {"small"}
     assert healthy == 200
     assert code == 0
@@ -116,12 +116,13 @@ async def test_trouble_of_one_cluster_is_its_own(pair: Pair, tmp_path: Path) -> 
 
 @pytest.mark.etcd
 async def test_a_crash_of_the_agent_loses_no_incident_of_any_cluster(
-    pair: Pair, tmp_path: Path
+    pair: Pair, tmp_path: Path, exact
 ) -> None:
     flags = ("--config", configuration(tmp_path / "two.toml", pair), "--data-dir", tmp_path / "d")
     async with configured(*flags) as first:
         await judged(first, WELL)
         fault = await pair[0].fault("kill", pair[0].members[0].name)  # the one that is named
+        await first.run.until(lambda: first.run.events("opened", cause="member-down"))
         await judged(first, {**WELL, "big": "warning"})
         before = await first.ask("/clusters/big/incidents?state=open")
         for one in before["incidents"]:
@@ -137,11 +138,16 @@ async def test_a_crash_of_the_agent_loses_no_incident_of_any_cluster(
         after = await second.ask("/clusters/big/incidents?cause=member-down")
         assert await second.run.end() == 0
 
-    assert_pages([first.run, second.run], ["member-down"], "big")
-    assert_pages([first.run, second.run], [], "small")
-    ids = [one["incident"] for one in before["incidents"] if one["severity"] != "info"]
+    assert_pages([first.run, second.run], ["member-down"], "big", exact=exact)
+    assert_pages([first.run, second.run], [], "small", exact=exact)
+
+    def pages(answer):
+        found = (one for one in answer["incidents"] if one["severity"] != "info")
+        return [one["incident"] for one in found if exact or one["cause"] == "member-down"]
+
+    ids = pages(before)
     assert ids
-    assert ids == [one["incident"] for one in during["incidents"] if one["severity"] != "info"]
+    assert ids == pages(during)
     assert not [one for one in other["incidents"] if one["cause"] == "member-down"]
     assert [one["incident"] for one in after["incidents"]] == [
         one for one in ids if one.startswith("member-down/")

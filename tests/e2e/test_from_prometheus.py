@@ -14,7 +14,7 @@ from tests.etcd.servers import saying, serving
 
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.system, pytest.mark.etcd]
+pytestmark = [pytest.mark.system, pytest.mark.etcd]
 
 SPEC = LabSpec(members=3, version="3.5", network="loopback")
 RULES = {
@@ -40,7 +40,7 @@ def config(folder: Path, *labs: Lab) -> dict[str, Any]:
 
 
 async def test_a_dead_member_is_named_live_and_afterwards(
-    tmp_path: Path, unused_tcp_port: int
+    tmp_path: Path, unused_tcp_port: int, exact
 ) -> None:
     async with (
         Lab.start(SPEC) as lab,
@@ -50,7 +50,7 @@ async def test_a_dead_member_is_named_live_and_afterwards(
         while len(await query(url, "etcd_server_id")) < 4:  # noqa: ASYNC110
             await asyncio.sleep(0.2)
         async with running("watch", "--prometheus", url) as watch:
-            await watch.until(lambda: len(watch.events("verdict")) == 2)
+            await watch.until(lambda: len({one["cluster"] for one in watch.events("verdict")}) == 2)
             fault = await lab.fault("kill", "follower")
             await watch.until(lambda: watch.events("opened", cause="member-down"))
             await lab.heal(fault)
@@ -59,22 +59,22 @@ async def test_a_dead_member_is_named_live_and_afterwards(
         replay = await run("replay", "--prometheus", url, "--last", "10m", "--json", "--html", page)
         one = await run("check", "--prometheus", url)
 
-    assert_pages([watch], ["member-down"])
+    assert_pages([watch], ["member-down"], exact=exact)
     (opened,) = watch.events("opened", cause="member-down")
     broken, healthy = replay.json["clusters"]
-    (incident,) = broken["incidents"]
+    (incident,) = (one for one in broken["incidents"] if exact or one["cause"] == "member-down")
     assert len(watch.complaints) == 2, "how each cluster was grouped"
     assert incident["cause"] == "member-down"
     assert incident["subject"]["member_id"] == opened["subject"]["member_id"]
     assert [alert["names_cause"] for alert in broken["alerts"]] == [True]
-    assert not healthy["incidents"]
+    assert not [one for one in healthy["incidents"] if exact or one["cause"] == "member-down"]
     assert incident["summary"] in page.read_text()
     assert one.code == 3
     assert "Prometheus scrapes 2 clusters" in one.err
 
 
 async def test_a_cluster_in_trouble_is_polled_where_its_address_is_known(
-    tmp_path: Path, unused_tcp_port: int
+    tmp_path: Path, unused_tcp_port: int, exact
 ) -> None:
     known = tmp_path / "clusters.toml"
     async with (
@@ -87,12 +87,14 @@ async def test_a_cluster_in_trouble_is_polled_where_its_address_is_known(
         async with running("watch", "--prometheus", url, "--config", known) as watch:
             await watch.until(lambda: watch.events("blind-spot"))
             fault = await lab.fault("kill", "follower")
-            await watch.until(lambda: watch.events("opened") and watch.events("sighted"))
+            await watch.until(
+                lambda: watch.events("opened", cause="member-down") and watch.events("sighted")
+            )
             await lab.heal(fault)
             await watch.until(lambda: watch.events("closed", cause="member-down"))
 
-    assert_pages([watch], ["member-down"])
-    (opened,) = watch.events("opened")
+    assert_pages([watch], ["member-down"], exact=exact)
+    (opened,) = watch.events("opened", cause="" if exact else "member-down")
     assert {"signal": "client_port", "value": "refused"}.items() <= opened["evidence"][0].items()
 
 

@@ -17,7 +17,7 @@ from tests.kubernetes.stacked import kubelets, kubernetes
 
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 
 @pytest.fixture
@@ -84,6 +84,7 @@ async def test_the_misfits_of_the_recording_are_found_and_named(lab: Lab, tmp_pa
 
 
 @pytest.mark.etcd
+@pytest.mark.live
 async def test_a_lost_quorum_is_one_incident_with_its_impact_measured(
     lab: Lab, tmp_path: Path
 ) -> None:
@@ -103,7 +104,7 @@ async def test_a_lost_quorum_is_one_incident_with_its_impact_measured(
     opened = watched.events("opened", "changed")
     serious = {line["cause"] for line in opened if line["severity"] != "info"}
     assert serious <= {"quorum-lost", "member-down"}, f"{watched}"
-    assert_pages([watched], ["quorum-lost"])
+    assert_pages([watched], ["quorum-lost"], exact=True)
     (first, *_) = watched.events("opened", cause="quorum-lost")
     assert first["impact"].count("running pods keep running") == 1
 

@@ -80,7 +80,6 @@ async def test_nospace_shows_through_an_api_server_that_stays_ready(tmp_path, un
     assert "guest" in without_rights.out
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("spec", "login", "reason"),
     [
@@ -113,7 +112,6 @@ async def test_clusters_that_cannot_be_evaluated_page_once(tmp_path, spec, login
     assert (page["severity"], page["evidence"][0]["value"]) == ("warning", reason)
 
 
-@pytest.mark.slow
 async def test_prometheus_relabels_its_targets_and_then_loses_two(tmp_path, unused_tcp_port):
     file = tmp_path / "targets.json"
     job = {"job_name": "etcd", "file_sd_configs": [{"files": [str(file)]}]}
@@ -149,7 +147,6 @@ async def test_prometheus_relabels_its_targets_and_then_loses_two(tmp_path, unus
     assert partial.code == 3, partial.told
 
 
-@pytest.mark.slow
 async def test_the_leaders_metrics_tell_a_removed_member_from_a_dead_one(tmp_path, unused_tcp_port):
     async with Lab.start(LabSpec(members=4, version="3.5", network="loopback")) as lab:
         leader = await lab.leader()

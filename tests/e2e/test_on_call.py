@@ -69,7 +69,7 @@ async def logged(served, text, times=1):
     await served.run.until(lambda: sum(text in line for line in served.run.complaints) >= times)
 
 
-async def test_a_fault_is_one_start_and_one_end_through_outages_and_a_crash(tmp_path):
+async def test_a_fault_is_one_start_and_one_end_through_outages_and_a_crash(tmp_path, exact):
     config = tmp_path / "etcdscope.toml"
     async with (
         Lab.start(THREE) as lab,
@@ -110,7 +110,7 @@ async def test_a_fault_is_one_start_and_one_end_through_outages_and_a_crash(tmp_
             await until(lambda: pager.accepted[-1]["event_action"] == "resolve")
             assert await second.run.end() == 0
 
-    assert_pages([first.run, second.run], ["member-down"])
+    assert_pages([first.run, second.run], ["member-down"], exact=exact)
     # On a busy machine the fault lasts a minute, after which the trigger is repeated.
     assert {one["event_action"] for one in pager.accepted[:-1]} == {"trigger"}
     assert len({one["dedup_key"] for one in pager.accepted}) == 1
@@ -121,7 +121,6 @@ async def test_a_fault_is_one_start_and_one_end_through_outages_and_a_crash(tmp_
     assert not others.accepted
 
 
-@pytest.mark.slow
 async def test_receivers_test_prints_each_reply():
     async with pagerduty() as pager, teams() as channel:
         channel.outage = 404
@@ -137,8 +136,7 @@ async def test_receivers_test_prints_each_reply():
     assert "[TEST]" in pager.accepted[0]["payload"]["summary"]
 
 
-@pytest.mark.slow
-async def test_silences_reach_workers_through_another_agent(tmp_path):
+async def test_silences_reach_workers_through_another_agent(tmp_path, exact):
     config, front_config = tmp_path / "agent.toml", tmp_path / "front.toml"
     async with Lab.start(THREE) as lab, any_json() as receiver:
         config.write_text(
@@ -176,10 +174,10 @@ async def test_silences_reach_workers_through_another_agent(tmp_path):
     # The second fault either opens an incident of its own, or escalates that of the first.
     opened = served.run.events("opened", cause="quorum-lost")
     first_fault = ["member-down"] if any(one["cluster_name"] == "b" for one in opened) else []
-    assert_pages([served.run], [*first_fault, "quorum-lost"], "b")
+    assert_pages([served.run], [*first_fault, "quorum-lost"], "b", exact=exact)
 
 
-async def test_a_reload_changes_clusters_and_thresholds_and_keeps_the_incident(tmp_path):
+async def test_a_reload_changes_clusters_and_thresholds_and_keeps_the_incident(tmp_path, exact):
     config = tmp_path / "etcdscope.toml"
     async with Lab.start(THREE) as lab, any_json() as receiver:
         text = cluster("a", lab.endpoints) + hook("a", receiver, "cause=member-down, cluster=a")
@@ -207,12 +205,11 @@ async def test_a_reload_changes_clusters_and_thresholds_and_keeps_the_incident(t
             assert await served.run.end() == 0
 
     # The events of a have no name until there is a second cluster.
-    assert_pages([served.run], ["member-down", "quota-near"], None, "a")
+    assert_pages([served.run], ["member-down", "quota-near"], None, "a", exact=exact)
     assert events(receiver) == [(None, "opened"), ("a", "closed")]
     assert "Traceback" not in str(served.run)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("workers", ["1", "2"])
 async def test_replacing_10_of_50_clusters_during_incidents_repeats_no_message(tmp_path, workers):
     config, names = tmp_path / "etcdscope.toml", [f"c{number}" for number in range(60)]
@@ -234,7 +231,6 @@ async def test_replacing_10_of_50_clusters_during_incidents_repeats_no_message(t
     assert "Traceback" not in str(served.run)
 
 
-@pytest.mark.slow
 async def test_a_reload_applies_to_clusters_that_prometheus_scrapes(tmp_path, unused_tcp_port):
     config = tmp_path / "etcdscope.toml"
     config.write_text("")

@@ -19,7 +19,6 @@ from etcdscope.surfaces.rules.formats import formatted
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.system,
     pytest.mark.etcd,
     pytest.mark.asyncio(loop_scope="module"),
@@ -118,6 +117,7 @@ async def until_firing(url: str, alerts: set[str]) -> None:
         ("kill", "all", "EtcdClusterUnreachable"),
     ],
 )
+@pytest.mark.live
 async def test_a_fault_fires_its_alert(
     lab: Lab, url: str, fault: str, target: str | None, alert: str
 ) -> None:

@@ -21,7 +21,7 @@ from etcdscope.store.remote_write import _message
 from etcdscope.surfaces import grafana
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.system, pytest.mark.etcd]
+pytestmark = [pytest.mark.system, pytest.mark.etcd]
 
 STEP_S = 5
 OUTAGE_S = 60
@@ -40,6 +40,7 @@ def counting(port: int, got: Counter[tuple[str, int]]) -> RawTestServer:
     return RawTestServer(take, port=port)
 
 
+@pytest.mark.live
 async def test_an_outage_of_a_minute_and_a_killed_agent_lose_and_double_nothing(
     tmp_path: Path, unused_tcp_port: int
 ) -> None:
@@ -69,7 +70,7 @@ async def test_an_outage_of_a_minute_and_a_killed_agent_lose_and_double_nothing(
 
 
 async def test_an_agent_without_a_disk_reads_its_history_from_prometheus(
-    tmp_path: Path, unused_tcp_port: int
+    tmp_path: Path, unused_tcp_port: int, exact
 ) -> None:
     async with (
         Lab.start(LabSpec(members=3, version="3.5", network="loopback")) as lab,
@@ -82,27 +83,30 @@ async def test_an_agent_without_a_disk_reads_its_history_from_prometheus(
         async with configured(*words) as first:
             await first.judged("ok")
             await lab.fault("kill", "follower")
-            await first.run.until(lambda: first.run.events("opened"))
+            await first.run.until(lambda: first.run.events("opened", cause="member-down"))
             await until_incident(url)
             marks = await annotations(url)
             now = time.time()
             ranges = await first.ask("/clusters/prod/ranges?charts=db-size,wal-fsyncs")
             then = await first.ask(f"/clusters/prod/at?time={int(now)}")
+            await first.run.end(signal.SIGKILL)
         async with configured(*words) as second:
             await second.judged("warning")
-            (known,) = (await second.check())["incidents"]
+            known = (await second.check())["incidents"]
 
-    assert_pages([first.run, second.run], ["member-down"])
-    (opened,) = first.run.events("opened")
-    assert marks == {opened["incident"]}
+    assert_pages([first.run, second.run], ["member-down"], exact=exact)
+    cause = "" if exact else "member-down"  # that of all incidents, or only of the fault
+    (opened,) = first.run.events("opened", cause=cause)
+    assert {one for one in marks if one.startswith(cause)} == {opened["incident"]}
     assert all(chart["lines"] for chart in ranges["ranges"])
     assert then["rebuilt_from"] == "samples"
-    assert [one["incident"] for one in then["incidents"]] == [opened["incident"]]
-    assert known["incident"] == opened["incident"]
-    assert not second.run.events("opened"), "the incident goes on"
+    for incidents in (then["incidents"], known):
+        ids = [one["incident"] for one in incidents if one["cause"].startswith(cause)]
+        assert ids == [opened["incident"]]
+    assert not second.run.events("opened", cause=cause), "the incident goes on"
 
 
-async def test_prometheus_shows_one_leader_soon_after_an_election(tmp_path, unused_tcp_port):
+async def test_prometheus_shows_one_leader_soon_after_an_election(tmp_path, unused_tcp_port, exact):
     async def only_leader(url, other_than=""):
         async with asyncio.timeout(HANG_S):  # without stale markers it takes five minutes
             while True:
@@ -121,16 +125,15 @@ async def test_prometheus_shows_one_leader_soon_after_an_election(tmp_path, unus
         await only_leader(url, other_than=first)
         await served.run.until(lambda: served.run.events("opened", "changed", cause="member-down"))
 
-    assert_pages([served.run], ["member-down"])
+    assert_pages([served.run], ["member-down"], exact=exact)
     assert "dropped" not in str(served.run)
 
 
 async def until_incident(url: str) -> None:
     """Wait until Prometheus has three samples of an incident: a rate needs two."""
+    down = 'etcdscope_history_incident{incident=~"member-down/.*"}'
     async with asyncio.timeout(HANG_S):
-        while not any(  # noqa: ASYNC110
-            len(one["values"]) > 2 for one in await samples(url, "etcdscope_history_incident")
-        ):
+        while not any(len(one["values"]) > 2 for one in await samples(url, down)):  # noqa: ASYNC110
             await asyncio.sleep(0.5)
 
 

@@ -14,7 +14,7 @@ from etcdscope.store.archive import Archive
 from etcdscope.store.recording import Recorder, open_recording
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 SPEC = LabSpec(members=3, version="3.5", network="loopback")
 
@@ -24,7 +24,7 @@ def lines(ran: Ran) -> list[dict[str, Any]]:
 
 
 @pytest.mark.etcd
-async def test_a_recording_is_reported_as_it_was_live(tmp_path: Path) -> None:
+async def test_a_recording_is_reported_as_it_was_live(tmp_path: Path, exact) -> None:
     recording = tmp_path / "fault.recording"
     async with (
         Lab.start(SPEC) as lab,
@@ -38,7 +38,7 @@ async def test_a_recording_is_reported_as_it_was_live(tmp_path: Path) -> None:
         await watch.until(lambda: watch.events("closed", cause="member-down"))
         assert await watch.end() == 143
 
-    assert_pages([watch], ["member-down"])
+    assert_pages([watch], ["member-down"], exact=exact)
     again = await run("replay", "--json", recording)
     cut = tmp_path / "cut.recording"
     cut.write_bytes(recording.read_bytes()[: recording.stat().st_size * 2 // 3])
@@ -66,7 +66,7 @@ async def test_a_recording_is_reported_as_it_was_live(tmp_path: Path) -> None:
 
 
 @pytest.mark.etcd
-async def test_the_flight_recorder_tells_the_same(tmp_path: Path) -> None:
+async def test_the_flight_recorder_tells_the_same(tmp_path: Path, exact) -> None:
     began, data = time.time(), tmp_path / "data"
     async with Lab.start(SPEC) as lab, agent(",".join(lab.endpoints), "--data-dir", data) as served:
         await served.judged("ok")
@@ -76,7 +76,7 @@ async def test_the_flight_recorder_tells_the_same(tmp_path: Path) -> None:
         await served.run.until(lambda: served.run.events("closed", cause="member-down"))
         assert await served.run.end() == 0
 
-    assert_pages([served.run], ["member-down"])
+    assert_pages([served.run], ["member-down"], exact=exact)
     cluster = served.run.lines[-1]["cluster"]
     recording = tmp_path / "from-the-store.recording"
     async with Archive.open(data) as archive:

@@ -10,7 +10,7 @@ from etcdscope_lab.cluster import Lab, LabSpec
 pytestmark = pytest.mark.etcd
 
 
-async def test_an_outage_counts_as_unavailable_and_the_time_before_as_not_observed(tmp_path):
+async def test_an_outage_counts_as_unavailable_and_the_time_before_as_not_observed(tmp_path, exact):
     data = f"--data-dir={tmp_path}"
     async with (
         Lab.start(LabSpec(members=1, network="loopback", quota_bytes=4 << 20)) as lab,
@@ -24,7 +24,7 @@ async def test_an_outage_counts_as_unavailable_and_the_time_before_as_not_observ
 
     assert ran.code == 0, ran.told
     (cluster,) = ran.json["clusters"]
-    assert_pages([agent], ["quota-exhausted"])
+    assert_pages([agent], ["quota-exhausted"], exact=exact)
     assert cluster["unavailable_seconds"] > 0
     assert cluster["not_observed_seconds"] > 3000
     assert [database["member"] for database in cluster["databases"]] == ["m1"]

@@ -4,7 +4,6 @@ import asyncio
 import json
 import os
 import signal
-import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 from shutil import which
@@ -13,7 +12,7 @@ from urllib.parse import urlsplit
 
 import pytest
 import pytest_asyncio
-from tests.deadline import HANG_S, until
+from tests.deadline import until
 from tests.e2e.commands import ENVIRONMENT, PROGRAM, assert_pages, run, running
 from tests.kubernetes.kubelet import UNAUTHORIZED
 from tests.kubernetes.recorded import PODS
@@ -24,12 +23,7 @@ from etcdscope.etcd.http import HttpClient
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.programs import find
 
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.alone,
-    pytest.mark.etcd,
-    pytest.mark.asyncio(loop_scope="module"),
-]
+pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 Stacked = tuple[FakeKubernetes, Path, Lab]
 
 
@@ -60,13 +54,7 @@ def causes(checked: dict[str, Any]) -> dict[str, str]:
 
 
 async def checked(config: Path, *flags: str) -> dict[str, Any]:
-    """Return the first verdict of `check`. Without CPU it may end before it can give one."""
-    deadline = time.monotonic() + HANG_S
-    while True:
-        found = (await run("check", "--json", "--kubeconfig", config, *flags)).json
-        if found["verdict"] != "unknown":
-            return found
-        assert time.monotonic() < deadline, f"{found['summary']} {causes(found)}"
+    return (await run("check", "--json", "--kubeconfig", config, *flags)).json
 
 
 def all_reachable(found: dict[str, Any]) -> bool:
@@ -265,19 +253,19 @@ async def test_a_member_that_is_shut_down_is_a_note(stacked: Stacked) -> None:
     await api.delete(PODS, pod_of("m3"))
     async with running("watch", "--kubeconfig", config) as watch:
         await watch.until(lambda: any(map(all_reachable, watch.events("verdict"))))
+        await watch.until(lambda: watch.events("opened", cause="etcd-pod-missing"))
         api.asked.clear()
         await api.put(PODS, pod)
         used = {f"{PODS}/{pod_of('m3')}/{what}" for what in ("log", "portforward")}
         await until(lambda: used <= set(api.asked))
-        # The pod really was missing, which pages if an evaluation saw that.
-        earlier = [one["cause"] for one in watch.events("opened", cause="etcd-pod-missing")]
+        await watch.until(lambda: watch.events("closed", cause="etcd-pod-missing"))
         fault = await lab.fault("terminate", "m3")
         try:
             await watch.until(lambda: watch.events("opened", "changed", cause="member-stopped"))
         finally:
             await lab.heal(fault)
 
-    assert_pages([watch], earlier[:1])
+    assert_pages([watch], ["etcd-pod-missing"], exact=True)
     assert not watch.events("opened", "changed", cause="member-down")
     assert not watch.events("opened", cause="auth-off"), "the pod has a certificate"
 
@@ -335,7 +323,7 @@ async def test_a_quorum_that_is_lost_meanwhile_is_named_with_its_members(stacked
         finally:
             await lab.heal(fault)
 
-    assert_pages([watch], ["quorum-lost"])
+    assert_pages([watch], ["quorum-lost"], exact=True)
     lost = watch.events("opened", "changed", cause="quorum-lost")[0]
     assert all(member in lost["summary"] for member in fault.members)
     assert list(causes(afterwards)) == ["quorum-lost"]

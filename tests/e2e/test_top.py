@@ -13,7 +13,7 @@ from tests.e2e.terminals import Terminal, terminal
 
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 
 @pytest.fixture
@@ -204,7 +204,7 @@ async def test_a_terminal_without_a_screen_names_watch() -> None:
 
 
 @pytest.mark.etcd
-async def test_it_shows_what_a_running_agent_sees_and_says_when_it_is_gone(lab: Lab) -> None:
+async def test_it_shows_what_a_running_agent_sees_and_says_when_it_is_gone(lab: Lab, exact) -> None:
     async with agent(lab.endpoints[0]) as served:
         await served.judged("ok")
         async with terminal("top", "--agent", served.url) as top:
@@ -221,7 +221,7 @@ async def test_it_shows_what_a_running_agent_sees_and_says_when_it_is_gone(lab: 
             await served.run.end(signal.SIGTERM)
             await top.until(lambda s: "no data from the agent" in s and "last seen" in s)
 
-    assert_pages([served.run], ["member-down"])
+    assert_pages([served.run], ["member-down"], exact=exact)
 
 
 @pytest.fixture

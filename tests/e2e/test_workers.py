@@ -9,6 +9,7 @@ import pytest
 from tests.deadline import HANG_S
 from tests.e2e.agents import Agent, Receiver, configured
 from tests.e2e.commands import assert_pages
+from tests.e2e.test_on_call import DOWN, hook
 
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.spec import LabSpec
@@ -34,12 +35,15 @@ async def levels(served: Agent, **wanted: str) -> dict[str, str]:
             await asyncio.sleep(0.05)
 
 
-async def test_killed_worker_is_replaced_and_its_open_incident_goes_on(tmp_path: Path) -> None:
+async def test_killed_worker_is_replaced_and_its_open_incident_goes_on(
+    tmp_path: Path, exact
+) -> None:
     config, receiver = tmp_path / "two.toml", Receiver()
     async with Lab.start(LabSpec(members=1, network="loopback")) as lab, receiver.open():
         endpoint = f'endpoints = ["{lab.endpoints[0]}"]\n'
-        config.write_text("".join(f"[clusters.{name}]\n{endpoint}" for name in NAMES))
-        flags = ("--workers", "2", "--data-dir", tmp_path / "data", "--webhook", receiver.url)
+        clusters = "".join(f"[clusters.{name}]\n{endpoint}" for name in NAMES)
+        config.write_text(clusters + hook("all", receiver, "cause=~.+" if exact else DOWN))
+        flags = ("--workers", "2", "--data-dir", tmp_path / "data")
         async with configured("--config", config, *flags) as served:
             await levels(served, north="ok", south="ok")
             fault = await lab.fault("kill", "m1")
@@ -55,7 +59,7 @@ async def test_killed_worker_is_replaced_and_its_open_incident_goes_on(tmp_path:
             assert await served.run.end() == 0
 
     for name in NAMES:
-        assert_pages([served.run], ["member-down"], name)
+        assert_pages([served.run], ["member-down"], name, exact=exact)
     assert said["north"].startswith("Not monitored: ")
     opened, closed = receiver.events[:2], receiver.events[2:]
     assert {kind for kind, _ in opened} == {"opened"}

@@ -27,7 +27,7 @@ async def test_an_answer_is_read_with_its_headers() -> None:
         got = await http.get(f"http://127.0.0.1:{port}/health", max_bytes=2)
 
     assert (got.status, got.headers["x-etcd"], got.body) == (503, "Yes", b"no")
-    assert 0 < got.begins <= got.seconds < 5
+    assert 0 < got.begins <= got.seconds < HANG_S
 
 
 async def test_gzip_is_unpacked() -> None:

@@ -38,7 +38,7 @@ from etcdscope.store.history import History
 from etcdscope.store.keyspace_counts import KeyspaceCounts, nearest
 from etcdscope_lab.programs import find
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd]
+pytestmark = pytest.mark.etcd
 
 
 @pytest.fixture

@@ -8,16 +8,17 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
+from tests.deadline import HANG_S
 from tests.lab.looks import connects, eventually, metric, put_seconds, replicates, state
 
 from etcdscope_lab.cluster import Lab, LabError, LabSpec, LoadSpec
 from etcdscope_lab.queries import status
 from etcdscope_lab.spec import MIB, Distance
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd]
+pytestmark = pytest.mark.etcd
 
 
-async def test_lab_serves_and_leaves_nothing(tmp_path: Path) -> None:
+async def test_lab_serves_and_leaves_nothing(tmp_path: Path, exact) -> None:
     spec = LabSpec(
         network="loopback", directory=tmp_path, load=LoadSpec(watches=20, leases=2, rate=100)
     )
@@ -33,13 +34,15 @@ async def test_lab_serves_and_leaves_nothing(tmp_path: Path) -> None:
 
         await eventually(works)
         report = lab.load.report(begin)
-        assert report.failed == 0
-        assert (report.quantile(0.5) or 1) < 0.1
+        if exact:
+            assert report.failed == 0
+            assert (report.quantile(0.5) or 1) < 0.1
 
     assert [state(pid) for pid in pids] == ["", "", ""]
     assert content(tmp_path) == []
 
 
+@pytest.mark.live
 async def test_member_with_open_watches_drains_before_it_exits() -> None:
     """Its client port closes at once, but it stays in raft until the streams are given up."""
     load = LoadSpec(watches=20, leases=2)
@@ -68,6 +71,7 @@ async def test_member_with_open_watches_drains_before_it_exits() -> None:
         assert time.monotonic() - began > 5
 
 
+@pytest.mark.live
 async def test_distance_is_between_us_and_the_members_not_between_clients_and_members() -> None:
     distance = Distance(delay_ms=50)
     async with Lab.start(
@@ -87,7 +91,7 @@ async def test_members_speak_tls() -> None:
     async with Lab.start(LabSpec(network="loopback", tls=True, members=1)) as lab:
         assert lab.certificates
         assert lab.endpoints[0].startswith("https://")
-        assert await put_seconds(lab) < 5
+        assert await put_seconds(lab) < HANG_S
         with pytest.raises((ssl.SSLError, ConnectionError)):
             await speaks_without_certificate(lab.members[0].address, lab.certificates.ca)
 

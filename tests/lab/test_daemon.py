@@ -4,10 +4,13 @@ import os
 import signal
 import subprocess
 import sys
+import tempfile
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from tests.deadline import HANG_S
 
 from etcdscope_lab import remote
 from etcdscope_lab.cleanup import MARK
@@ -19,8 +22,9 @@ NAME = "test"
 
 
 @pytest.fixture(autouse=True)
-def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    monkeypatch.setenv("XDG_RUNTIME_DIR", str(tmp_path))
+def state(tmp_path_factory, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    # A short path, for the lab's socket.
+    monkeypatch.setenv("XDG_RUNTIME_DIR", str(tmp_path_factory.mktemp("run")))
     yield
     for name in remote.running():
         remote.down(name=name)
@@ -37,7 +41,7 @@ def left(lab_id: str) -> dict[str, list[str]]:
         ],
         "cables": [line for line in links.splitlines() if f"es{lab_id[:8]}" in line],
         "cgroups": [str(path) for path in Path("/sys/fs/cgroup").glob(f"*/*{lab_id}*")],
-        "directories": [str(path) for path in Path("/tmp").glob(f"*{lab_id}*")],
+        "directories": [str(path) for path in Path(tempfile.gettempdir()).glob(f"*{lab_id}*")],
     }
 
 
@@ -57,10 +61,9 @@ NOTHING: dict[str, list[str]] = {
 
 
 def wait_until_nothing_is_left(lab_id: str) -> None:
-    for _ in range(100):
-        if left(lab_id) == NOTHING:
-            return
-        subprocess.run(["sleep", "0.05"], check=True)
+    deadline = time.monotonic() + HANG_S
+    while left(lab_id) != NOTHING and time.monotonic() < deadline:
+        time.sleep(0.05)
     assert left(lab_id) == NOTHING
 
 

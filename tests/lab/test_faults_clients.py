@@ -10,7 +10,7 @@ from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.faults.clients import KINDS, PREFIX
 from etcdscope_lab.gateway import after, encoded
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 REFUSED = (
     'grpc_server_handled_total{grpc_code="InvalidArgument",grpc_method="Put",'

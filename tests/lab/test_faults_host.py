@@ -5,17 +5,18 @@ from pathlib import Path
 
 import pytest
 import pytest_asyncio
+from tests.directories import DISK
 from tests.lab.looks import answers, eventually, state
 
 from etcdscope_lab.cluster import Lab, LabError, LabMember, LabSpec, LoadSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def shared() -> AsyncIterator[Lab]:
     async with Lab.start(
-        LabSpec(network="namespaces", load=LoadSpec(watches=20, leases=2, rate=50))
+        LabSpec(network="namespaces", directory=DISK, load=LoadSpec(watches=20, leases=2, rate=50))
     ) as lab:
         yield lab
 
@@ -51,7 +52,6 @@ async def test_descriptors_are_used_up_and_given_back(lab: Lab) -> None:
     assert await answers(lab, member)
 
 
-@pytest.mark.alone  # the host counts the OOM kill, which would explain another test's kill
 async def test_kernel_kills_what_reads_past_its_memory_limit(lab: Lab) -> None:
     pid = lab.member(await _follower(lab)).pid
 
@@ -75,8 +75,6 @@ async def test_member_on_a_full_disk_ends_and_comes_back_with_its_data(lab: Lab)
     assert not (member.data_dir / "filler").exists()
 
 
-@pytest.mark.slow
-@pytest.mark.alone
 async def test_neighbours_write_and_leave_nothing(lab: Lab) -> None:
     fault = await lab.fault("disk-neighbour", writers=2)
     files = [lab.directory / "neighbour-0", lab.directory / "neighbour-1"]

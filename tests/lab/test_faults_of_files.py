@@ -1,31 +1,22 @@
-"""Damaged files, removed members, names that are none: on one real cluster, and undone again."""
+"""Damaged files, removed members, names that are none: on real clusters, and undone again."""
 
 import asyncio
 from collections.abc import AsyncIterator
 
 import pytest
-import pytest_asyncio
 from tests.deadline import HANG_S
 from tests.lab.looks import eventually
 
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = pytest.mark.etcd
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def shared() -> AsyncIterator[Lab]:
-    async with Lab.start(
-        LabSpec(version="3.5", load=LoadSpec(watches=20, leases=2, rate=50))
-    ) as lab:
-        yield lab
-
-
-@pytest_asyncio.fixture(loop_scope="module")
-async def lab(shared: Lab) -> AsyncIterator[Lab]:
-    await shared.ready()
-    yield shared
-    await shared.heal()
+@pytest.fixture
+async def lab() -> AsyncIterator[Lab]:
+    spec = LabSpec(version="3.5", load=LoadSpec(watches=20, leases=2, rate=50))
+    async with Lab.start(spec) as started:
+        yield started
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from tests.lab.looks import eventually
 from etcdscope_lab.cluster import Lab, LabError, LabMember, LabSpec
 from etcdscope_lab.queries import status
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd]
+pytestmark = pytest.mark.etcd
 
 
 async def cmdline(lab: Lab, member: LabMember) -> list[str]:

@@ -27,7 +27,7 @@ from etcdscope_lab.faults import FAULTS
 from etcdscope_lab.queries import status
 from etcdscope_lab.spec import MIB
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd]
+pytestmark = [pytest.mark.live, pytest.mark.etcd]
 on_the_shared_loop = pytest.mark.asyncio(loop_scope="module")
 
 
@@ -199,32 +199,11 @@ async def test_one_way_loss_of_packets_cuts_like_both_ways(lab: Lab) -> None:
 
 
 async def cut_from_its_leader(lab: Lab, fault: str) -> tuple[str, str, str]:
-    """Cut a follower from the leader, and wait until it knows none.
-
-    A leader that gets no CPU for an election timeout, just then, loses its leadership, and if the
-    third member wins it, which reaches both, nobody is ever without one: then once more.
-    """
-    for _ in range(4):
-        leader, follower, third = await roles(lab)
-        cut = await lab.fault(fault, [leader, follower])
-        if await leaderless(lab, follower, leader, third):
-            return leader, follower, third
-        await lab.heal(cut)
-        await lab.ready()
-    raise AssertionError("leadership moved away four times in a row")
-
-
-async def leaderless(lab: Lab, follower: str, leader: str, third: str) -> bool:
-    """Wait until the follower knows no leader; False if leadership moved to somebody else."""
-    moved = False
-
-    async def settled() -> bool:
-        nonlocal moved
-        moved = await knows_leader(lab, third) not in {leader, "", None}
-        return moved or await is_leaderless(lab, follower)
-
-    await eventually(settled)
-    return not moved
+    """Cut a follower from the leader, and wait until it knows none."""
+    leader, follower, third = await roles(lab)
+    await lab.fault(fault, [leader, follower])
+    await eventually(lambda: is_leaderless(lab, follower))
+    return leader, follower, third
 
 
 async def counts_inactive(lab: Lab, name: str, peer: str) -> bool:

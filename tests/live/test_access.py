@@ -18,7 +18,7 @@ from etcdscope.model.source import SourceName
 from etcdscope_lab.children import end, spawn
 from etcdscope_lab.cluster import Lab, LabError, LabSpec
 
-pytestmark = [pytest.mark.etcd, pytest.mark.slow]
+pytestmark = pytest.mark.etcd
 
 SPEC = LabSpec(version="3.5.30", network="loopback")
 
@@ -45,6 +45,7 @@ async def tunnel(address, reader, writer):
         back.transport.abort()
 
 
+@pytest.mark.live
 async def test_raised_timeouts_reach_a_distant_cluster():
     async with Lab.start(SPEC) as lab, AsyncExitStack() as stack:
         tunnels = [serving(partial(tunnel, member.address)) for member in lab.members]
@@ -54,6 +55,7 @@ async def test_raised_timeouts_reach_a_distant_cluster():
     assert result.verdict.sentence.startswith("Healthy: 3 of 3")
 
 
+@pytest.mark.live
 async def test_raised_timeouts_and_rare_scrapes_do_not_delay_a_hard_fault():
     options = {"command_timeout": 600.0, "command_timeout_given": True, "scrape_interval": 60.0}
     async with watching(LabSpec(version="3.5", load=LOAD), **options) as watched:
@@ -61,7 +63,7 @@ async def test_raised_timeouts_and_rare_scrapes_do_not_delay_a_hard_fault():
         await breaks_and_heals(watched, Case("freeze", "majority", "quorum-lost", named=False))
 
 
-async def test_the_grpc_proxy_is_not_taken_for_a_member():
+async def test_the_grpc_proxy_is_not_taken_for_a_member(exact):
     async with Lab.start(SPEC) as lab:
         address = f"127.0.0.1:{free_port()}"
         flags = (f"--endpoints={lab.endpoints[0]}", f"--listen-addr={address}")
@@ -82,7 +84,9 @@ async def test_the_grpc_proxy_is_not_taken_for_a_member():
 
     assert "gRPC proxy" in alone.verdict.sentence
     assert (alone.verdict.level.exit_code, alone.verdict.voters) == (3, 0)
-    assert beside.verdict.sentence.startswith("Healthy: 3 of 3")
+    assert beside.verdict.voters == 3
+    if exact:
+        assert beside.verdict.sentence.startswith("Healthy: 3 of 3")
     assert any("gRPC proxy" in notice for notice in beside.notices)
 
 

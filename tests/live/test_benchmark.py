@@ -19,7 +19,7 @@ from bench.faults.trial import ALONE, Company, Stand, beside, take_before, take_
 from etcdscope.model.records import replace
 from etcdscope_lab.cluster import Lab
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 OURS = "etcdscope"
 # On a machine that others use as well; the benchmark itself reports what it was.

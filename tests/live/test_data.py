@@ -2,20 +2,18 @@
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 import pytest_asyncio
-from tests.live.watched import WatchedLab, watching
+from tests.live.watched import WatchedLab, agent_for, watching
 
-from etcdscope.app.live import watch
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.settings import Access
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 
 @dataclass(frozen=True)
@@ -47,6 +45,7 @@ async def watched(data_dir: Path) -> AsyncIterator[WatchedLab]:
 
 
 @pytest.mark.parametrize("case", [pytest.param(c, id=c.fault) for c in CASES])
+@pytest.mark.live
 async def test_data_that_is_wrong_is_reported_with_its_member(
     watched: WatchedLab, case: Case
 ) -> None:
@@ -86,23 +85,16 @@ async def test_a_quorum_loss_warns_against_rebuilding_from_the_diverged_survivor
         assert f"Do not start {damaged} or rebuild" in incident("quorum-lost").runbook[0].say
 
 
-@asynccontextmanager
-async def watching_again(lab: Lab, data_dir: Path) -> AsyncIterator[WatchedLab]:
+def watching_again(lab: Lab, data_dir: Path):
     """Watch with what an earlier life has left in its data directory."""
-    watched = WatchedLab(lab)
-    settings = Settings(access=Access((lab.endpoints[0],)), data_dir=data_dir)
-    task = asyncio.create_task(watch(settings, watched.publish))
-    try:
-        yield watched
-    finally:
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
+    return agent_for(lab, Settings(access=Access((lab.endpoints[0],)), data_dir=data_dir))
 
 
 def revision(watched: WatchedLab) -> float:
     return watched.state.window.persisted.revision.value if watched.state else 0.0
 
 
+@pytest.mark.live
 async def test_restore_is_reported_by_who_was_away_meanwhile(tmp_path: Path) -> None:
     async with Lab.start(LabSpec(version="3.5", network="loopback")) as lab:
         async with watching_again(lab, tmp_path) as first:

@@ -1,14 +1,12 @@
 """Keys are deleted from a real etcd."""
 
-import asyncio
 import shlex
 from contextlib import asynccontextmanager
 
 import pytest
-from tests.live.watched import WatchedLab, watching
+from tests.live.watched import agent_for, watching
 from tests.versions import SERIES
 
-from etcdscope.app.live import watch
 from etcdscope.app.settings import Settings
 from etcdscope.clock import SystemClock
 from etcdscope.detect.facts.deletions import last_deletion
@@ -142,16 +140,11 @@ async def test_without_permission_to_read_keys_the_metrics_page():
 
 @asynccontextmanager
 async def agent(lab, data_dir):
-    watched = WatchedLab(lab)
     settings = Settings(access=Access((lab.endpoints[0],), scrape_interval=1.0), data_dir=data_dir)
-    task = asyncio.create_task(watch(settings, watched.publish))
-    try:
+    async with agent_for(lab, settings) as watched:
         member = lab.members[0].member_id
         await reaches(watched, lambda state: state.window.number(member, KEYS) is not None)
         yield watched
-    finally:
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
 
 
 async def reaches(watched, condition):

@@ -15,7 +15,7 @@ from tests.versions import SERIES
 from etcdscope_lab.cluster import LabSpec, LoadSpec
 from etcdscope_lab.spec import MIB
 
-pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 LOAD = LoadSpec(watches=20, leases=2, rate=50, reads=0.2)
 
@@ -66,12 +66,6 @@ SPACE = [
     Case("fragment", None, "db-fragmented", named=False),
     Case("quota", None, "quota-exhausted", named=False),
 ]
-# One fault each of process, quorum, network, disk, membership and space runs in `make test`.
-QUICK = {"kill", "isolate", "slow-disk", "unstarted", "quota"}
-
-
-def staged(cases):
-    return [pytest.param(c, marks=() if c.fault in QUICK else pytest.mark.slow) for c in cases]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -121,17 +115,16 @@ async def breaks_and_heals(watched: WatchedLab, case: Case) -> None:
     assert [case.cause in page for page in pages] == ([] if case.note else [True]), pages
 
 
-@pytest.mark.parametrize("case", staged(NETWORK_AND_PROCESS + MACHINE + MEMBERSHIP), ids=str)
+@pytest.mark.parametrize("case", NETWORK_AND_PROCESS + MACHINE + MEMBERSHIP, ids=str)
 async def test_a_fault_is_reported_with_its_cause(watched: WatchedLab, case: Case) -> None:
     await breaks_and_heals(watched, case)
 
 
-@pytest.mark.parametrize("case", staged(SPACE), ids=str)
+@pytest.mark.parametrize("case", SPACE, ids=str)
 async def test_space_is_reported_with_its_cause(small: WatchedLab, case: Case) -> None:
     await breaks_and_heals(small, case)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("case", ON_3_4, ids=str)
 async def test_etcd_3_4_is_judged_alike(old: WatchedLab, case: Case) -> None:
     await breaks_and_heals(old, case)

@@ -8,6 +8,7 @@ from email.utils import formatdate, parsedate_to_datetime
 
 import pytest
 import pytest_asyncio
+from tests.directories import DISK
 from tests.live.test_faults import LOAD, Case, breaks_and_heals
 from tests.live.watched import WatchedLab, watching
 
@@ -19,19 +20,18 @@ from etcdscope.model.finding import Limits, Severity
 from etcdscope_lab.cluster import LabSpec
 from etcdscope_lab.spec import MIB
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 HOST = [
     Case("descriptors", "follower", "file-descriptors-exhausted"),
-    # The host counts the OOM kill, which would explain another test's kill.
-    pytest.param(Case("memory-limit", "follower", "memory-exhausted"), marks=pytest.mark.alone),
+    Case("memory-limit", "follower", "memory-exhausted"),
     Case("disk-full", "follower", "disk-full"),
 ]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def watched() -> AsyncIterator[WatchedLab]:
-    async with watching(LabSpec(version="3.5", load=LOAD)) as one:
+    async with watching(LabSpec(version="3.5", load=LOAD, directory=DISK)) as one:
         yield one
 
 
@@ -48,7 +48,6 @@ async def test_a_hosts_fault_is_reported_with_its_cause(watched: WatchedLab, cas
     await breaks_and_heals(watched, case)
 
 
-@pytest.mark.alone
 async def test_neighbour_on_the_disk_is_named(watched: WatchedLab) -> None:
     """A fast disk takes 2 GB/s and is half idle: here 1 ms and a tenth are worth a warning."""
     lab = watched.lab

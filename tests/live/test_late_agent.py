@@ -11,11 +11,12 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
+from tests.e2e.commands import recording_flags, stop
 
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.spec import LabSpec, LoadSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd]
+pytestmark = [pytest.mark.live, pytest.mark.etcd]
 
 CLUSTERS = 20
 ETCDSCOPE = Path(sys.executable).with_name("etcdscope")
@@ -28,13 +29,12 @@ async def agent(lab: Lab, folder: Path) -> AsyncIterator[int]:
     entry = f'endpoints = ["{lab.endpoints[0]}"]\n'
     config.write_text("".join(f"[clusters.c{i}]\n{entry}" for i in range(CLUSTERS)))
     argv = (str(ETCDSCOPE), "watch", "--json", "--config", str(config))
-    with (folder / "events").open("wb") as events:
-        running = await asyncio.create_subprocess_exec(*argv, stdout=events, stderr=DEVNULL)
-    try:
-        yield running.pid
-    finally:
-        running.kill()
-        await running.wait()
+    with (folder / "events").open("wb") as events, recording_flags(argv[1:]) as flags:
+        running = await asyncio.create_subprocess_exec(*argv, *flags, stdout=events, stderr=DEVNULL)
+        try:
+            yield running.pid
+        finally:
+            await stop(running, gently=True)
 
 
 async def stopped(pid: int) -> None:

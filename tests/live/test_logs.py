@@ -6,9 +6,8 @@ from contextlib import asynccontextmanager
 
 import pytest
 import pytest_asyncio
-from tests.live.watched import WARM_SECONDS, WatchedLab
+from tests.live.watched import WARM_SECONDS, WatchedLab, agent_for
 
-from etcdscope.app.live import watch
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.settings import Access
 from etcdscope.model.incident import Incident
@@ -16,7 +15,7 @@ from etcdscope.sources.logs.opened import LogSettings
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.gateway import after, encoded
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 # etcd says after 100 ms what was asked, and after 300 ms who did; this machine may be quicker.
 QUICK = ("--experimental-warning-apply-duration=20ms",)
@@ -27,16 +26,11 @@ KEYS = 40_000
 async def watching(spec: LabSpec) -> AsyncIterator[WatchedLab]:
     """Bring a lab up, and watch it and the logs of its members."""
     async with Lab.start(spec) as lab:
-        watched = WatchedLab(lab)
         logs = tuple(LogSettings(m.name, str(m.log_path)) for m in lab.members)
         settings = Settings(access=Access((lab.endpoints[0],)), logs=logs)
-        task = asyncio.create_task(watch(settings, watched.publish))
-        try:
+        async with agent_for(lab, settings) as watched:
             await asyncio.sleep(WARM_SECONDS)
             yield watched
-        finally:
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")

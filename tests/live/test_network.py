@@ -10,7 +10,7 @@ from tests.versions import SERIES
 
 from etcdscope_lab.cluster import LabSpec, LoadSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 CASES = [
     Case("latency", "follower", "link-slow", options={"delay_s": 0.1}),

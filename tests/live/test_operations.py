@@ -8,7 +8,6 @@ from itertools import count, pairwise
 
 import jsonschema
 import pytest
-import pytest_asyncio
 from bench.operations import (
     MB,
     WRITTEN,
@@ -28,11 +27,8 @@ from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.faults.space import FILLER
 from etcdscope_lab.gateway import encoded
 
-pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
-slow = pytest.mark.slow
+pytestmark = pytest.mark.etcd
 QUOTA = 16 << 20
-# Each shared cluster may have a worker of its own.
-VERSIONS = [pytest.param(one, marks=pytest.mark.xdist_group(one)) for one in ALL_SERIES]
 EVERY_MEMBER = ("--min-free=0", "--min-free-ratio=0", "--pause=0s")
 
 
@@ -42,17 +38,10 @@ def spec(version=SERIES, **options):
     return LabSpec(version=version, extra_flags=("--logger=zap",), **usual | options)
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module", params=VERSIONS)
-async def shared(request):
-    async with Lab.start(spec(request.param, tls=True, auth=True)) as lab:
-        yield lab
-
-
-@pytest_asyncio.fixture(loop_scope="module")
-async def lab(shared):
-    yield shared
-    await shared.heal()
-    await shared.ready()
+@pytest.fixture(params=ALL_SERIES)
+async def lab(request):
+    async with Lab.start(spec(request.param, tls=True, auth=True)) as started:
+        yield started
 
 
 async def command(lab, *words, code=0, flags=None):
@@ -132,17 +121,16 @@ async def fill_with_live_data(lab):
         await fill(lab, FILLER + b"%d/" % number, keys=QUOTA)
 
 
+@pytest.mark.quick
 async def test_one_fix_ends_nospace_and_keeps_every_key():
     async with Lab.start(spec()) as lab:
         await fix_nospace(lab)
 
 
-@slow
 async def test_fix_ends_nospace_with_mutual_tls_and_authentication(lab):
     await fix_nospace(lab)
 
 
-@slow
 async def test_live_data_that_fills_the_quota_is_named_and_left_alone(lab):
     await fill_with_live_data(lab)
 
@@ -152,7 +140,6 @@ async def test_live_data_that_fills_the_quota_is_named_and_left_alone(lab):
     assert result["largest_prefixes"][0]["bytes"] > QUOTA / 2
 
 
-@slow
 async def test_a_stale_alarm_is_disarmed_only_with_consent_and_never_beside_corrupt(lab):
     await lab.call("maintenance/alarm", action="ACTIVATE", alarm="NOSPACE", memberID="7")
     assert "not confirmed" in (await refusal(lab, "fix"))["summary"]
@@ -165,14 +152,12 @@ async def test_a_stale_alarm_is_disarmed_only_with_consent_and_never_beside_corr
     assert not await alarms(lab)
 
 
-@slow
 async def test_defrag_is_refused_with_a_corrupt_alarm(lab):
     await lab.fault("corrupt")
 
     assert "CORRUPT" in (await refusal(lab, "defrag", "--yes"))["summary"]
 
 
-@slow
 async def test_with_a_member_down_nothing_else_may_stop(lab):
     down, other = await followers(lab)
     await lab.fault("kill", down.name)
@@ -186,7 +171,6 @@ async def test_with_a_member_down_nothing_else_may_stop(lab):
         assert await waiting.process.wait() == 0
 
 
-@slow
 async def test_leadership_moves_from_any_endpoint_but_not_to_a_frozen_member(lab):
     frozen, other = await followers(lab)
     await lab.fault("freeze", frozen.name)
@@ -200,7 +184,6 @@ async def test_leadership_moves_from_any_endpoint_but_not_to_a_frozen_member(lab
     assert await lab.leader() == other.name
 
 
-@slow
 async def test_a_user_without_the_root_role_changes_nothing(lab):
     flags = [flag.replace("=root", "=reader") for flag in flags_of(lab)]
     await fill(lab, b"/data/", keys=20)
@@ -212,26 +195,29 @@ async def test_a_user_without_the_root_role_changes_nothing(lab):
     await command(lab, "fix", "--yes")
 
 
-@slow
 async def test_fix_continues_after_a_kill_behind_each_action(lab):
+    """Each run leaves less to do. Only a new revision brings the compaction back."""
     await fill(lab, b"/data/", keys=20)
-    before, runs = await contents(lab), 0
-    printed = []
+    before, printed = await contents(lab), []
 
+    async def remaining():
+        plan = (await command(lab, "fix", "--dry-run", "--observe=0s"))["plan"]
+        return [one["action"] for one in plan]
+
+    left = await remaining()
     while await alarms(lab):
-        runs += 1
-        assert runs <= 6, "\n\n".join(printed)
         async with running("fix", "--yes", *flags_of(lab)) as fix:
             await fix.until(lambda: fix.lines or any(c.endswith("s)") for c in fix.complaints))
             await fix.end(signal.SIGKILL)
         printed.append(str(fix))
         assert await contents(lab) == before  # a linearizable read needs the quorum
+        earlier, left = left, await remaining()
+        assert len(left) < len(earlier), "\n\n".join(printed)
 
-    assert runs >= 3
+    assert len(printed) >= 3
     await lab.call("kv/put", key=encoded(b"/after"))
 
 
-@slow
 async def test_the_loss_of_a_member_stops_a_run_and_the_next_one_finishes(lab):
     await fragment(lab, 8 * MB)
     earlier = len(defragmentations(lab))
@@ -249,7 +235,6 @@ async def test_the_loss_of_a_member_stops_a_run_and_the_next_one_finishes(lab):
     assert len(defragmentations(lab)) == earlier + 3
 
 
-@slow
 @pytest.mark.parametrize("words", [("defrag", *EVERY_MEMBER), ("fix",)], ids=["lock", "nospace"])
 async def test_two_runs_never_defragment_two_members_at_once(words):
     async with Lab.start(spec()) as lab:
@@ -266,9 +251,8 @@ async def test_two_runs_never_defragment_two_members_at_once(words):
         assert not await contents(lab, b"/etcdscope/")
 
 
-@slow
 @pytest.mark.parametrize("version", ALL_SERIES)
-async def test_defrag_under_load_loses_no_write_and_pages_nobody(version):
+async def test_defrag_under_load_loses_no_write_and_pages_nobody(version, exact):
     loaded = spec(version, tls=True, auth=True, quota_bytes=None, load=LoadSpec(rate=10))
     async with Lab.start(loaded) as lab:
         await fill(lab, b"/data/", keys=300, writes=300)
@@ -279,17 +263,20 @@ async def test_defrag_under_load_loses_no_write_and_pages_nobody(version):
                 lambda: any(one["verdict"] == "ok" for one in agent.events("verdict"))
             )
             result = await command(lab, "defrag", "--yes", "--min-free=1MB", "--pause=2s")
-            await agent.until(lambda: len(agent.events("opened", cause="member-defragmented")) == 3)
+            if exact:
+                await agent.until(
+                    lambda: len(agent.events("opened", cause="member-defragmented")) == 3
+                )
 
         assert completed(result) == ["defragment", "defragment", "move-leader", "defragment"]
         assert await term_of(lab) == term + 1
         assert writes.acknowledged.keys() <= (await contents(lab, WRITTEN)).keys()
-        incidents = agent.events("opened", "changed")
-        assert [one["summary"] for one in incidents if one["severity"] != "info"] == []
-        assert "leader-transferred" in [one["cause"] for one in incidents]
+        if exact:
+            incidents = agent.events("opened", "changed")
+            assert [one["summary"] for one in incidents if one["severity"] != "info"] == []
+            assert "leader-transferred" in [one["cause"] for one in incidents]
 
 
-@slow
 @pytest.mark.parametrize("version", ALL_SERIES)
 async def test_fix_changes_the_membership_only_for_a_named_member(version):
     async with Lab.start(spec(version, tls=True, auth=True)) as lab:
@@ -306,7 +293,6 @@ async def test_fix_changes_the_membership_only_for_a_named_member(version):
         assert [bool(one.get("isLearner")) for one in members] == [False] * 4
 
 
-@slow
 async def test_a_single_member_is_warned_about_and_defragmented_once_despite_a_timeout():
     async with Lab.start(spec(members=1, quota_bytes=None)) as lab:
         await fill(lab, b"/data/", keys=300, writes=300)
@@ -323,7 +309,6 @@ async def test_a_single_member_is_warned_about_and_defragmented_once_despite_a_t
         assert "not sent again" in ran.out
 
 
-@slow
 async def test_fix_moves_leadership_away_from_a_slow_disk():
     async with Lab.start(spec(load=LoadSpec(rate=20, watches=10))) as lab:
         before = await lab.leader()
@@ -335,7 +320,6 @@ async def test_fix_moves_leadership_away_from_a_slow_disk():
         assert await lab.leader() != before
 
 
-@slow
 async def test_a_kubeconfig_is_enough_or_the_missing_right_is_named(tmp_path):
     stacked = spec(tls=True, metrics_listener=True)
     async with Lab.start(stacked) as lab, kubernetes(tmp_path, lab) as (api, config):

@@ -11,7 +11,7 @@ from tests.versions import SERIES
 from etcdscope.model.incident import Level
 from etcdscope_lab.cluster import LabSpec, LoadSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")

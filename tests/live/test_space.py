@@ -12,7 +12,7 @@ from tests.versions import SERIES
 from etcdscope_lab.cluster import LabSpec, LoadSpec
 from etcdscope_lab.spec import MIB
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 CASES = [
     Case("disk-hang", "leader", "disk-hung", options={"files": "wal"}),

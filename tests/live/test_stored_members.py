@@ -21,7 +21,7 @@ from etcdscope.etcd.stored_members import stored_members
 from etcdscope.model.upgrade import Check
 from etcdscope_lab.cluster import Lab, LabError, LabSpec
 
-pytestmark = [pytest.mark.slow, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")

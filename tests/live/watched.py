@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.deadline import HANG_S
+from tests.recordings import recorded
 
 from etcdscope.app.live import watch
 from etcdscope.app.settings import Settings
@@ -84,19 +85,28 @@ def security_of(lab: Lab, user: str = "root") -> Security:
 
 
 @asynccontextmanager
-async def watching(
-    spec: LabSpec, data_dir: Path | None = None, **options: object
-) -> AsyncIterator[WatchedLab]:
-    """Bring a lab up, and watch it from one of its endpoints. ``options``: fields of Access."""
-    async with Lab.start(spec) as lab:
-        watched = WatchedLab(lab)
-        access = Access((lab.endpoints[0],), security_of(lab))
-        settings = Settings(access=replace(access, **options), data_dir=data_dir)
+async def agent_for(lab: Lab, settings: Settings) -> AsyncIterator[WatchedLab]:
+    """Watch a lab, and record it."""
+    watched = WatchedLab(lab)
+    with recorded() as evidence:
+        settings = replace(settings, record=evidence.recording)
         task = asyncio.create_task(watch(settings, watched.publish))
         try:
-            await watched.until(lambda: watched.state is not None)
-            await asyncio.sleep(WARM_SECONDS)
             yield watched
         finally:
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)
+
+
+@asynccontextmanager
+async def watching(
+    spec: LabSpec, data_dir: Path | None = None, *, warm: bool = True, **options: object
+) -> AsyncIterator[WatchedLab]:
+    """Bring a lab up, and watch it from one of its endpoints. ``options``: fields of Access."""
+    async with Lab.start(spec) as lab:
+        access = replace(Access((lab.endpoints[0],), security_of(lab)), **options)
+        async with agent_for(lab, Settings(access=access, data_dir=data_dir)) as watched:
+            await watched.until(lambda: watched.state is not None)
+            if warm:
+                await asyncio.sleep(WARM_SECONDS)
+            yield watched

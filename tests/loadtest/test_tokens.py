@@ -31,7 +31,7 @@ def test_a_token_is_renewed_well_before_it_expires(token, seconds):
 
 
 @pytest.mark.etcd
-@pytest.mark.slow
+@pytest.mark.live
 async def test_no_request_fails_with_tokens_that_last_five_seconds():
     async with Lab.start(LabSpec(members=1, version="3.5", network="loopback", auth=True)) as lab:
         key = lab.directory / SIGNING_KEY

@@ -42,7 +42,7 @@ async def assert_acts_as_planned(lab, endpoints, *words):
 
 @pytest.mark.parametrize(
     "own_url",
-    [pytest.param(False, id="only"), pytest.param(True, id="too", marks=pytest.mark.slow)],
+    [pytest.param(False, id="only"), pytest.param(True, id="too")],
 )
 async def test_actions_reach_the_planned_member_if_all_advertise_a_balancer(tmp_path, own_url):
     async with (

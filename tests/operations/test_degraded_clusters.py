@@ -13,7 +13,6 @@ from etcdscope_lab.cluster import Lab
 from etcdscope_lab.gateway import encoded
 
 pytestmark = pytest.mark.etcd
-slow = pytest.mark.slow
 
 
 async def full_with_a_voter_down(lab):
@@ -21,7 +20,6 @@ async def full_with_a_voter_down(lab):
     await (await followers(lab))[0].kill()
 
 
-@slow
 async def test_fix_ends_nospace_with_four_of_five_voters():
     async with Lab.start(spec(members=5)) as lab:
         await full_with_a_voter_down(lab)
@@ -56,7 +54,6 @@ async def test_with_two_of_three_voters_a_refusal_and_ctrl_c_name_the_outage_unt
         await lab.call("kv/put", key=encoded(b"/after"))
 
 
-@slow
 async def test_a_learner_as_the_only_endpoint_leads_to_a_request_for_a_voter():
     async with Lab.start(spec(members=1)) as lab:
         learner = await lab.add_member(learner=True)
@@ -69,7 +66,6 @@ async def test_a_learner_as_the_only_endpoint_leads_to_a_request_for_a_voter():
             assert ran.json["summary"].endswith("Add a voter to --endpoints.")
 
 
-@slow
 @pytest.mark.skipif(os.geteuid() != 0, reason="a small file system needs root")
 async def test_a_full_disk_that_cannot_be_seen_needs_a_flag_and_is_named(tmp_path):
     async with Lab.start(spec("3.4", members=1)) as lab, haproxy(tmp_path, lab.endpoints) as url:

@@ -5,13 +5,13 @@ import json
 import re
 import time
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
 import pytest_asyncio
 from axe_playwright_python.async_playwright import Axe  # type: ignore[import-untyped]
-from playwright.async_api import Browser, CDPSession, Error, Page, Request, async_playwright
+from playwright.async_api import Browser, CDPSession, Page, async_playwright
 from tests.chromium import chromium
 from tests.deadline import HANG_S
 
@@ -28,10 +28,7 @@ _EXPECTED = re.compile(r"^Failed to load resource: ")
 # Describing the elements that pass, and copying them out of the browser, is slow.
 _FIND_VIOLATIONS = """axe.run({resultTypes: ["violations"], selectors: false})
   .then(results => JSON.stringify(results.violations))"""
-_NETWORK_CHANGED = "net::ERR_NETWORK_CHANGED"
-_RELOADED = "Execution context was destroyed"
-_ERROR_PAGE = 'another navigation to "chrome-error:'
-_PARTS = ("script", "stylesheet")
+
 Theme = Literal["light", "dark"]
 
 
@@ -45,32 +42,10 @@ class OpenPage:
 
     async def go(self, where: str) -> None:
         """Open an address of the page, from within it where it is open."""
-        for attempts_left in (2, 1, 0):
-            try:
-                await self._go(where)
-            except Error as error:
-                interruptions = (_NETWORK_CHANGED, _RELOADED, _ERROR_PAGE)
-                if not attempts_left or not any(text in error.message for text in interruptions):
-                    raise
-                await self.page.wait_for_load_state()  # see ``failed``
-            else:
-                return
-
-    async def _go(self, where):
         if self.page.url.startswith(self.url):
             await self.page.evaluate("where => { location.hash = where }", where)
         else:
             await self.page.goto(self.url + where)
-
-    async def failed(self, request: Request) -> None:
-        """Load the page again if Chromium dropped a part of it.
-
-        It drops connections whenever an interface of the host changes, as in each lab of another
-        lane, and never asks for a module twice.
-        """
-        if request.failure == _NETWORK_CHANGED and request.resource_type in _PARTS:
-            with suppress(Error):  # the next part that failed loads it again, too
-                await self.page.reload()
 
     async def sees(self, *texts: str) -> None:
         """Wait until all these texts can be seen."""
@@ -141,7 +116,6 @@ class Pages:
             look = OpenPage(page, url)
             page.on("console", lambda said: _heard(look, said.type, said.text))
             page.on("pageerror", lambda error: look.complaints.append(str(error)))
-            page.on("requestfailed", look.failed)
             if where is not None:
                 await look.go(where)
             yield look

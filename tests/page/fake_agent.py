@@ -27,7 +27,7 @@ class FakeAgent:
     started: float = field(default_factory=time.time)
     charts: tuple[tuple[str, str, str, str, float | None], ...] = fake_data.CHARTS
     registry: fake_data.Json | None = None
-    slow: float = 0.0
+    released: asyncio.Event | None = None  # the API answers only once it is set
     numbers: int = 0
     listeners: dict[asyncio.Queue[bytes | None], str] = field(default_factory=dict)
 
@@ -99,8 +99,8 @@ class FakeAgent:
         closed = self.token and request.path.startswith("/api/")
         if closed and request.headers.get("Authorization") != f"Bearer {self.token}":
             return web.json_response({"error": "send the agent's token"}, status=401)
-        if self.slow and request.path.startswith("/api/"):
-            await asyncio.sleep(self.slow)
+        if self.released and request.path.startswith("/api/"):
+            await self.released.wait()
         return await handler(request)
 
     async def _events(self, request: web.Request) -> web.StreamResponse:

@@ -9,7 +9,6 @@ from etcdscope_lab.cluster import Lab, LabSpec
 pytestmark = [pytest.mark.browser, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="session")]
 
 
-@pytest.mark.slow
 async def test_the_secure_tile_opens_the_audit(pages):
     spec = LabSpec(version="3.5", network="loopback", tls=True, extra_flags=("--enable-pprof",))
     async with Lab.start(spec) as lab:

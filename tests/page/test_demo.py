@@ -7,8 +7,7 @@ import pytest
 from tests.e2e.commands import PROGRAM
 
 pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.alone,
+    pytest.mark.live,
     pytest.mark.etcd,
     pytest.mark.browser,
     pytest.mark.asyncio(loop_scope="session"),

@@ -10,7 +10,7 @@ from tests.page.fake_agent import FakeAgent, fleet
 
 from etcdscope.surfaces.web import assets
 
-pytestmark = [pytest.mark.slow, pytest.mark.browser]
+pytestmark = pytest.mark.browser
 in_browser = pytest.mark.asyncio(loop_scope="session")
 
 # A tall window, so that no chart is out of sight and thereby at rest.

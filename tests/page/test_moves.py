@@ -10,7 +10,7 @@ from tests.page import fake_data, stories
 from tests.page.conftest import OpenPage, Pages
 from tests.page.fake_agent import FakeAgent, fleet
 
-pytestmark = [pytest.mark.slow, pytest.mark.browser, pytest.mark.asyncio(loop_scope="session")]
+pytestmark = [pytest.mark.browser, pytest.mark.asyncio(loop_scope="session")]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="session")

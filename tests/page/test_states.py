@@ -6,12 +6,13 @@ from collections.abc import AsyncIterator
 
 import pytest
 import pytest_asyncio
+from tests.deadline import until
 from tests.etcd.servers import free_port
 from tests.page import fake_data, stories
 from tests.page.conftest import PHONE, Pages
 from tests.page.fake_agent import FakeAgent
 
-pytestmark = [pytest.mark.slow, pytest.mark.browser, pytest.mark.asyncio(loop_scope="session")]
+pytestmark = [pytest.mark.browser, pytest.mark.asyncio(loop_scope="session")]
 
 TOKEN = "kein-wört-davon"
 
@@ -45,9 +46,11 @@ async def test_a_link_with_a_former_name_opens_the_cluster(pages: Pages) -> None
 
 
 async def test_loading_state(pages: Pages) -> None:
-    async with FakeAgent(one(), slow=1.5).open() as url, pages.at(url, "#/c/prod") as look:
+    agent = FakeAgent(one(), released=asyncio.Event())
+    async with agent.open() as url, pages.at(url, "#/c/prod") as look:
         await look.page.get_by_role("status").filter(has_text="Loading the cluster").wait_for()
         assert await look.barriers() == []
+        agent.released.set()
         await look.sees("Healthy: 3 of 3 members up")
 
 
@@ -110,7 +113,7 @@ async def test_live_events_are_shown(pages: Pages) -> None:
     cluster = agent.clusters["prod"]
     async with agent.open() as url, pages.at(url, "#/c/prod") as look:
         await look.sees("Healthy: 3 of 3 members up")
-        await asyncio.sleep(0.3)
+        await until(lambda: "prod" in agent.listeners.values())
         cluster.leader, cluster.term, cluster.now = 1, 15, time.time()
         incident = stories.slow_disk(cluster, time.time() - 1)
         incident["severity"] = "warning"

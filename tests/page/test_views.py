@@ -10,7 +10,7 @@ from tests.page import fake_data, keyspaces, stories
 from tests.page.conftest import DESKTOP, PHONE, OpenPage, Pages, Theme
 from tests.page.fake_agent import FakeAgent, fleet
 
-pytestmark = [pytest.mark.slow, pytest.mark.browser, pytest.mark.asyncio(loop_scope="session")]
+pytestmark = [pytest.mark.browser, pytest.mark.asyncio(loop_scope="session")]
 
 NOW = time.time()
 SICK = fake_data.Cluster("sick", NOW, "critical")

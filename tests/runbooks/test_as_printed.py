@@ -5,12 +5,10 @@ from contextlib import asynccontextmanager
 from itertools import dropwhile
 
 import pytest
-import pytest_asyncio
 from tests.deadline import HANG_S
-from tests.live.watched import WatchedLab
+from tests.live.watched import agent_for
 from tests.runbooks.terminal import Terminal
 
-from etcdscope.app.live import watch
 from etcdscope.app.settings import Settings
 from etcdscope.diagnose.cluster_state import cluster_state
 from etcdscope.etcd.settings import Access, Security
@@ -21,19 +19,17 @@ from etcdscope.runbooks.snapshot import plan_snapshot
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.spec import MIB
 
-pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = pytest.mark.etcd
 
 CLUSTERS = [
     pytest.param(("3.5", True), id="3.5 with mutual TLS and authentication"),
-    pytest.param(
-        ("3.4", True), id="3.4 with mutual TLS and authentication", marks=pytest.mark.slow
-    ),
-    pytest.param(("3.5", False), id="3.5", marks=pytest.mark.slow),
-    pytest.param(("3.4", False), id="3.4", marks=pytest.mark.slow),
+    pytest.param(("3.4", True), id="3.4 with mutual TLS and authentication"),
+    pytest.param(("3.5", False), id="3.5"),
+    pytest.param(("3.4", False), id="3.4"),
 ]
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module", params=CLUSTERS)
+@pytest.fixture(params=CLUSTERS)
 async def terminal(request, tmp_path_factory):
     version, secured = request.param
     spec = LabSpec(
@@ -56,20 +52,15 @@ async def agent(lab):
     files, security = lab.certificates, Security()
     if files:
         security = Security(files.ca, files.cert, files.key, user="root", password=lab.password)
-    watched = WatchedLab(lab)
     settings = Settings(access=Access(tuple(lab.endpoints), security), data_dir=None)
-    task = asyncio.create_task(watch(settings, watched.publish))
 
     def knows_all():
         members = cluster_state(watched.state.window).members if watched.state else ()
         return sum(all((m.healthy, m.data_dir, m.version, m.quota_bytes)) for m in members) == 3
 
-    try:
+    async with agent_for(lab, settings) as watched:
         assert await watched.until(knows_all) is not None
         yield watched
-    finally:
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
 
 
 async def state_of(lab):
@@ -135,7 +126,6 @@ async def test_the_steps_of_a_restore_bring_the_snapshot_back(terminal):
 
 
 async def test_the_steps_for_nospace_end_the_write_outage(terminal):
-    """After the replacement: a new member would replay these writes, and raise the alarm again."""
     put = f"head -c 1000000 /dev/zero | etcdctl --endpoints {terminal.lab.endpoints[0]} put /big"
     async with asyncio.timeout(HANG_S):
         while "database space exceeded" not in (await terminal.run(put))[1]:
@@ -164,9 +154,7 @@ async def test_the_printed_disarm_leaves_a_corrupt_alarm(terminal):
     assert code != 0
 
 
-@pytest.mark.slow
 async def test_the_steps_for_a_lost_quorum_recover_the_survivor(terminal):
-    """This test comes last: it leaves a cluster of one."""
     lab = terminal.lab
     async with agent(lab) as watched:
         for lost in lab.members[:2]:

@@ -30,7 +30,7 @@ from etcdscope.sources.raft_status import RaftStatusSource
 from etcdscope.sources.status import StatusSource
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = pytest.mark.etcd
+pytestmark = [pytest.mark.live, pytest.mark.etcd]
 
 VERSIONS = pytest.mark.parametrize(
     "spec",

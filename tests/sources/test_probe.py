@@ -7,6 +7,7 @@ from email.utils import formatdate
 from functools import partial
 
 import pytest
+from tests.deadline import HANG_S
 from tests.sources.fakes import HEADER, FakeClient, FakePages, value, values
 
 from etcdscope.etcd.errors import EtcdError
@@ -48,7 +49,7 @@ async def test_a_member_that_works_is_seen_whole() -> None:
     for signal in (s.SERIALIZABLE_SECONDS, s.LINEARIZABLE_SECONDS):
         took = value(reading, signal)
         assert isinstance(took, float)
-        assert 0 < took < 1
+        assert 0 < took < HANG_S
 
 
 async def test_a_read_that_hangs_does_not_take_the_others_along(

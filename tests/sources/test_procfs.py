@@ -5,6 +5,7 @@ import os
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Iterator
 from ipaddress import ip_address
@@ -13,6 +14,7 @@ from threading import Event
 
 import pytest
 from tests.deadline import HANG_S
+from tests.directories import DISK
 from tests.sources.fakes import FakePages, value, values
 
 from etcdscope.model import signal as s
@@ -451,6 +453,7 @@ def _until(
 
 
 @pytest.mark.system
+@pytest.mark.live
 def test_a_look_costs_little(etcd: tuple[subprocess.Popen[str], int]) -> None:
     """The budget is 3 ms; 0.6 ms are usual. The best of several, since machines are shared."""
     look = LocalProcesses()
@@ -477,6 +480,12 @@ def test_member_of_another_machine_is_looked_for_but_seldom(files: Files, write:
 # --- writers -----------------------------------------------------------------------------------
 
 
+@pytest.fixture
+def on_disk():
+    with tempfile.TemporaryDirectory(dir=DISK) as directory:
+        yield Path(directory)
+
+
 @pytest.mark.system
 @pytest.mark.parametrize(
     ("disk_writes", "named"),
@@ -487,17 +496,18 @@ def test_member_of_another_machine_is_looked_for_but_seldom(files: Files, write:
         ),
     ],
 )
+@pytest.mark.live
 def test_writers_are_named_only_while_the_disk_is_busy(
-    tmp_path: Path, disk_writes: float, named: bool
+    on_disk: Path, disk_writes: float, named: bool
 ) -> None:
     files, writers = Files(), Writers()
-    name = storage.disk_of(files, tmp_path.stat().st_dev)
+    name = storage.disk_of(files, on_disk.stat().st_dev)
     idle = machine.Disk(0.0, 0.0, 0.0, 0.0)
     code = (
         "import os,sys\nf=os.open(sys.argv[1],os.O_WRONLY|os.O_CREAT)\n"
         "while True:\n os.pwrite(f,b'x'*(1<<20),0); os.fsync(f)\n"
     )
-    argv = [sys.executable, "-I", "-S", "-c", code, str(tmp_path / "file")]
+    argv = [sys.executable, "-I", "-S", "-c", code, str(on_disk / "file")]
     with subprocess.Popen(argv) as neighbour:
         try:
             quiet = tuple(writers.read(files, name, idle, frozenset(), 0.0))

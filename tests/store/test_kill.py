@@ -19,7 +19,7 @@ from etcdscope.store.charts import Wanted
 from etcdscope.store.database import FILE
 from etcdscope.store.history import History
 
-pytestmark = [pytest.mark.slow, pytest.mark.system]
+pytestmark = pytest.mark.system
 
 ROOT = Path(__file__).parents[2]
 TIMES = 8

@@ -6,7 +6,7 @@ import select
 import time
 import tty
 from collections.abc import Iterator
-from threading import Event
+from threading import Event, Thread
 
 import pytest
 from tests.deadline import HANG_S
@@ -26,10 +26,11 @@ class Ends:
         self.outlet = Outlet(self.slave, self.gone.set, self.behind.set)
         self._open = True
 
-    def read(self, size: int, within: float = HANG_S) -> bytes:
-        """Return so many bytes, or what came within that time."""
-        found, until = b"", time.monotonic() + within
-        while len(found) < size and time.monotonic() < until:
+    def read_until(self, done) -> bytes:
+        """Return what has come by the time that ``done`` accepts it."""
+        found, deadline = b"", time.monotonic() + HANG_S
+        while not done(found):
+            assert time.monotonic() < deadline, f"{len(found)} bytes, the last: {found[-20:]!r}"
             if select.select([self.master], [], [], 0.05)[0]:
                 found += os.read(self.master, 1 << 16)
         return found
@@ -60,7 +61,7 @@ def test_all_is_written_in_its_order(ends: Ends) -> None:
     for text in texts:
         ends.outlet.write(text)
     wanted = b"".join(texts)
-    assert ends.read(len(wanted)) == wanted
+    assert ends.read_until(lambda found: len(found) >= len(wanted)) == wanted
     assert ends.outlet.drained(HANG_S)
     assert not ends.behind.is_set()
 
@@ -72,11 +73,10 @@ def test_what_nobody_reads_is_dropped_and_reported_once_there_is_room(ends: Ends
     assert not ends.outlet.drained(0.1)
     assert not ends.behind.is_set()
 
-    read = ends.read(3 * BACKLOG, within=2.0)
-    assert len(read) < 2 * BACKLOG
-    assert ends.behind.wait(HANG_S)
+    read = ends.read_until(lambda _: ends.behind.is_set())
     ends.outlet.write(b"and on")
-    assert ends.read(6).endswith(b"and on")
+    read += ends.read_until(lambda found: found.endswith(b"and on"))
+    assert len(read) < 2 * BACKLOG
 
 
 def test_what_was_forgotten_makes_room_for_what_comes_last(ends: Ends) -> None:
@@ -84,13 +84,18 @@ def test_what_was_forgotten_makes_room_for_what_comes_last(ends: Ends) -> None:
     assert not ends.outlet.drained(0.3)
     ends.outlet.forget()
     ends.outlet.write(b"the end")
-    ends.outlet.close(1.0)
-    assert ends.read(BACKLOG, within=0.5).endswith(b"the end")
+    ends.outlet.close(HANG_S)
+    assert len(ends.read_until(lambda found: found.endswith(b"the end"))) < BACKLOG
 
 
 def test_a_terminal_that_nobody_reads_holds_up_no_end(ends: Ends) -> None:
     ends.outlet.write(b"x" * BACKLOG)
-    ends.outlet.close(0.3)
+    closing = Thread(target=ends.outlet.close, args=(0.3,), daemon=True)
+    closing.start()
+    closing.join(HANG_S)
+
+    assert not closing.is_alive()
+    assert ends.outlet.drained(HANG_S), "the unread text is given up"
 
 
 @pytest.mark.parametrize("written", [b"", b"x" * BACKLOG], ids=["idle", "while it writes"])

@@ -11,7 +11,7 @@ from typing import Any
 import aiohttp
 import pytest
 from bench.faults.alertmanager import runnable
-from tests.deadline import HANG_S
+from tests.deadline import HANG_S, until
 from tests.sinks.fakes import RealClock, changed, closed, incident, opened
 
 from etcdscope.model.finding import Severity
@@ -127,6 +127,7 @@ def now(publish: Callable[..., Any], *about: Any, **changes: Any) -> Any:
 SLOW = "wal-fsync-slow"
 
 
+@pytest.mark.live
 async def test_alertmanager_follows_an_incident_from_start_to_end(
     alertmanager: Alertmanager,
 ) -> None:
@@ -172,17 +173,17 @@ async def test_alertmanager_gets_the_current_state_after_an_outage(
 
         await alertmanager.stop()
         outbox.put([now(closed, 1), now(opened, 3), now(opened, 4), now(closed, 4)])
-        await asyncio.sleep(2 * RESEND_SECONDS)
+        await until(lambda: "cannot be reached" in outbox.health()[0].last_error)
         health = outbox.health()[0]
         assert (health.pending, health.dropped) == (4, 0)
         assert health.failing_since is not None
-        assert "cannot be reached" in health.last_error
 
         await alertmanager.start()
         await alertmanager.shows((SLOW, "2", "warning"), (SLOW, "3", "warning"))
-        assert outbox.health()[0].failing_since is None
+        await until(lambda: outbox.health()[0].failing_since is None)
 
 
+@pytest.mark.live
 async def test_alerts_expire_without_their_agent_and_resolve_after_its_return(
     alertmanager: Alertmanager, tmp_path: Path
 ) -> None:

@@ -21,8 +21,6 @@ from etcdscope.surfaces.rules.alerting import (
 from etcdscope.surfaces.rules.formats import Format, formatted
 from etcdscope_lab.programs import find
 
-pytestmark = pytest.mark.slow
-
 MEMBERS = ("a", "b", "c")
 GONE = "gone"  # a target's series end as soon as a scrape fails
 Series = Mapping[str, str]
