@@ -16,11 +16,12 @@ defaults:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 60
     # The lab takes programs from Debian, and creates network namespaces and cgroups.
+    # The tests keep their data in /dev/shm.
     container:
       image: python:3.11-bookworm
-      options: --privileged --init --cgroupns=host
+      options: --privileged --init --cgroupns=host --shm-size=8g
     steps:
       - uses: actions/checkout@v4
       - uses: mamba-org/setup-micromamba@v2
@@ -28,6 +29,11 @@ jobs:
           init-shell: none
       - run: apt-get update && apt-get install -y --no-install-recommends iproute2 strace systemd tmux
       - run: bash .ci/run
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: recordings
+          path: build/recordings
 
   etcd:
     runs-on: ubuntu-24.04
@@ -42,7 +48,7 @@ jobs:
           - { etcd: 3.7.1, python: "3.14" }
     container:
       image: python:${{ matrix.python }}-bookworm
-      options: --privileged --init --cgroupns=host
+      options: --privileged --init --cgroupns=host --shm-size=8g
     env:
       ETCD: ${{ matrix.etcd }}
     steps:
@@ -51,15 +57,7 @@ jobs:
         with:
           init-shell: none
       - run: apt-get update && apt-get install -y --no-install-recommends iproute2 strace
-      - name: Install the upstream release of etcd
-        working-directory: /tmp
-        run: |
-          name="etcd-v$ETCD-linux-amd64"
-          release="https://github.com/etcd-io/etcd/releases/download/v$ETCD"
-          curl --fail --location --remote-name-all "$release/$name.tar.gz" "$release/SHA256SUMS"
-          sha256sum --check --ignore-missing SHA256SUMS
-          tar --extract --no-same-owner --file "$name.tar.gz"
-          install "$name"/etcd* /usr/local/bin
+      - run: bash .ci/install-etcd "$ETCD"
       - run: make check
       - run: make test-etcd
 
