@@ -71,7 +71,7 @@ replays: $(VENV)/dev ## all scenarios and recorded incidents; after a change in 
 	$(PYTEST) -m "replay and not system" $(LANES)
 
 .PHONY: exhaustive
-exhaustive: $(VENV)/dev ## the unit tests that try thousands of inputs, or very large ones
+exhaustive: $(VENV)/dev ## the unit tests that take long, as those with thousands of inputs
 	$(PYTEST) -m "exhaustive and not system and not replay" $(LANES)
 
 .PHONY: test

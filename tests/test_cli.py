@@ -134,6 +134,7 @@ def test_no_words_are_a_call_for_help(capsys: pytest.CaptureFixture[str]) -> Non
         (["logs", "/"], 64, "cannot be read: is a directory"),
     ],
 )
+@pytest.mark.exhaustive_sampled
 def test_a_mistake_is_reported_in_a_sentence(
     words: list[str], code: int, complaint: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -585,6 +586,7 @@ def test_a_reader_that_leaves_is_no_error() -> None:
 
 
 @pytest.mark.parametrize("command", ["check", "fix", "ok-to-stop", "audit", "upgrade"])
+@pytest.mark.exhaustive_sampled
 def test_the_help_of_a_command_has_its_exit_codes(command, capsys):
     assert main([command, "--help"]) == 0
 

@@ -33,6 +33,7 @@ def small(tmp_path: Path) -> Path:
     return path
 
 
+@pytest.mark.exhaustive
 def test_a_snapshot_is_reported_as_json_with_its_ground_truth(
     capsys: Printed, tmp_path: Path
 ) -> None:
@@ -142,6 +143,7 @@ def test_what_was_printed_before_is_compared_with_a_file(
         (["diff", "1h", "now", "--data-dir", "/nope"], 1, "/nope"),
     ],
 )
+@pytest.mark.exhaustive_sampled
 def test_a_mistake_is_reported_in_a_sentence(
     words: list[str], code: int, complaint: str, capsys: Printed
 ) -> None:

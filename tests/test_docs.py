@@ -55,6 +55,7 @@ def test_named_files_and_modules_exist(page):
 
 
 @each_page
+@pytest.mark.exhaustive_sampled
 def test_commands_parse(page):
     extend()
     for words in commands(page):

@@ -58,6 +58,7 @@ def test_explain_understands_each_output(folder, name, answer):
 
 
 @pytest.mark.parametrize("name", ["start", "election", "graceful-stop", "nospace-fixed"])
+@pytest.mark.exhaustive_sampled
 def test_every_log_line_is_known(folder, name, capsys):
     main(["logs", "--json", str(folder / f"{name}.log.gz")])
 

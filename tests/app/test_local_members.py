@@ -43,6 +43,7 @@ def test_the_file_is_read_where_the_process_sees_it(
     ["", "a: [", "- list", "[" * 2000, "a: b\n" * READ_BYTES, 'a: "\\UFFFFFFFF"'],
     ids=["empty", "broken", "a list", "deep", "too long", "no character"],
 )
+@pytest.mark.exhaustive_sampled
 def test_a_file_that_cannot_be_understood_is_not_checked(tmp_path: Path, text: str) -> None:
     assert seen(tmp_path, NAMED, {"7/root/etc/etcd.yml": text}).settings is None
 

@@ -174,6 +174,7 @@ async def test_an_expired_server_certificate(pki: Pki) -> None:
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
+@pytest.mark.exhaustive
 async def test_a_server_that_wants_another_client_certificate(
     pki: Pki, version: ssl.TLSVersion
 ) -> None:
@@ -302,6 +303,7 @@ def test_what_the_system_says(error: Exception, failure: Failure) -> None:
     assert to_etcd_error(error, "10.0.0.1:2379").failure is failure
 
 
+@pytest.mark.exhaustive
 async def test_an_answer_that_is_too_large_for_grpc() -> None:
     huge = status_answer(errors=["x" * (65 << 20)])
     async with grpc_server({("Maintenance", "Status"): huge}) as port:

@@ -53,6 +53,7 @@ def test_an_answer_says_what_protobuf_reads_in_it(
 
 @given(keys, st.integers(0, 40))
 @settings(max_examples=500)
+@pytest.mark.exhaustive
 def test_a_value_need_not_be_read_to_know_its_size(key: dict[str, bytes | int], more: int) -> None:
     key["value"] = key["value"] or b"x"  # a key without a value is small, and read as a whole
     kv = message("RangeResponse")(kvs=[key]).kvs[0]

@@ -24,6 +24,7 @@ HOUR = 3600.0
 Bend = Callable[[World], None]
 
 
+@pytest.mark.exhaustive
 async def test_the_healthy_recording_is_quiet() -> None:
     world = World.well()
     world.bodies = recorded.raw("metrics.txt"), recorded.raw("metrics.t30.txt")

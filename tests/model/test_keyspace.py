@@ -1,5 +1,6 @@
 """Censuses: how they add up, what of them is kept, and what changed between two."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from tests.surfaces.registry.states import FILE, LATER, LIVE, cell
@@ -110,6 +111,7 @@ def test_clock_set_back_drops_only_future_counts() -> None:
 
 
 @given(st.lists(cells, max_size=20), st.lists(cells, max_size=20))
+@pytest.mark.exhaustive
 def test_difference_is_after_minus_before(before: list[Cell], after: list[Cell]) -> None:
     one = KeyspaceCount(AT, "x", 1, cells=tuple(before))
     other = KeyspaceCount(AT + 60, "x", 9, cells=tuple(after))

@@ -29,6 +29,7 @@ def test_what_a_terminal_obeys_or_hides_is_shown(text: str, shown: str) -> None:
     assert replace_unprintable(text) == shown
 
 
+@pytest.mark.exhaustive
 def test_no_character_that_unicode_calls_a_control_or_a_format_is_left() -> None:
     """But those that stand in visible text, such as the signs above Arabic numbers."""
     printed = replace_unprintable("".join(map(chr, range(0x110000))))

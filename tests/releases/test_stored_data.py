@@ -50,6 +50,7 @@ def sql(directory, statement, *values, file="history.db"):
         return connection.execute(statement, values).get
 
 
+@pytest.mark.exhaustive_sampled
 async def test_every_row_is_read(directory, caplog):
     stored = sql(
         directory,
@@ -232,6 +233,7 @@ async def test_unreadable_rows_are_reported_once_and_kept(release, caplog):
     assert sql(directory, "SELECT count(*) FROM effect") == total
 
 
+@pytest.mark.exhaustive_sampled
 async def test_an_older_format_is_migrated_and_a_newer_one_refused(release):
     directory = release / "single"
 

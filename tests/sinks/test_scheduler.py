@@ -21,6 +21,7 @@ def rejecting(error):
 @pytest.mark.parametrize("error", [RefusedError, RejectedError])
 @pytest.mark.parametrize(("kind", "cluster"), [(changed, "a"), (opened, "b")])
 @simulated
+@pytest.mark.exhaustive_sampled
 async def test_a_lost_quorum_passes_a_rejected_message(summarizes, error, kind, cluster):
     async with notifying(chat := rejecting(error), summarizes=summarizes) as outbox:
         outbox.put([event(opened, "a", summary="bad")])
@@ -32,6 +33,7 @@ async def test_a_lost_quorum_passes_a_rejected_message(summarizes, error, kind, 
 
 @pytest.mark.parametrize("error", [RefusedError, RejectedError])
 @simulated
+@pytest.mark.exhaustive_sampled
 async def test_only_the_rejected_messages_of_a_burst_are_dropped(summarizes, error):
     bad = (NAMES[1], NAMES[2], NAMES[30])
     async with notifying(chat := rejecting(error), summarizes=summarizes) as outbox:

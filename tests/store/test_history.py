@@ -337,6 +337,7 @@ async def test_flight_recorder_has_a_maximum_size(tmp_path: Path) -> None:
     assert kept == judged[-len(kept) :]
 
 
+@pytest.mark.exhaustive
 async def test_temporary_clock_jump_deletes_nothing(tmp_path: Path) -> None:
     judged = [*_first(4 * 300), *Cluster(start=START + 9e8).take(4 * 300)]
     async with History.open(tmp_path, StoreSettings(flight_seconds=600)) as history:

@@ -139,6 +139,7 @@ def test_missing_file_is_rejected(tmp_path: Path, place: str) -> None:
 
 @settings(deadline=None, max_examples=60)
 @given(st.data())
+@pytest.mark.exhaustive
 def test_any_damage_raises_only_recording_errors(
     tmp_path_factory: pytest.TempPathFactory, data: st.DataObject
 ) -> None:

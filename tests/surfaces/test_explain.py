@@ -200,6 +200,7 @@ def families() -> set[str]:
 
 
 @pytest.mark.parametrize("name", sorted(families()))
+@pytest.mark.exhaustive_sampled
 def test_every_metric_of_the_recordings_is_explained(name: str) -> None:
     found = explain(name)
 

@@ -640,6 +640,7 @@ async def test_responses_are_compressed_if_accepted(accepts: str, packed: bool) 
         ("/nope", 404, "openapi.json"),
     ],
 )
+@pytest.mark.exhaustive_sampled
 async def test_invalid_requests_are_explained(question: str, status: int, says: str) -> None:
     async with served() as url:
         page = await get(f"{url}/api/v1{question}")

@@ -119,6 +119,7 @@ def test_an_export_gives_the_result_of_the_plain_log(form, two_members, tmp_path
     assert all(plain)
 
 
+@pytest.mark.exhaustive
 def test_interleaved_members_are_separated_by_their_host_or_pod(tmp_path):
     mixed = [(one, host) for one in recorded("kill-leader.other")[-30:] for host in ("a", "b")]
     of_journal = each(compact)(journal(*one) for one in mixed)

@@ -17,6 +17,7 @@ PACKERS: list[Callable[[bytes], bytes]] = [gzip.compress, lzma.compress, bz2.com
 
 @pytest.mark.parametrize("pack", [bytes, *PACKERS])
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.exhaustive_sampled
 def test_a_log_is_read_as_utf8(
     pack: Callable[[bytes], bytes], encoding: str, tmp_path: Path
 ) -> None:

@@ -86,6 +86,7 @@ def to_mailbox(mailbox, **options):
         lambda url: AlertmanagerOptions(alertmanager=(url,)),
     ],
 )
+@pytest.mark.exhaustive_sampled
 async def test_a_message_has_cause_impact_step_labels_and_link(options):
     async with receiving() as there:
         await deliver(options(there.url), STORY[:1])

@@ -118,6 +118,7 @@ def test_scrapes_that_come_late_by_remote_write_are_not_lost() -> None:
     assert len(polled(history, 600)["a"]) == 3 * (300 + 600 - history.late) / INTERVAL
 
 
+@pytest.mark.exhaustive
 def test_a_cluster_with_endless_series_does_not_blind_the_others() -> None:
     history = FakeHistory(*"abcdefg")
     history.endless = "c"

@@ -22,6 +22,7 @@ def recorded(tmp_path_factory: pytest.TempPathFactory) -> KeyspaceCount:
     return count_file(snapshot(tmp_path_factory.mktemp("recorded")))
 
 
+@pytest.mark.exhaustive
 def test_the_recorded_snapshot_is_counted_as_etcd_itself_counts_it(recorded: KeyspaceCount) -> None:
     agrees(recorded)
 
@@ -146,6 +147,7 @@ def test_no_database_is_an_error_of_one_sentence(tmp_path: Path) -> None:
     st.none() | st.integers(8192, len(SMALL)),
 )
 @settings(max_examples=150, suppress_health_check=QUIET)
+@pytest.mark.exhaustive
 def test_no_damage_makes_a_census_fail(
     tmp_path: Path, changes: list[tuple[int, int]], cut: int | None
 ) -> None:

@@ -11,6 +11,7 @@ batches = st.lists(st.lists(st.integers(-20, 20), max_size=30), max_size=12)
 
 
 @given(batches)
+@pytest.mark.exhaustive
 def test_each_comes_for_the_first_time_once(given_: list[list[int]]) -> None:
     seen, known = KeySet(), set[int]()
     for batch in given_:

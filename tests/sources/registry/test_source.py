@@ -206,6 +206,7 @@ def test_half_a_census_counts_for_nothing() -> None:
     assert len(count_history(second[1]).keyspaces) == 1
 
 
+@pytest.mark.exhaustive
 def test_nobody_is_asked_while_nobody_is_fit() -> None:
     agent = Agent(Etcd([NAMESPACE]), looked=window())
     assert agent.during(2 * SCAN_INTERVAL_SECONDS) == []

@@ -37,6 +37,7 @@ async def answering(head: bytes, rest: Iterable[bytes]) -> AsyncIterator[RemoteA
         await ended.wait()
 
 
+@pytest.mark.exhaustive
 async def test_an_answer_in_chunks_of_one_byte_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
     # A busy machine may give this test less of a core than an agent may take.
     monkeypatch.setattr("etcdscope.surfaces.federation.agent.MOST_SHARE", 0.001)

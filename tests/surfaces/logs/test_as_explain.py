@@ -27,6 +27,7 @@ def logs(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Logs:
 
 
 @pytest.mark.parametrize("case", [one for one in CASES if one[:2] not in ("47", "50")])  # names
+@pytest.mark.exhaustive_sampled
 def test_a_case_gets_the_sentence_of_explain(case: str, logs: Logs) -> None:
     assert answer(str(path(case))).says in logs(path(case).read_text())
 

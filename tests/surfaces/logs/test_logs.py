@@ -36,6 +36,7 @@ def digest(*events: LogEvent, name: str = "m1") -> LogDigest:
     "name",
     ["3.4.23-capnslog.leader-kill-restart", "3.5.30.very-slow-disk-leader", "3.6.14.membership"],
 )
+@pytest.mark.exhaustive_sampled
 def test_a_recorded_log_for_people(name: str, shows: Shows) -> None:
     one = LogDigest()
     add_file(one, f"{FOLDER / name}.log.gz")
@@ -63,6 +64,7 @@ def test_json_has_all_of_it(capsys: pytest.CaptureFixture[str]) -> None:
     "name",
     ["3.4.23-capnslog.leader-kill-restart", "3.5.30.very-slow-disk-leader", "3.6.14.membership"],
 )
+@pytest.mark.exhaustive_sampled
 def test_the_json_is_as_its_schema_says(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["logs", "--json", f"m1={FOLDER / f'{name}.log.gz'}", "/dev/null"]) == 0
     reported = json.loads(capsys.readouterr().out)

@@ -39,6 +39,7 @@ def test_count_matches_the_schema(one: KeyspaceCount) -> None:
     assert "null" not in json.dumps(reported)
 
 
+@pytest.mark.exhaustive
 def test_count_of_the_recorded_snapshot(tmp_path: Path) -> None:
     reported = json.loads(msgspec.json.encode(registry_object(count_file(snapshot(tmp_path)))))
 

@@ -66,6 +66,7 @@ CASES = {
 
 @pytest.mark.parametrize("size", [SMALL, LARGE], ids=["80x24", "200x60"])
 @pytest.mark.parametrize("case", CASES)
+@pytest.mark.exhaustive_sampled
 async def test_a_cluster(case: str, size: tuple[int, int], shows: Shows) -> None:
     async with opened(*CASES[case](), size=size) as (app, _):
         shows(f"top-{case}-{size[0]}x{size[1]}", lines(app))
@@ -88,6 +89,7 @@ async def test_a_cluster(case: str, size: tuple[int, int], shows: Shows) -> None
         pytest.param(["c", "plus"], "chart", id="c and + turn the charts"),
     ],
 )
+@pytest.mark.exhaustive_sampled
 async def test_keys(keys: Sequence[str], name: str, shows: Shows) -> None:
     async with opened(troubled()) as (app, pilot):
         await pilot.press(*keys)
@@ -95,6 +97,7 @@ async def test_keys(keys: Sequence[str], name: str, shows: Shows) -> None:
         shows(f"top-key-{name}", lines(app))
 
 
+@pytest.mark.exhaustive
 async def test_escape_leads_back_from_everywhere() -> None:
     async with opened(troubled()) as (app, pilot):
         before = text(app)
