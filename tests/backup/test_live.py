@@ -82,6 +82,7 @@ async def execute(*command):
 
 
 @pytest.mark.parametrize("version", STAGED_SERIES)
+@pytest.mark.quick
 async def test_a_secured_cluster_is_saved_and_restored(backups, tmp_path, version):
     (backups / "foreign.db").write_bytes(SOUND)
     (scratch := tmp_path / "scratch").mkdir()

@@ -111,6 +111,7 @@ def site(tmp_path):
 
 
 @in_any_packing
+@pytest.mark.exhaustive_sampled
 def test_a_wipe_counts_until_it_is_accepted_and_fills_no_disk(site, packing):
     good = [site.save(2, packing), site.save(2, packing)]
     site.puts.clear()

@@ -22,6 +22,7 @@ FOLDER = Path(__file__).parents[1] / "recorded" / "apiserver"
         ("start-without-quorum", "etcdserver: request timed out"),
     ],
 )
+@pytest.mark.exhaustive_sampled
 def test_the_log_of_an_api_server_shows_what_etcd_suffers(log: str, name: str) -> None:
     text = gzip.decompress((FOLDER / f"{log}.log.gz").read_bytes()).decode()
 

@@ -22,6 +22,7 @@ def recorded(name: str) -> str:
         ("survivor-erased", "chart-pod-joins-anew"),
     ],
 )
+@pytest.mark.exhaustive_sampled
 def test_slowness_hides_no_cause(log: str, name: str) -> None:
     assert answer(recorded(log)).name == name
 

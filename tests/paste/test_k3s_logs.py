@@ -33,6 +33,7 @@ def recorded(name: str) -> str:
         ("wrong-token", "k3s-token-refused"),
     ],
 )
+@pytest.mark.exhaustive_sampled
 def test_a_journal_has_its_answer(log: str, name: str) -> None:
     assert answer(recorded(log)).name == name
 
@@ -47,6 +48,7 @@ def test_a_healed_server_is_not_repaired_again(log: str, ready: str) -> None:
 
 
 @pytest.mark.parametrize(("log", "name"), HEALED.items())
+@pytest.mark.exhaustive_sampled
 def test_a_temporary_etcd_that_serves_mends_nothing(log: str, name: str) -> None:
     journal = recorded(log)
     before_the_member = journal[: journal.rindex("\n", 0, journal.rindex("starting an etcd"))]

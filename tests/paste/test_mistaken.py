@@ -131,6 +131,7 @@ def test_json_can_be_read_wherever_it_is_cut() -> None:
         "too many open files",
     ],
 )
+@pytest.mark.exhaustive_sampled
 def test_no_member_is_replaced_for_a_file_that_is_only_withheld(error: str) -> None:
     fatal = (
         m for one in messages().values() if "@replace-member" in one.steps for m in one.messages

@@ -161,6 +161,7 @@ def test_entries_that_a_deposed_leader_drops_were_never_committed() -> None:
 
 
 @pytest.mark.parametrize(("name", "trouble"), ORDINARY.items())
+@pytest.mark.exhaustive_sampled
 def test_correct_work_is_no_outage(name: str, trouble: str) -> None:
     found = answer(recorded(name))
 

@@ -52,6 +52,7 @@ CAUSES = [SLOW, PEER_DOWN, "Error: etcdserver: Peer URLs already exists"]
 
 @pytest.mark.parametrize("symptom", SYMPTOMS)
 @pytest.mark.parametrize("cause", CAUSES, ids=["slow", "a peer is down", "an error"])
+@pytest.mark.exhaustive_sampled
 def test_a_symptom_hides_no_cause(cause: str, symptom: str) -> None:
     names = {
         answer("\n".join(lines)).name

@@ -92,6 +92,7 @@ def test_mixed_lines_are_sorted_by_their_prefix(prefix: str, size: int) -> None:
     }
 
 
+@pytest.mark.exhaustive
 def test_files_are_told_apart(tmp_path: Path) -> None:
     for name, log in LOGS.items():
         (tmp_path / name).write_text(log)
@@ -126,6 +127,7 @@ def test_the_last_line_of_long_mixed_logs_counts() -> None:
     assert found.says.startswith("In b: The database has reached its quota")
 
 
+@pytest.mark.exhaustive
 def test_a_peer_that_is_back_is_not_blamed() -> None:
     assert ":47530" in answer(recorded("one-of-two-back")).says
     assert "127.0.0.1" not in answer(recorded("all-back")).says
@@ -172,6 +174,7 @@ def test_a_question_beside_a_healthy_output_is_answered() -> None:
         ("kubeadm-peers-replaced-then-one-stops", "198.19.14.2:2380: connection refused"),
     ],
 )
+@pytest.mark.exhaustive
 def test_the_lost_peer_is_the_present_one_with_its_present_error(text: str, lost: str) -> None:
     assert lost in answer(recorded(text)).says
 

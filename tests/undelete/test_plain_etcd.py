@@ -71,6 +71,7 @@ async def lose(lab, prefix, values, batch=128):
     return (f"--prefix={prefix.decode()}", f"--from-revision={revision}", *flags_of(lab))
 
 
+@pytest.mark.quick
 async def test_missing_keys_return_from_history_except_those_with_a_lease(lab):
     odd = {b"/a/\xff\x1b[2J": b"\0\xff", b"/a/empty": b"", b"/a/large": os.urandom(1_400_000)}
     values = numbered(b"/a/", 300) | odd

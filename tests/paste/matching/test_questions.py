@@ -62,6 +62,7 @@ QUESTIONS = {
 
 
 @pytest.mark.parametrize("name", [name for name, entry in situations().items() if entry.asks])
+@pytest.mark.exhaustive_sampled
 def test_each_answer_has_a_question_and_claims_no_diagnosis(name: str) -> None:
     found = answer(QUESTIONS[name])
 
