@@ -1,15 +1,17 @@
 import asyncio
 import contextlib
+import select
 import signal
 import socket
 import struct
 from collections.abc import AsyncIterator
 
 import pytest
-from tests.deadline import HANG_S
+from tests.deadline import HANG_S, until
 from tests.etcd.conftest import Pki, Start, security
 from tests.etcd.servers import close_at_once, free_port, hang, saying, serving
 
+from etcdscope.etcd import liveness
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.liveness import Disconnect, LivenessConnection, connect, dial_seconds
 from etcdscope.etcd.settings import Security
@@ -149,10 +151,11 @@ class LossyLine(LivenessConnection):
     """Over which the first probe of the peer port gets lost."""
 
     async def _dial(self, endpoint: Endpoint) -> str:
-        self.dialled = [*getattr(self, "dialled", []), endpoint.port]
-        if endpoint.port == 2379:
-            return "refused"
-        return "silent" if self.dialled.count(2380) == 1 else "open"
+        return "refused"
+
+    async def _dial_peer(self, endpoint: Endpoint) -> str:
+        self.probes = getattr(self, "probes", 0) + 1
+        return "silent" if self.probes == 1 else "open"
 
 
 async def test_a_lost_probe_does_not_make_a_shutdown_a_crash() -> None:
@@ -166,6 +169,30 @@ async def test_a_lost_probe_does_not_make_a_shutdown_a_crash() -> None:
             left = await line.disconnect("http://127.0.0.1:2380")
 
     assert left.orderly
+
+
+@pytest.mark.parametrize("alive", [True, False])
+async def test_an_open_peer_port_means_a_shutdown_only_if_a_process_serves_it(alive, monkeypatch):
+    """On a busy host, a killed process loses its client port well before its peer port."""
+    monkeypatch.setattr(liveness, "dial_seconds", lambda _: HANG_S)
+    monkeypatch.setattr(liveness, "_MAX_DIAL_SECONDS", HANG_S)
+
+    async def close(reader, writer):
+        await reader.readexactly(GREETING_BYTES)
+        writer.close()
+
+    async with serving(close) as port:
+        ending = await dial(Http2Connection, Endpoint("http", "127.0.0.1", port), None)
+        await ending.ending.wait()
+    with socket.create_server(("127.0.0.1", 0)) as peer:
+        async with LivenessConnection(Endpoint("http", "127.0.0.1", port), ending) as connection:
+            url = f"http://127.0.0.1:{peer.getsockname()[1]}"
+            leaving = asyncio.create_task(connection.disconnect(url))
+            await until(lambda: select.select([peer], [], [], 0)[0])
+            (peer.accept()[0] if alive else peer).close()
+            left = await leaving
+
+    assert (left.client_port, left.orderly) == ("refused", alive)
 
 
 async def test_a_firewall_that_resets_and_refuses_is_no_shutdown() -> None:

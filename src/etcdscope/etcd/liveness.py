@@ -2,8 +2,8 @@
 
 On SIGTERM etcd sends GOAWAY or only closes the connection, depending on its build. Either way its
 peer port still accepts for 0.1 to 1 s after its client port refuses, unless it has no peers. A
-process that dies closes both ports at the same moment. PINGs must be answered: etcd's graceful
-shutdown waits for clients that do not.
+process that dies closes both ports at the same moment or, on a busy host, without accepting
+another connection. PINGs must be answered: etcd's graceful shutdown waits for clients that do not.
 """
 
 import asyncio
@@ -103,8 +103,31 @@ class LivenessConnection:
     async def _probe_ports(self, peer_url: str) -> list[str]:
         if not peer_url:
             return [await self._dial(self._endpoint), ""]
-        endpoints = (self._endpoint, parse_endpoint(peer_url))
-        return await asyncio.gather(*map(self._dial, endpoints))
+        probes = (self._dial(self._endpoint), self._dial_peer(parse_endpoint(peer_url)))
+        return [*await asyncio.gather(*probes)]
+
+    async def _dial_peer(self, endpoint: Endpoint) -> str:
+        """Return "open" only for a port that a living process serves.
+
+        The kernel completes connections for a killed process until it has closed that listener,
+        and then resets them. A living etcd closes a connection whose client sends nothing more.
+        """
+        try:
+            async with asyncio.timeout(self._dial_seconds):
+                reader, writer = await asyncio.open_connection(endpoint.host, endpoint.port)
+        except OSError as error:
+            closed = errno_of(error) == errno.ECONNREFUSED or isinstance(error, ConnectionError)
+            return "refused" if closed else "silent"
+        try:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(_MAX_DIAL_SECONDS):
+                    writer.write_eof()
+                    await reader.read(1)
+        except OSError:
+            return "refused"
+        finally:
+            writer.transport.abort()
+        return "open"
 
     async def _dial(self, endpoint: Endpoint) -> str:
         try:
