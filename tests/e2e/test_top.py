@@ -212,7 +212,7 @@ async def test_it_shows_what_a_running_agent_sees_and_says_when_it_is_gone(lab: 
             leader = await lab.leader()
             await lab.fault("kill", member=leader)
             await top.until(lambda s: f"{leader} is down" in s and "member-down" in s)
-            top.press("\r")
+            top.press("\x1b[H\r")  # Home: the cursor may be on an earlier blind spot
             await top.until(lambda s: "timeline" in s and "not member-frozen" in s)
             top.press("\x1b")
             await lab.heal()

@@ -237,6 +237,7 @@ async def test_who_does_not_speak_http_2_cannot_be_attended() -> None:
 
 @pytest.mark.etcd
 @pytest.mark.parametrize("tls", [False, True], ids=["http", "https"])
+@pytest.mark.live
 async def test_etcd_that_is_asked_to_stop_leaves_in_order(series, tls):
     """The member needs peers: alone, etcd 3.4 may be gone before its ports are probed."""
     async with Lab.start(LabSpec(version=series, tls=tls, network="loopback")) as lab:
@@ -260,6 +261,7 @@ async def test_etcd_that_is_asked_to_stop_leaves_in_order(series, tls):
     raises=AssertionError,
     strict=False,  # the probe sometimes wins the race
 )
+@pytest.mark.live
 async def test_a_lone_member_that_is_asked_to_stop_leaves_in_order(start_etcd, pki, scheme):
     etcd = start_etcd(*(tls_arguments(pki) if scheme == "https" else ()), scheme=scheme)
     how = security(pki.client) if scheme == "https" else PLAIN
@@ -274,7 +276,7 @@ async def test_a_lone_member_that_is_asked_to_stop_leaves_in_order(start_etcd, p
 
 
 @pytest.mark.etcd
-async def test_etcd_that_is_killed_does_not(start_etcd: Start) -> None:
+async def test_etcd_that_is_killed_does_not(start_etcd: Start, exact) -> None:
     etcd = start_etcd()
     async with await connect(parse_endpoint(etcd.client_url), PLAIN) as connection:
         await asyncio.sleep(0.5)
@@ -283,7 +285,8 @@ async def test_etcd_that_is_killed_does_not(start_etcd: Start) -> None:
             left = await connection.disconnect(etcd.peer_url)
 
     assert not left.orderly
-    assert (left.client_port, left.peer_port) == ("refused", "refused")
+    if exact:
+        assert (left.client_port, left.peer_port) == ("refused", "refused")
 
 
 def tls_arguments(pki: Pki) -> list[str]:

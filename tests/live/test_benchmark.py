@@ -15,6 +15,7 @@ from bench.faults.score import Score, score
 from bench.faults.specs import SPECS
 from bench.faults.table import FAULTS
 from bench.faults.trial import ALONE, Company, Stand, beside, take_before, take_fault, warm_up
+from tests.recordings import recorded
 
 from etcdscope.model.records import replace
 from etcdscope_lab.cluster import Lab
@@ -44,10 +45,11 @@ groups:
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def stand(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Stand]:
-    company = Company(tmp_path_factory.mktemp("bench"))
-    async with Lab.start(SPECS["five"]) as lab, beside(lab, company) as one:
-        await warm_up(one, PACE)
-        yield one
+    with recorded() as evidence:
+        company = Company(tmp_path_factory.mktemp("bench"), recordings=evidence.directory)
+        async with Lab.start(SPECS["five"]) as lab, beside(lab, company) as one:
+            await warm_up(one, PACE)
+            yield one
 
 
 async def judged(stand: Stand, row: Row) -> Score:
@@ -76,11 +78,12 @@ async def test_a_peer_gets_its_credit_and_a_replay_agrees(tmp_path: Path) -> Non
     rules = tmp_path / "rules.yml"
     rules.write_text(RULES)
     programs = await asyncio.to_thread(Programs.of, rules)
-    company = Company(tmp_path, programs, tempos=(FAST,), recordings=tmp_path)
     row = ROWS["follower-killed"]
 
-    async with Lab.start(SPECS["three"]) as lab:
-        trial = await take_fault(row, 1, lab, company, replace(PACE, settle=8.0))
+    with recorded() as evidence:
+        company = Company(tmp_path, programs, tempos=(FAST,), recordings=evidence.directory)
+        async with Lab.start(SPECS["three"]) as lab:
+            trial = await take_fault(row, 1, lab, company, replace(PACE, settle=8.0))
     ours, theirs = score(row, trial, OURS), score(row, trial, FAST.name)
 
     assert right(row, ours), ours
