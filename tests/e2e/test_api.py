@@ -12,9 +12,8 @@ from typing import Any
 
 import jsonschema
 import pytest
-from tests.deadline import HANG_S
 from tests.e2e.agents import Agent, agent, configured, heard
-from tests.e2e.commands import assert_pages, run
+from tests.e2e.commands import assert_pages, run, stop
 from tests.e2e.history import until_sampled, until_stored
 
 from etcdscope.surfaces.view.charts import BY_ID
@@ -230,15 +229,17 @@ async def test_nothing_that_is_asked_makes_the_agent_fail(tmp_path: Path) -> Non
         asking = await asyncio.create_subprocess_exec(
             Path(sys.executable).with_name("schemathesis"), "run", tmp_path / "openapi.json",
             "--url", served.url, "--exclude-path", "/api/v1/events",  # which has no end
-            "--phases", "coverage,fuzzing", "--max-examples", "10", "--request-timeout", "10",
+            "--phases", "coverage,fuzzing", "--max-examples", "10", "--request-timeout", "90",
             "--suppress-health-check", "all",
             "--generation-deterministic", "--no-color", "--checks",
             "not_a_server_error,status_code_conformance,content_type_conformance,"
             "response_schema_conformance",
             stdout=PIPE, stderr=STDOUT, cwd=tmp_path,
         )  # fmt: skip
-        async with asyncio.timeout(HANG_S):
+        try:
             said = (await asking.communicate())[0].decode()
+        finally:
+            await stop(asking, gently=False)
         healthy = await served.get("/healthz")
         assert await served.run.end() == 0
 

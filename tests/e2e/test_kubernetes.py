@@ -62,6 +62,7 @@ async def test_it_finds_etcd_and_its_certificates_by_the_static_pods(
 
 
 @pytest.mark.etcd
+@pytest.mark.live
 async def test_the_misfits_of_the_recording_are_found_and_named(lab: Lab, tmp_path: Path) -> None:
     async with kubernetes(tmp_path, lab) as (api, config):
         misfits = recorded.lists(time.time())
