@@ -178,6 +178,7 @@ class LabMember:
         if spec.auth:  # unlike a simple token, a JWT stays valid when members restart
             key = self.directory / SIGNING_KEY
             flags["auth-token"] = f"jwt,priv-key={key},sign-method=HS256,ttl=720h"
+            flags["bcrypt-cost"] = "4"  # the least: on a busy machine, logins would time out
         if spec.metrics_listener:
             flags["listen-metrics-urls"] = f"http://{self.address}:{METRICS_PORT}"
         if files := own.certificates:
