@@ -80,9 +80,12 @@ async def test_the_flight_recorder_tells_the_same(tmp_path: Path, exact) -> None
     cluster = served.run.lines[-1]["cluster"]
     recording = tmp_path / "from-the-store.recording"
     async with Archive.open(data) as archive:
-        with Recorder(recording, cluster) as recorder:
-            async for evaluation in archive.evaluations(cluster, began, time.time() + 1):
-                recorder.append(evaluation)
+        # What precedes the first answer is not stored under the cluster's id.
+        keys, end = await archive.clusters(), time.time() + 1
+        stored = [one for key in keys async for one in archive.evaluations(key, began, end)]
+    with Recorder(recording, cluster) as recorder:
+        for evaluation in sorted(stored, key=lambda one: one.now):
+            recorder.append(evaluation)
     again = await run("replay", "--json", recording)
 
     assert again.code == 0

@@ -20,6 +20,7 @@ from bench.operations import (
 )
 from tests.e2e.commands import run, running
 from tests.kubernetes.stacked import kubelets, kubernetes, only_in_pods
+from tests.lab.looks import metric
 from tests.versions import ALL_SERIES, SERIES
 
 from etcdscope.surfaces.operation.objects import schema
@@ -196,24 +197,34 @@ async def test_a_user_without_the_root_role_changes_nothing(lab):
 
 
 async def test_fix_continues_after_a_kill_behind_each_action(lab):
-    """Each run leaves less to do. Only a new revision brings the compaction back."""
+    """Each run makes progress. A new revision after the compaction makes a run repeat that."""
+    lease = (await lab.call("lease/grant", TTL=3600))["ID"]
+    await lab.call("kv/put", key=encoded(b"leased"), lease=lease)
     await fill(lab, b"/data/", keys=20)
     before, printed = await contents(lab), []
 
-    async def remaining():
-        plan = (await command(lab, "fix", "--dry-run", "--observe=0s"))["plan"]
-        return [one["action"] for one in plan]
+    def begun_defragmentations():
+        return sum(one.log_path.read_text().count('"msg":"defragmenting"') for one in lab.members)
 
-    left = await remaining()
+    async def progress():
+        leader = await lab.leader()
+        compacted = await metric(lab, leader, "etcd_debugging_mvcc_compact_revision")
+        return compacted, begun_defragmentations(), leader, await alarms(lab)
+
+    states = [await progress()]
     while await alarms(lab):
         async with running("fix", "--yes", *flags_of(lab)) as fix:
             await fix.until(lambda: fix.lines or any(c.endswith("s)") for c in fix.complaints))
             await fix.end(signal.SIGKILL)
         printed.append(str(fix))
         assert await contents(lab) == before  # a linearizable read needs the quorum
-        earlier, left = left, await remaining()
-        assert len(left) < len(earlier), "\n\n".join(printed)
+        states.append(await progress())
+        assert states[-1] not in states[:-1], "\n\n".join(printed)
+        assert begun_defragmentations() <= 3, "\n\n".join(printed)
+        if len(printed) == 1:  # NOSPACE does not stop a lease from deleting its keys
+            await lab.call("lease/revoke", ID=lease)
 
+    assert states[-1][0] == states[1][0] + 1, "the compaction was repeated"
     assert len(printed) >= 3
     await lab.call("kv/put", key=encoded(b"/after"))
 
