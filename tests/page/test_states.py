@@ -126,8 +126,9 @@ async def test_live_events_are_shown(pages: Pages) -> None:
         await look.page.locator("[data-mark=incident]").last.wait_for()
 
         ended = incident | {"key": "prod", "event": "closed", "until": fake_data.iso(time.time())}
-        cluster.incidents = []
-        agent.publish("incident", ended | {"seconds": 2.0}, "prod")
+        ended["seconds"] = 2.0
+        cluster.incidents = [ended]  # the page may still be loading them
+        agent.publish("incident", ended, "prod")
         await look.sees("resolved after 2.0 s")
 
 
