@@ -67,11 +67,11 @@ check: $(VENV)/dev ## format, lint, types, import rules, unit tests; no network
 	wait $$types
 
 .PHONY: replays
-replays: $(VENV)/dev ## all scenarios and recorded incidents; after a change in model, detect or diagnose
+replays: $(VENV)/dev ## the tests that simulate or replay minutes of a cluster
 	$(PYTEST) -m "replay and not system" $(LANES)
 
 .PHONY: exhaustive
-exhaustive: $(VENV)/dev ## the unit tests that take long, as those with thousands of inputs
+exhaustive: $(VENV)/dev ## the other long unit tests: all scenarios, seeds and recordings, and thousands of inputs
 	$(PYTEST) -m "exhaustive and not system and not replay" $(LANES)
 
 .PHONY: test

@@ -13,8 +13,6 @@ from etcdscope.diagnose.step import State, step
 from etcdscope.model.finding import Evidence, Severity
 from etcdscope.store.recording import open_recording
 
-pytestmark = pytest.mark.replay
-
 RECORDED = Path(__file__).parents[1] / "recorded" / "incidents"
 # For each incident that pages, its causes in turn.
 PAGES = {
@@ -106,6 +104,7 @@ def _fits_its_unit(evidence: Evidence) -> bool:
     return evidence.value > 1e9 if evidence.unit == "unix s" else evidence.value % 1 == 0
 
 
+@pytest.mark.exhaustive_sampled
 @pytest.mark.parametrize("name", PAGES)
 def test_one_trouble_pages_once_with_its_cause(name: str) -> None:
     state = State(DETECTORS)
@@ -121,6 +120,7 @@ def test_one_trouble_pages_once_with_its_cause(name: str) -> None:
     assert [" ".join(dict.fromkeys(one)) for one in causes.values()] == PAGES[name]
 
 
+@pytest.mark.replay
 def test_an_incident_of_leaders_that_freeze_in_turn_reports_the_elections():
     state, pages = State(DETECTORS), []
     for evaluation in open_recording(RECORDED / "leaders-freeze-in-turn.recording"):

@@ -26,7 +26,7 @@ def main() -> int:
     parser.add_argument(
         "what", nargs="?", default="0-99", help="a seed, a range such as 0-99, or a scenario file"
     )
-    parser.add_argument("--kind", help="shrink for this kind of violation, even if it is known")
+    parser.add_argument("--kind", help="shrink for this kind of violation, even a known one")
     parser.add_argument(
         "--jobs", type=int, help="processes for a range; default: one for each core"
     )

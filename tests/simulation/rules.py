@@ -164,7 +164,8 @@ def recordings_replay_to_the_same_events(run: Run) -> Iterator[tuple[str, str]]:
         for live, again in zip_longest(process.events, replayed):
             if live != again:
                 kind = "replay-differs" + (" after-restart" if process.started_at else "")
-                yield kind, f"Live: {live and line(live)}. Replayed: {again and line(again)}."
+                both = [repr(line(one).strip()) if one else "nothing" for one in (live, again)]
+                yield kind, f"The agent reported {both[0]}; its replay reports {both[1]}."
                 break
 
 

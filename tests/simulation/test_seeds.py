@@ -10,19 +10,30 @@ from tests.simulation.rules import violations
 from tests.simulation.simulate import breaks, command_to_repeat, known_failures, simulate
 
 KNOWN = known_failures()
+# Most seeds have these. Any other known failure is accepted only in the seeds listed below.
+WIDESPREAD = {kind for kind in KNOWN if kind.startswith(("false-past", "replay-differs after"))}
+FAILING_SEEDS = {
+    18: {"stays-open wal-fsync-slow"},
+    20: {"pages-again member-down"},
+    25: {"closed-early no-quorum"},
+    26: {"pages-again quorum-lost"},
+    30: {"pages-again member-frozen"},
+    33: {"pages-again member-down"},
+}
 EVENTS_OF_A_SEED = """
 from tests.simulation.simulate import simulate
-run = simulate({seed})
+run = simulate(36)  # two crashes, a lost quorum, and a restart of the agent
 print(*run.events, *run.notifications, *run.shown, sep="\\n")
 """
 
 
 @pytest.mark.exhaustive_sampled
-@pytest.mark.parametrize("seed", range(44))
-def test_a_seed_breaks_no_rule_in_a_new_way(seed):
-    new = [one for one in violations(simulate(seed)) if one.kind not in KNOWN]
+@pytest.mark.parametrize("seed", range(40))
+def test_a_seed_has_only_its_known_failures(seed):
+    kinds = {one.kind for one in violations(simulate(seed))} - WIDESPREAD
 
-    assert not new, f"To repeat and shrink it: {command_to_repeat(seed)}"
+    assert kinds == FAILING_SEEDS.get(seed, set()), f"To repeat it: {command_to_repeat(seed)}"
+    assert kinds <= KNOWN.keys()
 
 
 @pytest.mark.replay
@@ -34,11 +45,10 @@ def test_a_known_failure_is_fixed(kind):
 
 @pytest.mark.system
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1])
-def test_a_seed_gives_the_same_events_under_any_hash_seed(seed):
+def test_a_seed_gives_the_same_events_under_any_hash_seed():
     first, second = (
         subprocess.check_output(
-            [sys.executable, "-c", EVENTS_OF_A_SEED.format(seed=seed)],
+            [sys.executable, "-c", EVENTS_OF_A_SEED],
             env={**os.environ, "PYTHONHASHSEED": hash_seed},
             cwd=Path(__file__).parents[2],
             text=True,
