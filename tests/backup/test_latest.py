@@ -83,6 +83,18 @@ def test_another_clusters_backup_is_never_the_last_good_one(site, verify):
     assert report["notes"] == ["No earlier snapshot there is known to be good."]
 
 
+def test_copies_are_ordered_by_the_time_in_their_names(site, verify):
+    good = site.save(9)
+    site.write(range(10), None)
+    suspect = site.save(9)
+    for later, name in enumerate((suspect, good)):
+        os.utime(site.path / name, (2e9 + later, 2e9 + later))
+
+    code, (report,) = verify(site.path, "--latest")
+
+    assert (code, report["last_good"]) == (2, str(site.path / good))
+
+
 def test_a_link_does_not_hide_a_mark(site, verify):
     (link := site.path / "latest.db").symlink_to(site.save(member="differs"))
 

@@ -16,6 +16,7 @@ from tests.sources.test_backups import put
 from etcdscope.cli import main
 from etcdscope.etcd.bolt.pages import HEADER, IS_FREELIST, IS_LEAF
 from etcdscope.sources.backups import checksum_problem
+from etcdscope.sources.registry.offline import count_file
 
 ENTRIES = history([*(Put(b"key-%d" % (n % 9), b"v" * n) for n in range(60)), Put(b"key-0", None)])
 
@@ -95,6 +96,14 @@ def test_a_correct_freelist_passes_in_its_short_and_long_form(verify, tmp_path):
     put(tmp_path / "long.db", with_freelist(2, 3, 4, count=0xFFFF))
 
     assert [report["status"] for report in verify(tmp_path)[1]] == ["sound", "sound"]
+
+
+def test_the_record_of_a_bumped_revision_is_no_key(verify, tmp_path):
+    file = put(tmp_path / "file", database(key=history([Put(b"a", b"1"), Put(b"", b"")])))
+
+    (report,) = verify(file)[1]
+
+    assert report["keys"] == count_file(file).keys == 1
 
 
 def test_a_compaction_counts_for_the_revision(verify, tmp_path):

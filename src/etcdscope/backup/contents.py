@@ -106,6 +106,8 @@ class _KeyCounter:
             return
         self._contents.revision = max(self._contents.revision, revision)
         self._bytes += entry.end - entry.begin
+        if not pair.key:  # etcdutl --bump-revision stores an empty record
+            return
         fingerprint = fingerprint_of(pair) if self._fingerprint else 0
         stable = _stable_hash(pair.key) if self._key_hashes and not pair.lease else None
         self._batch.append((hash(pair.key), deleted, fingerprint, stable))

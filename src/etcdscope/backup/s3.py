@@ -19,6 +19,7 @@ from etcdscope.backup.results import Advance, BackupError, Progress
 from etcdscope.backup.s3_settings import S3Settings
 from etcdscope.etcd.bolt.unpacking import database_copy
 from etcdscope.etcd.snapshot import has_snapshot_content, has_snapshot_name, is_unfinished
+from etcdscope.etcd.snapshot_marks import saved_at
 from etcdscope.etcd.snapshot_summary import (
     MAX_SUMMARY_BYTES,
     SnapshotSummary,
@@ -80,7 +81,8 @@ class BackupBucket:
             objects = self._objects()
             if not objects and self._settings.key and self._is_object():
                 yield ""
-            for name in sorted(objects, key=lambda n: (objects[n]["last_modified"], n))[::-1]:
+            times = {n: saved_at(n, one["last_modified"].timestamp()) for n, one in objects.items()}
+            for name in sorted(times, key=lambda n: (times[n], n), reverse=True):
                 if not is_unfinished(name) and self._is_snapshot(name):
                     yield name
 

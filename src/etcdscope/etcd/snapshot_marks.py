@@ -6,6 +6,7 @@ with its file, and survives every copy.
 """
 
 import re
+from datetime import datetime
 from enum import StrEnum
 from typing import Final
 
@@ -29,6 +30,19 @@ SUSPICIONS: Final = {
 }
 MARK_PATTERN: Final = "|".join(Mark)
 _MARKED: Final = re.compile(rf"[0-9]Z\.({MARK_PATTERN})\.db[^/]*$")
+_SAVED_AT: Final = re.compile(r"etcdscope-.*-([0-9]{8}T[0-9]{6}\.[0-9]{3}Z)\.")
+
+
+def saved_at(name: str, modified: float) -> float:
+    """Return the Unix time by which snapshots are ordered.
+
+    A copy can have a later modification time, and a wrong clock a later time in its name.
+    """
+    named = _SAVED_AT.match(name)
+    try:
+        return min(datetime.fromisoformat(named[1]).timestamp(), modified) if named else modified
+    except ValueError:
+        return modified
 
 
 def mark_of(name: str) -> Mark | None:

@@ -19,7 +19,7 @@ from etcdscope.etcd.snapshot import (
     is_unfinished,
     note_missing_buckets,
 )
-from etcdscope.etcd.snapshot_marks import SUSPICIONS, Mark, mark_of, suspicion_of
+from etcdscope.etcd.snapshot_marks import SUSPICIONS, Mark, mark_of, saved_at, suspicion_of
 from etcdscope.etcd.snapshot_summary import CHANGED, sha256_of, summary_beside
 from etcdscope.inputs.age import Identities, decrypted
 from etcdscope.inputs.errors import FileContentError, UnsupportedPackingError, reason_of
@@ -82,9 +82,13 @@ def backup_files(location: Path) -> Iterator[FileVersion]:
         yield from _versions([location])
         return
     finished = (path for path in location.iterdir() if not is_unfinished(path.name))
-    for file in sorted(_versions(finished), reverse=True):
+    for file in sorted(_versions(finished), key=_order, reverse=True):
         if has_snapshot_name(file.path.name) or _has_snapshot_content(file):
             yield file
+
+
+def _order(file: FileVersion) -> tuple[float, FileVersion]:
+    return saved_at(file.path.name, file.modified), file
 
 
 def _versions(paths: Iterable[Path]) -> Iterator[FileVersion]:

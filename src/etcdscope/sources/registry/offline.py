@@ -118,6 +118,8 @@ class _HistoryScan:
                 continue
             if not self.tally.revision:
                 self.tally.revision = revision
+            if not key.key:  # etcdutl --bump-revision stores an empty record
+                continue
             self.tally.add_revision(key.key, key.value_bytes, tombstone)
             self._batch.append((key, tombstone))
             self._bytes_read += entry.end - entry.begin
