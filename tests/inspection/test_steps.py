@@ -33,6 +33,7 @@ def test_a_quorum_recovery_is_whole_and_short(tmp_path, capsys):
     _, report = inspect(capsys, *members(tmp_path, damaged=(1, 3)))
 
     assert len(commands(report)) == 13
+    assert "If ETCDCTL_ENDPOINTS is set in your shell, unset it" in str(report["notes"])
     assert re.findall(r"\b[A-Z][A-Z_]{2,}\b|etcdctl (?!--endpoints)", str(commands(report))) == []
     assert changes(report) == ["add m1", "promote", "add m3", "promote"]
     assert re.findall(r"--initial-cluster=(\S+)", str(report["recovery"])) == [

@@ -48,7 +48,7 @@ class MemberChange(NamedTuple):
     member: _ChangedMember
 
 
-class MemberList(Struct, frozen=True):
+class MembersAtIndex(Struct, frozen=True):
     """The members after the log entry ``index``. etcd never uses a removed id again.
 
     ``former``: the last records of removed members, as far as the log still has them.
@@ -74,7 +74,7 @@ class MemberList(Struct, frozen=True):
         sharing = (key for key, one in self.members.items() if urls & set(one.peer_urls or ()))
         return next(sharing, None)
 
-    def after(self, changes: Iterable[MemberChange], index: int) -> "MemberList":
+    def after(self, changes: Iterable[MemberChange], index: int) -> "MembersAtIndex":
         """Return the list after a later entry."""
         current = self
         for change in changes:
@@ -83,7 +83,7 @@ class MemberList(Struct, frozen=True):
         return replace(current, index=max(index, self.index))
 
 
-def list_in_v2_store(store: bytes, index: int) -> MemberList | None:
+def list_in_v2_store(store: bytes, index: int) -> MembersAtIndex | None:
     """Return the list in a raft snapshot, if it has one that can be decoded."""
     try:
         cluster = v2_directories(store).get("0", V2Node())
@@ -91,7 +91,7 @@ def list_in_v2_store(store: bytes, index: int) -> MemberList | None:
         removed = frozenset(int(key, 16) for key in cluster.list("removed_members"))
     except (ValueError, RecursionError):
         return None
-    return MemberList(index, members, removed) if members else None
+    return MembersAtIndex(index, members, removed) if members else None
 
 
 def version_in_v2_store(store: bytes) -> Version | None:
@@ -137,19 +137,19 @@ def member_change(entry: Message) -> MemberChange | None:
     return None
 
 
-def _applied(before: MemberList, change: MemberChange) -> MemberList:
+def _applied(before: MembersAtIndex, change: MemberChange) -> MembersAtIndex:
     """A rejected change is in the log too. See ValidateConfigurationChange in etcd."""
     member_id, members = change.member_id, dict(before.members)
     if change.kind is ChangeKind.REMOVE:
         if record := members.pop(member_id, None):
             former = {**before.former, member_id: record}
-            return MemberList(before.index, members, before.removed | {member_id}, former)
+            return MembersAtIndex(before.index, members, before.removed | {member_id}, former)
     elif member_id not in before.removed and (member := _changed(before, change)):
         return replace(before, members=members | {member_id: member})
     return before
 
 
-def _changed(before: MemberList, change: MemberChange) -> StoredMember | None:
+def _changed(before: MembersAtIndex, change: MemberChange) -> StoredMember | None:
     old, new = before.members.get(change.member_id), change.member
     free = before.at_address(new) in (None, change.member_id)
     if old is None:

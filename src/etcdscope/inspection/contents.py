@@ -10,7 +10,7 @@ from typing import NamedTuple
 from zlib import crc32
 
 
-class Difference(NamedTuple):
+class ContentDifference(NamedTuple):
     """The oldest revision that differs, and the numbers of differing and of equal records."""
 
     revision: int
@@ -50,7 +50,7 @@ def share_oldest_key(one: Contents, other: Contents) -> bool:
     )
 
 
-def difference(one: Contents, other: Contents, newest: int) -> Difference | None:
+def difference(one: Contents, other: Contents, newest: int) -> ContentDifference | None:
     """Compare two databases up to the revision ``newest``, which both must have reached."""
     if not one.revisions or not other.revisions or one == other:
         return None
@@ -65,4 +65,4 @@ def difference(one: Contents, other: Contents, newest: int) -> Difference | None
             equal += 1
         else:
             oldest, differing = revision, differing + 1
-    return Difference(oldest, differing, equal) if differing else None
+    return ContentDifference(oldest, differing, equal) if differing else None

@@ -11,7 +11,7 @@ from google.protobuf.message import DecodeError
 from etcdscope.etcd import mvcc
 from etcdscope.etcd.bolt.file import BoltFile, Damage, FileError
 from etcdscope.etcd.disk_messages import parse_strictly
-from etcdscope.etcd.membership import MemberList
+from etcdscope.etcd.membership import MembersAtIndex
 from etcdscope.etcd.stored_members import StoredMember
 from etcdscope.inputs.errors import FileContentError
 from etcdscope.inspection.contents import Contents
@@ -44,8 +44,8 @@ class MemberDatabase:
     problems: list[DataProblem] = field(default_factory=list)
 
     @property
-    def member_list(self) -> MemberList:
-        return MemberList(self.applied_index or 0, self.members, frozenset(self.removed))
+    def member_list(self) -> MembersAtIndex:
+        return MembersAtIndex(self.applied_index or 0, self.members, frozenset(self.removed))
 
     def add_problem(self, message: str, *, prevents_start: bool) -> None:
         if sum(one.prevents_start == prevents_start for one in self.problems) < _MOST_PROBLEMS:

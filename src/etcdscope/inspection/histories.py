@@ -10,7 +10,7 @@ from functools import cache
 from itertools import combinations
 from typing import NamedTuple
 
-from etcdscope.inspection.contents import Difference, difference, share_oldest_key
+from etcdscope.inspection.contents import ContentDifference, difference, share_oldest_key
 from etcdscope.inspection.member import InspectedMember
 from etcdscope.inspection.raft_log import BOOTSTRAP_TERM
 from etcdscope.inspection.ranking import has_data, is_complete
@@ -19,7 +19,7 @@ from etcdscope.model.cluster import quorum
 from etcdscope.model.formatting import join_with_and
 from etcdscope.model.records import replace
 
-_Differences = Callable[[int, int], Difference | None]
+_Differences = Callable[[int, int], ContentDifference | None]
 
 
 class Conflict(NamedTuple):
@@ -131,7 +131,7 @@ class _Comparison:
         marked = _with_problem(self.members[at], "membership", f"{message} Do not start it.")
         self.members[at] = replace(marked, stray=True)
 
-    def _difference(self, at: int, other: int) -> Difference | None:
+    def _difference(self, at: int, other: int) -> ContentDifference | None:
         return self._differences(min(at, other), max(at, other))
 
     def _contradiction(self, at: int, other: int) -> str:
@@ -140,7 +140,7 @@ class _Comparison:
         found = self._difference(at, other)
         return f"hold different keys at revision {found.revision}" if found else ""
 
-    def _divergence(self, at: int, other: int) -> Difference | None:
+    def _divergence(self, at: int, other: int) -> ContentDifference | None:
         """Return how the keys differ, if the two directories evidently have one history."""
         one, two = self.members[at], self.members[other]
         if other_history(one, two) or not (found := self._difference(at, other)):
@@ -215,7 +215,7 @@ def _revisions_conflict(one: InspectedMember, other: InspectedMember) -> bool:
     return not 0 <= later_revision - revision <= later_index - index + 1
 
 
-def _keys_differ(one: InspectedMember, other: InspectedMember) -> Difference | None:
+def _keys_differ(one: InspectedMember, other: InspectedMember) -> ContentDifference | None:
     if not one.report.database == other.report.database == "intact":
         return None
     newest = min(one.report.revision or 1, other.report.revision or 1)

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from etcdscope.etcd.membership import MemberList
+from etcdscope.etcd.membership import MembersAtIndex
 from etcdscope.etcd.raft_snapshot import LogPosition
 from etcdscope.etcd.wal import segments_of
 from etcdscope.inputs.errors import reason_of
@@ -50,9 +50,9 @@ class InspectedMember(Struct, frozen=True):
     data_dir: str = ""
     wal_dir: str = ""
     database_file: str = DATABASE
-    exact: MemberList | None = None
-    pending: MemberList = MemberList()
-    stored: MemberList = MemberList()
+    exact: MembersAtIndex | None = None
+    pending: MembersAtIndex = MembersAtIndex()
+    stored: MembersAtIndex = MembersAtIndex()
     checksums: Mapping[int, int] = field(default_factory=dict)
     contents: Contents = field(default_factory=Contents)
     logged_commit: int = 0
@@ -72,7 +72,7 @@ class InspectedMember(Struct, frozen=True):
         return int(self.report.member_id or "0", 16)
 
     @property
-    def members(self) -> MemberList:
+    def members(self) -> MembersAtIndex:
         """Return the member list as far as this directory shows it."""
         return amended(self.exact, [self.stored])
 
@@ -138,15 +138,15 @@ def _inspect(files: MemberFiles, progress: Progress) -> InspectedMember:
     )
 
 
-def _exact_list(log: RaftLog, database: MemberDatabase) -> MemberList | None:
+def _exact_list(log: RaftLog, database: MemberDatabase) -> MembersAtIndex | None:
     applied = 0 if database.problems else database.applied_index or 0
     if applied and database.version and database.version >= READS_CLUSTER_FROM_DATABASE:
         start = database.member_list
     elif log.last is not None and not log.problems and applied <= log.last.entry:
-        start = log.lists.get(log.snapshot) or MemberList()
+        start = log.lists.get(log.snapshot) or MembersAtIndex()
     else:  # a damaged WAL may not reach the newest raft snapshot
         readable = filter(None, log.lists.values())
-        start = max(readable, key=lambda one: one.index, default=MemberList())
+        start = max(readable, key=lambda one: one.index, default=MembersAtIndex())
     found = log.list_after(start, max(log.commit, applied))
     return found if found.members else None
 
@@ -170,7 +170,7 @@ def _is_behind(database: MemberDatabase, log: RaftLog) -> bool:
 
 
 def _mismatches(
-    log: RaftLog, database: MemberDatabase, members: MemberList
+    log: RaftLog, database: MemberDatabase, members: MembersAtIndex
 ) -> Iterator[DataProblem]:
     applied = database.applied_index or 0
     if _is_behind(database, log) and not any(one.prevents_start for one in database.problems):
@@ -194,7 +194,7 @@ def _mismatches(
 
 
 def _report(
-    files: MemberFiles, log: RaftLog, database: MemberDatabase, members: MemberList
+    files: MemberFiles, log: RaftLog, database: MemberDatabase, members: MembersAtIndex
 ) -> DirectoryReport:
     problems = (*log.problems, *database.problems, *_mismatches(log, database, members))
     has_wal = bool(segments_of(files.wal))

@@ -15,7 +15,7 @@ from google.protobuf.message import DecodeError
 
 from etcdscope.etcd.membership import (
     MemberChange,
-    MemberList,
+    MembersAtIndex,
     list_in_v2_store,
     member_change,
     version_in_entry,
@@ -63,7 +63,7 @@ class RaftLog:
     checksums: dict[int, int] = field(default_factory=dict)
     unbroken: range = range(0)
     changes: list[MemberChange] = field(default_factory=list)
-    lists: dict[LogPosition, MemberList | None] = field(default_factory=dict)
+    lists: dict[LogPosition, MembersAtIndex | None] = field(default_factory=dict)
     problems: list[DataProblem] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
 
@@ -82,7 +82,7 @@ class RaftLog:
             self.changes.append(change)
         self.version = version_in_entry(entry) or self.version
 
-    def list_after(self, start: MemberList, index: int) -> MemberList:
+    def list_after(self, start: MembersAtIndex, index: int) -> MembersAtIndex:
         """Apply the entries up to ``index`` to a member list, as far as the WAL has them."""
         if start.index + 1 not in self.unbroken:
             return start

@@ -31,6 +31,9 @@ _NO_SPACE: Final = (
     "A NOSPACE alarm is active, and it outlasts a recovery. etcd will refuse writes, and etcdctl"
     " can call its members unhealthy, until `etcdscope fix` has freed space."
 )
+_UNSET_ENDPOINTS: Final = (
+    "If ETCDCTL_ENDPOINTS is set in your shell, unset it: etcdctl refuses it beside --endpoints."
+)
 _IN_PLACE: Final = (
     "The commands take the inspected directories for etcd's own. If they are copies, add"
     " --host-data-dir."
@@ -132,6 +135,8 @@ class _Advisor:
         moves = any(option.procedure != "start" for option in options)
         if moves and self._in_place and any(one.data_dir for one in self._cluster.members):
             yield _IN_PLACE
+        if any("etcdctl --endpoints" in step.run for option in options for step in option.steps):
+            yield _UNSET_ENDPOINTS
 
     def options(self) -> Iterator[RecoveryOption]:
         if self._roster.is_quorum(list(self._voters)):
@@ -261,7 +266,7 @@ class _Advisor:
         best = self._best
         if best is None:
             unless = ", unless another member has intact data" if self._unseen else ""
-            procedure, what = Procedure.RESTORE, f"restore your newest backup{unless}"
+            procedure, what = Procedure.RESTORE, f"restore your last good backup{unless}"
             loses = "All writes since that backup."
         elif self._can_force(best):
             procedure, what = (

@@ -4,7 +4,7 @@ import re
 from collections.abc import Sequence
 from pathlib import PurePath
 
-from etcdscope.etcd.membership import MemberList
+from etcdscope.etcd.membership import MembersAtIndex
 from etcdscope.etcd.stored_members import StoredMember
 from etcdscope.inspection.member import InspectedMember
 from etcdscope.inspection.member_lists import amended, with_attributes
@@ -29,7 +29,7 @@ class Roster:
         self._inspected = inspected
         self._trusted = [one for one in inspected if not one.stray]
         self._lists = [each for one in inspected for each in (one.pending, one.stored)]
-        self._lists += (MemberList(members=one.pending.former) for one in inspected)
+        self._lists += (MembersAtIndex(members=one.pending.former) for one in inspected)
         self._listed = _newest_list(self._trusted)
         self.current = with_attributes(self._listed, self._lists)
         self.directories: dict[int, InspectedMember] = {}
@@ -82,7 +82,7 @@ class Roster:
     def _own_record(self, one: InspectedMember) -> StoredMember:
         lists = (one.pending, one.stored, *self._lists)
         own = next((each.members[one.id] for each in lists if one.id in each.members), None)
-        alone = MemberList(members={one.id: own or StoredMember()})
+        alone = MembersAtIndex(members={one.id: own or StoredMember()})
         return with_attributes(alone, self._lists).members[one.id]
 
     def _vacant(self) -> list[int]:
@@ -168,7 +168,7 @@ def _longest_log(members: Sequence[InspectedMember]) -> InspectedMember | None:
     )
 
 
-def _newest_list(members: Sequence[InspectedMember]) -> MemberList:
+def _newest_list(members: Sequence[InspectedMember]) -> MembersAtIndex:
     """A change in the longest log counts: a crash often loses the record of its commit."""
     exact = [one.exact for one in members if one.exact]
     if (leader := _longest_log(list(filter(is_complete, members)))) and leader.exact:
