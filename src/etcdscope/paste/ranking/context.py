@@ -24,7 +24,7 @@ _WORKS: Final = regex(r'(?m) is healthy|[|│,] ++true\b|"[rR]aftTerm"|"health":
 _ONE_ENDPOINT: Final = regex(r"--endpoints?[= ][^\s,]++(?!\S)|\bcurl ")
 _REFUSED: Final = regex(r"(?mi)^error\b")
 _ADDS: Final = regex(r"\bmember add\b(?!.*--learner)")
-_DELETES_NODE: Final = regex(r"\bkubectl delete nodes?\b")
+_DELETES_NODE: Final = regex(r"\bkubectl\s+delete\s+nodes?\b")
 _STOPS: Final = regex(
     r"\bkubeadm reset\b|\b(?:systemctl|docker) (?:stop|kill) (?:etcd|k3s|rke2)\S*"
 )
