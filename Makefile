@@ -67,11 +67,11 @@ check: $(VENV)/dev ## format, lint, types, import rules, unit tests; no network
 	wait $$types
 
 .PHONY: replays
-replays: $(VENV)/dev ## the tests that simulate or replay minutes of a cluster
+replays: $(VENV)/dev ## the scenarios, seeds and other tests that simulate minutes of a cluster
 	$(PYTEST) -m "replay and not system" $(LANES)
 
 .PHONY: exhaustive
-exhaustive: $(VENV)/dev ## the other long unit tests: all scenarios, seeds and recordings, and thousands of inputs
+exhaustive: $(VENV)/dev ## the other long unit tests: all recordings, and thousands of inputs
 	$(PYTEST) -m "exhaustive and not system and not replay" $(LANES)
 
 .PHONY: test

@@ -5,9 +5,15 @@ from tests.simulation.report import lines_of
 from tests.simulation.run import run_scenario
 from tests.simulation.scenario import SCENARIOS, SEPARATOR, read
 
+# `make test` runs these, and `make test-slow` the others.
+SAMPLE = {"leader-killed", "monitor-restarted", "scraped-leader-killed", "wal-fsync-slow-follower"}
+CASES = [
+    pytest.param(path, id=path.stem, marks=() if path.stem in SAMPLE else pytest.mark.replay)
+    for path in sorted(SCENARIOS.glob("*.txt"))
+]
 
-@pytest.mark.exhaustive_sampled
-@pytest.mark.parametrize("path", sorted(SCENARIOS.glob("*.txt")), ids=lambda path: path.stem)
+
+@pytest.mark.parametrize("path", CASES)
 def test_the_scenario_gives_its_accepted_output(path, request):
     scenario = read(path)
 

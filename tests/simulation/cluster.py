@@ -374,15 +374,22 @@ class SimCluster:
             m.role, m.lead, m.term = Role.FOLLOWER, rival.id, rival.term
             m.heard_leader = self.now
         elif m.role is LEADER:
-            if sum(self.connected(m, v) for v in self.voters) >= quorum(len(self.voters)):
-                m.heard_quorum = self.now
-            elif self.now - m.heard_quorum >= 1.0:  # CheckQuorum
-                m.role, m.lead, m.heard_leader = Role.FOLLOWER, "", self.now
+            self._check_quorum(m)
         elif self.now - m.heard_leader >= m.election_timeout:
             m.role, m.lead = Role.PRE_CANDIDATE, ""
             if self._wins(m):
                 m.term += 1
                 self.follow(m)
+
+    def _check_quorum(self, m: SimMember) -> None:
+        """A leader steps down if a peer has a higher term, or a quorum is silent for a second."""
+        peers = [v for v in self.voters if self.connected(m, v)]
+        term = max((v.term for v in peers if not v.alone), default=m.term)
+        if term <= m.term and len(peers) >= quorum(len(self.voters)):
+            m.heard_quorum = self.now
+        elif term > m.term or self.now - m.heard_quorum >= 1.0:
+            m.role, m.lead, m.heard_leader = Role.FOLLOWER, "", self.now
+            m.term = max(term, m.term)
 
     def _leader_for(self, m: SimMember) -> SimMember | None:
         """Return the leader of the highest term that the member hears."""

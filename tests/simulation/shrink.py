@@ -12,7 +12,7 @@ SHORTEST_SECONDS = 10
 
 
 def shrink(scenario: Scenario, still_fails: Callable[[Scenario], bool]) -> Scenario:
-    """Return a smaller scenario that fails. Each simplification is tried once, as it costs a run."""
+    """Return a smaller scenario that fails. Each simplification is tried only once."""
     tried: set[str] = set()
     while untried := [one for one in _simplifications(scenario) if one[0] not in tried]:
         name, smaller = untried[0]

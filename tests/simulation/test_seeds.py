@@ -20,6 +20,8 @@ FAILING_SEEDS = {
     30: {"pages-again member-frozen"},
     33: {"pages-again member-down"},
 }
+# `make test` runs these, and `make test-slow` the others.
+SAMPLE = (4, 10, 36)
 EVENTS_OF_A_SEED = """
 from tests.simulation.simulate import simulate
 run = simulate(36)  # two crashes, a lost quorum, and a restart of the agent
@@ -27,8 +29,9 @@ print(*run.events, *run.notifications, *run.shown, sep="\\n")
 """
 
 
-@pytest.mark.exhaustive_sampled
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize(
+    "seed", [pytest.param(n, marks=() if n in SAMPLE else pytest.mark.replay) for n in range(40)]
+)
 def test_a_seed_has_only_its_known_failures(seed):
     kinds = {one.kind for one in violations(simulate(seed))} - WIDESPREAD
 
