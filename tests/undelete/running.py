@@ -5,6 +5,7 @@ from contextlib import nullcontext
 
 import jsonschema
 from bench.operations import caller_of, flags_of, security_of
+from tests.deadline import HANG_S
 from tests.e2e.commands import run
 
 from etcdscope.app import undeleting
@@ -16,10 +17,12 @@ from etcdscope.model.undelete import KeySelection, UndeleteRequest
 from etcdscope.surfaces.undelete import schema
 
 SECRET = "hunter2-do-not-print"
+# Only a hang fails a check of the cluster's health; a busy machine does not.
+PATIENT = {"ETCDCTL_COMMAND_TIMEOUT": f"{HANG_S:.0f}s"}
 
 
 async def undelete(*words, code=0):
-    ran = await run("undelete", *words, "--json", "--log-level=debug")
+    ran = await run("undelete", *words, "--json", "--log-level=debug", **PATIENT)
     assert ran.code == code, ran.told
     assert SECRET not in ran.told
     jsonschema.validate(ran.json, schema())
@@ -52,7 +55,8 @@ async def undelete_with_hooks(lab, prefix, revision, *, asked=None, advanced=lam
         def progress(self, what, unit):
             return nullcontext(lambda done, _: advanced(what, done))
 
-    settings = Settings(access=Access(tuple(lab.endpoints), security=security_of(lab)))
+    timeout = {"command_timeout": HANG_S, "command_timeout_given": True}
+    settings = Settings(access=Access(tuple(lab.endpoints), security=security_of(lab), **timeout))
     request = UndeleteRequest(selection=KeySelection(prefixes=(prefix,)), revision=revision)
     return await undeleting.undelete(settings, request, Dialog("never", json=True))
 
@@ -77,6 +81,6 @@ async def delete_prefix(lab, prefix):
 
 
 async def save(lab, folder, *flags):
-    ran = await run("backup", "save", folder, *flags_of(lab), *flags, "--json")
+    ran = await run("backup", "save", folder, *flags_of(lab), *flags, "--json", **PATIENT)
     assert ran.code == 0, ran.told
     return ran.json["path"]

@@ -13,6 +13,7 @@ from bench.operations import caller_of, flags_of, security_of
 from tests.deadline import HANG_S
 from tests.e2e.commands import run, running
 from tests.undelete.running import (
+    PATIENT,
     SECRET,
     compact,
     delete_prefix,
@@ -26,7 +27,12 @@ from tests.undelete.running import (
     undelete_with_hooks,
 )
 
+from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.mvcc import prefix_end
+from etcdscope.operations import member_probe, observer
+from etcdscope.undelete.errors import UndeleteError
+from etcdscope.undelete.old_keys import KeyFilter
+from etcdscope.undelete.snapshot import read_snapshot
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.programs import find
 
@@ -94,7 +100,7 @@ async def test_nothing_is_written_in_a_dry_run_or_without_consent(lab):
     flags = await lose(lab, b"/b/", numbered(b"/b/", 30) | {b"/b/\x1b[2J": b""})
     before = await revision_of(lab)
 
-    dry = await run("undelete", *flags, "--dry-run", "--yes")
+    dry = await run("undelete", *flags, "--dry-run", "--yes", **PATIENT)
     unconfirmed = await undelete(*flags, code=2)
 
     assert (dry.code, unconfirmed["status"], await revision_of(lab)) == (0, "refused", before)
@@ -265,7 +271,7 @@ async def test_overwritten_values_are_exported_to_private_files(lab, tmp_path):
     await put(lab, dict.fromkeys(names, b"wrong"))
     before, folder = await revision_of(lab), tmp_path / "old"
 
-    refused = await run("undelete", *flags, "--yes")
+    refused = await run("undelete", *flags, "--yes", **PATIENT)
     exported = await undelete(*flags, f"--export={folder}")
     files = {one["key"].encode(): Path(one["file"]) for one in exported["keys"] if "file" in one}
 
@@ -327,6 +333,31 @@ async def test_the_record_of_a_bumped_revision_is_no_key(tmp_path):
     assert len(result["keys"]) == len(values)
 
 
+@pytest.mark.slow
+async def test_a_value_that_changes_in_the_snapshot_during_the_run_is_refused(lab, tmp_path):
+    await put(lab, numbered(b"/n/", 1))
+    path = tmp_path / await save(lab, tmp_path)
+
+    with BoltFile(path) as file:
+        old, _ = read_snapshot(file, None, KeyFilter((b"/n/",)), lambda _, v: v, lambda *_: None)
+        path.write_bytes(path.read_bytes().replace(b"hunter2", b"hunter3"))
+
+        with pytest.raises(UndeleteError, match="has changed"):
+            old.value_of(old.keys[0])
+
+
+@pytest.mark.slow
+async def test_command_timeout_extends_each_limit_of_the_health_check(lab, monkeypatch):
+    monkeypatch.setattr(member_probe, "PROBE_SECONDS", 0)
+    monkeypatch.setattr(member_probe, "METRICS_SECONDS", 0)
+    monkeypatch.setattr(observer, "PROBE_SECONDS", 0)
+    await put(lab, numbered(b"/o/", 1))
+
+    result = await undelete_with_hooks(lab, b"/o/", await delete_prefix(lab, b"/o/"))
+
+    assert result.operation.status == "done", result.operation.summary
+
+
 async def test_kubernetes_objects_never_go_straight_into_etcd(lab):
     objects = {
         b"/registry/configmaps/a/b": b"k8s\0...",
@@ -349,14 +380,14 @@ async def test_the_run_after_a_kill_finishes_and_writes_no_key_twice(lab):
     async with (
         caller_of(lab) as caller,
         caller.stream("Watch", "Watch", idle_seconds=HANG_S, **watch) as events,
-        running("undelete", *flags, "--yes") as first,
+        running("undelete", *flags, "--yes", **PATIENT) as first,
     ):
         async for answer in events:
             if answer.events:
                 break
         await first.end(signal.SIGKILL)
     assert 0 < len(await stored(lab, b"/h/")) < len(values)
-    second = await run("undelete", *flags, "--yes")
+    second = await run("undelete", *flags, "--yes", **PATIENT)
 
     assert second.code == 0, second.told
     assert await stored(lab, b"/h/") == values

@@ -16,6 +16,7 @@ from tests.deadline import HANG_S
 from tests.e2e.commands import run, running
 from tests.undelete.control_plane import VERSION, control_plane
 from tests.undelete.running import (
+    PATIENT,
     SECRET,
     compact,
     delete_prefix,
@@ -171,7 +172,7 @@ async def test_the_run_waits_for_a_terminating_namespace_with_the_values_in_hand
     flags = await from_now(plane, "-n", "stuck", "--resource=secrets")
 
     impatient = await undelete(*flags, "--timeout=1s", code=2)
-    async with running("undelete", *flags) as patient:
+    async with running("undelete", *flags, **PATIENT) as patient:
         await patient.until(lambda: "Terminating" in str(patient))
         await plane.send("PATCH", held, {"metadata": {"finalizers": None}})
         await compact(plane.lab)
@@ -560,7 +561,7 @@ async def test_objects_return_after_all_of_the_registry_was_deleted(tmp_path):
         )
         await delete_prefix(plane.lab, b"/registry/")
 
-        first = (await run("undelete", *flags, "--json")).json
+        first = (await run("undelete", *flags, "--json", **PATIENT)).json
         await plane.restart_apiserver()
         await undelete(*flags)
 

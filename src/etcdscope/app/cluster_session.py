@@ -30,14 +30,20 @@ FUTURE_REVISION: Final = 1 << 62
 class ClusterSession:
     """Observes and changes one cluster; ``stack`` closes its connections."""
 
-    def __init__(self, route: EtcdRoute, given: Sequence[str], stack: AsyncExitStack) -> None:
+    def __init__(
+        self,
+        route: EtcdRoute,
+        given: Sequence[str],
+        stack: AsyncExitStack,
+        min_wait_seconds: float = 0.0,
+    ) -> None:
         self._route = route
         self._stack = stack
         self._clients = route.clients(given, READ_SECONDS)
         stack.push_async_callback(self._clients.aclose)
         self._http = stack.push_async_exit(HttpClient(route.access.security))
         self._admins: dict[tuple[str, str], Admin] = {}
-        self.observer = ClusterObserver(given, self._clients, self._metrics)
+        self.observer = ClusterObserver(given, self._clients, self._metrics, min_wait_seconds)
 
     async def observe(self) -> ClusterState:
         """Errors: EtcdError."""

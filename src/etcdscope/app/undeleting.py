@@ -73,7 +73,7 @@ async def _guard(
 ) -> ClusterGuard | None:
     if not (given := await endpoints_of(route.access)):
         return None
-    session = ClusterSession(route, given, stack)
+    session = ClusterSession(route, given, stack, min_wait_seconds=route.access.deadline(0.0))
     return ClusterGuard(
         observe=session.observe,
         connect=None if route.through else partial(session.caller, seconds=KEY_PAGE_SECONDS),

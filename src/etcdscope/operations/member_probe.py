@@ -40,22 +40,27 @@ class MemberProbe(Struct, frozen=True):
     metrics: MaintenanceMetrics = MaintenanceMetrics()
 
 
-async def probe(endpoint: str, client: EtcdClient, read_metrics: MetricsReader) -> MemberProbe:
+async def probe(
+    endpoint: str, client: EtcdClient, read_metrics: MetricsReader, min_wait_seconds: float = 0.0
+) -> MemberProbe:
     (status, error), metrics = await asyncio.gather(
-        _status(endpoint, client), _metrics(endpoint, read_metrics)
+        _status(endpoint, client, max(PROBE_SECONDS, min_wait_seconds)),
+        _metrics(endpoint, read_metrics, max(METRICS_SECONDS, min_wait_seconds)),
     )
     if status and metrics.member_id not in ("", status.member_id):
         metrics = MaintenanceMetrics(problem=f"{endpoint} returns the metrics of another member.")
     return MemberProbe(endpoint, status, error, metrics)
 
 
-async def _status(endpoint: str, client: EtcdClient) -> tuple[Status | None, EtcdError | None]:
+async def _status(
+    endpoint: str, client: EtcdClient, seconds: float
+) -> tuple[Status | None, EtcdError | None]:
     """A linearizable read returns once the member has applied all that is committed.
 
     It comes first, so that the status shows the alarms and sizes of now.
     """
     try:
-        async with asyncio.timeout(PROBE_SECONDS):
+        async with asyncio.timeout(seconds):
             reader, read_error = await _read(client)
             status = await client.status()
     except EtcdError as error:
@@ -75,9 +80,11 @@ async def _read(client: EtcdClient) -> tuple[str, EtcdError | None]:
         return "", None if is_permission_error(error) else error
 
 
-async def _metrics(endpoint: str, read_metrics: MetricsReader) -> MaintenanceMetrics:
+async def _metrics(
+    endpoint: str, read_metrics: MetricsReader, seconds: float
+) -> MaintenanceMetrics:
     try:
-        async with asyncio.timeout(METRICS_SECONDS):
+        async with asyncio.timeout(seconds):
             return parse_metrics(await read_metrics(endpoint))
     except EtcdError as error:
         return MaintenanceMetrics(problem=error.detail)

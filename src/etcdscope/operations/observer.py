@@ -25,14 +25,20 @@ class ClusterObserver:
     """Finds every member from the given endpoints, and reads its state.
 
     ``metrics_problem``: why the metrics of a running member could not be read the last time.
+    ``min_wait_seconds``: raises the limits on how long a member may take to answer.
     """
 
     def __init__(
-        self, given: Sequence[str], clients: Callable[[str], EtcdClient], metrics: MetricsReader
+        self,
+        given: Sequence[str],
+        clients: Callable[[str], EtcdClient],
+        metrics: MetricsReader,
+        min_wait_seconds: float = 0.0,
     ) -> None:
         self._given = self._endpoints = tuple(given)
         self._clients = clients
         self._metrics = metrics
+        self._min_wait_seconds = min_wait_seconds
         self.cluster_id = ""
         self._searched: set[Member] = set()
         self._shared: set[str] = set()
@@ -63,7 +69,10 @@ class ClusterObserver:
         return state_of(members, chosen)
 
     async def _probe(self, endpoints: Iterable[str]) -> list[MemberProbe]:
-        probes = (probe(url, self._clients(url), self._metrics) for url in dict.fromkeys(endpoints))
+        probes = (
+            probe(url, self._clients(url), self._metrics, self._min_wait_seconds)
+            for url in dict.fromkeys(endpoints)
+        )
         return await asyncio.gather(*probes)
 
     async def _members(self, probes: Sequence[MemberProbe]) -> tuple[Member, ...]:
@@ -71,7 +80,7 @@ class ClusterObserver:
         failure = next((one.error for one in probes if one.error), None)
         for one in sorted((p for p in probes if p.status), key=lambda p: p.error is not None):
             try:
-                async with asyncio.timeout(PROBE_SECONDS):
+                async with asyncio.timeout(max(PROBE_SECONDS, self._min_wait_seconds)):
                     return (await self._clients(one.endpoint).membership()).list.members
             except EtcdError as error:
                 failure = error
