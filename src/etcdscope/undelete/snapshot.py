@@ -125,7 +125,7 @@ def _value_of(file: BoltFile, old: OldKey) -> bytes:
     except (DecodeError, OSError):
         pair = _KeyValue()
     value: bytes = pair.value
-    if (pair.key, pair.mod_revision, len(value)) != (old.key, old.mod_revision, old.value_bytes):
+    if (pair.key, pair.mod_revision, hash(value)) != (old.key, old.mod_revision, old.digest):
         raise UndeleteError(f"{file.path} has changed or become unreadable during the run.")
     return value
 
