@@ -33,6 +33,7 @@ _CONNECTION_FLAGS: Final = (
     *("cacert", "cert", "key", "password_file", "insecure_skip_tls_verify", "insecure_transport"),
     *("discovery_srv", "discovery_srv_name", "insecure_discovery", "endpoints", "metrics_url"),
     *("kubernetes", "kubeconfig", "context", "in_cluster", "config", "cluster"),
+    *("command_timeout", "dial_timeout"),
 )
 
 
@@ -220,10 +221,8 @@ def _flag_words(values: dict[str, object]) -> Iterator[str]:
             yield flag if value else f"{flag}=false"
         elif value:
             for one in value if isinstance(value, list | tuple) else [value]:
-                parts = (
-                    masked_url(part) if "://" in part else part for part in str(one).split(",")
-                )
-                yield f"{flag}={','.join(parts)}"
+                text = str(one)
+                yield f"{flag}={masked_url(text) if '://' in text else text}"
 
 
 def _require_source(revision: int | None, snapshot: Path | None, since: str | None) -> None:
