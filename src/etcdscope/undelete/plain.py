@@ -53,6 +53,7 @@ class PlainTarget:
     from_history: bool
     _max_keys: int = field(default=TRANSACTION_KEYS, init=False)
     _max_bytes: int = field(default=TRANSACTION_BYTES, init=False)
+    _has_met_keys: bool = field(default=False, init=False)
 
     async def key_filter(self) -> KeyFilter:
         prefixes = outermost(self.request.selection.prefixes)
@@ -137,8 +138,9 @@ class PlainTarget:
     def _next_batch(self, pending: deque[OldKey]) -> list[OldKey]:
         batch = [pending.popleft()]
         room = self._max_bytes - stored_bytes(batch[0])
-        while pending and len(batch) < self._max_keys and stored_bytes(pending[0]) <= room:
-            room -= stored_bytes(pending[0])
+        while pending and len(batch) < self._max_keys:
+            if (room := room - stored_bytes(pending[0])) < 0:
+                break
             batch.append(pending.popleft())
         return batch
 
@@ -170,7 +172,12 @@ class PlainTarget:
             await self.guard.require_room(0, deadline - clock.now())
 
     async def _transaction(self, values: dict[bytes, bytes], *, unconfirmed: bool) -> None:
-        """Create all keys, or find those that exist. ``unconfirmed``: those may be our own."""
+        """Create all keys, or find those that exist. ``unconfirmed``: those may be our own.
+
+        Asking which keys exist is costly and seldom needed, so it begins after a first conflict.
+        The keys of that transaction stay missing, and are sent again.
+        """
+        looked_up = values if unconfirmed or self._has_met_keys else {}
         answer = await self.guard.caller().once(
             "KV",
             "Txn",
@@ -178,12 +185,15 @@ class PlainTarget:
             deadline_seconds=PROPOSAL_SECONDS,
             compare=[{"key": key, "target": "CREATE", "create_revision": 0} for key in values],
             success=[{"request_put": {"key": key, "value": values[key]}} for key in values],
-            failure=[{"request_range": {"key": k, "keys_only": not unconfirmed}} for k in values],
+            failure=[
+                {"request_range": {"key": k, "keys_only": not unconfirmed}} for k in looked_up
+            ],
         )
         if answer.succeeded:
             for key in values:
                 self.ledger.set(key, KeyState.CREATED)
             return
+        self._has_met_keys = True
         for pair in (pair for one in answer.responses for pair in one.response_range.kvs):
             if unconfirmed and pair.value == values[pair.key]:
                 self.ledger.set(pair.key, KeyState.CREATED)
