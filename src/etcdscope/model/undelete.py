@@ -99,3 +99,7 @@ class UndeleteResult(Struct, frozen=True):
     candidates: tuple[DeletionCandidate, ...] = ()
     next_steps: tuple[Step, ...] = ()
     files: Mapping[bytes, str] = {}
+
+    def __repr__(self) -> str:
+        """Leave out the keys: asyncio.run formats its task's result when it restores SIGINT."""
+        return f"<UndeleteResult: {self.operation.status}>"
