@@ -447,8 +447,9 @@ async def test_what_the_garbage_collector_took_returns_with_its_owner(plane, tmp
     before = await contents(plane, paths)
     snapshot = f"--from-snapshot={await save(plane.lab, tmp_path)}"
     await plane.delete(paths["custom"])
-    await plane.delete(paths["crd"])
+    # The garbage collector finds a new kind within 30 s, and only while its CRD exists.
     await plane.until(paths["secret"], lambda found: found is None)
+    await plane.delete(paths["crd"])
 
     result = await undelete("--resource=gadgets.example.com", snapshot, *api_flags(plane), "--yes")
 
