@@ -28,6 +28,8 @@ LONGEST_FIRST = (
     "tests/lab/test_faults_on_a_cluster.py",
     "tests/live/test_benchmark.py",
     "tests/inspection/test_real_etcd.py",
+    "tests/inspection/test_printed_recovery.py",
+    "tests/undelete/test_plain_etcd.py",
     "tests/e2e/test_on_call.py",
     "tests/live/test_network.py",
     "tests/e2e/test_discovery.py",

@@ -250,6 +250,22 @@ async def test_since_finds_a_slow_deletion_and_then_a_second_one(lab):
 
 
 @pytest.mark.slow
+async def test_an_earlier_large_deletion_is_not_passed_over(lab):
+    first = await put(lab, numbered(b"/two/a/", 30))
+    before = await delete_prefix(lab, b"/two/a/")
+    second = await put(lab, numbered(b"/two/b/", 20))
+    await delete_prefix(lab, b"/two/b/")
+    flags = ("--prefix=/two/", "--yes", *flags_of(lab))
+
+    result = await undelete("--since=10m", *flags)
+    await undelete(f"--from-revision={before}", *flags)
+
+    assert "took 30 more of the selected keys" in result["warnings"][-1]
+    assert result["warnings"][-1].endswith(f"--from-revision {before}.")
+    assert await stored(lab, b"/two/") == first | second
+
+
+@pytest.mark.slow
 async def test_a_backup_that_is_older_than_a_rotation_gets_a_warning(lab, tmp_path):
     await put(lab, {b"/k/pw": b"outdated"})
     flags = ("--prefix=/k/", f"--from-snapshot={await save(lab, tmp_path)}", *flags_of(lab))

@@ -48,6 +48,14 @@ class Accident:
             for burst in sorted(ranked[-MAX_CANDIDATES:], key=lambda one: one.last)
         )
 
+    def earlier_loss(self, after: int) -> Burst | None:
+        """Return the burst before the chosen one that leaves the most missing, if that is much."""
+        if (chosen := self.chosen) is None:
+            return None
+        earlier = (one for one in self.bursts if after < one.last < chosen.last)
+        large = (one for one in earlier if 2 * one.remaining > len(chosen.deletions))
+        return max(large, key=lambda one: one.remaining, default=None)
+
     def written_after(self, revision: int, selects: Callable[[bytes], bool]) -> Iterator[Deletion]:
         """Yield the deletions of selected keys whose last value is newer than the revision.
 

@@ -170,6 +170,12 @@ class KeySource:
                     f"The history that was searched begins at {reach}, and the deletion may have"
                     " begun before. If keys are not listed, use an older snapshot."
                 )
+            if earlier := accident.earlier_loss(start or 0):
+                self.ledger.warnings.append(
+                    f"An earlier deletion took {count(earlier.remaining)} more of the selected"
+                    " keys, which this run leaves missing. To bring them back, use"
+                    f" --from-revision {earlier.before}."
+                )
             return accident, max(chosen.before, history.first)
         self.notes.append("The history has no deletion of a selected key in that time.")
         if start is None and history.first > 1:
