@@ -169,7 +169,12 @@ class ClusterScreen(Filtered):
         rows = cluster.incidents(cursor, snapshot, self.words, width)
         if width >= WIDE and any(row.key for row in rows):
             rows = cluster.incidents(cursor, snapshot, self.words, width // 2)
+        had_incidents = any(row.key.startswith(INCIDENT) for row in listed.rows)
         listed.show(rows)
+        if not had_incidents and rows[0].key.startswith(INCIDENT):
+            listed.pick(
+                rows[0].key
+            )  # otherwise the cursor and the preview would stay on a blind spot
 
     def _paint_preview(self, cursor: Cursor, snapshot: ClusterSnapshot, key: str) -> None:
         """Show the selected row in detail beside the list, if the screen is wide enough."""
