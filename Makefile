@@ -22,7 +22,7 @@ TEST_SEED ?=
 PYTEST := PYTHONHASHSEED=$(or $(TEST_SEED),0) $(BIN)/python -m pytest -q $(if $(TEST_SEED),--hypothesis-seed=$(TEST_SEED))
 LANES := -n 2 --dist worksteal
 # System tests mostly wait, so several workers share two cores; a file stays in one worker.
-SYSTEM_LANES := -n 4 --dist loadfile --no-loadscope-reorder
+SYSTEM_LANES := -n 3 --dist loadfile --no-loadscope-reorder
 # Arguments of `make simulate`.
 SEEDS ?=
 # Where `make install` puts the commands.

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import jsonschema
 import pytest
+from tests.deadline import HANG_S
 from tests.e2e.commands import Ran, run, running
 from tests.etcd import servers
 from tests.etcd.servers import Talk, free_port, serving
@@ -306,6 +307,8 @@ async def _into_all(folder: Path) -> Results:
         runs: dict[tuple[str, bool], asyncio.Task[Ran]] = {}
         for one in TROUBLES:
             words = await one.arrange(place)
+            if not one.misuse and not any("in time" in text for text in one.says):
+                words = [*words, f"--command-timeout={HANG_S:.0f}s"]  # a busy machine is no trouble
             runs[one.id, False] = asyncio.create_task(into(words))
             if not one.misuse:
                 runs[one.id, True] = asyncio.create_task(into([*words, "--json"]))

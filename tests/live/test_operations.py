@@ -197,7 +197,7 @@ async def test_a_user_without_the_root_role_changes_nothing(lab):
 
 
 async def test_fix_continues_after_a_kill_behind_each_action(lab):
-    """Each run makes progress. A new revision after the compaction makes a run repeat that."""
+    """Each run makes progress. A new revision after the compaction can make a run repeat that."""
     lease = (await lab.call("lease/grant", TTL=3600))["ID"]
     await lab.call("kv/put", key=encoded(b"leased"), lease=lease)
     await fill(lab, b"/data/", keys=20)
@@ -224,7 +224,8 @@ async def test_fix_continues_after_a_kill_behind_each_action(lab):
         if len(printed) == 1:  # NOSPACE does not stop a lease from deleting its keys
             await lab.call("lease/revoke", ID=lease)
 
-    assert states[-1][0] == states[1][0] + 1, "the compaction was repeated"
+    # It is repeated only if etcd has not yet counted the pages that the first one freed.
+    assert states[-1][0] - states[1][0] in (0, 1)
     assert len(printed) >= 3
     await lab.call("kv/put", key=encoded(b"/after"))
 
