@@ -40,5 +40,5 @@ def of_other_ids(cluster: str, names: Iterable[str]) -> list[str]:
 
 
 def is_cluster_id(cluster: str | None) -> bool:
-    """Return whether it stands in a file name for lack of ``--name``."""
+    """Return whether this is a cluster id, which file names contain for lack of ``--name``."""
     return bool(cluster and _CLUSTER_ID.fullmatch(cluster))
