@@ -103,7 +103,7 @@ def test_the_record_of_a_bumped_revision_is_no_key(verify, tmp_path):
 
     (report,) = verify(file)[1]
 
-    assert report["keys"] == count_file(file).keys == 1
+    assert report["keys"] == sum(cell.keys for cell in count_file(file).cells) == 1
 
 
 def test_a_compaction_counts_for_the_revision(verify, tmp_path):
