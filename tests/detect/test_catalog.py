@@ -57,7 +57,6 @@ def test_runbook_has_only_blanks_that_can_be_filled(detector: Detector) -> None:
 def test_times_make_sense(detector: Detector) -> None:
     assert detector.opens_after >= 0
     assert detector.closes_after >= 1
-    assert all(need.keep >= detector.over for need in detector.needs)
 
 
 def test_no_impact_on_kubernetes_is_stated_twice():

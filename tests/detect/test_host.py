@@ -7,7 +7,7 @@ from tests.detect.windows import Signals, ago, look, window
 from etcdscope.detect.facts.host import (
     cpu_evidence,
     disk_evidence,
-    other_writers_rate,
+    host_rate,
     state_evidence,
 )
 from etcdscope.detect.families.agent.monitor import host_unseen
@@ -83,7 +83,8 @@ def test_disk_evidence_has_latency_and_utilisation() -> None:
         ("disk_busy", 0.9),
         ("pressure_io", 0.8),
     ]
-    assert other_writers_rate(seen, "m1") == pytest.approx(9e6)
+    written = host_rate(seen, "m1", DISK_WRITTEN) - host_rate(seen, "m1", PROC_WRITTEN)
+    assert written == pytest.approx(9e6)
 
 
 @pytest.mark.parametrize(

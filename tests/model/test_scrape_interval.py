@@ -1,5 +1,6 @@
 import pytest
 
+from etcdscope.model.measurements import Measurements
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import PUTS, RAFT_LEAD, SCRAPE_INTERVAL
 from etcdscope.model.sliding import slide
@@ -20,6 +21,6 @@ def test_only_metrics_stay_fresh_between_rare_scrapes():
     window = slide(Window(), [scrape(1000.0), scrape(1060.0), raft], 1115.0)
 
     assert window.fresh("a", PUTS)
-    assert window.rate("a", PUTS, over=15.0) == pytest.approx(2.0)
+    assert Measurements(window, "a").rate(PUTS, over=15.0) == pytest.approx(2.0)
     assert window.string("a", RAFT_LEAD) is None
     assert not slide(window, [], 1200.0).fresh("a", PUTS)

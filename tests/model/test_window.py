@@ -7,6 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from etcdscope.model.cluster import Member, MemberList
+from etcdscope.model.measurements import Measurements, Unknown, or_none
 from etcdscope.model.reading import Failure, Histogram, Observation, Reading, Value, quantile
 from etcdscope.model.records import replace
 from etcdscope.model.series import Point
@@ -347,14 +348,19 @@ def test_held_starts_at_the_last_change(values: list[str], seconds: float) -> No
     ],
 )
 def test_increase_across_a_counter_reset(values: list[float], grown: float | None) -> None:
-    assert growing(LEADER_CHANGES, *values).increase("a1", LEADER_CHANGES, over=60) == grown
+    assert (
+        or_none(
+            Measurements(growing(LEADER_CHANGES, *values), "a1").increase(LEADER_CHANGES, over=60)
+        )
+        == grown
+    )
 
 
 def test_increase_starts_at_the_point_before_the_span() -> None:
     window = growing(LEADER_CHANGES, 0.0, 10.0, 20.0, 30.0)  # every 5 s
 
-    assert window.increase("a1", LEADER_CHANGES, over=6.0) == 20.0
-    assert window.rate("a1", LEADER_CHANGES, over=6.0) == 2.0
+    assert Measurements(window, "a1").increase(LEADER_CHANGES, over=6.0) == 20.0
+    assert Measurements(window, "a1").rate(LEADER_CHANGES, over=6.0) == 2.0
 
 
 def test_pairs_come_from_the_same_reading() -> None:
@@ -379,7 +385,7 @@ def histogram(*counts: float, total: float = 0.0) -> Histogram:
 def test_quantile_of_a_span() -> None:
     window = growing(WAL_FSYNC, histogram(100, 100, 100, 100), histogram(100, 110, 110, 110))
 
-    seen = window.quantile("a1", WAL_FSYNC, 0.5, over=6)
+    seen = Measurements(window, "a1").quantile(WAL_FSYNC, 0.5, over=6)
 
     assert seen is not None
     assert seen.value == pytest.approx(0.15)
@@ -398,8 +404,8 @@ def test_quantile_of_a_span() -> None:
 def test_no_quantile_without_samples(values: list[Histogram]) -> None:
     window = growing(WAL_FSYNC, *values)
 
-    assert window.quantile("a1", WAL_FSYNC, 0.99, over=60) is None
-    assert window.mean("a1", WAL_FSYNC, over=60) is None
+    assert isinstance(Measurements(window, "a1").quantile(WAL_FSYNC, 0.99, over=60), Unknown)
+    assert isinstance(Measurements(window, "a1").mean(WAL_FSYNC, over=60), Unknown)
 
 
 @pytest.mark.parametrize(
@@ -414,16 +420,16 @@ def test_no_quantile_without_samples(values: list[Histogram]) -> None:
 )
 def test_samples_before_a_restart_are_ignored(before: Histogram) -> None:
     window = growing(WAL_FSYNC, before, histogram(1, 1, 1, 3), histogram(5, 5, 5, 7))
-    grown = window.histogram("a1", WAL_FSYNC, over=60)
+    grown = Measurements(window, "a1").histogram(WAL_FSYNC, over=60)
 
-    assert grown is not None
-    assert (grown[0].counts, grown[1]) == ((4, 4, 4, 4), 5)
+    assert grown.counts == (4, 4, 4, 4)
+    assert Measurements(window, "a1").mean(WAL_FSYNC, over=60).span == 5
 
 
 def test_mean_of_a_histogram() -> None:
     window = growing(WAL_FSYNC, histogram(0, 0, 0, 0), histogram(0, 0, 4, 4, total=1.2))
 
-    seen = window.mean("a1", WAL_FSYNC, over=60)
+    seen = Measurements(window, "a1").mean(WAL_FSYNC, over=60)
 
     assert seen is not None
     assert seen.value == pytest.approx(0.3)
@@ -433,7 +439,7 @@ def test_keys_have_separate_series() -> None:
     window = growing(PEER_RTT, histogram(0, 0, 0, 0), histogram(4, 4, 4, 4), key="a2")
 
     assert window.keys("a1", PEER_RTT) == ("a2",)
-    assert window.quantile("a1", PEER_RTT, 0.5, "a3", over=60) is None
+    assert isinstance(Measurements(window, "a1").quantile(PEER_RTT, 0.5, "a3", over=60), Unknown)
 
 
 def naive(q: float, bounds: tuple[float, ...], counts: list[int]) -> float:

@@ -37,7 +37,6 @@ class Detector(Struct, frozen=True):
     """One kind of fault, and how to detect it.
 
     ``needs``: the signals without which a member cannot be evaluated.
-    ``over``: the seconds of history that the detector needs.
     ``opens_after``: the seconds that a finding must last to open an incident. Symptoms wait longer,
         so that their cause is found first.
     ``closes_after``: the seconds without the finding until it counts as resolved.
@@ -58,7 +57,6 @@ class Detector(Struct, frozen=True):
     function: DetectorFunction
     family: str
     needs: tuple[Signal, ...] = ()
-    over: float = 0.0
     limits: Limits = field(default_factory=Limits)
     opens_after: float = 0.0
     closes_after: float = 3.0
@@ -120,7 +118,6 @@ class DetectorOptions(TypedDict, total=False):
     """The optional arguments of ``@detector``, which are documented on ``Detector``."""
 
     needs: tuple[Signal, ...]
-    over: float
     opens_after: float
     closes_after: float
     momentary: bool

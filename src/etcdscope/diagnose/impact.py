@@ -18,6 +18,7 @@ from etcdscope.detect.facts.nodes import apiserver_name, apiservers, kubernetes_
 from etcdscope.model.finding import Finding, Severity
 from etcdscope.model.formatting import join_with_and
 from etcdscope.model.kubernetes import Leases
+from etcdscope.model.measurements import Measurements
 from etcdscope.model.signal_kubernetes import APISERVER_SECONDS, KUBE_LEASES, KUBERNETES
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
@@ -107,8 +108,8 @@ def _measurements(window: Window) -> Iterator[str]:
         for e in endpoints
         for verb in WRITE_VERBS
         if (
-            p99 := window.quantile(
-                e, APISERVER_SECONDS, 0.99, verb, over=APISERVER_LOOKBACK_SECONDS
+            p99 := Measurements(window, e).quantile(
+                APISERVER_SECONDS, 0.99, verb, over=APISERVER_LOOKBACK_SECONDS
             )
         )
         and p99.value > 1

@@ -33,6 +33,7 @@ from etcdscope.model.cluster import Member, Role, tolerance
 from etcdscope.model.finding import Severity
 from etcdscope.model.formatting import duration, join_with_and
 from etcdscope.model.incident import Incident, Level, MemberState, Verdict, warnings_and_critical
+from etcdscope.model.measurements import Measurements
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     APPLIED_TERM,
@@ -369,7 +370,9 @@ def _summarize_apiservers(window: Window, incidents: Sequence[Incident]) -> str:
     if ready and (missing := missing_evidence(window)):
         return f"Cluster state unknown: {ready} of {len(states)} API servers ready, but {missing}."
     latencies = (
-        window.quantile(e, APISERVER_ETCD_SECONDS, 0.99, operation, over=APISERVER_LOOKBACK_SECONDS)
+        Measurements(window, e).quantile(
+            APISERVER_ETCD_SECONDS, 0.99, operation, over=APISERVER_LOOKBACK_SECONDS
+        )
         for e in apiservers(window)
         for operation in SINGLE_OBJECT_OPERATIONS
     )
@@ -387,8 +390,8 @@ def member_state(window: Window, member: Member) -> MemberState:
     """Return the present state of one member."""
     number = partial(_integer, window, member.id)
     committed, applied = number(COMMITTED_INDEX), number(APPLIED_INDEX)
-    fsync = window.quantile(member.id, WAL_FSYNC, 0.99, over=15.0)
-    commit = window.quantile(member.id, BACKEND_COMMIT, 0.99, over=15.0)
+    fsync = Measurements(window, member.id).quantile(WAL_FSYNC, 0.99, over=15.0)
+    commit = Measurements(window, member.id).quantile(BACKEND_COMMIT, 0.99, over=15.0)
     reachable = is_up(window, member.id)
     term = number(RAFT_TERM)
     return MemberState(

@@ -15,6 +15,7 @@ from etcdscope.detect.facts.cpu import MOSTLY_THROTTLED_RATIO
 from etcdscope.model.bench import BenchStep, Bottleneck, BottleneckKind
 from etcdscope.model.finding import Finding
 from etcdscope.model.formatting import duration, share
+from etcdscope.model.measurements import Measurements, Unknown
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     BACKEND_COMMIT,
@@ -81,8 +82,8 @@ def bottleneck_of(step: BenchStep, seen: StepEvidence, target_p99: float) -> Bot
     # Beyond the target, latency is mostly time in a queue, which no single delay accounts for.
     if seconds >= SMALLEST_SHARE * min(step.latency.p99, target_p99):
         return found
-    cores = seen.window.rate(seen.leader, PROCESS_CPU, over=seen.span)
-    if cores is None:
+    cores = Measurements(seen.window, seen.leader).rate(PROCESS_CPU, over=seen.span)
+    if isinstance(cores, Unknown):
         return Bottleneck(summary="The members' metrics cannot be read; see etcdscope check.")
     if step.latency.p50 > target_p99:
         name = seen.window.label(seen.leader)
@@ -129,8 +130,8 @@ def _scheduling_delays(seen: StepEvidence, member: str) -> list[float]:
 
 def _cpu(seen: StepEvidence, member: str, step: BenchStep) -> _Estimate:
     window, name = seen.window, seen.window.label(member)
-    periods = window.increase(member, CPU_PERIODS, over=seen.span)
-    throttled = window.increase(member, CPU_PERIODS_THROTTLED, over=seen.span) or 0.0
+    periods = Measurements(window, member).increase(CPU_PERIODS, over=seen.span)
+    throttled = Measurements(window, member).increase(CPU_PERIODS_THROTTLED, over=seen.span) or 0.0
     if periods and throttled / periods > MOSTLY_THROTTLED_RATIO:
         why = (
             f"{name} hits its CPU limit in {share(throttled, periods)} of the scheduler's periods."
@@ -153,8 +154,8 @@ def _disk(seen: StepEvidence, member: str) -> _Estimate:
         (WAL_FSYNC, "WAL fsyncs", FSYNCS_PER_WRITE, "10 ms"),
         (BACKEND_COMMIT, "Backend commits", 0.5, "25 ms"),  # a request waits for half of one
     ):
-        mean = window.mean(member, signal, over=seen.span)
-        p99 = window.quantile(member, signal, 0.99, over=seen.span)
+        mean = Measurements(window, member).mean(signal, over=seen.span)
+        p99 = Measurements(window, member).quantile(signal, 0.99, over=seen.span)
         if mean and p99:
             why = (
                 f"{what} of {name} take {duration(mean.value)} on average and"
@@ -173,7 +174,10 @@ def _links(seen: StepEvidence) -> Iterator[_Estimate]:
         why = f"A round trip from this host to {name} takes {duration(reads.serializable)}."
         yield reads.serializable, Bottleneck("network", name, why)
         # Reads also wait while raft's loop syncs the writes of other clients.
-        syncs = (window.mean(one, WAL_FSYNC, over=seen.span) for one in (member, seen.leader))
+        syncs = (
+            Measurements(window, one).mean(WAL_FSYNC, over=seen.span)
+            for one in (member, seen.leader)
+        )
         disk = max((mean.value for mean in syncs if mean), default=0.0)
         if len(window.voters) == 1 or reads.peer_wait < 2 * FSYNCS_PER_WRITE * disk:
             continue

@@ -10,7 +10,7 @@ that polls the members.
 from array import array
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import wraps
-from itertools import groupby, pairwise
+from itertools import groupby
 from operator import countOf
 from typing import Any, Concatenate, NamedTuple, ParamSpec, TypeVar, cast
 
@@ -21,11 +21,10 @@ from etcdscope.model.finding import Evidence
 from etcdscope.model.formatting import join_with_and
 from etcdscope.model.grace import Grace
 from etcdscope.model.persisted import PersistedState
-from etcdscope.model.reading import Histogram, TargetHealth, Value, quantile
+from etcdscope.model.reading import TargetHealth, Value
 from etcdscope.model.series import NO_POINTS, Columns, Point, Series
 from etcdscope.model.signal import (
     LOOP_LAG,
-    METRICS_SECONDS,
     POD_POLL_INTERVAL,
     RAFT_TERM,
     SCRAPE_INTERVAL,
@@ -33,7 +32,6 @@ from etcdscope.model.signal import (
     Unit,
 )
 from etcdscope.model.source import (
-    DEFAULT_SCRAPE_SECONDS,
     FAST_POLL_SOURCES,
     RAFT_POLL_SECONDS,
     SourceName,
@@ -58,14 +56,6 @@ class Sample(NamedTuple):
 
     at: float
     value: float
-
-
-class Quantile(Struct, frozen=True):
-    """A quantile or mean: its value, the number of samples, and the time span in seconds."""
-
-    value: float
-    count: float
-    span: float
 
 
 _NUMBER_TYPES = (int, float)
@@ -213,14 +203,7 @@ class Window(Struct, frozen=True):
         """Return the last known interval of polls through the pod in seconds, or 0 if none."""
         return max(_numbers(self.columns(member, POD_POLL_INTERVAL).values[-1:]), default=0.0)
 
-    def extra_scrape_seconds(self, member: str) -> float:
-        """Return by how much the member's scrape interval exceeds the default.
-
-        A detector that needs several scrapes adds this to its lookback, once for each scrape.
-        """
-        return max(self._scrape_interval(member, METRICS_SECONDS) - DEFAULT_SCRAPE_SECONDS, 0.0)
-
-    def _scrape_interval(self, member: str, signal: Signal) -> float:
+    def scrape_interval(self, member: str, signal: Signal) -> float:
         """Return the --scrape-interval if it is set and applies to the signal, otherwise 0."""
         if signal.read_by is not SourceName.METRICS or (member, SCRAPE_INTERVAL) not in self.series:
             return 0.0
@@ -228,7 +211,7 @@ class Window(Struct, frozen=True):
 
     def _slow_poll_max_age(self, member: str, signal: Signal, within: float | None = None) -> float:
         """Return the maximum age of a fresh value that is scraped or polled through a pod."""
-        if not within and (scrape_interval := self._scrape_interval(member, signal)):
+        if not within and (scrape_interval := self.scrape_interval(member, signal)):
             return STALE_AFTER_SCRAPES * scrape_interval
         polled_through_pod = not within and (member, POD_POLL_INTERVAL) in self.series
         return POD_POLL_STALE_SECONDS if polled_through_pod else STALE_AFTER_SCRAPES * self.interval
@@ -280,61 +263,6 @@ class Window(Struct, frozen=True):
             run_start -= 1
         return series.newest.at - series.times[run_start] if run_start < len(series) else 0.0
 
-    def increase(self, member: str, signal: Signal, key: str = "", *, over: float) -> float | None:
-        """Return the increase of a counter in ``over`` seconds, None with fewer than two points.
-
-        The point just before the span is its start. After a counter reset the new value counts as
-        increase.
-        """
-        _, values = self._range_with_previous(member, signal, key, over)
-        if len(values) < 2:
-            return None
-        if values.count(values[0]) == len(values):  # fast path: most error counters are constant
-            return 0.0
-        return sum([b - a if b >= a else b for a, b in pairwise(_numbers(values))])
-
-    def rate(self, member: str, signal: Signal, key: str = "", *, over: float) -> float | None:
-        increase = self.increase(member, signal, key, over=over)
-        times, _ = self._range_with_previous(member, signal, key, over)
-        seconds = times[-1] - times[0] if times else 0.0
-        return increase / seconds if increase is not None and seconds > 0 else None
-
-    @cached_per_window
-    def histogram(
-        self, member: str, signal: Signal, key: str = "", *, over: float
-    ) -> tuple[Histogram, float] | None:
-        """Return the increase of a histogram in ``over`` seconds, and the actual time span."""
-        times, values = self._range_with_previous(member, signal, key, over)
-        histograms = [value for value in values if isinstance(value, Histogram)]
-        if len(histograms) < len(times):
-            return None
-        for i in range(len(times) - 1, 0, -1):  # ignore samples from before a restart
-            if not histograms[i].follows(histograms[i - 1]):
-                times, histograms = times[i:], histograms[i:]
-                break
-        if len(times) < 2:
-            return None
-        return histograms[-1].since(histograms[0]), times[-1] - times[0]
-
-    def quantile(
-        self, member: str, signal: Signal, q: float, key: str = "", *, over: float
-    ) -> Quantile | None:
-        """Return a quantile of a histogram over the last ``over`` seconds.
-
-        Interpolated within the bucket like Prometheus' ``histogram_quantile``. None with fewer than
-        two scrapes, or without a sample between them.
-        """
-        increase = self.histogram(member, signal, key, over=over)
-        if increase is None or increase[0].count <= 0:
-            return None
-        return Quantile(quantile(increase[0], q), increase[0].count, increase[1])
-
-    def mean(self, member: str, signal: Signal, key: str = "", *, over: float) -> Quantile | None:
-        increase = self.histogram(member, signal, key, over=over)
-        if increase is None or increase[0].count <= 0:
-            return None
-        return Quantile(increase[0].total / increase[0].count, increase[0].count, increase[1])
-
     def paired(
         self, member: str, first: Signal, second: Signal, *, over: float
     ) -> Iterator[tuple[float, float]]:
@@ -344,19 +272,6 @@ class Window(Struct, frozen=True):
             value = second_values.get(point.at)
             if isinstance(point.value, (int, float)) and isinstance(value, (int, float)):
                 yield point.value, value
-
-    def _range_with_previous(
-        self, member: str, signal: Signal, key: str, over: float
-    ) -> tuple[Sequence[float], Sequence[Value]]:
-        """Return times and values of the span, and of the point before it."""
-        series = self.columns(member, signal, key)
-        first = series.first_from(self.now - over)
-        scrape_interval = self._scrape_interval(member, signal)
-        # Include at least two scrapes.
-        if self.interval or series.newest.at > self.now - scrape_interval:
-            first = min(first, len(series) - 1)
-        first = max(first - 1, 0)
-        return series.times[first:], series.values[first:]
 
     def polled_url(self, member: str) -> str:
         """Return the polled URL of the member, else one that it advertises."""

@@ -5,6 +5,7 @@ from msgspec import Struct
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, nodes, pods
 from etcdscope.model.finding import Subject
 from etcdscope.model.kubernetes import APISERVER, Health
+from etcdscope.model.measurements import Measurements
 from etcdscope.model.reading import TargetHealth
 from etcdscope.model.signal import Signal
 from etcdscope.model.signal_kubernetes import (
@@ -39,29 +40,11 @@ def is_single_process(
     return len(set(window.numbers(endpoint, APISERVER_START, over=over))) == 1
 
 
-def counter_increase(
-    window: Window,
-    endpoint: str,
-    signal: Signal,
-    key: str = "",
-    over: float = APISERVER_LOOKBACK_SECONDS,
-) -> float:
-    """Return the increase of a counter. A series that has just appeared counts from 0."""
-    points = window.points(endpoint, signal, key)
-    starts = window.points(endpoint, APISERVER_START, over=over)
-    increase = window.increase(endpoint, signal, key, over=over) or 0.0
-    if points and starts and points[0].at > starts[0].at:
-        first = points[0].value
-        increase += first if isinstance(first, (int, float)) else 0.0
-    return increase
-
-
-@cached_per_window
-def rate(window: Window, endpoint: str, signal: Signal, key: str = "") -> float:
-    """Return the growth of a counter per second; 0 if it was scraped only once."""
-    starts = window.points(endpoint, APISERVER_START, over=APISERVER_LOOKBACK_SECONDS)
-    seconds = starts[-1].at - starts[0].at if starts else 0.0
-    return counter_increase(window, endpoint, signal, key) / seconds if seconds > 0 else 0.0
+def request_rate(window: Window, endpoint: str, signal: Signal, *keys: str) -> float:
+    """Return the last minute's rate under these keys, or under all. Absent series had no calls."""
+    counters = Measurements(window, endpoint)
+    keys = keys or window.keys(endpoint, signal)
+    return sum(counters.rate(signal, key, over=APISERVER_LOOKBACK_SECONDS) or 0.0 for key in keys)
 
 
 def health(window: Window, endpoint: str) -> Health | None:
@@ -143,31 +126,14 @@ def write_failure_rates(window: Window, endpoint: str) -> WriteFailureRates | No
     for key in window.keys(endpoint, APISERVER_REQUESTS):
         verb, _, code = key.partition("/")
         if verb in WRITE_VERBS:
-            average = rate(window, endpoint, APISERVER_REQUESTS, key)
-            current = _current_rate(window, endpoint, APISERVER_REQUESTS, key)
+            average = request_rate(window, endpoint, APISERVER_REQUESTS, key)
+            current = Measurements(window, endpoint).latest_rate(APISERVER_REQUESTS, key) or 0.0
             total, total_now = total + average, total_now + current
             if code.startswith("5"):
                 failed, failed_now = failed + average, failed_now + current
     if total * APISERVER_LOOKBACK_SECONDS < MIN_APISERVER_REQUESTS or not total_now:
         return None
-    etcd_requests = total_rate(window, endpoint, APISERVER_ETCD_REQUESTS)
-    etcd_errors = total_rate(window, endpoint, APISERVER_ETCD_ERRORS)
+    etcd_requests = request_rate(window, endpoint, APISERVER_ETCD_REQUESTS)
+    etcd_errors = request_rate(window, endpoint, APISERVER_ETCD_ERRORS)
     etcd_error_ratio = etcd_errors / etcd_requests if etcd_requests else None
     return WriteFailureRates(failed / total, failed_now / total_now, failed_now, etcd_error_ratio)
-
-
-def _current_rate(window: Window, endpoint: str, signal: Signal, key: str) -> float:
-    """Return the growth of a counter per second between the last two scrapes."""
-    scrapes = window.points(endpoint, APISERVER_START)[-2:]
-    value_at = {p.at: p.value for p in window.points(endpoint, signal, key)[-2:]}
-    if len(scrapes) < 2:
-        return 0.0
-    before, after = (value_at.get(scrape.at, 0.0) for scrape in scrapes)
-    if not isinstance(before, (int, float)) or not isinstance(after, (int, float)):
-        return 0.0
-    return max(after - before, 0.0) / (scrapes[1].at - scrapes[0].at)
-
-
-def total_rate(window: Window, endpoint: str, signal: Signal) -> float:
-    keys = window.keys(endpoint, signal)
-    return sum(rate(window, endpoint, signal, key) for key in keys)

@@ -1,6 +1,5 @@
 """Whether a member's fsyncs are slow because of the disk, or because the machine is busy."""
 
-from itertools import pairwise
 from statistics import median
 
 from etcdscope.detect.facts.cpu import (
@@ -8,14 +7,12 @@ from etcdscope.detect.facts.cpu import (
     cpu_shortage_confirmed,
     debug_vars_times,
 )
-from etcdscope.detect.facts.liveness import agent_lag
-from etcdscope.detect.facts.member_lists import is_new
 from etcdscope.model import thresholds
 from etcdscope.model.finding import RuledOut
-from etcdscope.model.reading import Histogram
+from etcdscope.model.measurements import Measurements, Quantile, Unknown
 from etcdscope.model.signal import WAL_FSYNC, Signal
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Quantile, Window
+from etcdscope.model.window import Window
 
 # Fewer fsyncs than this are too small a sample.
 MIN_FSYNC_SAMPLES = 3
@@ -33,44 +30,43 @@ BUSY_RESPONSE_RATIO = 0.4
 BUSY_GRACE_SECONDS = 10.0
 # Writes that take less than this multiple of an in-memory response are slow for the same reason.
 SIMILAR_LATENCY_FACTOR = 2.0
-# A new member catches up for this long after its first scrape.
-CATCH_UP_SECONDS = 7.0
-# After a longer stall of the agent, its response times are unreliable.
-AGENT_STALL_SECONDS = 1.0
+# Response times that may be too long by more than this cannot rule out CPU starvation.
+MAX_TIMING_ERROR_SECONDS = 1.0
 
 
 def recent_quantile(
     window: Window, member: str, signal: Signal, q: float, threshold: float
-) -> Quantile | None:
+) -> Quantile | Unknown:
     """Return a recent quantile, over a shorter span if most samples there exceed the threshold.
 
     A slow disk completes few requests, and the many earlier fast ones would hide them.
     """
-    p50 = window.quantile(member, signal, 0.5, over=SUSTAINED_STALL_SECONDS)
-    mean = window.mean(member, signal, over=SUSTAINED_STALL_SECONDS)
+    p50 = Measurements(window, member).quantile(signal, 0.5, over=SUSTAINED_STALL_SECONDS)
+    mean = Measurements(window, member).mean(signal, over=SUSTAINED_STALL_SECONDS)
     # A quantile is only as exact as the buckets, each twice as wide as the one before.
     typical = max(p50.value, min(mean.value, 1.5 * p50.value)) if p50 and mean else 0.0
-    sustained = p50 is not None and p50.count >= MIN_FSYNC_SAMPLES and typical > threshold
-    return window.quantile(
-        member, signal, q, over=SUSTAINED_STALL_SECONDS if sustained else DISK_LOOKBACK_SECONDS
+    sustained = isinstance(p50, Quantile) and p50.count >= MIN_FSYNC_SAMPLES and typical > threshold
+    return Measurements(window, member).quantile(
+        signal, q, over=SUSTAINED_STALL_SECONDS if sustained else DISK_LOOKBACK_SECONDS
     )
 
 
 def latest_quantile(window: Window, member: str, signal: Signal, q: float = 0.9) -> float | None:
     """Return the quantile in seconds, over the shortest recent span that has enough samples."""
     for point in reversed(window.points(member, signal, over=DISK_LOOKBACK_SECONDS)):
-        quantile = window.quantile(member, signal, q, over=window.now - point.at + 1e-3)
-        if quantile is not None and quantile.count >= MIN_FSYNC_SAMPLES:
+        quantile = Measurements(window, member).quantile(
+            signal, q, over=window.now - point.at + 1e-3
+        )
+        if quantile and quantile.count >= MIN_FSYNC_SAMPLES:
             return quantile.value
     return None
 
 
 def has_slow_fsyncs(window: Window, member: str, over: float) -> bool:
     """Return whether several fsyncs of the last seconds were slow, however many others were not."""
-    histogram = window.histogram(member, WAL_FSYNC, over=over)
-    if histogram is None:
+    fsyncs = Measurements(window, member).histogram(WAL_FSYNC, over=over)
+    if not fsyncs:
         return False
-    fsyncs = histogram[0]
     buckets = zip(fsyncs.bounds, fsyncs.counts, strict=True)
     return any(
         bound > SLOW_FSYNC_SECONDS and fsyncs.count - count >= MIN_FSYNC_SAMPLES
@@ -80,18 +76,12 @@ def has_slow_fsyncs(window: Window, member: str, over: float) -> bool:
 
 def is_single_outlier(window: Window, member: str, signal: Signal, threshold: float) -> bool:
     """Return whether at most one write was slow. In a small sample, one write decides the p90."""
-    histogram = window.histogram(member, signal, over=DISK_LOOKBACK_SECONDS)
-    if histogram is None:
+    writes = Measurements(window, member).histogram(signal, over=DISK_LOOKBACK_SECONDS)
+    if not writes:
         return False
-    writes = histogram[0]
     buckets = zip(writes.bounds, writes.counts, strict=True)
     fast = max((count for bound, count in buckets if bound <= threshold), default=0.0)
     return writes.count - fast < 2
-
-
-def agent_just_stalled(window: Window) -> bool:
-    """Return whether the agent has just stalled, so that it cannot rule out CPU starvation."""
-    return agent_lag(window) > AGENT_STALL_SECONDS
 
 
 def scrapes_are_aligned(window: Window, member: str) -> bool:
@@ -112,12 +102,6 @@ def scrapes_are_aligned(window: Window, member: str) -> bool:
     )
 
 
-def just_joined(window: Window, member: str) -> bool:
-    """Return whether the member is new, and is still saving the whole log in large batches."""
-    first = window.points(member, WAL_FSYNC)[0].at
-    return first > window.now - CATCH_UP_SECONDS and is_new(window, member)
-
-
 def is_fast_again(
     window: Window, member: str, signal: Signal, threshold: float, q: float = 0.9
 ) -> bool:
@@ -129,10 +113,8 @@ def is_fast_again(
 def has_fsync_samples(window: Window, member: str) -> bool:
     """Return whether there are enough samples to evaluate the member's WAL disk."""
     scrapes = window.points(member, WAL_FSYNC, over=DISK_LOOKBACK_SECONDS)
-    p90 = window.quantile(member, WAL_FSYNC, 0.9, over=DISK_LOOKBACK_SECONDS)
-    few_and_slow = (
-        p90 is not None and p90.count < MIN_FSYNC_SAMPLES and p90.value > SLOW_FSYNC_SECONDS
-    )
+    p90 = Measurements(window, member).quantile(WAL_FSYNC, 0.9, over=DISK_LOOKBACK_SECONDS)
+    few_and_slow = p90 and p90.count < MIN_FSYNC_SAMPLES and p90.value > SLOW_FSYNC_SECONDS
     return len(scrapes) != 1 and not few_and_slow
 
 
@@ -154,7 +136,7 @@ def is_attributed_to_cpu(window: Window, member: str, signal: Signal, threshold:
     """Return whether a busy member's slow writes are still attributed to its CPU."""
     brief = window.now - slow_since(window, member, signal, threshold) < BUSY_GRACE_SECONDS
     writes, responses = (
-        window.mean(member, signal, over=DISK_LOOKBACK_SECONDS),
+        Measurements(window, member).mean(signal, over=DISK_LOOKBACK_SECONDS),
         debug_vars_times(window, member),
     )
     similar = bool(
@@ -166,12 +148,8 @@ def is_attributed_to_cpu(window: Window, member: str, signal: Signal, threshold:
 def slow_since(window: Window, member: str, signal: Signal, threshold: float) -> float:
     """Return the time since which the mean of every scrape has exceeded half the threshold."""
     since = window.now
-    for older, newer in reversed(list(pairwise(window.points(member, signal)))):
-        before, after = older.value, newer.value
-        if not isinstance(before, Histogram) or not isinstance(after, Histogram):
+    for start, _, samples in reversed(Measurements(window, member).histogram_steps(signal)):
+        if samples.count > 0 and samples.total / samples.count <= threshold / 2:
             break
-        count = after.count - before.count
-        if count > 0 and (after.total - before.total) / count <= threshold / 2:
-            break
-        since = older.at
+        since = start
     return since

@@ -1,6 +1,7 @@
 """Evidence from a member's host: CPU, memory, disk and process."""
 
 from etcdscope.model.finding import Evidence
+from etcdscope.model.measurements import NO_SAMPLES, Measurements, Unknown
 from etcdscope.model.signal import (
     CGROUP_PRESSURE,
     CPU_LIMIT,
@@ -12,11 +13,9 @@ from etcdscope.model.signal import (
     DISK_NAME,
     DISK_WRITE_SECONDS,
     DISK_WRITES,
-    DISK_WRITTEN,
     PRESSURE,
     PROC_PID,
     PROC_STATE,
-    PROC_WRITTEN,
     THREADS_BLOCKED,
     Signal,
 )
@@ -30,16 +29,21 @@ HIGH_PRESSURE_RATIO = 0.05
 HIGH_STEAL_RATIO = 0.05
 
 
-def time_ratio(window: Window, member: str, signal: Signal, key: str = "") -> float | None:
-    """Return the recent growth of a counter of seconds, as a share of the time."""
-    return window.rate(member, signal, key, over=HOST_LOOKBACK_SECONDS)
+def host_rate(window: Window, member: str, signal: Signal, key: str = "") -> float | Unknown:
+    """Return the recent rate of a counter. For one that counts seconds, that is a share of time."""
+    return Measurements(window, member).rate(signal, key, over=HOST_LOOKBACK_SECONDS)
 
 
-def throttled_ratio(window: Window, member: str) -> float | None:
+def throttled_ratio(window: Window, member: str) -> float | Unknown:
     """Return the share of periods in which the kernel throttled the member's cgroup."""
-    periods = window.increase(member, CPU_PERIODS, over=HOST_LOOKBACK_SECONDS)
-    throttling = window.increase(member, CPU_PERIODS_THROTTLED, over=HOST_LOOKBACK_SECONDS)
-    return throttling / periods if periods and throttling is not None else None
+    return _ratio(window, member, CPU_PERIODS_THROTTLED, CPU_PERIODS)
+
+
+def _ratio(window: Window, member: str, part: Signal, whole: Signal) -> float | Unknown:
+    part_rate, whole_rate = host_rate(window, member, part), host_rate(window, member, whole)
+    if isinstance(part_rate, Unknown):
+        return part_rate
+    return part_rate / whole_rate if whole_rate else NO_SAMPLES
 
 
 def _host_evidence(
@@ -58,7 +62,7 @@ def cpu_evidence(window: Window, member: str) -> tuple[Evidence, ...]:
     """Return throttling, steal time and CPU pressure, if they are high."""
     evidence: list[Evidence] = []
     throttling = throttled_ratio(window, member)
-    if throttling is not None and throttling > HIGH_PRESSURE_RATIO:
+    if throttling and throttling > HIGH_PRESSURE_RATIO:
         cpu_limit = window.number(member, CPU_LIMIT)
         description = "of periods throttled" + (
             f", CPU limit {cpu_limit:.2g} cores" if cpu_limit else ""
@@ -72,8 +76,8 @@ def cpu_evidence(window: Window, member: str) -> tuple[Evidence, ...]:
                 limit=HIGH_PRESSURE_RATIO,
             )
         )
-    stolen, cpus = time_ratio(window, member, CPU_STOLEN), window.number(member, CPUS) or 1.0
-    if stolen is not None and stolen / cpus > HIGH_STEAL_RATIO:
+    stolen, cpus = host_rate(window, member, CPU_STOLEN), window.number(member, CPUS) or 1.0
+    if stolen and stolen / cpus > HIGH_STEAL_RATIO:
         description = "of CPU time stolen by other virtual machines"
         ratio = round(stolen / cpus, 2)
         evidence.append(
@@ -86,29 +90,15 @@ def disk_evidence(window: Window, member: str) -> tuple[Evidence, ...]:
     """Return write latency, utilisation and I/O pressure of the WAL's disk."""
     name = window.string(member, DISK_NAME) or "its disk"
     evidence: list[Evidence] = []
-    if (latency := write_seconds(window, member)) is not None:
+    if latency := _ratio(window, member, DISK_WRITE_SECONDS, DISK_WRITES):
         description = f"average write latency of {name}"
         evidence.append(
             _host_evidence("disk_await", round(latency, 4), member, description, unit="s")
         )
-    if (busy := time_ratio(window, member, DISK_BUSY)) is not None:
+    if not isinstance(busy := host_rate(window, member, DISK_BUSY), Unknown):
         description = f"utilisation of {name}"
         evidence.append(_host_evidence("disk_busy", round(min(busy, 1.0), 2), member, description))
     return (*evidence, *_pressure(window, member, "io", "for I/O"))
-
-
-def write_seconds(window: Window, member: str) -> float | None:
-    """Return the average seconds of a write to the WAL's device."""
-    writes = window.increase(member, DISK_WRITES, over=HOST_LOOKBACK_SECONDS)
-    seconds = window.increase(member, DISK_WRITE_SECONDS, over=HOST_LOOKBACK_SECONDS)
-    return seconds / writes if writes and seconds is not None else None
-
-
-def other_writers_rate(window: Window, member: str) -> float | None:
-    """Return the bytes per second that other processes write to the WAL's device."""
-    written = window.rate(member, DISK_WRITTEN, over=HOST_LOOKBACK_SECONDS)
-    own = window.rate(member, PROC_WRITTEN, over=HOST_LOOKBACK_SECONDS)
-    return None if written is None else max(written - (own or 0.0), 0.0)
 
 
 def state_evidence(window: Window, member: str) -> tuple[Evidence, ...]:
@@ -127,8 +117,8 @@ def state_evidence(window: Window, member: str) -> tuple[Evidence, ...]:
 def _pressure(window: Window, member: str, resource: str, waited_for: str) -> tuple[Evidence, ...]:
     """Return the pressure of the member's cgroup, or else of its host, if it is high."""
     for signal, scope in ((CGROUP_PRESSURE, "its cgroup"), (PRESSURE, "its host")):
-        waited = time_ratio(window, member, signal, resource)
-        if waited is not None and waited > HIGH_PRESSURE_RATIO:
+        waited = host_rate(window, member, signal, resource)
+        if waited and waited > HIGH_PRESSURE_RATIO:
             name, ratio = f"{signal.name}_{resource}", round(min(waited, 1.0), 2)
             description = f"of the time a task of {scope} waited {waited_for}"
             return (

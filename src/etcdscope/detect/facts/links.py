@@ -24,6 +24,7 @@ from etcdscope.detect.facts.replication import (
 )
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age
 from etcdscope.model.incident import Step
+from etcdscope.model.measurements import Measurements, Quantile, Unknown
 from etcdscope.model.series import Series
 from etcdscope.model.signal import (
     PEER_RECEIVED_BYTES,
@@ -162,7 +163,7 @@ def loses_packets(window: Window, leader_id: str, member: str) -> bool:
     shares = (
         retransmit_share(window, (leader_id, member), over) for over in (LINK_SILENCE_SECONDS, 6.0)
     )
-    retransmitted = window.increase(member, TCP_RETRANSMITTED, over=6.0) or 0.0
+    retransmitted = Measurements(window, member).increase(TCP_RETRANSMITTED, over=6.0) or 0.0
     keeps_resending = (
         retransmitted > CUT_LINK_MAX_SEGMENTS
         and retransmit_share(window, (member,)) > 2 * CLEAN_RETRANSMIT_RATIO
@@ -174,8 +175,8 @@ def retransmit_share(window: Window, members: tuple[str, ...], over: float = 6.0
     """Return the highest recent share of TCP retransmits among the members' hosts."""
     shares = []
     for member in members:
-        sent = window.increase(member, TCP_SENT, over=over)
-        retransmitted = window.increase(member, TCP_RETRANSMITTED, over=over)
+        sent = Measurements(window, member).increase(TCP_SENT, over=over)
+        retransmitted = Measurements(window, member).increase(TCP_RETRANSMITTED, over=over)
         if sent and retransmitted and retransmitted >= MIN_RETRANSMITTED_SEGMENTS:
             shares.append(retransmitted / sent)
     return max(shares, default=0.0)
@@ -199,12 +200,16 @@ def is_retransmit_outlier(window: Window, leader_id: str, member: str) -> bool:
 
 def tcp_is_clean(window: Window, members: tuple[str, ...]) -> bool:
     """Return whether the hosts of all these members are monitored and hardly retransmit."""
-    return all(
-        (sent := window.increase(member, TCP_SENT, over=6.0)) is not None
-        and (retransmitted := window.increase(member, TCP_RETRANSMITTED, over=6.0)) is not None
-        and retransmitted < max(MIN_RETRANSMITTED_SEGMENTS, CLEAN_RETRANSMIT_RATIO * sent)
-        for member in members
-    )
+    for member in members:
+        sent, retransmitted = (
+            Measurements(window, member).increase(signal, over=6.0)
+            for signal in (TCP_SENT, TCP_RETRANSMITTED)
+        )
+        if isinstance(sent, Unknown) or isinstance(retransmitted, Unknown):
+            return False
+        if retransmitted >= max(MIN_RETRANSMITTED_SEGMENTS, CLEAN_RETRANSMIT_RATIO * sent):
+            return False
+    return True
 
 
 def replies_lost(window: Window, leader_id: str, member: str) -> bool:
@@ -225,10 +230,10 @@ def replies_lost(window: Window, leader_id: str, member: str) -> bool:
         window, leader_id, member, LINK_SILENCE_SECONDS
     ):
         return False  # over a lossy link TCP may be silent for as long
-    fsyncs = window.quantile(member, WAL_FSYNC, 0.9, over=LINK_SILENCE_SECONDS)
+    fsyncs = Measurements(window, member).quantile(WAL_FSYNC, 0.9, over=LINK_SILENCE_SECONDS)
     return (
         silence.to_leader >= LINK_SILENCE_SECONDS > silence.to_member
-        and fsyncs is not None
+        and isinstance(fsyncs, Quantile)
         and fsyncs.count >= MIN_PROGRESS_SAMPLES
         and fsyncs.value < FAST_FSYNC_SECONDS
         and not is_cpu_starved(window, member)

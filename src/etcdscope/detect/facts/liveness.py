@@ -102,6 +102,19 @@ def still_listed(window: Window, member: str, since: float) -> bool | None:
     return True if leader_match.at > since else None
 
 
+def has_never_started(window: Window, member: str) -> bool:
+    """Return whether the member is listed, but has never joined.
+
+    etcd learns the name of an added member when it joins. The first members of a new cluster have
+    their names from --initial-cluster, and publish their client URLs when they join.
+    """
+    listed = window.member(member)
+    if listed is None or not listed.started:
+        return listed is not None
+    unpublished = listed.peer_urls and not listed.client_urls
+    return bool(unpublished) and window.last_response_at(member) is None
+
+
 def is_starting(window: Window, member: str) -> bool:
     """Return whether the port has reopened but etcd does not respond yet, as during WAL replay."""
     return (

@@ -1,8 +1,6 @@
 """Maintenance requests, from etcd's gRPC counters. The work often ends between two polls."""
 
-from itertools import pairwise
-
-from etcdscope.detect.facts.counters import scrape_times
+from etcdscope.model.measurements import Measurements
 from etcdscope.model.signal import GRPC_STARTED
 from etcdscope.model.window import Window
 
@@ -18,17 +16,8 @@ def ever_requested(window: Window, member: str, method: str) -> bool:
 
 def requests_between(window: Window, member: str, method: str) -> list[tuple[float, float]]:
     """Return the start and end of each scrape interval in which the method was called."""
-    key = f"{_SERVICE}/{method}"
-    counts = {point.at: point.value for point in window.points(member, GRPC_STARTED, key)}
-    if not counts:
-        return []
-    # The series is missing while it is 0.
-    scrapes = scrape_times(window, member, over=GRPC_STARTED.keep)
-    return [
-        (before, after)
-        for before, after in pairwise(scrapes)
-        if after in counts and counts[after] != counts.get(before)
-    ]
+    steps = Measurements(window, member).steps(GRPC_STARTED, f"{_SERVICE}/{method}")
+    return [(step.start, step.end) for step in steps if step.increase]
 
 
 def recently_requested(window: Window, member: str, method: str) -> bool:

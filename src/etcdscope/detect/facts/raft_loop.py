@@ -15,6 +15,7 @@ from etcdscope.detect.facts.liveness import agent_lag, is_up
 from etcdscope.detect.facts.member_lists import recently_removed
 from etcdscope.detect.facts.replication import MIN_LAG_SECONDS, was_behind
 from etcdscope.detect.facts.streams import KEEPALIVE_SENDER_ID
+from etcdscope.model.measurements import Measurements
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
@@ -125,8 +126,8 @@ def _unsent_entries(window: Window, member: str, applied: float, since: float) -
 def _waits_for(window: Window, peer: str, leader_id: str, since: float) -> bool:
     """Return whether the peer still follows the leader, or timed out although the link works."""
     if window.string(peer, RAFT_LEAD) == "":
-        alive = window.increase(
-            peer, PEER_RECEIVED_BYTES, KEEPALIVE_SENDER_ID, over=2 * KEEP_ALIVE_INTERVAL_SECONDS
+        alive = Measurements(window, peer).increase(
+            PEER_RECEIVED_BYTES, KEEPALIVE_SENDER_ID, over=2 * KEEP_ALIVE_INTERVAL_SECONDS
         )
         return bool(alive) and window.number(peer, ACTIVE_PEERS, leader_id) == 1
     return window.held_seconds(peer, RAFT_LEAD, leader_id) > window.now - since

@@ -19,6 +19,7 @@ from etcdscope.detect.facts.flags import election_timeout
 from etcdscope.detect.facts.leader import leader_signal
 from etcdscope.detect.facts.liveness import MAX_RESPONSE_GAP_SECONDS, agent_lag, others_up
 from etcdscope.model.finding import Evidence
+from etcdscope.model.measurements import Measurements
 from etcdscope.model.series import Point, Series
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
@@ -153,8 +154,8 @@ def _followed_since(window: Window, member: str, leader_id: str) -> float:
 
 def received_growth(window: Window, peer: str, member: str, since: float) -> float | None:
     """Return how many bytes the peer received from the member after ``since``, if known."""
-    received = window.numbers(peer, PEER_RECEIVED_BYTES, member, over=window.now - since)
-    return received[-1] - received[0] if len(received) > 1 else None
+    steps = Measurements(window, peer).steps(PEER_RECEIVED_BYTES, member, over=window.now - since)
+    return sum(step.increase for step in steps) if steps else None
 
 
 def peer_evidence(

@@ -1,13 +1,26 @@
 """Finds members that respond again after a fault, but have not fully recovered."""
 
 from collections.abc import Mapping
+from itertools import compress, pairwise
+from math import inf
+from operator import sub
 
-from etcdscope.detect.facts.leader import leader, leader_reported_by
+from etcdscope.detect.facts.leader import leader, leader_reported_by, leader_signal
 from etcdscope.detect.facts.liveness import agent_lag
+from etcdscope.detect.facts.member_lists import is_new
+from etcdscope.detect.facts.reachability import LINK_CUT_SECONDS
 from etcdscope.detect.facts.replication import replication_lag
 from etcdscope.detect.facts.shutdown import disconnects
 from etcdscope.model.cluster import MemberList
-from etcdscope.model.signal import MEMBER_LIST, PROGRESS_STATE, PROPOSALS_FAILED, RAFT_LEAD
+from etcdscope.model.measurements import Measurements
+from etcdscope.model.signal import (
+    LOOP_LAG,
+    MEMBER_LIST,
+    PORT_STATE,
+    PROGRESS_STATE,
+    PROPOSALS_FAILED,
+    RAFT_LEAD,
+)
 from etcdscope.model.window import STALE_AFTER_SCRAPES, Window, cached_per_window
 
 # Recovery is complete once every member has followed a leader for this long. A leader that freezes,
@@ -19,6 +32,12 @@ MAX_POLL_GAP_SECONDS = 1.5
 FAILED_WRITES_LOOKBACK_SECONDS = 3.0
 # Responses from before a longer absence are ignored.
 MAX_ABSENCE_SECONDS = 150.0
+# A member that did not respond for longer has to catch up. Responses took 230 ms for two seconds
+# after a freeze of 150 s.
+LONG_PAUSE_SECONDS = 5.0
+# A member that is still behind catches up for at most this long. That took 30 s after a
+# disconnection of 150 s.
+MAX_CATCH_UP_SECONDS = 40.0
 
 
 @cached_per_window
@@ -58,8 +77,7 @@ def _recovery_reason(window: Window, leader_id: str, member: str) -> str:
     if was_unresponsive(window, member, over=RECOVERY_STABLE_SECONDS, leaderless=True):
         return f"{name} has had a leader again for less than {RECOVERY_STABLE_SECONDS:.0f} s"
     # TCP may still be retransmitting to the leader. In scrapes, only failed proposals show that.
-    failed = window.increase(
-        member,
+    failed = Measurements(window, member).increase(
         PROPOSALS_FAILED,
         over=RECOVERY_STABLE_SECONDS if window.interval else FAILED_WRITES_LOOKBACK_SECONDS,
     )
@@ -81,6 +99,50 @@ def _has_just_returned(window: Window, member: str) -> bool:
         window.now - RECOVERY_STABLE_SECONDS,
         window.began + MAX_POLL_GAP_SECONDS + agent_lag(window),
     )
+
+
+@cached_per_window
+def is_catching_up(window: Window, member: str) -> bool:
+    """Return whether the member has just returned, or is still working off its backlog."""
+    returned_at = _returned_at(window, member)
+    if returned_at < window.now - MAX_CATCH_UP_SECONDS:
+        return False
+    if returned_at > window.now - RECOVERY_STABLE_SECONDS:
+        return True
+    lag = replication_lag(window, leader(window), member, MAX_CATCH_UP_SECONDS)
+    if lag is None or lag.since > returned_at + RECOVERY_STABLE_SECONDS:
+        return False
+    return window.now - max(lag.advanced_at, default=-inf) < MAX_POLL_GAP_SECONDS
+
+
+def _returned_at(window: Window, member: str) -> float:
+    """Return when the member last came back: as a new member, from a restart, a pause or a cut."""
+    series = window.columns(member, leader_signal(window, member))
+    since = window.now - MAX_CATCH_UP_SECONDS
+    first = max(series.first_from(since - LINK_CUT_SECONDS) - 1, 0)
+    times, leaders = series.times[first:], series.values[first:]
+    returns = [times[0]] if times and times[0] > since and is_new(window, member) else []
+    if "refused" in window.values(member, PORT_STATE, "client", over=MAX_CATCH_UP_SECONDS):
+        probes = window.points(member, PORT_STATE, "client", over=MAX_CATCH_UP_SECONDS)
+        refused_at = max(probe.at for probe in probes if probe.value == "refused")
+        returns.append(next((at for at in times if at > refused_at), window.now))
+    if "" not in leaders and max(map(sub, times[1:], times), default=0.0) < LONG_PAUSE_SECONDS:
+        return max(returns, default=-inf)  # fast path
+    between_polls = STALE_AFTER_SCRAPES * window.interval + window.pod_poll_interval(member)
+    following = [*times[:1], *compress(times, leaders)]
+    for moments, max_gap in ((times, LONG_PAUSE_SECONDS), (following, LINK_CUT_SECONDS)):
+        returns += [
+            end
+            for start, end in pairwise(moments)
+            if end - start > max_gap + between_polls
+            and end - start - _agent_lag_between(window, start, end) > max_gap
+        ]
+    return max(returns, default=-inf)
+
+
+def _agent_lag_between(window: Window, start: float, end: float) -> float:
+    lags = window.samples("", LOOP_LAG, over=window.now - start)
+    return sum(lag.value for lag in lags if lag.at <= end + MAX_POLL_GAP_SECONDS)
 
 
 @cached_per_window

@@ -8,10 +8,10 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
 
-from etcdscope.detect.facts.counters import baseline_rate, mean_rate, sustained_rate
 from etcdscope.model import thresholds
 from etcdscope.model.finding import Evidence, Limits, Severity
 from etcdscope.model.grpc_codes import BY_METRIC_NAME, Code
+from etcdscope.model.measurements import SUSTAINED_GROWTH_SECONDS, Measurements, Unknown
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
@@ -122,11 +122,11 @@ def failing_calls(window: Window, limits: Limits, member: str) -> Iterator[Faili
         code = BY_METRIC_NAME.get(name)
         if code is None or code.at_fault == "usual":
             continue
-        rate = sustained_rate(window, member, GRPC_ERRORS, key)
+        rate = Measurements(window, member).sustained_rate(GRPC_ERRORS, key)
         agent_rate = AGENT_CALLS_PER_SECOND if method in AGENT_METHODS else 0.0
-        if rate < max(limits[f"{code.at_fault}_rate"], agent_rate):
+        if not rate or rate < max(limits[f"{code.at_fault}_rate"], agent_rate):
             continue
-        calls = mean_rate(window, member, GRPC_STARTED, f"{service}/{method}") or rate
+        calls = Measurements(window, member).mean_rate(GRPC_STARTED, f"{service}/{method}") or rate
         failing = FailingCalls(member, method, code, rate, min(rate / calls, 1.0), Severity.WARNING)
         if reportable := _apply_thresholds(window, limits, failing, key):
             yield reportable
@@ -144,8 +144,10 @@ def _apply_thresholds(
         )
     if failing.share < limits["client_share"]:
         return None
-    baseline = baseline_rate(window, failing.member, GRPC_ERRORS, key)
-    if baseline is None or failing.rate < limits["times_before"] * baseline:
+    baseline = Measurements(window, failing.member).earlier_rate(
+        GRPC_ERRORS, key, ago=2 * SUSTAINED_GROWTH_SECONDS
+    )
+    if isinstance(baseline, Unknown) or failing.rate < limits["times_before"] * baseline:
         return None
     return replace(failing, severity=Severity.INFO)
 

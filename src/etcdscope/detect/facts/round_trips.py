@@ -16,6 +16,7 @@ from etcdscope.detect.facts.distance import latency
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age
 from etcdscope.model.finding import Evidence
+from etcdscope.model.measurements import Measurements
 from etcdscope.model.signal import (
     LINEARIZABLE_SECONDS,
     PEER_RTT,
@@ -86,8 +87,8 @@ def peer_rtt(window: Window, source: str, target: str) -> float | None:
 
     Return None while reads contradict the metric, which stays high for minutes after a freeze.
     """
-    metric = window.mean(source, PEER_RTT, target, over=PEER_RTT_LOOKBACK_SECONDS)
-    if metric is None or metric.value <= READ_JITTER_SECONDS:
+    metric = Measurements(window, source).mean(PEER_RTT, target, over=PEER_RTT_LOOKBACK_SECONDS)
+    if not metric or metric.value <= READ_JITTER_SECONDS:
         return metric.value if metric else None
     leader_id = leader(window)
     inflated = any(
@@ -101,7 +102,7 @@ def _is_inflated(window: Window, leader_id: str, follower: str) -> bool:
     wait = quorum_wait_seconds(window, follower)
     directions = ((leader_id, follower), (follower, leader_id))
     means = (
-        window.mean(source, PEER_RTT, target, over=PEER_RTT_LOOKBACK_SECONDS)
+        Measurements(window, source).mean(PEER_RTT, target, over=PEER_RTT_LOOKBACK_SECONDS)
         for source, target in directions
     )
     return wait is not None and any(
@@ -152,7 +153,7 @@ def disk_and_cpu_fine(window: Window, member: str, threshold: float) -> bool:
         or graceful_shutdown_age(window, member, within=20.0) is not None
     ):
         return False
-    fsync = window.quantile(member, WAL_FSYNC, 0.9, over=8.0)
+    fsync = Measurements(window, member).quantile(WAL_FSYNC, 0.9, over=8.0)
     reads = window.numbers(member, SERIALIZABLE_SECONDS, over=ROUND_TRIP_LOOKBACK_SECONDS)
     fast = not reads or median(reads) - latency(window, member).upper_seconds < threshold / 2
-    return fast and (fsync is None or fsync.value < threshold / 2)
+    return fast and (not fsync or fsync.value < threshold / 2)

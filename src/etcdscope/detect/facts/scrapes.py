@@ -8,6 +8,7 @@ because the kernel still accepts connections, but no more bytes arrive.
 from enum import Enum
 
 from etcdscope.detect.facts.leader import leader
+from etcdscope.model.measurements import Growth, Measurements, Unknown
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
@@ -157,7 +158,10 @@ def peer_disconnect_count(window: Window, member: str) -> float:
     """Return how often all peers recently disconnected from the member, which is once per exit."""
     peers = (m.id for m in window.members if m.id != member and window.reachable(m.id))
     over = 2 * window.interval
-    lost = (window.increase(peer, DISCONNECTED_PEERS, member, over=over) or 0.0 for peer in peers)
+    lost = (
+        Measurements(window, peer).increase(DISCONNECTED_PEERS, member, over=over) or 0.0
+        for peer in peers
+    )
     return min(lost, default=0.0)
 
 
@@ -165,7 +169,9 @@ def receives_from_any_peer(window: Window, member: str) -> bool:
     """Return whether the member received any bytes, even keepalives, in the last interval."""
     peers = window.keys(member, PEER_RECEIVED_BYTES)
     fresh = (peer for peer in peers if window.last(member, PEER_RECEIVED_BYTES, peer))
-    return any(window.increase(member, PEER_RECEIVED_BYTES, peer, over=0.0) for peer in fresh)
+    return any(
+        Measurements(window, member).increase(PEER_RECEIVED_BYTES, peer, over=0.0) for peer in fresh
+    )
 
 
 @cached_per_window
@@ -175,8 +181,8 @@ def raft_blocked(window: Window, member: str) -> bool:
     Raft responds only after writing the WAL, whereas stream keepalives continue. The blocked
     goroutine also sets the leadership gauges, so they keep their old values.
     """
-    fsyncs = window.histogram(member, WAL_FSYNC, over=0.0)
-    if fsyncs is None or fsyncs[0].count or failing_target(window, member):
+    fsyncs = Measurements(window, member).histogram(WAL_FSYNC, over=0.0)
+    if not fsyncs or fsyncs.count or failing_target(window, member):
         return False
     if not window.fresh(member, WAL_FSYNC):
         return False
@@ -193,9 +199,9 @@ def _ignores_entries(window: Window, member: str) -> bool:
     return index is not None and any(
         (window.number(peer.id, COMMITTED_INDEX) or 0.0) > index
         and window.string(peer.id, RAFT_LEAD) == peer.id
-        and window.increase(member, PEER_RECEIVED_BYTES, peer.id, over=0.0)
+        and Measurements(window, member).increase(PEER_RECEIVED_BYTES, peer.id, over=0.0)
         and 0
-        < (window.rate(member, PEER_SENT_BYTES, peer.id, over=0.0) or 0.0)
+        < (Measurements(window, member).rate(PEER_SENT_BYTES, peer.id, over=0.0) or 0.0)
         < KEEPALIVE_BYTES_PER_SECOND
         for peer in window.members
     )
@@ -207,14 +213,15 @@ def _ignores_proposals(window: Window, member: str) -> bool:
     A slow apply loop looks different: its proposals time out, but new ones are still saved.
     """
     over = window.now - window.columns(member, WAL_FSYNC).newest.at + REQUEST_TIMEOUT_SECONDS
-    fsyncs = window.histogram(member, WAL_FSYNC, over=over)
-    if fsyncs is None or fsyncs[0].count or not window.held_seconds(member, IS_LEADER, 1.0):
+    fsyncs = Measurements(window, member).histogram(WAL_FSYNC, over=over)
+    if not fsyncs or fsyncs.count or not window.held_seconds(member, IS_LEADER, 1.0):
         return False
     pending = [p.value for p in window.samples(member, PROPOSALS_PENDING)[-2:]]
-    commit_stalled = window.increase(member, COMMITTED_INDEX, over=over) == 0
+    commits = Measurements(window, member).growth(COMMITTED_INDEX, over=over)
     return (
-        commit_stalled
-        and fsyncs[1] >= REQUEST_TIMEOUT_SECONDS
+        isinstance(commits, Growth)
+        and commits.increase == 0
+        and commits.seconds >= REQUEST_TIMEOUT_SECONDS
         and len(pending) > 1
         and all(pending)
     )
@@ -241,8 +248,8 @@ def _skips_heartbeats(window: Window, member: str) -> bool:
 def _rates(window: Window, member: str, signal: Signal) -> dict[str, float]:
     """Return the bytes per second between the member's last two scrapes, by peer."""
     peers = (m.id for m in window.members if window.last(member, signal, m.id))
-    rates = {peer: window.rate(member, signal, peer, over=0.0) for peer in peers}
-    return {peer: rate for peer, rate in rates.items() if rate is not None}
+    rates = {peer: Measurements(window, member).rate(signal, peer, over=0.0) for peer in peers}
+    return {peer: rate for peer, rate in rates.items() if not isinstance(rate, Unknown)}
 
 
 @cached_per_window
@@ -250,7 +257,7 @@ def _writes_wait(window: Window) -> bool:
     """Return whether work is waiting. An idle cluster with rare heartbeats also looks blocked."""
     return any(
         window.number(m.id, PROPOSALS_PENDING)
-        or window.increase(m.id, PROPOSALS_FAILED, over=0.0)
+        or Measurements(window, m.id).increase(PROPOSALS_FAILED, over=0.0)
         or window.number(m.id, HAS_LEADER) == 0
         for m in window.members
         if window.reachable(m.id)

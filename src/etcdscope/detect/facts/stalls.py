@@ -1,12 +1,11 @@
 """Short disk stalls that only the fsync histogram shows, because they fell between two polls."""
 
-from itertools import pairwise
-
 from msgspec import Struct
 
 from etcdscope.detect.facts.cpu import is_cpu_starved
 from etcdscope.detect.facts.disk import DISK_LOOKBACK_SECONDS, MIN_FSYNC_SAMPLES, SLOW_FSYNC_SECONDS
 from etcdscope.detect.facts.recovery import was_unresponsive
+from etcdscope.model.measurements import Measurements
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import WAL_FSYNC
 from etcdscope.model.window import Window
@@ -29,8 +28,8 @@ def repeated_stalls(window: Window, member: str, min_seconds: float) -> list[Sta
     A single stall is ignored. So are the long fsyncs that a paused process measures, and those that
     all members measure when their shared machine is paused.
     """
-    latest = window.histogram(member, WAL_FSYNC, over=DISK_LOOKBACK_SECONDS)
-    if latest is None or not _slower_than(latest[0], min_seconds):
+    latest = Measurements(window, member).histogram(WAL_FSYNC, over=DISK_LOOKBACK_SECONDS)
+    if not latest or not _slower_than(latest, min_seconds):
         return []
     stalls = _stalls(window, member, min_seconds)
     scraped_at = window.columns(member, WAL_FSYNC).newest.at
@@ -47,14 +46,9 @@ def repeated_stalls(window: Window, member: str, min_seconds: float) -> list[Sta
 def _stalls(window: Window, member: str, min_seconds: float) -> list[Stall]:
     """Return the long fsyncs that follow fast ones. A disk with no fast fsyncs is simply slow."""
     stalls, fast = [], 0.0
-    for (_, before), (at, after) in pairwise(
-        window.points(member, WAL_FSYNC, over=LOOKBACK_SECONDS)
+    for _, at, fsyncs in Measurements(window, member).histogram_steps(
+        WAL_FSYNC, over=LOOKBACK_SECONDS
     ):
-        if not (isinstance(before, Histogram) and isinstance(after, Histogram)):
-            continue
-        if not after.follows(before):
-            continue
-        fsyncs = after.since(before)
         fast += fsyncs.count - _slower_than(fsyncs, SLOW_FSYNC_SECONDS)
         if (count := _slower_than(fsyncs, min_seconds)) and fsyncs.total >= min_seconds:
             if fast >= MIN_FSYNC_SAMPLES:

@@ -6,6 +6,7 @@ them as received bytes with From="0", summed over all peers, which send at the s
 cut, their rates fall at once by one peer's share, while active_peers stays 1 for over a minute.
 """
 
+from etcdscope.model.measurements import Measurements, Unknown
 from etcdscope.model.signal import PEER_RECEIVED_BYTES
 from etcdscope.model.window import Window, cached_per_window
 
@@ -30,7 +31,7 @@ def peers_lost(window: Window, member: str) -> float | None:
     The baseline is the member that receives the most. Return None if any rate is unknown.
     """
     rates = {m.id: _rate(window, m.id) for m in window.members}
-    known = {m: rate for m, rate in rates.items() if rate is not None}
+    known = {m: rate for m, rate in rates.items() if not isinstance(rate, Unknown)}
     own_rate = known.get(member)
     if own_rate is None or len(known) < len(rates):
         return None
@@ -43,18 +44,11 @@ def peers_lost(window: Window, member: str) -> float | None:
 def _has_backlog(window: Window, member: str, rate: float) -> bool:
     """Return whether the rate has jumped, as when TCP delivers queued data after a repair."""
     before = _rate(window, member, ago=rate_span(window))
-    return before is not None and rate > BACKLOG_FACTOR * before
+    return not isinstance(before, Unknown) and rate > BACKLOG_FACTOR * before
 
 
-def _rate(window: Window, member: str, ago: float = 0.0) -> float | None:
-    """Return the byte rate ``ago`` seconds ago; None with too few scrapes or after a reset."""
-    span = rate_span(window)
-    lookback = ago + span + 5.5 + 2 * window.extra_scrape_seconds(member)
-    points = window.samples(member, PEER_RECEIVED_BYTES, KEEPALIVE_SENDER_ID, over=lookback)
-    received = [s for s in points if s.at <= window.now - ago]
-    old_enough = [s for s in received if received[-1].at - s.at >= span - SCRAPE_TOLERANCE_SECONDS]
-    if not old_enough:
-        return None
-    newest, oldest = received[-1], old_enough[-1]
-    increase = newest.value - oldest.value
-    return increase / (newest.at - oldest.at) if increase >= 0 else None
+def _rate(window: Window, member: str, ago: float = 0.0) -> float | Unknown:
+    cover = rate_span(window) - SCRAPE_TOLERANCE_SECONDS
+    return Measurements(window, member).earlier_rate(
+        PEER_RECEIVED_BYTES, KEEPALIVE_SENDER_ID, ago=ago, cover=cover
+    )

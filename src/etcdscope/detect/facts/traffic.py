@@ -1,7 +1,6 @@
 """Throughput from the leader to its followers."""
 
-from itertools import pairwise
-
+from etcdscope.model.measurements import Measurements
 from etcdscope.model.signal import PEER_RECEIVED_BYTES
 from etcdscope.model.window import Window, cached_per_window
 
@@ -16,14 +15,10 @@ MIN_SCRAPE_GAP_SECONDS = 0.5
 @cached_per_window
 def receive_rates(window: Window, leader_id: str, member: str) -> tuple[float, ...]:
     """Return the bytes per second that the member received from the leader, for each scrape."""
-    points = window.samples(
-        member, PEER_RECEIVED_BYTES, leader_id, over=THROUGHPUT_LOOKBACK_SECONDS
+    steps = Measurements(window, member).steps(
+        PEER_RECEIVED_BYTES, leader_id, over=THROUGHPUT_LOOKBACK_SECONDS
     )
-    return tuple(
-        (newer.value - older.value) / (newer.at - older.at)
-        for older, newer in pairwise(points)
-        if newer.at - older.at > MIN_SCRAPE_GAP_SECONDS
-    )
+    return tuple(step.rate for step in steps if step.seconds > MIN_SCRAPE_GAP_SECONDS)
 
 
 @cached_per_window

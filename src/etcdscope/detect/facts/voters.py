@@ -9,6 +9,7 @@ from etcdscope.detect.facts.liveness import (
     PortState,
     accepts_connections,
     failed_by,
+    has_never_started,
     others_up,
     port_state,
     refused_since,
@@ -65,16 +66,16 @@ class Voters(Struct, frozen=True):
 def voters(window: Window) -> Voters:
     """Return the voters of the trusted member list by their present state."""
     leader_id = leader(window)
-    states = {m.id: _state(window, m.id, m.started, leader_id) for m in window.voters}
+    states = {m.id: _state(window, m.id, leader_id) for m in window.voters}
     kinds = ("available", "lagging", "unavailable", "unsure")
     return Voters(*(tuple(m for m, state in states.items() if state == kind) for kind in kinds))
 
 
 def _state(  # noqa: PLR0911 - one return per case is easiest to read
-    window: Window, member: str, started: bool, leader_id: str
+    window: Window, member: str, leader_id: str
 ) -> str:
     """Return the name of the ``Voters`` field that the member belongs in."""
-    if not started:
+    if has_never_started(window, member):
         return "unavailable"
     if window.interval:
         return _state_from_scrapes(window, member)

@@ -35,6 +35,7 @@ from etcdscope.model.finding import (
     Subject,
 )
 from etcdscope.model.formatting import clock, duration
+from etcdscope.model.measurements import Measurements
 from etcdscope.model.signal import (
     HAS_LEADER,
     IS_LEADER,
@@ -166,7 +167,7 @@ def leader_changed(window: Window, limits: Limits) -> Iterator[Finding]:
 
 def leader_flapping(window: Window, limits: Limits) -> Iterator[Finding]:
     changes = {
-        m.id: window.increase(m.id, LEADER_CHANGES, over=FLAP_LOOKBACK_SECONDS)
+        m.id: Measurements(window, m.id).increase(LEADER_CHANGES, over=FLAP_LOOKBACK_SECONDS)
         for m in window.members
     }
     max_changes = max((count for count in changes.values() if count), default=0.0)
@@ -175,7 +176,11 @@ def leader_flapping(window: Window, limits: Limits) -> Iterator[Finding]:
         (
             count or 0.0
             for m in window.members
-            if (count := window.increase(m.id, LEADER_CHANGES, over=2 * window.interval))
+            if (
+                count := Measurements(window, m.id).increase(
+                    LEADER_CHANGES, over=2 * window.interval
+                )
+            )
         ),
         default=0.0,
     )

@@ -1,7 +1,6 @@
 """Detects hung disks, slow disks and an exhausted quota from scrapes."""
 
 from collections.abc import Iterator
-from itertools import pairwise
 
 from etcdscope.detect.detector import DetectorFunction, without_none
 from etcdscope.detect.facts.scrapes import (
@@ -20,7 +19,8 @@ from etcdscope.model.finding import (
     Subject,
 )
 from etcdscope.model.formatting import mib
-from etcdscope.model.reading import Histogram, quantile
+from etcdscope.model.measurements import Measurements
+from etcdscope.model.reading import quantile
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     DB_BYTES,
@@ -94,14 +94,12 @@ def ignoring_spikes(check: DetectorFunction, signal: Signal) -> DetectorFunction
     def evaluate(window: Window, limits: Limits) -> Iterator[Finding | BlindSpot]:
         fresh = tuple(m.id for m in window.members if window.fresh(m.id, signal))
         for member in fresh:
-            points = window.points(member, signal)[-3:]
-            histograms = [p.value for p in points if isinstance(p.value, Histogram)]
-            intervals = [b.since(a) for a, b in pairwise(histograms) if b.follows(a)]
-            quantiles = zip(reversed(intervals), (0.5, 0.9), strict=False)
+            steps = Measurements(window, member).histogram_steps(signal)[-2:]
+            quantiles = zip((step.samples for step in reversed(steps)), (0.5, 0.9), strict=False)
             if any(quantile(item, q) > limits["warning"] for item, q in quantiles):
                 # The check looks back less than a scrape interval, so run it as of the last scrape.
                 at_last_scrape = replace(
-                    window, now=points[-1].at, evaluable_members=fresh, memo=None
+                    window, now=steps[-1].end, evaluable_members=fresh, memo=None
                 )
                 yield from (
                     item for item in check(at_last_scrape, limits) if item.subject.name == member
@@ -114,7 +112,7 @@ def _refusals(window: Window) -> dict[str, float]:
     """Return by member the requests that were refused for lack of space or a long queue."""
     counts = {
         m.id: sum(
-            window.increase(m.id, GRPC_ERRORS, key, over=GRPC_ERRORS.keep) or 0.0
+            Measurements(window, m.id).increase(GRPC_ERRORS, key, over=GRPC_ERRORS.keep) or 0.0
             for key in window.keys(m.id, GRPC_ERRORS)
             if key.endswith(_REFUSED)
         )

@@ -11,6 +11,7 @@ from etcdscope.diagnose.step import State
 from etcdscope.model import signal as signals
 from etcdscope.model.cluster import Member
 from etcdscope.model.incident import Incident, MemberState, Verdict
+from etcdscope.model.measurements import Measurements, or_none
 from etcdscope.model.signal import Signal
 from etcdscope.model.window import Window
 from etcdscope.surfaces.view.shapes import (
@@ -121,7 +122,9 @@ def _member(
         answers_in=seen.answer_seconds,
         wal_fsync_p99=seen.fsync_p99,
         backend_commit_p99=seen.commit_p99,
-        writes_per_s=window.rate(seen.id, signals.COMMITTED_INDEX, over=WRITES_OVER)
+        writes_per_s=or_none(
+            Measurements(window, seen.id).rate(signals.COMMITTED_INDEX, over=WRITES_OVER)
+        )
         if seen.reachable
         else None,
         certificate_ends=min(certificate_ends(window, seen.id), default=None),
@@ -191,8 +194,12 @@ def _link(
         to=far,
         state=_condition_of_link(window, near, far, incidents),
         rtt=peer_rtt(window, near, far),
-        failures=window.rate(near, signals.PEER_SENT_FAILURES, far, over=TRAFFIC_OVER),
-        sent_per_s=window.rate(near, signals.PEER_SENT_BYTES, far, over=TRAFFIC_OVER),
+        failures=or_none(
+            Measurements(window, near).rate(signals.PEER_SENT_FAILURES, far, over=TRAFFIC_OVER)
+        ),
+        sent_per_s=or_none(
+            Measurements(window, near).rate(signals.PEER_SENT_BYTES, far, over=TRAFFIC_OVER)
+        ),
         match=None if match is None else int(match),
         behind=None if match is None or own is None else max(int(own - match), 0),
         progress=_PROGRESS.get(progress or ""),

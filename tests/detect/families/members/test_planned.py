@@ -20,6 +20,7 @@ from etcdscope.model.signal import (
     PLACE,
     PORT_STATE,
     PROCESS_START,
+    RAFT_LEAD,
 )
 
 
@@ -127,15 +128,16 @@ def test_graceful_shutdown_is_info() -> None:
 @pytest.mark.parametrize(
     ("back_for", "said"),
     [
-        pytest.param(14, [("m2", "info")], id="it may still catch up"),
-        pytest.param(16, [], id="it is settled"),
+        pytest.param(9, [("m2", "info")], id="it may still catch up"),
+        pytest.param(11, [], id="it is settled"),
     ],
 )
 def test_member_counts_as_restarting_for_a_while_after_its_return(
     back_for: float, said: list[tuple[str, str]]
 ) -> None:
+    responses = ago((30.5, "m1"), *((back_for - i / 2, "m1") for i in range(2 * back_for)))
     seen = window(
-        {"m2": {DISCONNECT: ago((30, 1.0))}},
+        {"m2": {DISCONNECT: ago((30, 1.0)), RAFT_LEAD: responses}},
         targets=[look("status", "m2", since=back_for)],
     )
 

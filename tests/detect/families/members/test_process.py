@@ -12,6 +12,7 @@ from etcdscope.model.signal import (
     PEER_SENT_FAILURES,
     PORT_STATE,
     PROCESS_CPU,
+    RAFT_LEAD,
     RAFT_STATUS_SECONDS,
     STATUS_SECONDS,
 )
@@ -32,7 +33,10 @@ def answers(seconds: float, count: int = 6) -> Signals:
 def since(seconds: float) -> Signals:
     """Return late answers for so long, and one from before half a minute of silence."""
     ages = [seconds - i / 2 for i in range(int(2 * seconds))]
-    return {RAFT_STATUS_SECONDS: ago((seconds + 30.0, 0.4), *((age, 0.4) for age in ages))}
+    return {
+        signal: ago((seconds + 30.0, value), *((age, value) for age in ages))
+        for signal, value in ((RAFT_STATUS_SECONDS, 0.4), (RAFT_LEAD, "m1"))
+    }
 
 
 def beside(m2: Signals, rest: float = 0.002, own: Signals | None = None) -> Window:
@@ -72,8 +76,8 @@ def beside(m2: Signals, rest: float = 0.002, own: Signals | None = None) -> Wind
             False,
             id="it has just started",
         ),
-        pytest.param(beside(answers(0.4) | since(7.0)), False, id="it was frozen: it catches up"),
-        pytest.param(beside(answers(0.4) | since(9.0)), True, id="it had the time to"),
+        pytest.param(beside(answers(0.4) | since(9.0)), False, id="it was frozen: it catches up"),
+        pytest.param(beside(answers(0.4) | since(11.0)), True, id="it had the time to"),
     ],
 )
 def test_member_lacks_cpu_if_only_its_answers_from_memory_are_slow(

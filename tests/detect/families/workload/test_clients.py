@@ -76,7 +76,9 @@ def test_errors_rise(told: dict[Any, Any], expected: str | list[str]) -> None:
             ago(*((900.0 - 5 * i, 50.0 * i) for i in range(180)), (1, 50.0 * 180)), None, id="habit"
         ),
         pytest.param(
-            ago((590, 0.0), (11, 200.0), (6, 250.0), (1, 300.0)), "info", id="far more than before"
+            ago((590, 0.0), (16, 150.0), (11, 200.0), (6, 250.0), (1, 300.0)),
+            "info",
+            id="far more than before",
         ),
         pytest.param(scraped(5.0, 10.0, 15.0), None, id="too few"),
     ],

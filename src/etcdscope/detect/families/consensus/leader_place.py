@@ -6,12 +6,14 @@ from etcdscope.detect.causality import on_same_subject
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.nodes import bindings, kubernetes_evidence, nodes
+from etcdscope.detect.observed import observed
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.formatting import duration
+from etcdscope.model.measurements import Quantile
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import LEADER, WAL_FSYNC
 from etcdscope.model.signal_kubernetes import KUBE_NODES
-from etcdscope.model.window import Quantile, Window
+from etcdscope.model.window import Window
 
 # A leader that was elected more recently may be replaced before an operator can act.
 MIN_LEADERSHIP_SECONDS = 60.0
@@ -64,9 +66,9 @@ def leader_misplaced(window: Window, limits: Limits) -> Iterator[Finding]:
 
 
 def _slower_disk_finding(window: Window, leader_id: str, limits: Limits) -> Finding | None:
-    p90s: dict[str, Quantile] = {}
+    p90s = dict[str, Quantile]()
     for voter in window.voters:
-        fsync = window.quantile(voter.id, WAL_FSYNC, 0.9, over=FSYNC_LOOKBACK_SECONDS)
+        fsync = observed(window, voter.id).quantile(WAL_FSYNC, 0.9, over=FSYNC_LOOKBACK_SECONDS)
         if (
             fsync
             and fsync.count >= MIN_FSYNC_COUNT

@@ -14,7 +14,7 @@ from etcdscope.detect.causality import (
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.apiservers import any_apiserver_ready
 from etcdscope.detect.facts.flags import election_timeout
-from etcdscope.detect.facts.liveness import PortState, is_up, port_state, silence_duration
+from etcdscope.detect.facts.liveness import PortState, is_up, port_state
 from etcdscope.detect.facts.member_lists import is_new
 from etcdscope.detect.facts.nodes import pods
 from etcdscope.detect.facts.shutdown import may_be_draining
@@ -27,6 +27,7 @@ from etcdscope.detect.facts.voters import (
     served_read_since,
     voters,
 )
+from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model import thresholds
 from etcdscope.model.cluster import tolerance
@@ -108,7 +109,7 @@ def quorum_lost(window: Window, limits: Limits) -> Iterator[Finding]:
     leaderless = [
         m
         for m in voter_states.unavailable
-        if is_up(window, m) and silence_duration(window, m) <= VOTER_TIMEOUT_SECONDS
+        if is_up(window, m) and observed(window, m).silent_for <= VOTER_TIMEOUT_SECONDS
     ]
     # If all missing voters respond, an election is in progress or the leader hangs.
     if len(leaderless) < len(missing):
@@ -130,7 +131,7 @@ def _detect_failed_election(
     if not unresponsive or not up or (leaderless_seconds := seconds_without_leader(window)) is None:
         return
     threshold = MAX_ELECTION_TIMEOUTS * election_timeout(window, up[0])[0]
-    if min(leaderless_seconds, *(silence_duration(window, m) for m in unresponsive)) < threshold:
+    if min(leaderless_seconds, *(observed(window, m).silent_for for m in unresponsive)) < threshold:
         return
     yield Finding(
         CLUSTER,
@@ -339,7 +340,8 @@ def _all_members_unresponsive(window: Window) -> bool:
     servers fail, and another detector reports that.
     """
     return bool(voters(window).unsure) and all(
-        silence_duration(window, m.id) >= UNREACHABLE_AFTER_SECONDS and not window.through_pod(m.id)
+        observed(window, m.id).silent_for >= UNREACHABLE_AFTER_SECONDS
+        and not window.through_pod(m.id)
         for m in window.members
     )
 

@@ -16,10 +16,12 @@ from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.refusals import REFUSAL_GAP_ENTRIES
 from etcdscope.detect.facts.replication import THROUGHPUT_SETTLE_SECONDS, replication_lag
 from etcdscope.detect.facts.round_trips import exceeds_cpu_delay, quorum_wait_seconds
+from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model import thresholds
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.measurements import Unknown
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     COMMITTED_INDEX,
@@ -46,7 +48,6 @@ FAILURE_LOOKBACK_SECONDS = 3.0
     "apply-lag",
     traits=Trait.SYMPTOM,
     needs=(COMMITTED_INDEX, APPLIED_INDEX),
-    over=5.0,
     limits={"warning": thresholds.APPLY_LAG_ENTRIES, "critical": REFUSAL_GAP_ENTRIES},
     hysteresis={"warning": 0.5},
     opens_after=1.0,
@@ -103,7 +104,6 @@ def apply_lag(window: Window, limits: Limits) -> Iterator[Finding]:
     "proposals-failing",
     traits=Trait.SYMPTOM | Trait.SPREADS,
     needs=(PROPOSALS_FAILED,),
-    over=5.0,
     limits={"warning": 2},
     opens_after=3.0,
     closes_after=3.0,
@@ -126,11 +126,11 @@ def proposals_failing(window: Window, limits: Limits) -> Iterator[Finding]:
     Means:   A follower cannot forward the writes to the leader; a leader cannot commit them.
     Next:    This is a symptom: check the quorum, the leader, its links and its disk.
     """
-    seconds = max(FAILURE_LOOKBACK_SECONDS, window.interval)
     for member in window.evaluable_members:
-        failed = window.increase(member, PROPOSALS_FAILED, over=FAILURE_LOOKBACK_SECONDS)
-        if failed is None or not (severity := limits.severity_for(failed)):
+        growth = observed(window, member).growth(PROPOSALS_FAILED, over=FAILURE_LOOKBACK_SECONDS)
+        if not growth or not (severity := limits.severity_for(growth.increase)):
             continue
+        failed, seconds = growth.increase, growth.seconds
         pending = window.number(member, PROPOSALS_PENDING)
         is_leader = window.string(member, RAFT_STATE) == "leader"
         reason = "the leader cannot commit" if is_leader else "it cannot forward them to the leader"
@@ -157,15 +157,12 @@ def proposals_failing(window: Window, limits: Limits) -> Iterator[Finding]:
 PROPOSAL_WAIT_WARNING_SECONDS = 1.0
 # This covers three scrapes at the fast polling interval, or two at the normal one.
 MIN_BACKLOG_SECONDS = 3.0
-# The next scrape is due after five seconds.
-MAX_SCRAPE_AGE_SECONDS = 6.5
 
 
 @detector(
     "proposals-piling",
     traits=Trait.SYMPTOM,
     needs=(PROPOSALS_PENDING, COMMITTED_INDEX),
-    over=5.0,
     limits={"pending": 10, "warning": PROPOSAL_WAIT_WARNING_SECONDS, "critical": 5.0},
     # This is a symptom. Wait, so that its cause is detected first.
     opens_after=3.0,
@@ -195,11 +192,12 @@ def proposals_piling(window: Window, limits: Limits) -> Iterator[Finding]:
     """
     rate = max(_commit_rate(window), 1e-3)
     for member in window.evaluable_members:
-        pending = _recent_pending_proposals(window, member)
-        min_pending = min(pending, default=0.0)
-        if min_pending < limits["pending"] or not (
-            severity := limits.severity_for(min_pending / rate)
-        ):
+        pending = observed(window, member).recent_values(
+            PROPOSALS_PENDING, cover=MIN_BACKLOG_SECONDS
+        )
+        if not pending or (min_pending := min(pending)) < limits["pending"]:
+            continue
+        if not (severity := limits.severity_for(min_pending / rate)):
             continue
         reason = (
             "commits are slow" if leader(window) == member else "the leader does not commit them"
@@ -221,38 +219,16 @@ def proposals_piling(window: Window, limits: Limits) -> Iterator[Finding]:
         )
 
 
-def _recent_pending_proposals(window: Window, member: str) -> list[float]:
-    """Return the number of pending proposals at each recent scrape, newest first.
-
-    The list is empty if the scrapes are stale or cover too little time.
-    """
-    extra = window.extra_scrape_seconds(member)
-    points = window.samples(member, PROPOSALS_PENDING, over=12.0 + 2 * extra)
-    newest_at = points[-1].at if points else 0.0
-    recent: list[float] = []
-    for point in reversed(
-        points if newest_at > window.now - MAX_SCRAPE_AGE_SECONDS - extra else ()
-    ):
-        recent.append(point.value)
-        if newest_at - point.at >= MIN_BACKLOG_SECONDS:
-            return recent
-    return []
-
-
 def _commit_rate(window: Window) -> float:
     """Return how many entries the cluster commits per second."""
-    series = [window.samples(m.id, COMMITTED_INDEX, over=5.0) for m in window.members]
-    return max(
-        ((s[-1].value - s[0].value) / (s[-1].at - s[0].at) for s in series if len(s) > 1),
-        default=0.0,
-    )
+    rates = (observed(window, m.id).rate(COMMITTED_INDEX, over=4.5) for m in window.members)
+    return max((rate for rate in rates if rate), default=0.0)
 
 
 @detector(
     "read-index-slow",
     traits=Trait.SYMPTOM | Trait.SPREADS,
     needs=(LINEARIZABLE_OK,),
-    over=5.0,
     limits={"warning": 0.25},
     hysteresis={"warning": 0.6},
     # This is a symptom. Five seconds are enough to detect its cause first, even a lossy link.
@@ -336,8 +312,8 @@ def _misleading_metric_evidence(window: Window, member: str) -> Iterator[Evidenc
     The slow read index counter may stay flat, and the slow apply counter may rise.
     """
     for signal in (SLOW_READ_INDEXES, SLOW_APPLIES):
-        increase = window.increase(member, signal, over=10.0)
-        if increase is not None and (increase == 0) == (signal is SLOW_READ_INDEXES):
+        increase = observed(window, member).increase(signal, over=10.0)
+        if not isinstance(increase, Unknown) and (increase == 0) == (signal is SLOW_READ_INDEXES):
             yield window.evidence(member, signal, increase, for_=False, says="misleading metric")
 
 
@@ -445,10 +421,12 @@ def _snapshot_count_from_metrics(window: Window, leader_id: str, member: str) ->
     """Return how many snapshots the leader's metrics count, or 0 if none of them is recent."""
     signals = (SNAPSHOTS_SENT, SNAPSHOT_SEND_FAILURES)
     total = sum(
-        window.increase(leader_id, s, member, over=STORM_LOOKBACK_SECONDS) or 0.0 for s in signals
+        observed(window, leader_id).increase(s, member, over=STORM_LOOKBACK_SECONDS) or 0.0
+        for s in signals
     )
     recent = sum(
-        window.increase(leader_id, s, member, over=STORM_RESOLVE_SECONDS) or 0.0 for s in signals
+        observed(window, leader_id).increase(s, member, over=STORM_RESOLVE_SECONDS) or 0.0
+        for s in signals
     )
     in_flight = bool(window.number(leader_id, SNAPSHOT_SENDS, member))
     return total + in_flight if recent or in_flight else 0.0

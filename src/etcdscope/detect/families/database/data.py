@@ -21,6 +21,7 @@ from etcdscope.detect.facts.sources import (
     refused_as_learner,
     responding_since,
 )
+from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
@@ -325,9 +326,5 @@ def auth_diverged(window: Window, limits: Limits) -> Iterator[Finding]:
 
 
 def _stable_auth_revision(window: Window, member: str) -> float | None:
-    lookback = AUTH_STABLE_SECONDS + 5.0 + 3 * window.extra_scrape_seconds(member)
-    points = window.points(member, AUTH_REVISION, over=lookback)
-    values = {p.value for p in points}
-    if len(values) != 1 or points[-1].at - points[0].at < AUTH_STABLE_SECONDS:
-        return None
-    return window.number(member, AUTH_REVISION)
+    values = observed(window, member).recent_values(AUTH_REVISION, cover=AUTH_STABLE_SECONDS)
+    return values[0] if values and len(set(values)) == 1 else None

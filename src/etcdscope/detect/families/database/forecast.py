@@ -29,7 +29,6 @@ MOSTLY_HISTORY_REVISIONS_PER_KEY = 5.0
 @detector(
     "quota-forecast",
     needs=(DB_BYTES, QUOTA_BYTES),
-    over=60.0,
     # An operator may need up to four hours to respond. Less than one hour left is an emergency.
     limits={"info_hours": 24.0, "warning_hours": 4.0, "critical_hours": 1.0},
     opens_after=5.0,

@@ -7,8 +7,8 @@ from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.cpu import is_cpu_starved
 from etcdscope.detect.facts.disk import (
     DISK_LOOKBACK_SECONDS,
+    MAX_TIMING_ERROR_SECONDS,
     MIN_FSYNC_SAMPLES,
-    agent_just_stalled,
     cpu_ruled_out,
     is_attributed_to_cpu,
     is_fast_again,
@@ -16,11 +16,13 @@ from etcdscope.detect.facts.disk import (
     is_single_outlier,
     recent_quantile,
 )
+from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model import thresholds
 from etcdscope.model.finding import Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
+from etcdscope.model.measurements import Quantile
 from etcdscope.model.remedy import Procedure, offer_fix, remedy
 from etcdscope.model.signal import (
     BACKEND_COMMIT,
@@ -33,7 +35,7 @@ from etcdscope.model.signal import (
     Signal,
     Unit,
 )
-from etcdscope.model.window import Quantile, Window
+from etcdscope.model.window import Window
 
 # A slow disk delays commits and WAL fsyncs alike. Above this ratio, the backend itself is slow.
 MIN_COMMIT_TO_FSYNC_RATIO = 3.0
@@ -56,7 +58,6 @@ def _compacted_recently(window: Window, member: str, over: float) -> bool:
     "backend-commit-slow",
     traits=Trait.AFTER_OUTAGE | Trait.EPISODIC,
     needs=(BACKEND_COMMIT, WAL_FSYNC),
-    over=5.0,
     # etcd's documentation recommends a p99 under 25 ms, and the etcd-mixin alerts at ten times
     # that. etcd commits every 100 ms, so a commit of 250 ms delays writes.
     limits={"warning": thresholds.COMMIT_SLOW_SECONDS, "critical": 2.0},
@@ -96,13 +97,8 @@ def backend_commit_slow(window: Window, limits: Limits) -> Iterator[Finding]:
     """
     for member in window.evaluable_members:
         commit = recent_quantile(window, member, BACKEND_COMMIT, 0.9, limits["warning"])
-        wal = window.quantile(member, WAL_FSYNC, 0.9, over=DISK_LOOKBACK_SECONDS)
-        if (
-            commit is None
-            or commit.count < MIN_FSYNC_SAMPLES
-            or wal is None
-            or wal.count < MIN_FSYNC_SAMPLES
-        ):
+        wal = observed(window, member).quantile(WAL_FSYNC, 0.9, over=DISK_LOOKBACK_SECONDS)
+        if not commit or not wal or min(commit.count, wal.count) < MIN_FSYNC_SAMPLES:
             continue
         severity = limits.severity_for(commit.value)
         if severity is None or commit.value < MIN_COMMIT_TO_FSYNC_RATIO * wal.value:
@@ -114,7 +110,8 @@ def backend_commit_slow(window: Window, limits: Limits) -> Iterator[Finding]:
         waits_for_cpu = is_host_busy(window, member) and is_attributed_to_cpu(
             window, member, BACKEND_COMMIT, limits["warning"]
         )
-        uncertain = agent_just_stalled(window) or is_single_outlier(
+        well_timed = observed(window, member).is_timed_within(MAX_TIMING_ERROR_SECONDS)
+        uncertain = not well_timed or is_single_outlier(
             window, member, BACKEND_COMMIT, limits["warning"]
         )
         if not limits.hysteresis_applied and (
@@ -176,9 +173,9 @@ def _slow_commit_finding(
 def _slowest_phase(window: Window, member: str) -> tuple[str, str, float]:
     """Return the commits' slowest phase, its cause and its share of the time."""
     seconds = {
-        (name, cause): increase[0].total
+        (name, cause): increase.total
         for signal, name, cause in _PHASES
-        if (increase := window.histogram(member, signal, over=DISK_LOOKBACK_SECONDS))
+        if (increase := observed(window, member).histogram(signal, over=DISK_LOOKBACK_SECONDS))
     }
     if not any(seconds.values()):
         return "", "", 0.0

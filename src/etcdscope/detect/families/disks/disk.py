@@ -17,17 +17,16 @@ from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.cpu import debug_vars_times, is_cpu_starved
 from etcdscope.detect.facts.disk import (
     DISK_LOOKBACK_SECONDS,
+    MAX_TIMING_ERROR_SECONDS,
     MIN_FSYNC_SAMPLES,
     SLOW_FSYNC_SECONDS,
     SUSTAINED_STALL_SECONDS,
-    agent_just_stalled,
     cpu_ruled_out,
     has_slow_fsyncs,
     is_attributed_to_cpu,
     is_fast_again,
     is_host_busy,
     is_single_outlier,
-    just_joined,
     latest_quantile,
     recent_quantile,
     scrapes_are_aligned,
@@ -35,8 +34,9 @@ from etcdscope.detect.facts.disk import (
 )
 from etcdscope.detect.facts.host import disk_evidence, throttled_ratio
 from etcdscope.detect.facts.leader import leader
-from etcdscope.detect.facts.liveness import agent_lag
+from etcdscope.detect.facts.member_lists import is_new
 from etcdscope.detect.facts.raft_loop import RAFT_HANG_SECONDS, blocked_raft_loop
+from etcdscope.detect.observed import MemberPhase, observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import (
     CLUSTER,
@@ -50,10 +50,11 @@ from etcdscope.model.finding import (
 )
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
+from etcdscope.model.measurements import Quantile
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Procedure, offer_fix, remedy
 from etcdscope.model.signal import HOST_VIEW, RAFT_APPLIED, WAL_FSYNC, Unit
-from etcdscope.model.window import Quantile, Window
+from etcdscope.model.window import Window
 
 # CPU throttling delays a request that is served from memory once, but an fsync several times
 # (measured: 50 ms, compared with 100 to 300 ms). Above this ratio, the disk is slow as well.
@@ -81,7 +82,7 @@ def _any_busy_member_has_fast_fsyncs(window: Window, min_latency_seconds: float 
         and median(debug_vars_times(window, m)) >= min_latency_seconds
         for m in window.evaluable_members
         if is_host_busy(window, m)
-        and (p90 := window.quantile(m, WAL_FSYNC, 0.9, over=DISK_LOOKBACK_SECONDS))
+        and (p90 := observed(window, m).quantile(WAL_FSYNC, 0.9, over=DISK_LOOKBACK_SECONDS))
     )
 
 
@@ -106,7 +107,6 @@ def _cpu_explains_slow_fsyncs(window: Window, member: str, fsync_seconds: float)
     "wal-fsync-slow",
     traits=Trait.STORAGE | Trait.DURING_RECOVERY | Trait.EPISODIC,
     needs=(WAL_FSYNC,),
-    over=5.0,
     # The thresholds apply to the p90, so that a single latency spike on a busy machine is ignored.
     limits={
         "warning": SLOW_FSYNC_SECONDS,
@@ -156,13 +156,14 @@ def wal_fsync_slow(window: Window, limits: Limits) -> Iterator[Finding]:
         severity = limits.severity_for(p90.value)
         if severity is None or not scrapes_are_aligned(window, member):
             continue
-        if is_fast_again(window, member, WAL_FSYNC, limits["warning"]) or just_joined(
-            window, member
-        ):
+        if is_fast_again(window, member, WAL_FSYNC, limits["warning"]):
             continue
+        view = observed(window, member)
+        if view.phase is MemberPhase.CATCHING_UP and is_new(window, member):
+            continue  # it saves the whole log in large batches
         # These checks only prevent a new finding. An existing one must not end just because the
         # machine has become busy as well.
-        uncertain = agent_just_stalled(window) or is_single_outlier(
+        uncertain = not view.is_timed_within(MAX_TIMING_ERROR_SECONDS) or is_single_outlier(
             window, member, WAL_FSYNC, limits["warning"]
         )
         if not limits.hysteresis_applied and (
@@ -190,7 +191,7 @@ def _p90_is_outlier(window: Window, member: str, p90: Quantile) -> bool:
     This happens when a follower saves a large batch, for example.
     """
     p50 = recent_quantile(window, member, WAL_FSYNC, 0.5, SLOW_FSYNC_SECONDS)
-    mostly_fast = p50 is not None and p50.value < FAST_FSYNC_SECONDS
+    mostly_fast = isinstance(p50, Quantile) and p50.value < FAST_FSYNC_SECONDS
     return (
         p90.count < 10 * MIN_FSYNC_SAMPLES
         and mostly_fast
@@ -209,10 +210,10 @@ def _slow_disk_finding(
     def fsync_evidence(member: str, value: float, name: str, note: str = "") -> Evidence:
         return window.evidence(member, WAL_FSYNC, round(value, 4), name=name, says=note)
 
-    p99 = window.quantile(member, WAL_FSYNC, 0.99, over=DISK_LOOKBACK_SECONDS)
+    p99 = observed(window, member).quantile(WAL_FSYNC, 0.99, over=DISK_LOOKBACK_SECONDS)
     # Try the shorter period first, because most fsyncs in the longer one may predate the fault.
     means = (
-        window.mean(member, WAL_FSYNC, over=over)
+        observed(window, member).mean(WAL_FSYNC, over=over)
         for over in (SUSTAINED_STALL_SECONDS, DISK_LOOKBACK_SECONDS)
     )
     mean = next(
@@ -252,8 +253,8 @@ def _slow_disk_finding(
 
 # Metrics are scraped every 5 s: stalls that begin within two scrapes may have begun together.
 SIMULTANEOUS_ONSET_SECONDS = 10.0
-# If etcdscope itself stalls for longer, the machine that it shares with the members is overloaded.
-MAX_AGENT_STALL_SECONDS = 0.25
+# If response times are less exact than this, the machine of the members may be overloaded.
+OVERLOADED_MACHINE_SECONDS = 0.25
 _CPU_ALTERNATIVE = Alternative("cpu-starved", 0.2, "requests that need no disk are slow as well")
 
 
@@ -261,7 +262,6 @@ _CPU_ALTERNATIVE = Alternative("cpu-starved", 0.2, "requests that need no disk a
     "storage-stalled-together",
     traits=Trait.STORAGE | Trait.EPISODIC,
     needs=(WAL_FSYNC,),
-    over=5.0,
     # These are the thresholds of wal-fsync-slow, applied to the median. When all disks are slow,
     # only the median distinguishes a stall from the latency spikes of a busy machine.
     limits={"warning": 0.1, "critical": 2.0},
@@ -334,7 +334,7 @@ def _check_slow_quorum(window: Window, limits: Limits) -> Finding | None:
     if len(voters) < 2 or len(slow) < max(window.quorum, 2):
         return None
     uncertain = not _any_busy_member_has_fast_fsyncs(window) and (
-        agent_lag(window) > MAX_AGENT_STALL_SECONDS
+        not all(observed(window, m).is_timed_within(OVERLOADED_MACHINE_SECONDS) for m in slow)
         or any(_waits_for_cpu(window, *item) for item in slow.items())
     )
     if (

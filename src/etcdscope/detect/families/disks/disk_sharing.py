@@ -13,20 +13,18 @@ from etcdscope.detect.causality import (
 )
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.cpu import is_cpu_starved
-from etcdscope.detect.facts.host import (
-    HOST_LOOKBACK_SECONDS,
-    disk_evidence,
-    other_writers_rate,
-    time_ratio,
-)
+from etcdscope.detect.facts.host import HOST_LOOKBACK_SECONDS, disk_evidence, host_rate
+from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
+from etcdscope.model.measurements import Unknown
 from etcdscope.model.signal import (
     DISK_BUSY,
     DISK_NAME,
     DISK_WRITES,
+    DISK_WRITTEN,
     HOST_VIEW,
     PROC_WRITTEN,
     WAL_FSYNC,
@@ -54,7 +52,6 @@ class DiskContention(Struct, frozen=True):
     "disk-shared",
     traits=Trait.EPISODIC,
     needs=(WAL_FSYNC, DISK_WRITES),
-    over=5.0,
     limits={
         # These thresholds apply to the median fsync. etcd's documentation recommends a p99 under
         # 10 ms, and clients notice 50 ms.
@@ -96,18 +93,18 @@ def disk_shared(window: Window, limits: Limits) -> Iterator[Finding]:
 
 
 def _measure_contention(window: Window, member: str, limits: Limits) -> DiskContention | None:
-    fsync = window.quantile(member, WAL_FSYNC, 0.5, over=HOST_LOOKBACK_SECONDS)
-    if fsync is None or fsync.count < MIN_FSYNC_COUNT or fsync.value < limits["info"]:
+    fsync = observed(window, member).quantile(WAL_FSYNC, 0.5, over=HOST_LOOKBACK_SECONDS)
+    if not fsync or fsync.count < MIN_FSYNC_COUNT or fsync.value < limits["info"]:
         return None
-    if (time_ratio(window, member, DISK_BUSY) or 0.0) < limits["busy"] or is_cpu_starved(
+    if (host_rate(window, member, DISK_BUSY) or 0.0) < limits["busy"] or is_cpu_starved(
         window, member
     ):
         return None
     writer, rate = window.string(member, WRITER, "1"), window.number(member, WRITER_RATE, "1")
     if writer is None or rate is None:
         return None
-    etcd_write_rate = window.rate(member, PROC_WRITTEN, over=HOST_LOOKBACK_SECONDS) or 0.0
-    other_write_rate = max(other_writers_rate(window, member) or 0.0, rate)
+    etcd_write_rate = host_rate(window, member, PROC_WRITTEN) or 0.0
+    other_write_rate = max((host_rate(window, member, DISK_WRITTEN) or 0.0) - etcd_write_rate, rate)
     if (
         other_write_rate < limits["bytes"]
         or other_write_rate < limits["times_own"] * etcd_write_rate
@@ -130,7 +127,7 @@ def _shared_disk_finding(
     name, _, pid = worst.writer.rpartition("/")
     disk = window.string(worst.member, DISK_NAME) or "the disk"
     members = window.labels(c.member for c in contentions)
-    etcd_write_rate = window.rate(worst.member, PROC_WRITTEN, over=HOST_LOOKBACK_SECONDS)
+    etcd_write_rate = host_rate(window, worst.member, PROC_WRITTEN)
     return Finding(
         Subject.member(worst.member) if len(contentions) == 1 else CLUSTER,
         limits.severity_for(worst.fsync_p50_seconds) or Severity.INFO,
@@ -160,7 +157,7 @@ def _shared_disk_finding(
                 member=worst.member,
                 says="per second by etcd itself",
             )
-            if etcd_write_rate is not None
+            if not isinstance(etcd_write_rate, Unknown)
             else None,
             *disk_evidence(window, worst.member),
         ),

@@ -35,7 +35,6 @@ _NO_FAILOVER_NOTE = "; it leads, and no other member takes over: check their dis
     "disk-hung",
     traits=Trait.STORAGE | Trait.EPISODIC,
     needs=(RAFT_APPLIED, RAFT_COMMIT),
-    over=2.0,
     limits={"warning": RAFT_HANG_SECONDS},
     closes_after=1.5,
     explains=(

@@ -14,13 +14,12 @@ from etcdscope.detect.causality import (
     on_same_subject,
 )
 from etcdscope.detect.detector import detector, without_none
-from etcdscope.detect.facts.counters import scrape_times
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.maintenance_calls import recently_requested
+from etcdscope.detect.observed import observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import duration, elapsed, mib
 from etcdscope.model.incident import Step
-from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import (
     COMPACT_REVISION,
     COMPACTION_MS,
@@ -137,7 +136,7 @@ def member_defragmented(window: Window, limits: Limits) -> Iterator[Finding]:
         if not recently_requested(window, member.id, "Defragment"):
             continue
         # The file may have shrunk at any time since the scrape before the latest one.
-        scrapes = scrape_times(window, member.id, over=GRPC_STARTED.keep)
+        scrapes = observed(window, member.id).scrape_times
         seconds = window.now - scrapes[-2] if len(scrapes) > 1 else GRPC_STARTED.keep
         sizes = window.numbers(member.id, DB_BYTES, over=max(DEFRAG_LOOKBACK_SECONDS, seconds))
         if shrunk := next(((old, new) for old, new in pairwise(sizes) if new < old), None):
@@ -161,7 +160,6 @@ MIN_SLOW_READ_SECONDS = 0.1
 @detector(
     "compaction-pauses",
     needs=(COMPACT_REVISION, COMPACTION_MS),
-    over=5.0,
     limits={
         "seconds": LONG_COMPACTION_SECONDS,
         "times_before": MIN_READ_SLOWDOWN_RATIO,  # read latency, relative to its baseline
@@ -238,15 +236,11 @@ def _measure_compaction_pause(
 
 def _latest_compaction(window: Window, member: str) -> tuple[float, float] | None:
     """Return when the newest compaction of the last 20 s ended, and how many seconds it took."""
-    points = window.points(member, COMPACTION_MS, over=20.0)
-    for older, newer in reversed(list(pairwise(points))):
-        before, after = older.value, newer.value
-        if (
-            isinstance(before, Histogram)
-            and isinstance(after, Histogram)
-            and after.count > before.count
-        ):
-            return newer.at, (after.total - before.total) / (after.count - before.count) / 1000
+    for _, ended_at, compactions in reversed(
+        observed(window, member).histogram_steps(COMPACTION_MS, over=15.0)
+    ):
+        if compactions.count:
+            return ended_at, compactions.total / compactions.count / 1000
     return None
 
 

@@ -7,7 +7,6 @@ from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.apiservers import (
     APISERVER_LOOKBACK_SECONDS,
     apiserver_subject,
-    counter_increase,
     is_single_process,
     seconds_since_etcd_failure,
 )
@@ -17,6 +16,7 @@ from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severit
 from etcdscope.model.formatting import join_with_and, mib
 from etcdscope.model.incident import Step
 from etcdscope.model.kubernetes import APISERVER
+from etcdscope.model.measurements import Measurements, Quantile
 from etcdscope.model.series import Point
 from etcdscope.model.signal import DB_BYTES, REVISION
 from etcdscope.model.signal_kubernetes import (
@@ -322,16 +322,15 @@ def watch_cache_lagging(window: Window, limits: Limits) -> Iterator[Finding]:
         if not is_single_process(window, endpoint):
             continue
         lag, fallback = lags[endpoint], _fallback_ratio(window, endpoint)
-        wait_p99 = window.quantile(
-            endpoint, APISERVER_CACHE_WAIT, 0.99, over=APISERVER_LOOKBACK_SECONDS
+        measurements = Measurements(window, endpoint)
+        wait_p99 = measurements.quantile(
+            APISERVER_CACHE_WAIT, 0.99, over=APISERVER_LOOKBACK_SECONDS
         )
-        failed_checks = counter_increase(
-            window, endpoint, APISERVER_CACHE_CHECKS, "failure", over=300.0
-        )
+        failed_checks = measurements.increase(APISERVER_CACHE_CHECKS, "failure", over=300.0) or 0.0
         is_behind = lag is not None and lag > limits["seconds"]
         bypassed = fallback is not None and fallback > limits["fallback"]
         reads_wait = (
-            wait_p99 is not None
+            isinstance(wait_p99, Quantile)
             and wait_p99.count >= _MIN_READS
             and wait_p99.value > SLOW_CACHE_WAIT_SECONDS
         )
@@ -411,7 +410,11 @@ def _revision_age_seconds(window: Window, cached: Point) -> float | None:
 
 
 def _fallback_ratio(window: Window, endpoint: str) -> float | None:
-    bypassed = counter_increase(window, endpoint, APISERVER_CACHE_READS, "true")
-    cached = counter_increase(window, endpoint, APISERVER_CACHE_READS, "false")
-    reads = bypassed + cached
-    return bypassed / reads if reads >= _MIN_READS else None
+    bypassed, cached = (
+        Measurements(window, endpoint).increase(
+            APISERVER_CACHE_READS, key, over=APISERVER_LOOKBACK_SECONDS
+        )
+        or 0.0
+        for key in ("true", "false")
+    )
+    return bypassed / (bypassed + cached) if bypassed + cached >= _MIN_READS else None

@@ -18,18 +18,19 @@ from etcdscope.detect.facts.apiservers import (
     fails_etcd_check,
     health,
     is_single_process,
-    rate,
+    request_rate,
     seconds_since_etcd_failure,
-    total_rate,
     write_failure_rates,
 )
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, pods
 from etcdscope.detect.facts.sources import DENIED
+from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import duration, join_with_and
 from etcdscope.model.incident import Step
 from etcdscope.model.kubernetes import APISERVER, Health
+from etcdscope.model.measurements import NO_SAMPLES, Measurements, Quantile
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import BACKEND_COMMIT, LINEARIZABLE_SECONDS, WAL_FSYNC
 from etcdscope.model.signal_kubernetes import (
@@ -256,8 +257,8 @@ def _check_operation_latency(
     """Return (p99 in seconds, operation, severity) if the operation is still slow."""
     if not is_single_process(window, endpoint):
         return None
-    p99 = partial(window.quantile, endpoint, APISERVER_ETCD_SECONDS, 0.99, operation)
-    if (latency := p99(over=APISERVER_LOOKBACK_SECONDS)) is None:
+    p99 = partial(Measurements(window, endpoint).quantile, APISERVER_ETCD_SECONDS, 0.99, operation)
+    if not (latency := p99(over=APISERVER_LOOKBACK_SECONDS)):
         return None
     # A request is counted when it ends. Skip the scrapes that include requests which started while
     # etcd was unavailable.
@@ -267,9 +268,9 @@ def _check_operation_latency(
         - APISERVER_SCRAPE_INTERVAL_SECONDS
     )
     if connected_seconds < APISERVER_LOOKBACK_SECONDS:
-        latency = p99(over=connected_seconds) if connected_seconds > 0 else None
+        latency = p99(over=connected_seconds) if connected_seconds > 0 else NO_SAMPLES
     if (
-        latency is None
+        not latency
         or latency.count < MIN_APISERVER_REQUESTS
         or not (severity := limits.severity_for(latency.value))
     ):
@@ -298,7 +299,7 @@ def _etcd_latency_evidence(window: Window) -> tuple[Evidence, ...]:
         p99s = [
             (q.value, m.id)
             for m in window.members
-            if (q := window.quantile(m.id, signal, 0.99, over=APISERVER_LOOKBACK_SECONDS))
+            if (q := observed(window, m.id).quantile(signal, 0.99, over=APISERVER_LOOKBACK_SECONDS))
         ]
         if p99s:
             value, member = max(p99s)
@@ -427,25 +428,27 @@ def storage_override_sick(window: Window, limits: Limits) -> Iterator[Finding]:
             window, endpoint
         ):
             continue
-        events = window.quantile(
-            endpoint, APISERVER_EVENTS_SECONDS, 0.99, over=APISERVER_LOOKBACK_SECONDS
+        events = Measurements(window, endpoint).quantile(
+            APISERVER_EVENTS_SECONDS, 0.99, over=APISERVER_LOOKBACK_SECONDS
         )
-        others = window.quantile(
-            endpoint, APISERVER_OTHERS_SECONDS, 0.99, over=APISERVER_LOOKBACK_SECONDS
+        others = Measurements(window, endpoint).quantile(
+            APISERVER_OTHERS_SECONDS, 0.99, over=APISERVER_LOOKBACK_SECONDS
         )
-        requests = rate(window, endpoint, APISERVER_EVENTS_REQUESTS)
-        failed = rate(window, endpoint, APISERVER_EVENTS_ERRORS)
+        requests = request_rate(window, endpoint, APISERVER_EVENTS_REQUESTS)
+        failed = request_rate(window, endpoint, APISERVER_EVENTS_ERRORS)
         slow = (
-            events is not None
+            isinstance(events, Quantile)
             and events.count >= MIN_APISERVER_REQUESTS
             and events.value > limits["warning"]
         )
-        only_events = others is None or (events is not None and others.value < events.value / 4)
+        only_events = not others or (
+            isinstance(events, Quantile) and others.value < events.value / 4
+        )
         failing = (
             requests * APISERVER_LOOKBACK_SECONDS >= MIN_APISERVER_REQUESTS
             and failed / requests > limits["share"]
         )
-        main_etcd_errors = total_rate(window, endpoint, APISERVER_ETCD_ERRORS) - failed
+        main_etcd_errors = request_rate(window, endpoint, APISERVER_ETCD_ERRORS) - failed
         if not ((slow and only_events) or (failing and main_etcd_errors < failed / 4)):
             continue
         latency = f"p99 {duration(events.value)}" if events else "no answer"

@@ -34,9 +34,11 @@ from etcdscope.detect.facts.reachability import (
 from etcdscope.detect.facts.replication import replication_lag, was_behind
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age
 from etcdscope.detect.facts.streams import peers_lost, rate_span
+from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     PEER_RECEIVED_BYTES,
@@ -194,9 +196,11 @@ def _wrote_wal_since_last_reply(window: Window, member: str, no_traffic_seconds:
     The leader stops sending after 512 unacknowledged messages, so the follower stops writing too.
     Only the fsyncs before that point distinguish this from a hung disk.
     """
-    fsyncs = window.histogram(member, WAL_FSYNC, over=no_traffic_seconds)
+    fsyncs = observed(window, member).histogram(WAL_FSYNC, over=no_traffic_seconds)
     history_expired = no_traffic_seconds > MAX_TCP_BACKOFF_SECONDS - LINK_SILENCE_SECONDS
-    return history_expired or (fsyncs is not None and fsyncs[0].count >= MIN_PROGRESS_SAMPLES)
+    return history_expired or (
+        isinstance(fsyncs, Histogram) and fsyncs.count >= MIN_PROGRESS_SAMPLES
+    )
 
 
 def _check_lost_leader_messages(
@@ -228,12 +232,9 @@ def _leader_received_continuously(
 
     This rules out a repaired link, on which one direction recovers seconds before the other.
     """
-    points = window.points(
-        leader_id, PEER_RECEIVED_BYTES, member, over=window.now - leader_loss.since
-    )
-    arrivals = [
-        current.at for previous, current in pairwise(points) if current.value != previous.value
-    ]
+    over = window.now - leader_loss.since
+    steps = observed(window, leader_id).steps(PEER_RECEIVED_BYTES, member, over=over)
+    arrivals = [step.end for step in steps if step.increase]
     times = [leader_loss.first_seen_at, *arrivals, window.now]
     return len(arrivals) > 1 and all(
         current - previous < MIN_CUT_SECONDS for previous, current in pairwise(times)

@@ -34,6 +34,7 @@ from etcdscope.detect.facts.round_trips import (
     round_trips,
 )
 from etcdscope.detect.facts.traffic import receives_less
+from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Alternative, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
@@ -66,7 +67,7 @@ def _leader_disk_delay_seconds(window: Window, leader_id: str) -> float:
     Raft messages wait for the leader's WAL, sometimes for two fsyncs. Fsyncs of 125 ms caused a
     delay of 300 ms.
     """
-    fsync = window.quantile(leader_id, WAL_FSYNC, 0.9, over=8.0)
+    fsync = observed(window, leader_id).quantile(WAL_FSYNC, 0.9, over=8.0)
     return MAX_FSYNCS_PER_ROUND_TRIP * fsync.value if fsync else 0.0
 
 
@@ -287,7 +288,6 @@ def _latency_increased(window: Window, member: str, rtt: float) -> bool:
 @detector(
     "rtt-metric-misleading",
     needs=(RAFT_LEAD, PEER_RTT),
-    over=5.0,
     # The etcd-mixin alerts when the metric exceeds 150 ms for ten minutes. After any member fault,
     # the metric takes minutes to return to normal.
     limits={
@@ -319,7 +319,7 @@ def rtt_metric_misleading(window: Window, limits: Limits) -> Iterator[Finding]:
         means = [
             (mean.value, reporter, peer)
             for reporter, peer in ((leader_id, member), (member, leader_id))
-            if (mean := window.mean(reporter, PEER_RTT, peer, over=70.0))
+            if (mean := observed(window, reporter).mean(PEER_RTT, peer, over=70.0))
         ]
         worst = max(means, default=None)
         if worst and worst[0] > limits["says"] and actual < worst[0] / limits["times"]:

@@ -24,7 +24,6 @@ from etcdscope.detect.facts.links import (
     link_silence,
     retransmit_share,
     tcp_is_clean,
-    was_disconnected,
 )
 from etcdscope.detect.facts.member_lists import recently_removed
 from etcdscope.detect.facts.reachability import LINK_CUT_SECONDS, not_following
@@ -42,6 +41,7 @@ from etcdscope.detect.facts.replication import (
 from etcdscope.detect.facts.round_trips import MIN_READ_SAMPLES, ROUND_TRIP_LOOKBACK_SECONDS
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age
 from etcdscope.detect.facts.traffic import has_steady_low_throughput, receives_less
+from etcdscope.detect.observed import MemberPhase, observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import (
     Alternative,
@@ -78,9 +78,6 @@ MIN_ARRIVAL_SPREAD_SECONDS = 0.9
 # A follower may fall behind once more after its link is repaired. This was observed nine seconds
 # after a repair.
 RECOVERY_GRACE_SECONDS = 12.0
-# A reconnected follower may have thousands of entries to catch up on. That took 30 s after a
-# disconnection of 150 s.
-CATCH_UP_GRACE_SECONDS = 40.0
 # Over a cut link TCP backs off: it retransmits 10 to 20 times per peer in each of the first four
 # six-second intervals, and 1 to 5 times after that. With 30 % packet loss the count stays at 10 to
 # 17. The two faults can therefore be distinguished after half a minute.
@@ -230,7 +227,7 @@ def _retransmits_continuously(window: Window, member: str) -> bool:
     """
     min_retransmits = MIN_RETRANSMITS_PER_PEER * (len(window.voters) - 1)
     totals = (
-        window.increase(member, TCP_RETRANSMITTED, over=over) or 0.0
+        observed(window, member).increase(TCP_RETRANSMITTED, over=over) or 0.0
         for over in RETRANSMIT_LOOKBACKS_SECONDS
     )
     return all(longer - shorter >= min_retransmits for shorter, longer in pairwise(totals))
@@ -255,7 +252,7 @@ def _packet_loss_evidence(
 def _follower_symptom_evidence(
     window: Window, leader_id: str, member: str, limits: Limits
 ) -> Evidence | None:
-    if was_disconnected(window, member, over=CATCH_UP_GRACE_SECONDS):
+    if observed(window, member).phase is MemberPhase.CATCHING_UP:
         return None
     lag = replication_lag(window, leader_id, member)
     if lag and (
@@ -494,20 +491,11 @@ def _packets_keep_arriving(
     lookback_start = lag.since - RECOVERY_GRACE_SECONDS
     over = window.now - lookback_start + 4 * LINK_CUT_SECONDS
     received = (
-        window.points(leader_id, PEER_RECEIVED_BYTES, member, over=over),
-        window.points(member, PEER_RECEIVED_BYTES, leader_id, over=over),
+        observed(window, leader_id).steps(PEER_RECEIVED_BYTES, member, over=over),
+        observed(window, member).steps(PEER_RECEIVED_BYTES, leader_id, over=over),
     )
-    directions = [
-        [(earlier, later) for earlier, later in pairwise(points) if later.value != earlier.value]
-        for points in received
-        if len(points) > 1
-    ]
-    byte_arrivals = [
-        later.at
-        for increases in directions
-        for earlier, later in increases
-        if earlier.at >= lag.since
-    ]
+    directions = [[step for step in steps if step.increase] for steps in received if steps]
+    byte_arrivals = [step.end for steps in directions for step in steps if step.start >= lag.since]
     arrivals = sorted((*lag.advanced_at, *byte_arrivals))
     if (
         not arrivals
@@ -515,9 +503,7 @@ def _packets_keep_arriving(
         or arrivals[-1] - arrivals[0] < MIN_ARRIVAL_SPREAD_SECONDS
     ):
         return False
-    times_by_direction = [[later.at for _, later in increases] for increases in directions] or [
-        arrivals
-    ]
+    times_by_direction = [[step.end for step in steps] for steps in directions] or [arrivals]
     return all(
         _longest_gap_seconds(times, window.now, lookback_start) < LINK_CUT_SECONDS
         for times in times_by_direction
@@ -536,8 +522,8 @@ def _has_fast_fsyncs(window: Window, member: str, since: float) -> bool:
     """Return whether recent fsyncs were fast, or False if there is no scrape after ``since``."""
     if not window.points(member, WAL_FSYNC, over=window.now - since):
         return False
-    p90 = window.quantile(member, WAL_FSYNC, 0.9, over=6.0)
-    return p90 is None or p90.value < 0.1
+    p90 = observed(window, member).quantile(WAL_FSYNC, 0.9, over=6.0)
+    return not p90 or p90.value < 0.1
 
 
 def _count_leader_losses(window: Window, member: str, leader_id: str) -> int:

@@ -1,7 +1,6 @@
 """Detects links that are saturated by bulk traffic, by a snapshot, or after losing bandwidth."""
 
 from collections.abc import Iterator
-from itertools import pairwise
 
 from etcdscope.detect.causality import LOSS, SLOW_REQUESTS, on_any_subject, on_member_or_its_links
 from etcdscope.detect.detector import detector
@@ -23,6 +22,7 @@ from etcdscope.detect.facts.round_trips import (
     round_trips,
 )
 from etcdscope.detect.facts.traffic import has_steady_low_throughput, receive_rates
+from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import (
     Alternative,
@@ -34,6 +34,7 @@ from etcdscope.model.finding import (
     Subject,
 )
 from etcdscope.model.incident import Step
+from etcdscope.model.measurements import Unknown
 from etcdscope.model.signal import (
     PEER_RECEIVED_BYTES,
     PEER_SENT_BYTES,
@@ -92,15 +93,19 @@ def link_saturated(window: Window, limits: Limits) -> Iterator[Finding]:
     rtts = round_trips(window, leader_id)
     threshold = election_timeout(window, leader_id)[0] / ROUND_TRIPS_PER_ELECTION
     for member in (m.id for m in window.members if m.id != leader_id):
-        send_rate = window.rate(leader_id, PEER_SENT_BYTES, member, over=5.0)
+        send_rate = observed(window, leader_id).rate(PEER_SENT_BYTES, member, over=5.0)
         capacity = _throughput_plateau(window, leader_id, member)
-        if send_rate is None or (send_rate < limits["bytes_per_s"] and capacity is None):
+        if isinstance(send_rate, Unknown) or (
+            send_rate < limits["bytes_per_s"] and capacity is None
+        ):
             continue
         snapshot = _is_receiving_snapshot(window, leader_id, member)
-        baseline_rate = _baseline_send_rate(window, leader_id, member)
+        baseline_rate = observed(window, leader_id).earlier_rate(
+            PEER_SENT_BYTES, member, ago=BASELINE_AGE_SECONDS
+        )
         bulk_start = _bulk_traffic_start(window, leader_id, member, limits["bytes_per_s"])
         has_bulk_traffic = (
-            baseline_rate is not None
+            not isinstance(baseline_rate, Unknown)
             and send_rate > limits["times_before"] * baseline_rate
             and _exceeds_other_followers(window, leader_id, member, send_rate)
             and not was_behind(window, leader_id, member, bulk_start)
@@ -131,7 +136,7 @@ def link_saturated(window: Window, limits: Limits) -> Iterator[Finding]:
 def _exceeds_other_followers(window: Window, leader_id: str, member: str, send_rate: float) -> bool:
     """Return whether the leader sends much more to this member than to any other follower."""
     rates = (
-        window.rate(leader_id, PEER_SENT_BYTES, m.id, over=5.0) or 0.0
+        observed(window, leader_id).rate(PEER_SENT_BYTES, m.id, over=5.0) or 0.0
         for m in window.voters
         if m.id not in (leader_id, member)
     )
@@ -148,22 +153,11 @@ def _is_receiving_snapshot(window: Window, leader_id: str, member: str) -> bool:
 def _bulk_traffic_start(window: Window, leader_id: str, member: str, threshold: float) -> float:
     """Return the time at which the leader's send rate last rose above ``threshold`` bytes/s."""
     since = window.now
-    for earlier, later in reversed(
-        list(pairwise(window.samples(leader_id, PEER_SENT_BYTES, member)))
-    ):
-        if later.value - earlier.value < threshold * (later.at - earlier.at):
+    for step in reversed(observed(window, leader_id).steps(PEER_SENT_BYTES, member)):
+        if step.rate < threshold:
             break
-        since = earlier.at
+        since = step.start
     return since
-
-
-def _baseline_send_rate(window: Window, leader_id: str, member: str) -> float | None:
-    """Return the leader's send rate to the member in bytes/s, excluding the last 15 seconds."""
-    samples = window.samples(leader_id, PEER_SENT_BYTES, member)
-    baseline = [s for s in samples if s.at < window.now - BASELINE_AGE_SECONDS]
-    if len(baseline) < 2 or baseline[-1].at - baseline[0].at < 4.0:
-        return None
-    return max(baseline[-1].value - baseline[0].value, 0.0) / (baseline[-1].at - baseline[0].at)
 
 
 def _follower_delay_evidence(
@@ -243,7 +237,7 @@ def _bulk_traffic_finding(
     leader_id: str,
     member: str,
     send_rate: float,
-    baseline_rate: float | None,
+    baseline_rate: float | Unknown,
     delay_evidence: Evidence,
     *,
     snapshot: bool,
@@ -261,7 +255,11 @@ def _bulk_traffic_finding(
                 round(send_rate),
                 name="sent_bytes_per_s",
                 says=f"to {window.label(member)}"
-                + ("" if baseline_rate is None else f"; {baseline_rate / 1000:.0f} kB/s before"),
+                + (
+                    ""
+                    if isinstance(baseline_rate, Unknown)
+                    else f"; {baseline_rate / 1000:.0f} kB/s before"
+                ),
             ),
             delay_evidence,
         ),

@@ -12,15 +12,11 @@ from etcdscope.detect.facts.liveness import (
     SILENCE_THRESHOLD_SECONDS,
     PortState,
     failed_by,
-    is_joining,
-    is_silent_despite_lag,
     port_evidence,
     port_state,
-    silence_duration,
 )
 from etcdscope.detect.facts.reachability import (
     IN_FLIGHT_SECONDS,
-    MAX_SCRAPE_GAP_SECONDS,
     NotFollowing,
     keeps_quorum,
     not_following,
@@ -29,13 +25,12 @@ from etcdscope.detect.facts.reachability import (
     peer_receives_from,
     seconds_since_reconnect,
 )
-from etcdscope.detect.facts.shutdown import graceful_shutdown_age
 from etcdscope.detect.facts.voters import voters
+from etcdscope.detect.observed import FAILING, observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Alternative, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import LEADER, LINEARIZABLE_OK, RAFT_LEAD, RAFT_STATE
-from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
 
 # A member learns of a new leader from its first message. If it reports no leader in two polls while
@@ -91,7 +86,7 @@ def member_isolated(window: Window, limits: Limits) -> Iterator[Finding]:
     for member, peers in isolated.items():
         yield _isolation_finding(window, member, leader_id, peers, tuple(isolated))
     for voter in window.voters:
-        if silence_duration(window, voter.id) < SILENCE_THRESHOLD_SECONDS and (
+        if observed(window, voter.id).silent_for < SILENCE_THRESHOLD_SECONDS and (
             others := quorum_excluding(window, voter.id)
         ):
             yield _leaderless_finding(window, voter.id, leader_id, others)
@@ -146,8 +141,10 @@ def _isolated_members(
             window, member.id, leader_id, peers, leader_loss
         ):
             continue  # a peer receives from it: only a link is cut
-        can_wait = within_election or _scrape_is_due(
-            window, [p for p in peers if p != leader_id], leader_loss
+        can_wait = within_election or any(
+            observed(window, peer).awaits_scrape(leader_loss.first_seen_at + IN_FLIGHT_SECONDS)
+            for peer in peers
+            if peer != leader_id
         )
         if (
             can_wait
@@ -240,16 +237,6 @@ def _awaits_follower_scrapes(peers: Mapping[str, bool | None], leader_id: str) -
     return bool(followers) and all(is_receiving is None for is_receiving in followers)
 
 
-def _scrape_is_due(window: Window, followers: Sequence[str], leader_loss: NotFollowing) -> bool:
-    """Return whether a follower can be scraped, but has not been since the leader was lost."""
-    polls = [window.targets_of(follower).get(SourceName.METRICS) for follower in followers]
-    oldest, newest = (
-        window.now - 2 * MAX_SCRAPE_GAP_SECONDS,
-        leader_loss.first_seen_at + IN_FLIGHT_SECONDS,
-    )
-    return any(poll and not poll.failure and oldest < poll.at <= newest for poll in polls)
-
-
 def _is_confirmed(window: Window, member: str, leader_loss: NotFollowing) -> bool:
     """Return whether the member has been leaderless for long enough, or has also failed a read."""
     read = window.last(member, LINEARIZABLE_OK)
@@ -285,9 +272,9 @@ def member_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
              closed.
     """
     for member in window.members:
-        if not member.started or not _is_unreachable(window, member.id):
-            continue
-        if graceful_shutdown_age(window, member.id) is not None or is_joining(window, member.id):
+        if observed(window, member.id).phase not in FAILING or not _is_unreachable(
+            window, member.id
+        ):
             continue
         peers = peer_reachability(window, member.id, failed_by(window, member.id))
         if not peers.reached or len(peers.lost) > len(peers.reached):
@@ -296,7 +283,7 @@ def member_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
         silent = {member.id} | {
             m
             for m in _voters_not_down(window)
-            if silence_duration(window, m) >= SILENCE_THRESHOLD_SECONDS
+            if observed(window, m).silent_for >= SILENCE_THRESHOLD_SECONDS
         }
         reached_name = member.label if len(silent) > 1 else "it"
         yield Finding(
@@ -319,8 +306,9 @@ def member_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
 
 def _is_unreachable(window: Window, member: str) -> bool:
     """Return whether both requests and TCP probes to the member's client port fail."""
-    return is_silent_despite_lag(window, member) or (
-        silence_duration(window, member) >= SILENCE_THRESHOLD_SECONDS
+    view = observed(window, member)
+    return view.host_is_silent or (
+        view.silent_for >= SILENCE_THRESHOLD_SECONDS
         and port_state(window, member) not in (PortState.OPEN, PortState.UNKNOWN)
     )
 

@@ -29,15 +29,11 @@ from etcdscope.detect.facts.liveness import (
     PortState,
     accepts_connections,
     failed_by,
-    is_joining,
-    is_silent_despite_lag,
-    is_starting,
     loss_severity,
     others_up,
     port_evidence,
     port_state,
     refused_since,
-    silence_duration,
     still_listed,
 )
 from etcdscope.detect.facts.nodes import bindings
@@ -45,6 +41,7 @@ from etcdscope.detect.facts.reachability import peer_evidence, peer_reachability
 from etcdscope.detect.facts.recovery import was_unresponsive
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age, shutdown_log_pending
 from etcdscope.detect.facts.voters import voters
+from etcdscope.detect.observed import FAILING, MemberPhase, observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Subject
 from etcdscope.model.incident import Step
@@ -103,8 +100,8 @@ def member_down(window: Window, limits: Limits) -> Iterator[Finding]:
     Means:   One more voter is missing. The cluster tolerates one failure less.
     """
     for member in window.members:
-        stopped_gracefully = graceful_shutdown_age(window, member.id) is not None
-        if not member.started or stopped_gracefully or is_joining(window, member.id):
+        view = observed(window, member.id)
+        if view.phase not in FAILING:
             continue
         state = port_state(window, member.id)
         if refused_since(window, member.id) is None and any(
@@ -115,17 +112,11 @@ def member_down(window: Window, limits: Limits) -> Iterator[Finding]:
             continue
         if state is PortState.REFUSED:
             yield from _check_refused_port(window, member.id)
-        elif (
-            state is PortState.SILENT
-            and silence_duration(window, member.id) > SILENCE_THRESHOLD_SECONDS
-        ) or is_silent_despite_lag(window, member.id):
+        elif view.host_is_silent:
             yield from _check_host_down(window, member.id)
-        elif is_starting(window, member.id) and silence_duration(window, member.id) > 0:
+        elif view.phase is MemberPhase.STARTING and view.silent_for > 0:
             yield _starting_finding(window, member.id)
-        elif (
-            window.through_pod(member.id)
-            and silence_duration(window, member.id) > SILENCE_THRESHOLD_SECONDS
-        ):
+        elif window.through_pod(member.id) and view.silent_for > SILENCE_THRESHOLD_SECONDS:
             yield from _check_node_down(window, member.id)
 
 
@@ -232,7 +223,7 @@ def _check_host_down(window: Window, member: str) -> Iterator[Finding]:
     if peers.reached or not peers.lost or port_state(window, member, "peer") is PortState.OPEN:
         return
     leader_loss_seconds = LEADER_LOSS_ELECTION_TIMEOUTS * election_timeout(window, member)[0]
-    if _quorum_loss_is_pending(window, silence_duration(window, member), leader_loss_seconds):
+    if _quorum_loss_is_pending(window, observed(window, member).silent_for, leader_loss_seconds):
         return
     yield Finding(
         Subject.member(member),
@@ -326,21 +317,18 @@ def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
              leader) to 5 s.
     """
     for member in window.members:
-        silent_seconds = silence_duration(window, member.id)
+        view = observed(window, member.id)
+        if view.phase is not MemberPhase.UNRESPONSIVE:
+            continue
+        silent_seconds = view.silent_for
         if silent_seconds < SILENCE_THRESHOLD_SECONDS or not accepts_connections(window, member.id):
             continue
-        if graceful_shutdown_age(window, member.id) is not None:
-            continue
-        if (
-            is_starting(window, member.id)
-            or is_joining(window, member.id)
-            or _just_reconnected(window, member.id)
-        ):
+        if _just_reconnected(window, member.id):
             continue
         others = [
             m
             for m in others_up(window, member.id)
-            if silence_duration(window, m) < SILENCE_THRESHOLD_SECONDS
+            if observed(window, m).silent_for < SILENCE_THRESHOLD_SECONDS
         ]
         confirmed = others or (
             len(window.members) == 1 and silent_seconds > 2 * SILENCE_THRESHOLD_SECONDS
@@ -395,7 +383,7 @@ def _relay_may_hang(window: Window, member: str) -> bool:
     The next poll goes through a different API server.
     """
     poll_interval = window.pod_poll_interval(member)
-    if not poll_interval or silence_duration(window, member) > poll_interval + NEXT_POLL_SECONDS:
+    if not poll_interval or observed(window, member).silent_for > poll_interval + NEXT_POLL_SECONDS:
         return False
     return not peer_reachability(window, member, failed_by(window, member)).lost
 
@@ -404,7 +392,7 @@ def _quorum_loss_is_pending(
     window: Window, silent_seconds: float, within: float = NEXT_POLL_SECONDS
 ) -> bool:
     """Return whether enough voters are overdue that the next poll may show a quorum loss."""
-    silences = [silence_duration(window, m.id) for m in window.voters]
+    silences = [observed(window, m.id).silent_for for m in window.voters]
     on_time, up = (
         sum(s < limit for s in silences)
         for limit in (MAX_RESPONSE_GAP_SECONDS, SILENCE_THRESHOLD_SECONDS)

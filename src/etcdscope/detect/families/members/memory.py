@@ -13,8 +13,9 @@ from etcdscope.detect.causality import (
 )
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts import logs
-from etcdscope.detect.facts.host import time_ratio
+from etcdscope.detect.facts.host import host_rate
 from etcdscope.detect.facts.shutdown import graceful_shutdowns, max_shutdown_seconds
+from etcdscope.detect.observed import observed
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import mib
 from etcdscope.model.incident import Step
@@ -95,9 +96,9 @@ def memory_exhausted(window: Window, limits: Limits) -> Iterator[Finding]:
 
 def _oom_kill_time(window: Window, member: str) -> float | None:
     """Return when the kernel killed this etcd for lack of memory, if that was recent."""
-    kill_counts = window.samples(member, OOM_KILLS, HOST, over=KILL_LOOKBACK_SECONDS)
-    for (begin, before), (end, after) in reversed(tuple(pairwise(kill_counts))):
-        if after > before:
+    steps = observed(window, member).steps(OOM_KILLS, HOST, over=KILL_LOOKBACK_SECONDS)
+    for begin, end, kills in reversed(steps):
+        if kills:
             ran_until = (
                 window.now if window.reachable(member) else window.last_response_at(member) or 0.0
             )
@@ -120,7 +121,7 @@ def _exited_by_itself(window: Window, member: str, begin: float, end: float) -> 
     with one of its exits.
     """
     exit_events = logs.exit_events_since(window, member, begin - KILL_TOLERANCE_SECONDS)
-    cgroup_kills = window.increase(member, OOM_KILLS, CGROUP, over=KILL_LOOKBACK_SECONDS)
+    cgroup_kills = observed(window, member).increase(OOM_KILLS, CGROUP, over=KILL_LOOKBACK_SECONDS)
     return not cgroup_kills and any(
         event.at <= end + logs.EXIT_DELAY_SECONDS for event in exit_events
     )
@@ -131,7 +132,7 @@ def _crashed_between(window: Window, member: str, begin: float, end: float) -> b
     stops = graceful_shutdowns(
         window, member, window.now - begin + max_shutdown_seconds(window, member)
     )
-    cgroup_kills = window.increase(member, OOM_KILLS, CGROUP, over=window.now - begin)
+    cgroup_kills = observed(window, member).increase(OOM_KILLS, CGROUP, over=window.now - begin)
     if not cgroup_kills and any(at <= end for at in stops):
         return False
     pids = window.points(member, PROC_PID, over=KILL_LOOKBACK_SECONDS + KILL_TOLERANCE_SECONDS)
@@ -151,7 +152,7 @@ def _oom_kill_finding(window: Window, member: str, killed_at: float) -> Finding:
         for s in window.samples(member, RESIDENT_BYTES, over=KILL_LOOKBACK_SECONDS)
         if s.at <= killed_at
     ]
-    cgroup_kills = window.increase(member, OOM_KILLS, CGROUP, over=KILL_LOOKBACK_SECONDS)
+    cgroup_kills = observed(window, member).increase(OOM_KILLS, CGROUP, over=KILL_LOOKBACK_SECONDS)
     limit = window.number(member, MEMORY_LIMIT, CGROUP, within=KILL_LOOKBACK_SECONDS)
     cgroup_text = "kills in its cgroup" + (f", memory limit {mib(limit)}" if limit else "")
     age_seconds, description = (
@@ -187,7 +188,7 @@ def _check_memory_usage(window: Window, member: str, limits: Limits) -> Iterator
         limit = window.number(member, MEMORY_LIMIT, scope)
         if len(used) < 2 or not limit or min(used[-2:]) / limit < limits[f"{scope}_share"]:
             continue
-        pressure = time_ratio(window, member, signal, "memory") or 0.0
+        pressure = host_rate(window, member, signal, "memory") or 0.0
         growth_ratio = (used[-1] - min(used)) / limit
         used_ratio = used[-1] / limit
         if scope == CGROUP:

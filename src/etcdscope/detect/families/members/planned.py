@@ -17,14 +17,13 @@ from etcdscope.detect.facts.maintenance_calls import transfer_requested
 from etcdscope.detect.facts.member_lists import forced_new_cluster, recently_removed, seconds_listed
 from etcdscope.detect.facts.recovery import MAX_POLL_GAP_SECONDS, was_unresponsive
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age, max_shutdown_seconds
+from etcdscope.detect.observed import MemberPhase, observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity, Subject
 from etcdscope.model.grace import DEFAULT_GRACE_SECONDS
 from etcdscope.model.signal import DISCONNECT, GRPC_STARTED, LEAD_TRANSFEREE, LEADER, MEMBER_LIST
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
 
-# A restarted member may take this long to catch up.
-CATCH_UP_SECONDS = 15.0
 # The time allowed to remove a member, prepare a host, and add and start the replacement.
 REPLACEMENT_SECONDS = 600.0
 # The time from `member add` until the new member has caught up and its node's API server is ready.
@@ -83,9 +82,8 @@ def member_stopped(window: Window, limits: Limits) -> Iterator[Finding]:
         seconds_up = (
             _seconds_since_return(window, member.id, stopped_at, exited_at) if has_returned else 0.0
         )
-        if seconds_up > CATCH_UP_SECONDS or was_unresponsive(
-            window, member.id, over=seconds_up - MAX_POLL_GAP_SECONDS
-        ):
+        caught_up = has_returned and observed(window, member.id).phase is MemberPhase.SERVING
+        if caught_up or was_unresponsive(window, member.id, over=seconds_up - MAX_POLL_GAP_SECONDS):
             continue
         suffix = "and is back" if has_returned else "probably for a restart"
         yield Finding(

@@ -1,7 +1,6 @@
 """Detects etcd processes that are starved of CPU."""
 
 from collections.abc import Iterator
-from itertools import pairwise
 from statistics import median
 
 from etcdscope.detect.causality import (
@@ -16,7 +15,6 @@ from etcdscope.detect.causality import (
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.cpu import (
     ALWAYS_THROTTLED_RATIO,
-    RESPONSE_LOOKBACK_SECONDS,
     SLOW_RESPONSE_RATIO,
     SLOW_RESPONSE_SECONDS,
     SLOWER_THAN_PEERS_FACTOR,
@@ -32,8 +30,9 @@ from etcdscope.detect.facts.cpu import (
 from etcdscope.detect.facts.distance import connect_times
 from etcdscope.detect.facts.host import cpu_evidence, throttled_ratio
 from etcdscope.detect.facts.leader import leader
-from etcdscope.detect.facts.liveness import PortState, agent_lag, port_state
+from etcdscope.detect.facts.liveness import PortState, port_state
 from etcdscope.detect.facts.recovery import was_unresponsive
+from etcdscope.detect.observed import MemberPhase, observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import (
     Alternative,
@@ -46,11 +45,11 @@ from etcdscope.model.finding import (
 )
 from etcdscope.model.formatting import duration, share
 from etcdscope.model.incident import Step
+from etcdscope.model.measurements import Unknown
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     HEARTBEAT_SEND_FAILURES,
     PEER_SENT_FAILURES,
-    PORT_STATE,
     PROCESS_CPU,
     RAFT_STATUS_SECONDS,
     STATUS_SECONDS,
@@ -62,9 +61,8 @@ from etcdscope.model.window import Window
 EVIDENCE_SECONDS = 8.0
 # The share of the lowest network latency to a member that is assumed to be constant.
 CONSTANT_LATENCY_RATIO = 0.75
-# A member is slow while it catches up after a pause. After a freeze of 150 s, responses took 230 ms
-# for two seconds.
-CATCH_UP_SECONDS = 8.0
+# A member that paused within this time still counts as pausing.
+PAUSE_LOOKBACK_SECONDS = 8.0
 # A starved member that does not respond at all for longer than this counts as frozen.
 MAX_PAUSE_SECONDS = 30.0
 
@@ -73,7 +71,6 @@ MAX_PAUSE_SECONDS = 30.0
     "cpu-starved",
     traits=Trait.AFTER_OUTAGE | Trait.EPISODIC,
     needs=(STATUS_SECONDS, PROCESS_CPU),
-    over=5.0,
     limits={
         "late_share": SLOW_RESPONSE_RATIO,  # share of responses that are slow
     },
@@ -120,7 +117,7 @@ def cpu_starved(window: Window, limits: Limits) -> Iterator[Finding]:
     for member in window.members:
         if member.id in findings or not (outlier := latency_outlier(window, member.id)):
             continue
-        if outlier.slow_ratio >= limits["late_share"] and not _just_resumed(window, member.id):
+        if outlier.slow_ratio >= limits["late_share"] and not _is_catching_up(window, member.id):
             yield _outlier_finding(window, member.id, outlier)
 
 
@@ -130,7 +127,7 @@ def _check_response_times(window: Window, limits: Limits) -> Iterator[Finding]:
         if untimed and (throttled_ratio(window, m.id) or 0.0) > ALWAYS_THROTTLED_RATIO:
             yield _throttled_finding(window, m.id)
     times = {m: timing for m in window.evaluable_members if (timing := response_times(window, m))}
-    settled = {m: timing for m, timing in times.items() if not _just_resumed(window, m)}
+    settled = {m: timing for m, timing in times.items() if not _is_catching_up(window, m)}
     slow = {
         m
         for m, timing in settled.items()
@@ -178,7 +175,7 @@ def _barely_responds(window: Window, member: str, late_share: float) -> bool:
         silent_seconds is not None
         and silent_seconds < MAX_PAUSE_SECONDS
         and port_state(window, member) is PortState.OPEN
-        and was_unresponsive(window, member, over=CATCH_UP_SECONDS)
+        and was_unresponsive(window, member, over=PAUSE_LOOKBACK_SECONDS)
         and (timing is None or timing.slow_ratio >= late_share)
     )
 
@@ -247,32 +244,25 @@ def _process_is_slow(window: Window, member: str, timing: ResponseTimes, limit: 
     """
     connects = connect_times(window, member)
     jitter = median(connects) - CONSTANT_LATENCY_RATIO * min(connects) if connects else 0.0
-    external_delay = max(agent_lag(window), jitter)
-    port_closed = port_state(window, member) is PortState.REFUSED
-    return timing.slow_ratio >= limit and external_delay <= timing.median / 2 and not port_closed
-
-
-def _just_resumed(window: Window, member: str) -> bool:
-    """Return whether the member has just resumed responding after a pause or a restart."""
-    if PortState.REFUSED.value in window.values(
-        member, PORT_STATE, "client", over=CATCH_UP_SECONDS
-    ):
-        return True
-    times = [p.at for p in window.points(member, RAFT_STATUS_SECONDS)[-40:]]
-    return any(
-        b - a > RESPONSE_LOOKBACK_SECONDS and window.now - b < CATCH_UP_SECONDS
-        for a, b in pairwise(times)
+    exact = jitter <= timing.median / 2 and observed(window, member).is_timed_within(
+        timing.median / 2
     )
+    port_closed = port_state(window, member) is PortState.REFUSED
+    return timing.slow_ratio >= limit and exact and not port_closed
+
+
+def _is_catching_up(window: Window, member: str) -> bool:
+    return observed(window, member).phase is MemberPhase.CATCHING_UP
 
 
 def _starved_finding(
     window: Window, member: str, timing: ResponseTimes, others: float | None
 ) -> Finding:
     sends_failed = any(
-        window.increase(member, PEER_SENT_FAILURES, key, over=30.0)
+        observed(window, member).increase(PEER_SENT_FAILURES, key, over=30.0)
         for key in window.keys(member, PEER_SENT_FAILURES)
     )
-    fsync = window.quantile(member, WAL_FSYNC, 0.5, over=EVIDENCE_SECONDS)
+    fsync = observed(window, member).quantile(WAL_FSYNC, 0.5, over=EVIDENCE_SECONDS)
     host_evidence = cpu_evidence(window, member)
     host_confirms = any(e.signal in {"cpu_throttled", "cpu_stolen"} for e in host_evidence)
     role = " (leader)" if leader(window) == member else ""
@@ -284,7 +274,7 @@ def _starved_finding(
         ruled_out=without_none(
             RuledOut("member-frozen", "it still answers"),
             RuledOut("wal-fsync-slow", f"median fsync is {max(fsync.value, 0.001) * 1000:.0f} ms")
-            if fsync is not None and fsync.value < timing.median
+            if fsync and fsync.value < timing.median
             else None,
             None if sends_failed else RuledOut("link-lossy", "no message to a peer failed"),
         ),
@@ -317,8 +307,8 @@ _ALTERNATIVE_CAUSES = (
 def _latency_evidence(
     window: Window, member: str, timing: ResponseTimes, others: float | None
 ) -> tuple[Evidence, ...]:
-    cpu = window.rate(member, PROCESS_CPU, over=EVIDENCE_SECONDS)
-    late_heartbeats = window.increase(member, HEARTBEAT_SEND_FAILURES, over=30.0)
+    cpu = observed(window, member).rate(PROCESS_CPU, over=EVIDENCE_SECONDS)
+    late_heartbeats = observed(window, member).increase(HEARTBEAT_SEND_FAILURES, over=30.0)
     source = f"{STATUS_SECONDS.source}, {RAFT_STATUS_SECONDS.source}"
     description = f"of the answers from memory took over {SLOW_RESPONSE_SECONDS * 1000:.0f} ms"
     median_seconds = round(timing.median, 4)
@@ -354,7 +344,7 @@ def _latency_evidence(
             unit=Unit.NONE,
             says="in use",
         )
-        if cpu is not None
+        if not isinstance(cpu, Unknown)
         else None,
         window.evidence(
             member, HEARTBEAT_SEND_FAILURES, late_heartbeats, says="late heartbeats in 30 s"

@@ -14,9 +14,9 @@ from etcdscope.detect.causality import (
     on_same_subject,
 )
 from etcdscope.detect.detector import detector
-from etcdscope.detect.facts.liveness import silence_duration
 from etcdscope.detect.facts.shutdown import disconnects, graceful_shutdowns, process_restarts
 from etcdscope.detect.facts.starts import FailedStarts, failed_starts
+from etcdscope.detect.observed import observed
 from etcdscope.model.finding import Alternative, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import DATA_MISSING, PORT_STATE, PROCESS_START, Unit
@@ -90,7 +90,7 @@ def member_restarting(window: Window, limits: Limits) -> Iterator[Finding]:
             continue
         if (
             _seconds_since_crash(window, member.id) > 120.0
-            or silence_duration(window, member.id) > MAX_DOWNTIME_SECONDS
+            or observed(window, member.id).silent_for > MAX_DOWNTIME_SECONDS
         ):
             continue
         if failures and failures.times > 1:  # only the first crash hit a serving process

@@ -7,13 +7,13 @@ from collections.abc import Iterator
 
 from etcdscope.detect.causality import on_any_subject
 from etcdscope.detect.detector import detector
-from etcdscope.detect.facts.counters import SUSTAINED_GROWTH_SECONDS, recent_increases
 from etcdscope.detect.facts.refusals import (
     failing_calls,
     failing_calls_evidence,
     failing_calls_summary,
     rejected_poll_evidence,
 )
+from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
@@ -21,7 +21,6 @@ from etcdscope.model.signal import (
     CLIENT_RECEIVED_BYTES,
     GRPC_ERRORS,
     GRPC_HANDLED,
-    METRICS_SECONDS,
     PUT_BYTES,
 )
 from etcdscope.model.window import Window
@@ -34,8 +33,7 @@ DEFAULT_MAX_REQUEST_BYTES = 1.5 * 2**20
 @detector(
     "errors-rising",
     traits=Trait.SYMPTOM | Trait.SPREADS,
-    needs=(GRPC_HANDLED, METRICS_SECONDS),
-    over=SUSTAINED_GROWTH_SECONDS,
+    needs=(GRPC_HANDLED,),
     # A client that retries once a second stays below these rates. The etcd-mixin alerts at 5 %.
     limits={
         "server_rate": 1.0,
@@ -106,8 +104,7 @@ def errors_rising(window: Window, limits: Limits) -> Iterator[Finding]:
 
 @detector(
     "request-too-large",
-    needs=(GRPC_HANDLED, CLIENT_RECEIVED_BYTES, METRICS_SECONDS),
-    over=SUSTAINED_GROWTH_SECONDS,
+    needs=(GRPC_HANDLED, CLIENT_RECEIVED_BYTES),
     limits={
         "times": 3.0,  # minimum number of refusals
     },
@@ -138,27 +135,24 @@ def request_too_large(window: Window, limits: Limits) -> Iterator[Finding]:
              it recognises only requests over 1.5 MiB.
     """
     for member in window.evaluable_members:
-        errors_by_method = [
-            recent_increases(window, member, GRPC_ERRORS, f"{_KV_SERVICE}/{method}/InvalidArgument")
-            for method in ("Put", "Txn")
-        ]
+        view = observed(window, member)
         refused = [
-            intervals
-            for intervals in errors_by_method
-            if intervals and all(interval.increase for interval in intervals)
+            steps
+            for method in ("Put", "Txn")
+            if (steps := view.recent_steps(GRPC_ERRORS, f"{_KV_SERVICE}/{method}/InvalidArgument"))
+            and all(step.increase for step in steps)
         ]
-        refused_count = sum(interval.increase for intervals in refused for interval in intervals)
+        refused_count = sum(step.increase for steps in refused for step in steps)
         if not refused or refused_count < limits["times"]:
             continue
-        received = sum(
-            interval.increase
-            for interval in recent_increases(window, member, CLIENT_RECEIVED_BYTES)
+        received, stored = (
+            sum(step.increase for step in view.recent_steps(signal) or ())
+            for signal in (CLIENT_RECEIVED_BYTES, PUT_BYTES)
         )
-        stored = sum(interval.increase for interval in recent_increases(window, member, PUT_BYTES))
         request_bytes = (received - stored) / refused_count
         if request_bytes < DEFAULT_MAX_REQUEST_BYTES:
             continue
-        seconds = sum(interval.seconds for interval in refused[0])
+        seconds = sum(step.seconds for step in refused[0])
         yield Finding(
             Subject.member(member),
             Severity.WARNING,

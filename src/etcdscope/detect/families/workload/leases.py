@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from etcdscope.detect.detector import detector
-from etcdscope.detect.facts.counters import SUSTAINED_GROWTH_SECONDS, recent_increases
+from etcdscope.detect.observed import observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import (
@@ -11,15 +11,13 @@ from etcdscope.model.signal import (
     LEASES_EXPIRED,
     LEASES_GRANTED,
     LEASES_REVOKED,
-    METRICS_SECONDS,
 )
 from etcdscope.model.window import Window
 
 
 @detector(
     "leases-piling",
-    needs=(LEASES_GRANTED, LEASES_REVOKED, KEYS, METRICS_SECONDS),
-    over=SUSTAINED_GROWTH_SECONDS,
+    needs=(LEASES_GRANTED, LEASES_REVOKED, KEYS),
     # More leases than keys means that leases without a key are accumulating. With 50,000 or more,
     # an election takes seconds longer, because the new leader extends and sorts all of them.
     limits={
@@ -81,17 +79,18 @@ def _lease_count_and_growth(window: Window, member: str) -> tuple[float, float] 
     """Return the number of live leases, and its lowest recent growth rate per second."""
     granted, revoked = (window.number(member, s) for s in (LEASES_GRANTED, LEASES_REVOKED))
     grants, revocations = (
-        recent_increases(window, member, s) for s in (LEASES_GRANTED, LEASES_REVOKED)
+        observed(window, member).recent_steps(s) for s in (LEASES_GRANTED, LEASES_REVOKED)
     )
-    net_rates = [g.rate - r.rate for g, r in zip(grants, revocations, strict=False)]
-    if granted is None or revoked is None or not net_rates:
+    if granted is None or revoked is None or not grants or not revocations:
         return None
-    return granted - revoked, min(net_rates)
+    return granted - revoked, min(
+        g.rate - r.rate for g, r in zip(grants, revocations, strict=False)
+    )
 
 
 @detector(
     "lease-expiry-storm",
-    needs=(LEASES_EXPIRED, METRICS_SECONDS),
+    needs=(LEASES_EXPIRED,),
     momentary=True,
     # etcd revokes at most 16 leases at a time (maxPendingRevokes in server/etcdserver/server.go),
     # so 300 expired leases keep Raft busy for seconds.
@@ -119,9 +118,10 @@ def lease_expiry_storm(window: Window, limits: Limits) -> Iterator[Finding]:
     Next:    Look for a peak of lease grants one TTL before they expired.
     """
     for member in window.evaluable_members:
-        intervals = recent_increases(window, member, LEASES_EXPIRED)
-        newest = intervals[0] if intervals else None
-        if not newest or newest.increase < limits["expired"] or newest.rate < limits["a_second"]:
+        if not (burst := observed(window, member).burst(LEASES_EXPIRED)):
+            continue
+        newest = burst.growth
+        if newest.increase < limits["expired"] or burst.peak_rate < limits["a_second"]:
             continue
         yield Finding(
             CLUSTER,

@@ -1,15 +1,11 @@
 """Detects slow watchers, and clients that repeatedly read large lists."""
 
 from collections.abc import Iterator
+from itertools import takewhile
 
 from etcdscope.detect.causality import on_any_subject
 from etcdscope.detect.detector import detector, without_none
-from etcdscope.detect.facts.counters import (
-    SUSTAINED_GROWTH_SECONDS,
-    latest_rate,
-    mean_rate,
-    sustained_rate,
-)
+from etcdscope.detect.observed import ObservedMember, observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
@@ -18,14 +14,13 @@ from etcdscope.model.signal import (
     EVENTS_PENDING,
     EVENTS_SENT,
     GRPC_STARTED,
-    METRICS_SECONDS,
     PUT_BYTES,
     PUTS,
     SLOW_APPLIES,
     SLOW_WATCHERS,
     SNAPSHOT_MESSAGES,
 )
-from etcdscope.model.window import STALE_AFTER_SCRAPES, Window
+from etcdscope.model.window import Window
 
 _KV_SERVICE = "etcdserverpb.KV"
 # etcd sends snapshots in chunks of this size: snapshotSendBufferSize in v3rpc/maintenance.go.
@@ -34,15 +29,12 @@ SNAPSHOT_CHUNK_BYTES = 32 * 1024
 # either catches up or reduces its backlog.
 MIN_WATCHER_LAG_SECONDS = 4.0
 MIN_SCRAPE_COUNT = 3
-# This is longer than the slow scrape interval, so a larger gap means that scrapes are missing.
-MAX_SCRAPE_GAP_SECONDS = 6.5
 
 
 @detector(
     "watchers-slow",
     traits=Trait.SPREADS,
-    needs=(SLOW_WATCHERS, METRICS_SECONDS),
-    over=SUSTAINED_GROWTH_SECONDS,
+    needs=(SLOW_WATCHERS,),
     opens_after=0.5,
     closes_after=6.0,
     explains=(on_any_subject("watch-cache-lagging", within=60),),
@@ -92,42 +84,27 @@ def watchers_slow(window: Window, limits: Limits) -> Iterator[Finding]:
 
 def _measure_watcher_lag(window: Window, member: str) -> tuple[float, float] | None:
     """Return (slow watchers, seconds of lag), or None if the watchers are catching up."""
-    samples = list(_slow_watcher_samples(window, member))
-    if len(samples) < MIN_SCRAPE_COUNT or samples[0][0] - samples[-1][0] < MIN_WATCHER_LAG_SECONDS:
+    samples = [
+        *takewhile(lambda sample: sample.value > 0, observed(window, member).scraped(SLOW_WATCHERS))
+    ]
+    if len(samples) < MIN_SCRAPE_COUNT or samples[0].at - samples[-1].at < MIN_WATCHER_LAG_SECONDS:
         return None
     newest, oldest = samples[0], samples[-1]
-    counts = [count for _, count, _ in samples]
+    counts = [sample.value for sample in samples]
+    pending = dict(window.samples(member, EVENTS_PENDING))
     if (
-        newest[1] < min(counts[:MIN_SCRAPE_COUNT])
-        or newest[1] < max(counts) / 2
-        or newest[2] < oldest[2]
+        newest.value < min(counts[:MIN_SCRAPE_COUNT])
+        or newest.value < max(counts) / 2
+        or pending.get(newest.at, 0.0) < pending.get(oldest.at, 0.0)
     ):
         return None
-    return newest[1], newest[0] - oldest[0]
-
-
-def _slow_watcher_samples(window: Window, member: str) -> Iterator[tuple[float, float, float]]:
-    """Yield (time, slow watchers, pending events), newest first, back to the start of the lag."""
-    pending_by_time = dict(window.points(member, EVENTS_PENDING))
-    next_sample_at = window.now
-    for at, count in reversed(window.points(member, SLOW_WATCHERS)):
-        pending = pending_by_time.get(at, 0.0)
-        if not isinstance(count, (int, float)) or not isinstance(pending, (int, float)):
-            return
-        if (
-            count <= 0
-            or next_sample_at - at > MAX_SCRAPE_GAP_SECONDS + STALE_AFTER_SCRAPES * window.interval
-        ):
-            return
-        next_sample_at = at
-        yield at, count, pending
+    return newest.value, newest.at - oldest.at
 
 
 @detector(
     "list-storm",
     traits=Trait.AFTER_OUTAGE | Trait.SPREADS,
-    needs=(CLIENT_SENT_BYTES, METRICS_SECONDS),
-    over=SUSTAINED_GROWTH_SECONDS,
+    needs=(CLIENT_SENT_BYTES,),
     # A page of 500 Kubernetes objects is about 256 KiB. Several such responses per second indicate
     # repeated listing.
     limits={
@@ -168,24 +145,25 @@ def list_storm(window: Window, limits: Limits) -> Iterator[Finding]:
              lists look smaller.
     """
     for member in window.evaluable_members:
-        if sustained_rate(window, member, CLIENT_SENT_BYTES) < limits["bytes_a_second"]:
+        view = observed(window, member)
+        sent = view.sustained_rate(CLIENT_SENT_BYTES)
+        if not sent or sent < limits["bytes_a_second"]:
             continue
-        ranges = sum(
-            sustained_rate(window, member, GRPC_STARTED, f"{_KV_SERVICE}/{method}")
-            for method in ("Range", "RangeStream")
-        )
-        sent = _range_bytes_per_second(window, member)
+        sent -= _other_bytes_per_second(view)
+        keys = (f"{_KV_SERVICE}/{method}" for method in ("Range", "RangeStream"))
+        ranges = sum(rate for key in keys if (rate := view.sustained_rate(GRPC_STARTED, key)))
         if ranges < limits["ranges"] or sent < limits["bytes_a_second"]:
             continue
         if sent / ranges < limits["bytes_a_range"]:
             continue
-        if latest_rate(window, member, CLIENT_SENT_BYTES) < sent / 10:
+        latest = view.latest_rate(CLIENT_SENT_BYTES)
+        if not latest or latest < sent / 10:
             # The storm has just ended.
             continue
-        slow_applies = sustained_rate(window, member, SLOW_APPLIES)
+        slow_applies = view.sustained_rate(SLOW_APPLIES)
         yield Finding(
             Subject.member(member),
-            Severity.WARNING if slow_applies >= limits["slow"] else Severity.INFO,
+            Severity.WARNING if slow_applies and slow_applies >= limits["slow"] else Severity.INFO,
             f"{window.label(member)} sends {sent / 2**20:.0f} MiB/s of lists: {ranges:.0f} range"
             f" requests a second, {sent / ranges / 2**10:.0f} KiB on average",
             without_none(
@@ -205,11 +183,10 @@ def list_storm(window: Window, limits: Limits) -> Iterator[Finding]:
         )
 
 
-def _range_bytes_per_second(window: Window, member: str) -> float:
-    """Return a lower bound for the bytes per second that the member sends in range responses."""
-    sent = sustained_rate(window, member, CLIENT_SENT_BYTES)
-    snapshot_bytes = (mean_rate(window, member, SNAPSHOT_MESSAGES) or 0.0) * SNAPSHOT_CHUNK_BYTES
-    puts, stored = mean_rate(window, member, PUTS), mean_rate(window, member, PUT_BYTES)
-    events = mean_rate(window, member, EVENTS_SENT) or 0.0
-    bytes_per_event = stored / puts if puts and stored else 0.0
-    return sent - snapshot_bytes - events * bytes_per_event
+def _other_bytes_per_second(view: ObservedMember) -> float:
+    """Estimate the bytes per second that the member sends in snapshots and watch events."""
+    chunks, events, puts, stored = map(
+        view.mean_rate, (SNAPSHOT_MESSAGES, EVENTS_SENT, PUTS, PUT_BYTES)
+    )
+    snapshot_bytes = chunks * SNAPSHOT_CHUNK_BYTES if chunks else 0.0
+    return snapshot_bytes + (events * stored / puts if events and puts and stored else 0.0)

@@ -6,6 +6,7 @@ from msgspec import Struct
 
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts import logs
+from etcdscope.detect.observed import observed
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
@@ -123,8 +124,10 @@ def watch_revision_compacted(window: Window, limits: Limits) -> Iterator[Finding
     Next:    Search the clients' logs for "too old resource version" and relists.
     """
     for member in window.evaluable_members:
-        errors = window.increase(member, GRPC_HANDLED, "OutOfRange", over=LOOKBACK_SECONDS)
-        if errors is None or errors <= limits["info"]:
+        errors = observed(window, member).increase(
+            GRPC_HANDLED, "OutOfRange", over=LOOKBACK_SECONDS
+        )
+        if not errors or errors <= limits["info"]:
             continue
         yield Finding(
             Subject.member(member),

@@ -4,16 +4,12 @@ from collections.abc import Iterator
 
 from etcdscope.detect.causality import SLOW_REQUESTS, on_any_subject
 from etcdscope.detect.detector import detector, without_none
-from etcdscope.detect.facts.counters import (
-    SUSTAINED_GROWTH_SECONDS,
-    mean_rate,
-    recent_increases,
-    sustained_rate,
-)
 from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.observed import MemberPhase, observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity
 from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
+from etcdscope.model.measurements import SUSTAINED_GROWTH_SECONDS, Unknown
 from etcdscope.model.signal import (
     ALARMS,
     APPLIED_INDEX,
@@ -21,7 +17,6 @@ from etcdscope.model.signal import (
     KEYS,
     LEASES_GRANTED,
     LEASES_REVOKED,
-    METRICS_SECONDS,
     PUTS,
     REVISION,
     TXN_APPLIES,
@@ -36,16 +31,16 @@ DEFAULT_MAX_TXN_OPERATIONS = 128
 def _cluster_call_rate(window: Window, method: str) -> float | None:
     """Return the cluster's calls per second of a KV method, or None if a member has no data."""
     rates = [
-        mean_rate(window, m.id, GRPC_STARTED, f"{_KV_SERVICE}/{method}") for m in window.members
+        observed(window, m.id).mean_rate(GRPC_STARTED, f"{_KV_SERVICE}/{method}")
+        for m in window.members
     ]
-    known_rates = [rate for rate in rates if rate is not None]
+    known_rates = [rate for rate in rates if not isinstance(rate, Unknown)]
     return sum(known_rates) if known_rates and len(known_rates) == len(rates) else None
 
 
 @detector(
     "transaction-huge",
-    needs=(PUTS, METRICS_SECONDS),
-    over=SUSTAINED_GROWTH_SECONDS,
+    needs=(PUTS,),
     # The operations threshold is half of etcd's default limit, which a transaction can exceed only
     # if --max-txn-ops was raised. Other clients notice when a transaction blocks the apply loop for
     # 250 ms.
@@ -78,7 +73,8 @@ def transaction_huge(window: Window, limits: Limits) -> Iterator[Finding]:
     applied_put_rates = {
         m: rate
         for m in window.evaluable_members
-        if (rate := mean_rate(window, m, PUTS)) is not None
+        if (view := observed(window, m)).phase is MemberPhase.SERVING
+        and (rate := view.mean_rate(PUTS))
     }
     if not applied_put_rates:
         return
@@ -89,7 +85,7 @@ def transaction_huge(window: Window, limits: Limits) -> Iterator[Finding]:
     apply_means = [
         q
         for m in window.evaluable_members
-        if (q := window.mean(m, TXN_APPLIES, over=SUSTAINED_GROWTH_SECONDS))
+        if (q := observed(window, m).mean(TXN_APPLIES, over=SUSTAINED_GROWTH_SECONDS))
     ]
     slowest = max((q.value for q in apply_means), default=0.0)
     slow = slowest > limits["apply_seconds"]
@@ -110,8 +106,7 @@ def transaction_huge(window: Window, limits: Limits) -> Iterator[Finding]:
 
 @detector(
     "write-hotspot",
-    needs=(PUTS, KEYS, METRICS_SECONDS),
-    over=SUSTAINED_GROWTH_SECONDS,
+    needs=(PUTS, KEYS),
     # Node leases, the busiest keys of a healthy Kubernetes cluster, are renewed every 10 s. If on
     # average every key is rewritten twice as often, a few are written all the time.
     limits={
@@ -139,15 +134,12 @@ def write_hotspot(window: Window, limits: Limits) -> Iterator[Finding]:
     Next:    etcdscope does not see which keys, nor hot keys in a large store.
     """
     for member in window.evaluable_members:
-        keys, rate = window.number(member, KEYS), sustained_rate(window, member, PUTS)
-        intervals = recent_increases(window, member, KEYS)
-        new_key_rate = (
-            sum(interval.increase for interval in intervals)
-            / sum(interval.seconds for interval in intervals)
-            if intervals
-            else rate
-        )
-        if not keys or rate < limits["rate"] or rate - new_key_rate < limits["of_keys"] * keys:
+        view, keys = observed(window, member), window.number(member, KEYS)
+        rate = view.sustained_rate(PUTS)
+        if not keys or not rate or rate < limits["rate"]:
+            continue
+        new_key_rate = view.mean_rate(KEYS)
+        if isinstance(new_key_rate, Unknown) or rate - new_key_rate < limits["of_keys"] * keys:
             continue
         yield Finding(
             CLUSTER,
@@ -166,7 +158,6 @@ def write_hotspot(window: Window, limits: Limits) -> Iterator[Finding]:
 @detector(
     "txn-conflicts",
     needs=(APPLIED_INDEX, REVISION),
-    over=SUSTAINED_GROWTH_SECONDS,
     limits={"rate": 20.0, "share": 0.5},
     hysteresis={"rate": 0.75, "share": 0.75},
     opens_after=3.0,
@@ -229,7 +220,7 @@ def _no_op_entry_rate(window: Window, member: str) -> float:
 
     The lease counters come from scrapes, so entries are counted only up to the last scrape.
     """
-    scraped_at = window.columns(member, METRICS_SECONDS).newest.at
+    scraped_at = max(observed(window, member).scrape_times, default=window.now)
     span = window.now - scraped_at + 1.5 * SUSTAINED_GROWTH_SECONDS
     if any(window.values(member, ALARMS, over=span)):
         return 0.0
@@ -243,6 +234,9 @@ def _no_op_entry_rate(window: Window, member: str) -> float:
         return 0.0
     lookback = window.now - points[0][0]
     lease_changes = (
-        window.increase(member, s, over=lookback) for s in (LEASES_GRANTED, LEASES_REVOKED)
+        observed(window, member).increase(s, over=lookback)
+        for s in (LEASES_GRANTED, LEASES_REVOKED)
     )
-    return (points[-1][1] - points[0][1] - sum(filter(None, lease_changes))) / seconds
+    return (
+        points[-1][1] - points[0][1] - sum(change for change in lease_changes if change)
+    ) / seconds
