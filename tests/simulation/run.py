@@ -125,8 +125,9 @@ async def _look_back(run: Run, agent: Agent) -> None:
         for _ in range(LOOKBACKS):
             at = round(dice.uniform(0.0, run.scenario.end), 1)
             incidents = await time_travel.incidents_at(IncidentHistory(handle), T0 + at)
-            if evaluations := await time_travel.evaluations_before(archive, names, T0 + at):
-                state = time_travel.rebuilt(agent.state, evaluations, incidents, T0 + at)
+            interval = agent.state.window.interval
+            if recorded := await time_travel.recorded_before(archive, names, T0 + at, interval):
+                state = time_travel.rebuilt(agent.state, recorded, incidents)
                 run.past.append(
                     Shown(at, at, state.verdict, tuple(sorted(i.id for i in incidents)))
                 )

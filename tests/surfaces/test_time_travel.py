@@ -93,15 +93,16 @@ async def kept(directory: Path) -> AsyncIterator[Kept]:
 
 async def rebuilt(kept: Kept, at: float) -> State:
     incidents = await time_travel.incidents_at(IncidentHistory(kept.watched), at)
-    evaluations = await time_travel.evaluations_before(kept.archive, (CLUSTER, "prod"), at)
-    return time_travel.rebuilt(kept.states[-1], evaluations, incidents, at)
+    recorded = await time_travel.recorded_before(kept.archive, (CLUSTER, "prod"), at)
+    return time_travel.rebuilt(kept.states[-1], recorded, incidents)
 
 
 # --- a moment --------------------------------------------------------------------------------
 
 
-async def test_rebuilt_state_equals_the_original(kept: Kept) -> None:
-    at = BEGAN + 100
+@pytest.mark.parametrize("after_the_evaluation", [0.0, 0.5, 0.9])
+async def test_rebuilt_state_equals_the_original(kept: Kept, after_the_evaluation) -> None:
+    at = BEGAN + 100 + after_the_evaluation
     then, now = kept.states[100], await rebuilt(kept, at)
 
     live = ClusterPresenter(replace(kept.watched, state=lambda: then)).whole()
@@ -130,15 +131,14 @@ async def test_incidents_are_as_reported_at_that_time(
 
 async def test_no_past_state_without_data(kept: Kept) -> None:
     for at in (BEGAN - 60, BEGAN + SECONDS + 60):
-        assert await time_travel.evaluations_before(kept.archive, (CLUSTER,), at) == []
+        assert await time_travel.recorded_before(kept.archive, (CLUSTER,), at) is None
 
 
 async def test_samples_contain_roles_and_numbers(kept: Kept) -> None:
-    """The memory of the members stands for the member list, which is not sampled."""
-    at, start = BEGAN + 100, kept.states[-1]
-    assert start.window.persisted.members
+    """The members are those of that time, whichever the cluster has today."""
+    at, start = BEGAN + 100, State(DETECTORS)
 
-    seen = await time_travel.sampled(kept.archive, (CLUSTER,), at, start.window.persisted)
+    seen = await time_travel.sampled(kept.archive, (CLUSTER,), at)
     shown = ClusterPresenter(kept.watched).whole(
         time_travel.from_samples(start, seen, (), at), as_of=at, rebuilt_from="samples"
     )
@@ -151,9 +151,7 @@ async def test_samples_contain_roles_and_numbers(kept: Kept) -> None:
 
 
 async def test_no_past_state_before_the_first_sample(kept: Kept) -> None:
-    memory = kept.states[-1].window.persisted
-
-    assert await time_travel.sampled(kept.archive, (CLUSTER,), BEGAN - 900, memory) == ()
+    assert await time_travel.sampled(kept.archive, (CLUSTER,), BEGAN - 900) is None
 
 
 # --- around an incident ----------------------------------------------------------------------
@@ -242,10 +240,10 @@ def test_a_past_state_lists_the_members_although_all_were_down():
     members = (Member("a1", "m1", (), (url,)),)
     listed = (Observation(MEMBER_LIST, MemberList(members, linearizable=True)),)
     up = Reading(SourceName.MEMBERS, url, 100.0, member="a1", observations=listed)
-    down = Reading(SourceName.MEMBERS, url, 103.0, failure=Failure.REFUSED)
+    down = Reading(SourceName.MEMBERS, url, 104.0, failure=Failure.REFUSED)
 
-    state = time_travel.rebuilt(
-        State(()), [Evaluation(100.0, (up,)), Evaluation(103.0, (down,))], (), 104.0
-    )
+    recorded = time_travel.Recorded([Evaluation(100.0, (up,)), Evaluation(104.0, (down,))])
+
+    state = time_travel.rebuilt(State(()), recorded, ())
 
     assert [(member.name, member.reachable) for member in state.verdict.members] == [("m1", False)]

@@ -6,20 +6,23 @@ quantiles. Incidents are shown as they were reported at that time.
 """
 
 from collections.abc import Iterable, Sequence
+from itertools import pairwise
 from math import isnan
-from typing import Final
+from statistics import median
+from typing import Final, NamedTuple
 
 from etcdscope.detect.runner import run_detectors
+from etcdscope.detect.scrape_catalog import scrape_detectors
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import verdict
 from etcdscope.model.cluster import Member
-from etcdscope.model.incident import Incident
+from etcdscope.model.incident import Incident, MemberState
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
-from etcdscope.model.signal import TABLE, Kind, Signal
+from etcdscope.model.signal import MEMBER_LIST, PERSISTED, TABLE, Kind, Signal
 from etcdscope.model.sliding import slide
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
@@ -29,10 +32,14 @@ from etcdscope.surfaces.view.incident_history import IncidentHistory
 
 # Seconds of readings to load: detectors need longer ones only for slow trends.
 LOOKBACK: Final = 125.0
+LOOKBACK_SCRAPES: Final = 5
 # Seconds without an evaluation after which there is no state.
 GAP: Final = 10.0
 # Seconds of samples to load.
 SAMPLED: Final = 15.0
+# The last verdict is looked for among so many events: first a few, then many.
+EVENTS_SEARCHED: Final = (20, 2_000)
+_MEMBER_LIST_SOURCES: Final = (SourceName.MEMBERS, SourceName.PROMETHEUS)
 
 
 async def incidents_at(history: IncidentHistory, at: float) -> tuple[Incident, ...]:
@@ -46,31 +53,111 @@ async def incidents_at(history: IncidentHistory, at: float) -> tuple[Incident, .
     return tuple(found)
 
 
-async def evaluations_before(
-    archive: HistoryReader, stored_as: Sequence[str], at: float
-) -> list[Evaluation]:
-    """Return the evaluations just before a time, none if the flight recorder has none."""
+class Recorded(NamedTuple):
+    """What the flight recorder has of the time before a moment.
+
+    ``members``: those of the last verdict before the evaluations. The member list itself may be far
+    older: it cannot be read during an outage, and Prometheus' is recorded only when it changes.
+    """
+
+    evaluations: Sequence[Evaluation]
+    members: Sequence[MemberState] = ()
+
+
+async def recorded_before(
+    archive: HistoryReader, stored_as: Sequence[str], at: float, interval: float = 0.0
+) -> Recorded | None:
+    """Return what one run of the agent evaluated just before a time, None if there is nothing.
+
+    ``interval`` is Prometheus' scrape interval, or 0.
+    """
+    lookback = max(LOOKBACK, LOOKBACK_SCRAPES * interval)
     for name in stored_as:
-        found = [e async for e in archive.evaluations(name, at - LOOKBACK, at + 0.001)]
-        if found and found[-1].now >= at - GAP:
-            return found
-    return []
+        found = [e async for e in archive.evaluations(name, at - lookback, at + 0.001)]
+        run = max(_runs(found), key=lambda run: run[-1].now, default=None)
+        if run is None or run[-1].now < at - GAP - interval:
+            continue
+        if _starts_a_run(run[0]):
+            return Recorded(run)
+        return Recorded(run, await _members_at(archive, name, run[0].now))
+    return None
 
 
-def rebuilt(
-    start: State, evaluations: Sequence[Evaluation], incidents: Sequence[Incident], at: float
-) -> State:
-    """Return the state at a time by evaluating the readings before it. Takes about 50 ms."""
-    readings = [reading for evaluation in evaluations for reading in evaluation.readings]
-    # Take the member list as of when it was last read: that of a stopped member is not trusted.
-    lists = (
-        n for n, r in enumerate(readings, 1) if r.source is SourceName.MEMBERS and not r.failure
+def _runs(evaluations: Sequence[Evaluation]) -> list[list[Evaluation]]:
+    """Split at each restart. Under Prometheus, a new run evaluates the last minutes again."""
+    runs: list[list[Evaluation]] = []
+    for evaluation in evaluations:
+        if not runs or _starts_a_run(evaluation) or evaluation.now < runs[-1][-1].now:
+            runs.append([])
+        runs[-1].append(evaluation)
+    return runs
+
+
+def _starts_a_run(evaluation: Evaluation) -> bool:
+    own = (reading for reading in evaluation.readings if reading.source is SourceName.SELF)
+    return any(one.signal is PERSISTED for reading in own for one in reading.observations)
+
+
+async def _members_at(archive: HistoryReader, name: str, at: float) -> Sequence[MemberState]:
+    """Return the members of the last verdict that was reported by that time."""
+    for limit in EVENTS_SEARCHED:
+        for event in reversed(await archive.events(name, 0.0, at + 0.001, limit)):
+            if event.verdict and event.verdict.members:
+                return event.verdict.members
+    return ()
+
+
+def rebuilt(start: State, recorded: Recorded, incidents: Sequence[Incident]) -> State:
+    """Return the state after the last of the evaluations, which is the one that was shown."""
+    evaluations = recorded.evaluations
+    window = replace(
+        _window_of(recorded.members, start.window.persisted),
+        began=evaluations[0].now,
+        interval=_scrape_interval(evaluations, start.window.interval),
     )
-    cut = max(lists, default=0)
-    window = slide(Window(began=evaluations[0].now), readings[:cut], at)
-    window = slide(window, readings[cut:], at)
-    judged = run_detectors(start.detectors, window, start.limits)
+    # Which member list is trusted depends on when it is read. All else can be added at once.
+    pending: list[Reading] = []
+    for evaluation in evaluations:
+        pending += evaluation.readings
+        if evaluation is evaluations[-1] or _has_member_list(evaluation):
+            window, pending = slide(window, pending, evaluation.now), []
+    detectors = scrape_detectors(window.interval) if window.interval else start.detectors
+    judged = run_detectors(detectors, window, start.limits)
     return _as_then(replace(start, judged=judged), window, incidents)
+
+
+def _has_member_list(evaluation: Evaluation) -> bool:
+    lists = (r for r in evaluation.readings if r.source in _MEMBER_LIST_SOURCES)
+    return any(one.signal is MEMBER_LIST for reading in lists for one in reading.observations)
+
+
+def _window_of(members: Sequence[MemberState], persisted: PersistedState) -> Window:
+    peer_urls = {m.id: m.peer_urls for m in persisted.members}
+    return Window(
+        members=tuple(
+            Member(
+                m.id,
+                "" if m.name == m.id else m.name,
+                peer_urls.get(m.id, ()),
+                (m.endpoint,) if m.endpoint else (),
+                m.is_learner,
+            )
+            for m in members
+        ),
+        endpoints={m.endpoint: m.id for m in members if m.endpoint},
+    )
+
+
+def _scrape_interval(evaluations: Sequence[Evaluation], today: float) -> float:
+    """Return Prometheus' scrape interval at that time, or 0 if the agent polled the members."""
+    scrapes: dict[str, list[float]] = {}
+    for reading in (one for evaluation in evaluations for one in evaluation.readings):
+        if reading.source is SourceName.STATUS:
+            return 0.0
+        if reading.source is SourceName.METRICS:
+            scrapes.setdefault(reading.endpoint, []).append(reading.at)
+    steps = [after - before for times in scrapes.values() for before, after in pairwise(times)]
+    return float(round(median(steps))) if steps else today
 
 
 def _as_then(start: State, window: Window, incidents: Sequence[Incident]) -> State:
@@ -87,47 +174,65 @@ def _as_then(start: State, window: Window, incidents: Sequence[Incident]) -> Sta
 # --- from samples --------------------------------------------------------------------------------
 
 
+class Sampled(NamedTuple):
+    """The last samples of each member before a moment."""
+
+    readings: Sequence[Reading]
+    members: Sequence[MemberState]
+
+
 async def sampled(
-    archive: HistoryReader, stored_as: Sequence[str], at: float, persisted: PersistedState
-) -> tuple[Reading, ...]:
+    archive: HistoryReader, stored_as: Sequence[str], at: float, interval: float = 0.0
+) -> Sampled | None:
+    """Return the samples of the members that the cluster had then, None if there are none."""
+    span = (at - SAMPLED - interval, at)
     for name in stored_as:
-        known = [w for w in await archive.known_series(name) if w.member and w.signal in TABLE]
+        members = await _members_at(archive, name, at)
+        urls = {member.id: member.endpoint for member in members}
+        known = [
+            one
+            for one in await archive.known_series(name)
+            if one.member in urls and one.signal in TABLE
+        ]
         if not known:
             continue
         seen: dict[str, list[Observation]] = {}
-        await _numbers(archive, name, at, known, seen)
-        await _words(archive, name, at, known, seen)
-        if any(member in seen for member in (m.id for m in persisted.members)):
-            urls = {m.id: (m.client_urls or ("",))[0] for m in persisted.members}
-            return tuple(
-                Reading(SourceName.STATUS, urls.get(member, ""), at, 0.0, member, tuple(o))
-                for member, o in sorted(seen.items())
-            )
-    return ()
+        await _numbers(archive, name, span, known, seen)
+        await _words(archive, name, span, known, seen)
+        if seen:
+            readings = [
+                Reading(SourceName.STATUS, urls[member], at, 0.0, member, tuple(observations))
+                for member, observations in sorted(seen.items())
+                if _is_reachable(member, members)
+            ]
+            return Sampled(readings, members)
+    return None
 
 
-def from_samples(
-    start: State, readings: Sequence[Reading], incidents: Sequence[Incident], at: float
-) -> State:
-    """Return the state at a time by its samples, with the members of the persisted state."""
+def _is_reachable(member: str, members: Sequence[MemberState]) -> bool:
+    """The last samples of a member that has just failed must not show it as up."""
+    return any(one.id == member and one.reachable for one in members)
+
+
+def from_samples(start: State, samples: Sampled, incidents: Sequence[Incident], at: float) -> State:
+    """Return the state at a time by its samples."""
     persisted = start.window.persisted
-    members = tuple(Member(m.id, m.name, m.peer_urls, m.client_urls) for m in persisted.members)
-    urls = {url: m.id for m in persisted.members for url in m.client_urls}
-    window = Window(began=at - LOOKBACK, members=members, endpoints=urls, persisted=persisted)
-    return _as_then(start, slide(window, readings, at), incidents)
+    window = _window_of(samples.members, persisted)
+    window = replace(window, began=at - LOOKBACK, persisted=persisted)
+    return _as_then(start, slide(window, samples.readings, at), incidents)
 
 
 async def _numbers(
     archive: HistoryReader,
     name: str,
-    at: float,
+    span: tuple[float, float],
     known: Iterable[Wanted],
     seen: dict[str, list[Observation]],
 ) -> None:
     wanted = [
         replace(w, how="last") for w in known if TABLE[w.signal].kind in (Kind.GAUGE, Kind.COUNTER)
     ]
-    found = await archive.charts(name, wanted, begin=at - SAMPLED, end=at, step=5.0)
+    found = await archive.charts(name, wanted, begin=span[0], end=span[1], step=5.0)
     for one, points in zip(wanted, found, strict=True):
         values = [v for v in points.value.tolist() if not isnan(v)]
         if values:
@@ -137,14 +242,14 @@ async def _numbers(
 async def _words(
     archive: HistoryReader,
     name: str,
-    at: float,
+    span: tuple[float, float],
     known: Iterable[Wanted],
     seen: dict[str, list[Observation]],
 ) -> None:
     for one in known:
         if TABLE[one.signal].kind is Kind.STATE:
             runs = await archive.runs(
-                name, one.member, one.signal, one.key, begin=at - SAMPLED, end=at
+                name, one.member, one.signal, one.key, begin=span[0], end=span[1]
             )
             if runs:
                 _add(seen, one, TABLE[one.signal], runs[-1].word)

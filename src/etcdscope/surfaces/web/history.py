@@ -264,16 +264,14 @@ class Past:
             raise Refusal(404, "There is no history. Start the agent with --data-dir.")
         start, stored_as = watched.state(), watched.stored_as()
         incidents = await time_travel.incidents_at(self.histories[watched.key], when)
-        evaluations = await time_travel.evaluations_before(archive, stored_as, when)
-        if evaluations:
-            state = await asyncio.to_thread(
-                time_travel.rebuilt, start, evaluations, incidents, when
-            )
+        interval = start.window.interval
+        if recorded := await time_travel.recorded_before(archive, stored_as, when, interval):
+            state = await asyncio.to_thread(time_travel.rebuilt, start, recorded, incidents)
             return msgspec.json.encode(presenter.whole(state, as_of=when, rebuilt_from="sweeps"))
-        readings = await time_travel.sampled(archive, stored_as, when, start.window.persisted)
-        if not readings:
+        samples = await time_travel.sampled(archive, stored_as, when, interval)
+        if not samples:
             raise Refusal(404, f"{_NO_DATA} The agent was not running, or the history has expired.")
-        state = time_travel.from_samples(start, readings, incidents, when)
+        state = time_travel.from_samples(start, samples, incidents, when)
         return msgspec.json.encode(presenter.whole(state, as_of=when, rebuilt_from="samples"))
 
 
