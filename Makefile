@@ -136,6 +136,7 @@ format: $(VENV)/dev ## format the code with ruff
 .PHONY: docs
 docs: $(VENV)/dev ## generate the reference pages and the dashboards
 	$(BIN)/python tools/detectors_page.py
+	$(BIN)/python -m tools.rules_page
 	$(BIN)/python -m tools.commands_page
 	$(BIN)/python -m tools.configuration_page
 	$(BIN)/python -m tools.dashboards

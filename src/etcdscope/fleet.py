@@ -7,6 +7,7 @@ from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, Protocol
 
+from etcdscope.diagnose.lifecycle.flapping import SOON_SECONDS
 from etcdscope.diagnose.step import State, step
 from etcdscope.diagnose.unavailable import failed_start, unavailable_state
 from etcdscope.engine import Deliver
@@ -14,7 +15,7 @@ from etcdscope.model.incident import Event, Incident, warnings_and_critical
 from etcdscope.model.protocols import Evaluation, LoopClock
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
-from etcdscope.model.signal import PERSISTED
+from etcdscope.model.signal import PERSISTED, RESUMED
 from etcdscope.store.persisted import PersistedStates
 from etcdscope.surfaces.outlet import is_of_output
 
@@ -121,6 +122,7 @@ class ClusterWatcher:
         self._persisted_states = PersistedStates(shared.history, name, self.key)
         self._persisted: PersistedState | None = None
         self._before: tuple[Reading, ...] = ()
+        self._closed: tuple[Incident, ...] = ()
         self._claimed: tuple[str, ...] = ()
         self._noticed: set[str] = set()
 
@@ -203,7 +205,12 @@ class ClusterWatcher:
         names = ("", self.name, *self.former_names)
         same = (i for one in found for i in one if i.cluster_name in names)
         self.incidents = tuple(map(self._named, same))
-        self._before = await restored(reader, self._shared.clock.now(), sorted(own))
+        now = self._shared.clock.now()
+        self._before = await restored(reader, now, sorted(own))
+        if self._shared.history:  # a fault that has just paged may be about to recur
+            spans = [await reader.incidents(name, now - SOON_SECONDS, now) for name in sorted(own)]
+            closed = (i for one in spans for i in one if i.state == "resolved")
+            self._closed = tuple(i for i in closed if i.cluster_name in names)
 
     async def _addresses(self) -> tuple[str, ...]:
         try:
@@ -268,9 +275,12 @@ class ClusterWatcher:
                 engine.given, self._claimed
             )
             self._engine, self._unavailable = engine, None
-            resumed = engine.state.resumed(self.incidents, self._shared.clock.now())
+            incidents, now = (*self.incidents, *self._closed), self._shared.clock.now()
+            resumed = engine.state.resumed(incidents, now)
             engine.state = replace(self._as_configured(resumed), blind=self._state.blind)
             engine.restore(self._before)
+            if incidents:  # a replay needs them too
+                engine.receive(Observation(RESUMED, (now, incidents)))
             if self._persisted:
                 engine.receive(Observation(PERSISTED, self._persisted))
             self.trouble = ""
@@ -282,6 +292,7 @@ class ClusterWatcher:
                 # The next engine continues with this state.
                 self._engine, self._state = None, engine.state
                 self.incidents, self._before = engine.state.incidents, ()
+                self._closed = engine.state.tracking.closed
                 self._persisted = engine.state.window.persisted
 
     async def _run(self, engine: RunningEngine) -> None:

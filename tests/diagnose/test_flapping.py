@@ -30,20 +30,23 @@ def closed(
 @pytest.mark.parametrize(
     ("cause", "before", "hold"),
     [
-        pytest.param(FROZEN, [closed(60)], 0, id="a second time"),
-        pytest.param(FROZEN, [closed(15)], FLAP_SECONDS, id="a second time, at once"),
+        pytest.param(FROZEN, [closed(200)], 0, id="a second time, minutes later"),
+        pytest.param(FROZEN, [closed(60)], 150, id="a second time, soon"),
+        pytest.param(FROZEN, [closed(15)], 60, id="a second time, at once"),
+        pytest.param(FROZEN, [closed(15, severity=INFO)], FLAP_SECONDS, id="at once after a note"),
         pytest.param(FROZEN, [closed(120), closed(60)], 120, id="a third time: two periods"),
         pytest.param(FROZEN, [closed(800), closed(400)], MAX_HOLD_SECONDS, id="not for ever"),
         pytest.param(FROZEN, [closed(2000), closed(1000)], 0, id="long ago"),
-        pytest.param(FROZEN, [closed(120, subject=M2), closed(60)], 0, id="another member"),
-        pytest.param(FROZEN, [closed(120), closed(90, "link-slow"), closed(60)], 0,
+        pytest.param(FROZEN, [closed(400, subject=M2), closed(200)], 0, id="another member"),
+        pytest.param(FROZEN, [closed(400), closed(300, "link-slow"), closed(200)], 0,
                      id="another page in between"),
         pytest.param(FROZEN, [closed(120), closed(90, "leader-changed", severity=INFO), closed(60)],
                      120, id="a note in between"),
-        pytest.param(FROZEN, [closed(120, severity=CRITICAL), closed(60, severity=CRITICAL)], 0,
-                     id="what was critical pages each time"),
-        pytest.param("member-down", [closed(120, "member-down"), closed(60, "member-down")], 0,
+        pytest.param(FROZEN, [closed(400, severity=CRITICAL), closed(200, severity=CRITICAL)], 0,
+                     id="what was critical pages each time, if minutes apart"),
+        pytest.param("member-down", [closed(400, "member-down"), closed(200, "member-down")], 0,
                      id="so does each exit"),
+        pytest.param("member-restarting", [closed(60, "member-down")], 150, id="a crash loop"),
     ],
 )  # fmt: skip
 def test_a_warning_that_keeps_coming_back_is_held_open(
@@ -56,5 +59,5 @@ def test_a_warning_that_keeps_coming_back_is_held_open(
 
 def test_an_incident_that_is_held_open_says_why() -> None:
     assert as_flapping(replace(closed(60), hold_seconds=120)).summary == (
-        "Recovering: member-frozen on m1 comes and goes; this closes after 2 min without it"
+        "Recovering: member-frozen on m1 is intermittent; this resolves after 2 min without it"
     )

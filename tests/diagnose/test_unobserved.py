@@ -6,7 +6,8 @@ from tests.detect.windows import NOW, look, refused, timing_out, window
 from etcdscope.diagnose.lifecycle.phases import Phase
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.tracks import Track
-from etcdscope.diagnose.unobserved import awaiting_poll, unobserved_findings
+from etcdscope.diagnose.unobserved import awaiting_scrape, unobserved_findings
+from etcdscope.diagnose.unresolved import unresolved_findings
 from etcdscope.model.finding import Evidence, Finding, Severity, Subject
 from etcdscope.model.incident import Incident
 from etcdscope.model.reading import Failure, TargetHealth
@@ -144,7 +145,7 @@ def test_incident_stays_open_while_its_source_is_blind(
 def test_finding_waits_for_the_next_scrape(signal: Signal, scraped: float, goes_on: bool) -> None:
     seen = window(targets=[replace(look("metrics", "m2"), at=NOW - scraped)])
 
-    assert bool(awaiting_poll(seen, opened(signal), ())) == goes_on
+    assert bool(awaiting_scrape(seen, opened(signal), ())) == goes_on
 
 
 @pytest.mark.parametrize(
@@ -153,10 +154,10 @@ def test_finding_waits_for_the_next_scrape(signal: Signal, scraped: float, goes_
         pytest.param(0.4, 70.0, "", True, id="late, and no answer since it was found"),
         pytest.param(0.4, 20.0, "", False, id="it has answered since"),
         pytest.param(0.4, 70.0, "start-failed", False, id="another finding says why"),
-        pytest.param(0.0, 70.0, "", False, id="the agent's polls are on time"),
+        pytest.param(0.0, 70.0, "", True, id="the agent's polls are on time"),
     ],
 )
-def test_a_late_agent_keeps_a_silent_member_down(
+def test_a_silent_member_stays_down_until_it_responds(
     lag: float, silent_for: float, other: str, goes_on: bool
 ) -> None:
     down = Finding(M2, Severity.WARNING, "m2 is down", detector="member-down")
@@ -168,4 +169,6 @@ def test_a_late_agent_keeps_a_silent_member_down(
     seen = window({"": {LOOP_LAG: lag}}, away={"m2": timing_out(silent_for)})
     found = [replace(down, detector=other)] if other else []
 
-    assert awaiting_poll(seen, tracking, found) == [down] * goes_on
+    held = unresolved_findings(seen, tracking, found)
+
+    assert [finding.key for finding in held] == [down.key] * goes_on

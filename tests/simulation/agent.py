@@ -41,6 +41,7 @@ class Shown:
     evaluated_at: float
     verdict: Verdict
     incidents: tuple[str, ...]
+    impacts: tuple[str, ...] = ()
 
 
 @dataclass
@@ -157,7 +158,8 @@ class Agent:
         if state.verdict:
             incidents = tuple(sorted(incident.id for incident in state.incidents))
             now = asyncio.get_running_loop().time()
-            self.shown.append(Shown(now, state.window.now - T0, state.verdict, incidents))
+            impacts = tuple(incident.impact for incident in state.incidents)
+            self.shown.append(Shown(now, state.window.now - T0, state.verdict, incidents, impacts))
 
     def _open_poller(self, settings: Settings, clock):
         prometheus = self._world.prometheus

@@ -136,6 +136,8 @@ class SimMember:
     listed: bool = True  # after a change of this or the next, call ``SimCluster.relist``
     learner: bool = False
     ever_started: bool = True
+    is_founding: bool = False  # it is listed under its name before it has started
+    queue_is_full: bool = False
     process: Process = RUNNING
     started_at: float = 0.0
     ready_at: float = 0.0
@@ -199,7 +201,8 @@ class SimMember:
 
     def port_state(self, port: str = "client") -> str:
         """Return what a connection attempt of the agent finds: open, refused or silent."""
-        if port in self.hidden or self.host_lost:
+        ignores_connections = self.queue_is_full and self.process is Process.FROZEN
+        if port in self.hidden or self.host_lost or ignores_connections:
             return "silent"
         closed = self.process is DEAD or (port == "client" and self.closes_at is not None)
         return "refused" if closed else "open"
@@ -304,7 +307,7 @@ class SimCluster:
             tuple(
                 Member(
                     m.id,
-                    m.name if m.ever_started else "",
+                    m.name if m.ever_started or m.is_founding else "",
                     (m.peer_url,),
                     (m.advertised or m.url,) if m.ever_started else (),
                     m.learner,

@@ -70,7 +70,7 @@ def blamed_members(incident: Incident) -> set[str]:
 
 def names(incident: Incident, fault: Fault) -> bool:
     """Return whether a page leads its reader to this fault."""
-    if fault.kind is Kind.NO_QUORUM:
+    if fault.kind in (Kind.NO_QUORUM, Kind.REQUESTS_FAIL):
         return incident.severity.name == "CRITICAL"
     if fault.kind is Kind.NOSPACE:
         return incident.cause.startswith("quota-")

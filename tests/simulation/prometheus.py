@@ -16,26 +16,6 @@ from etcdscope.sources.prometheus.clusters import ScrapedCluster, Target
 from etcdscope.sources.prometheus.history import Span
 
 SCRAPE_TIMEOUT_SECONDS = 10.0
-# Real members expose these too. The simulation does not change them.
-CONSTANT = dict.fromkeys(
-    (
-        signal.CLIENT_RECEIVED_BYTES,
-        signal.CLIENT_SENT_BYTES,
-        signal.COMPACT_REVISION,
-        signal.CURRENT_REVISION,
-        signal.DEFRAG_INFLIGHT,
-        signal.FDS_USED,
-        signal.GRPC_HANDLED,
-        signal.KEYS,
-        signal.LEASES_EXPIRED,
-        signal.LEASES_GRANTED,
-        signal.LEASES_REVOKED,
-        signal.OPEN_READS,
-        signal.PUTS,
-        signal.SLOW_WATCHERS,
-    ),
-    0.0,
-) | {signal.FDS_LIMIT: 65_536.0}
 
 
 class SimPrometheus:
@@ -73,7 +53,6 @@ class SimPrometheus:
             Observation(signal.COMMITTED_INDEX, index),
             Observation(signal.APPLIED_INDEX, index),
             Observation(signal.REVISION, index),
-            *(Observation(name, value) for name, value in CONSTANT.items()),
             Observation(signal.IS_LEADER, float(m.lead == m.id)),
             Observation(signal.DB_BYTES, float(m.conditions.db)),
             Observation(signal.DB_IN_USE_BYTES, float(m.conditions.in_use)),

@@ -14,6 +14,27 @@ from etcdscope.model.source import SourceName
 CLUSTER_ID, VERSION = "c1a5c1a5", "3.5.30"
 # Elections and membership changes add log entries, but no revisions.
 ENTRIES_WITHOUT_REVISION = 10
+# Every member has these series. They change only if a scenario sets them.
+CONSTANT = dict.fromkeys(
+    (
+        signal.AUTH_REVISION,
+        signal.CLIENT_RECEIVED_BYTES,
+        signal.CLIENT_SENT_BYTES,
+        signal.COMPACT_REVISION,
+        signal.CURRENT_REVISION,
+        signal.DEFRAG_INFLIGHT,
+        signal.FDS_USED,
+        signal.GRPC_HANDLED,
+        signal.KEYS,
+        signal.LEASES_EXPIRED,
+        signal.LEASES_GRANTED,
+        signal.LEASES_REVOKED,
+        signal.OPEN_READS,
+        signal.PUTS,
+        signal.SLOW_WATCHERS,
+    ),
+    0.0,
+) | {signal.FDS_LIMIT: 65_536.0, signal.COMPACTION_MS: Counted().histogram()}
 
 
 def header(m: SimMember) -> ResponseHeader:
@@ -58,6 +79,7 @@ def raft_status(cluster: SimCluster, m: SimMember) -> Iterator[Observation]:
 def metrics(cluster: SimCluster, m: SimMember) -> Iterator[Observation]:
     counters = m.counters
     pending = min(cluster.writes, 3 if m.disk_hangs else 0 if m.lead else 100)
+    yield from (Observation(name, value) for name, value in CONSTANT.items())
     yield Observation(signal.HAS_LEADER, float(bool(m.lead)))
     yield Observation(signal.LEADER_CHANGES, _whole(counters.leader_changes))
     yield Observation(signal.HEARTBEAT_SEND_FAILURES, _whole(counters.late_heartbeats))

@@ -1,8 +1,10 @@
 """What must hold in every simulation. Each rule compares the agent's statements with the truth."""
 
+import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise, zip_longest
+from math import inf
 
 from tests.simulation.agent import Shown
 from tests.simulation.pages import (
@@ -34,6 +36,7 @@ HARD_PAGE_SECONDS, SOFT_PAGE_SECONDS, VERDICT_SECONDS = 15.0, 30.0, 8.0
 # Prometheus' scrape timeout, and the agent's longest pause between two queries.
 PROMETHEUS_DELAY_SECONDS = 20.0
 CLOSE_SECONDS = 60.0
+CLAIMS_WRITES = re.compile(r"not affected|have a quorum|other members still work")
 
 
 @dataclass(frozen=True)
@@ -71,6 +74,34 @@ def restart_loops_page(run: Run) -> Iterator[tuple[str, str]]:
             due = loop[-1].end + HARD_PAGE_SECONDS
             if not _is_paged(threads, loop[0], loop[0].start, due):
                 yield "no-page restart-loop", f"No page names the {len(loop)} stops of {loop[0]}."
+
+
+def crash_loops_are_named(run: Run) -> Iterator[tuple[str, str]]:
+    """Unless another fault or a pause of the agent hides some of the crashes."""
+    crashes = run.truth.of(Kind.CRASHED)
+    alone = len({(fault.kind, fault.members) for fault in run.truth.faults}) == 1
+    if alone and len(crashes) > 2 and not _is_scraped(run):
+        causes = {notification.about.cause for _, notification in run.notifications}
+        if "member-restarting" not in causes:
+            yield "loop-not-named", f"No page names the loop of {len(crashes)} crashes."
+
+
+def frozen_members_stay_frozen(run: Run) -> Iterator[tuple[str, str]]:
+    for thread in threads_of(run.notifications):
+        for (_, before), (at, after) in pairwise(thread.updates):
+            changes = (before.cause, after.cause) == ("member-frozen", "member-down")
+            for fault in run.truth.of(Kind.FROZEN) if changes else ():
+                if fault.overlaps(at, at) and names(after, fault):
+                    yield "cause-lost frozen", f"During {fault}: {at:.0f}s {after.summary}"
+
+
+def the_impact_follows_from_the_quorum(run: Run) -> Iterator[tuple[str, str]]:
+    for fault in run.truth.of(Kind.NO_QUORUM, Kind.NOSPACE):
+        due = _due(run, fault, _page_seconds(run, fault))
+        for shown in (one for one in run.shown if due < one.at < fault.end):
+            if impact := next(filter(CLAIMS_WRITES.search, shown.impacts), None):
+                yield f"false-impact {fault.kind}", f"During {fault}: {shown.at:.0f}s {impact}"
+                break
 
 
 def each_problem_pages_once(run: Run) -> Iterator[tuple[str, str]]:
@@ -153,7 +184,10 @@ def incidents_close(run: Run) -> Iterator[tuple[str, str]]:
 
 def the_past_is_what_was_shown(run: Run) -> Iterator[tuple[str, str]]:
     for past in run.past:
-        earlier = [shown for shown in run.shown if shown.evaluated_at <= past.at + 0.001]
+        # Under Prometheus, a restarted agent evaluates the last minutes again.
+        until = min((p.started_at for p in run.processes if p.started_at > past.at), default=inf)
+        live_then = (shown for shown in run.shown if shown.at < until)
+        earlier = [shown for shown in live_then if shown.evaluated_at <= past.at + 0.001]
         if earlier and _picture(past) != _picture(live := earlier[-1]):
             stored = f"its history shows {_picture(past)}: {past.verdict.sentence}"
             yield "false-past", f"At {past.at}s the agent showed {_picture(live)}; {stored}"
@@ -177,6 +211,9 @@ def the_agent_logs_no_error(run: Run) -> Iterator[tuple[str, str]]:
 RULES: Sequence[Rule] = (
     lasting_faults_page_in_time,
     restart_loops_page,
+    crash_loops_are_named,
+    frozen_members_stay_frozen,
+    the_impact_follows_from_the_quorum,
     each_problem_pages_once,
     no_healthy_member_is_blamed,
     healthy_is_said_only_on_evidence,

@@ -23,6 +23,7 @@ class Script:
         # Slow scrapes need longer faults, or there would be nothing to judge.
         self._lasting_seconds = 20 + 2 * scrape_seconds
         self.longest_period = 0.0
+        self.running_at_first: set[object] = set()
 
     def at(self, time: float, text: str) -> float:
         self.lines.append((round(time, 1), text))
@@ -100,6 +101,14 @@ def restart_loop(script: Script, time: float) -> float:
     return script.repeat(time, f"{member} stopped", f"{member} started", [turn] * 5)
 
 
+def long_freeze(script: Script, time: float) -> float:
+    """Clients and probes fill the listen queue of a frozen member, whose port then falls silent."""
+    member = script.free.pop()
+    script.at(time, f"{member} frozen")
+    time = script.at(time + script.lasting(), f"{member} queue-full")
+    return script.at(time + script.lasting(), f"{member} continued")
+
+
 def cut_link(script: Script, time: float) -> float:
     link = f"{script.free.pop()}-{script.free.pop()}"
     return script.episodes(time, f"{link} cut", f"{link} repaired")
@@ -130,6 +139,12 @@ def new_voter_never_starts(script: Script, time: float) -> float:
     new = f"m{len(script.members) + 1}"
     script.at(time, f"{new} added")
     return script.at(time + 60 + script.lasting(), f"{new} removed")
+
+
+def founding_voter_starts_late(script: Script, time: float) -> float:
+    member = next(name for name in script.free if name not in script.running_at_first)
+    script.at(0, f"{member} never-started")
+    return script.at(time + 60 + script.lasting(), f"{member} started")
 
 
 # --- planned work --------------------------------------------------------------------------------
@@ -175,6 +190,7 @@ OF_ANY_CLUSTER: list[tuple[Activity, float, int]] = [
     (of_one_member("frozen", "continued"), 3, 1),
     (of_one_member("host-lost", "host-back"), 2, 1),
     (of_one_member("hidden", "visible"), 1, 1),
+    (long_freeze, 1, 1),
     (crash_loop, 2, 1),
     (restart_loop, 0.5, 1),
     (degradation("fsync=300ms", "fsync=2ms"), 2, 1),
@@ -192,7 +208,12 @@ OF_SEVERAL_MEMBERS: list[tuple[Activity, float, int]] = [
     (degradation("bursts=1500ms", "bursts=0"), 1, 1),
 ]
 # etcd refuses these without a quorum, so nothing else happens in their scenario.
-MEMBERSHIP_CHANGES = (dead_member_is_replaced, member_is_replaced, new_voter_never_starts)
+MEMBERSHIP_CHANGES = (
+    dead_member_is_replaced,
+    member_is_replaced,
+    new_voter_never_starts,
+    founding_voter_starts_late,
+)
 
 
 def scenario_of(seed: int) -> Scenario:
@@ -200,6 +221,7 @@ def scenario_of(seed: int) -> Scenario:
     members = [f"m{number + 1}" for number in range(dice.choices((1, 3, 5), (1, 7, 2))[0])]
     settings, scrape_seconds = _draw_settings(dice, members)
     script = Script(dice, members, scrape_seconds)
+    script.running_at_first = {settings["leader"], settings.get("endpoints")}
     start = 5 + WARM_UP_SCRAPES * scrape_seconds + script.between(0, 10)
     if "scraped" not in settings and dice.random() < 0.2:
         script.at(0, f"all far=120ms varies=40ms loss={dice.choice((0, 1))}%")

@@ -10,6 +10,8 @@ from tests.simulation.seeds import scenario_of
 
 # One shrunk scenario for each kind of violation that is not fixed yet. Its name is the kind.
 KNOWN_FAILURES = Path(__file__).with_name("known_failures")
+# Once a kind is fixed, its file moves here.
+FIXED_FAILURES = Path(__file__).with_name("fixed_failures")
 
 
 def simulate(seed: int) -> Run:
@@ -27,10 +29,8 @@ def breaks(scenario: Scenario, kind: str) -> bool:
     return False
 
 
-def known_failures() -> dict[str, Scenario]:
-    return {
-        path.stem.replace(".", " "): read(path) for path in sorted(KNOWN_FAILURES.glob("*.txt"))
-    }
+def known_failures(directory: Path = KNOWN_FAILURES) -> dict[str, Scenario]:
+    return {path.stem.replace(".", " "): read(path) for path in sorted(directory.glob("*.txt"))}
 
 
 def command_to_repeat(seed: int) -> str:

@@ -7,24 +7,23 @@ from pathlib import Path
 
 import pytest
 from tests.simulation.rules import violations
-from tests.simulation.simulate import breaks, command_to_repeat, known_failures, simulate
+from tests.simulation.simulate import (
+    FIXED_FAILURES,
+    breaks,
+    command_to_repeat,
+    judge,
+    known_failures,
+    simulate,
+)
 
 KNOWN = known_failures()
-# Most seeds have these. Any other known failure is accepted only in the seeds listed below.
-WIDESPREAD = {kind for kind in KNOWN if kind.startswith(("false-past", "replay-differs after"))}
-FAILING_SEEDS = {
-    18: {"stays-open wal-fsync-slow"},
-    20: {"pages-again member-down"},
-    25: {"closed-early no-quorum"},
-    26: {"pages-again quorum-lost"},
-    30: {"pages-again member-frozen"},
-    33: {"pages-again member-down"},
-}
+FIXED = known_failures(FIXED_FAILURES)
+FAILING_SEEDS: dict[int, set[str]] = {}
 # `make test` runs these, and `make test-slow` the others.
 SAMPLE = (4, 10, 36)
 EVENTS_OF_A_SEED = """
 from tests.simulation.simulate import simulate
-run = simulate(36)  # two crashes, a lost quorum, and a restart of the agent
+run = simulate(36)
 print(*run.events, *run.notifications, *run.shown, sep="\\n")
 """
 
@@ -33,7 +32,7 @@ print(*run.events, *run.notifications, *run.shown, sep="\\n")
     "seed", [pytest.param(n, marks=() if n in SAMPLE else pytest.mark.replay) for n in range(40)]
 )
 def test_a_seed_has_only_its_known_failures(seed):
-    kinds = {one.kind for one in violations(simulate(seed))} - WIDESPREAD
+    kinds = {one.kind for one in violations(simulate(seed))}
 
     assert kinds == FAILING_SEEDS.get(seed, set()), f"To repeat it: {command_to_repeat(seed)}"
     assert kinds <= KNOWN.keys()
@@ -44,6 +43,12 @@ def test_a_seed_has_only_its_known_failures(seed):
 @pytest.mark.parametrize("kind", KNOWN)
 def test_a_known_failure_is_fixed(kind):
     assert not breaks(KNOWN[kind], kind)
+
+
+@pytest.mark.replay
+@pytest.mark.parametrize("kind", FIXED)
+def test_a_fixed_failure_stays_fixed(kind):
+    assert kind not in {violation.kind for violation in judge(FIXED[kind])}
 
 
 @pytest.mark.system

@@ -117,10 +117,18 @@ def _started(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     m.started_at, m.heard_leader = event.at, event.at
     m.ready_at = event.at + event.amount("ready", "500ms")
     m.counters, m.active, m.host_lost = Counters(), {}, False
+    if m.is_founding:
+        cluster.relist()
 
 
 def _frozen(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
-    m.process = Process.FROZEN
+    m.process, m.queue_is_full = Process.FROZEN, False
+
+
+def _never_started(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
+    """It is in the --initial-cluster of the others, but nobody has started it."""
+    m.ever_started, m.is_founding, m.process, m.index_committed = False, True, Process.DEAD, 0.0
+    cluster.relist()
 
 
 def _disk_hangs(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
@@ -239,7 +247,9 @@ _MEMBER: Mapping[str, Callable[[SimCluster, SimMember, ScenarioEvent], None]] = 
     "killed": _killed,
     "stopped": _stopped,
     "started": _started,
+    "never-started": _never_started,
     "frozen": _frozen,
+    "queue-full": _switch("queue_is_full", True),
     "disk-hangs": _disk_hangs,
     "continued": _continued,
     "hands-over": _hands_over,

@@ -20,6 +20,7 @@ from etcdscope.detect.facts.hashes import (
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.liveness import is_up
 from etcdscope.detect.facts.nodes import apiservers, nodes
+from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.detect.families.consensus.quorum import (
     UNREACHABLE_AFTER_SECONDS,
@@ -45,6 +46,8 @@ TIMEOUT = 5.0
 KUBERNETES_TIMEOUT = 10.0
 # An idle API server writes every 10 s, and is scraped every 5 s until a write shows.
 WRITE_TIMEOUT = 17.0
+# Requests must fail for seven seconds, and the finding must last for two more.
+REQUESTS_TIMEOUT = 12.0
 # Two rounds of hashes show which member is damaged.
 HASHES_TIMEOUT = 20.0
 # On a machine that lacks CPU it may take so much longer.
@@ -240,6 +243,9 @@ def _longer_timeout(state: State) -> float | None:
         return HASHES_TIMEOUT
     if difference_unconfirmed(state.window):
         return HASHES_TIMEOUT
+    is_critical = any(incident.severity is Severity.CRITICAL for incident in state.incidents)
+    if not is_critical and requests_may_fail(state.window, unless_known=True):
+        return REQUESTS_TIMEOUT
     return WRITE_TIMEOUT if _awaits_a_write(state) else None
 
 

@@ -6,7 +6,13 @@ from pkgutil import walk_packages
 
 from etcdscope.detect import families
 from etcdscope.detect.detector import Detector
+from etcdscope.detect.families.agent.monitor import source_blind
 from etcdscope.detect.traits import Trait
+from etcdscope.detect.unknown_inputs import missing_series, needed_by, rare_scrapes
+from etcdscope.model.finding import BlindSpot
+from etcdscope.model.records import replace
+from etcdscope.model.source import SourceName
+from etcdscope.model.window import Window
 
 
 def _discover_detectors() -> Iterator[Detector]:
@@ -23,3 +29,19 @@ DETECTORS: tuple[Detector, ...] = tuple(sorted(_discover_detectors(), key=lambda
 def causes_with(traits: Trait) -> frozenset[str]:
     """Return the ids of the detectors that declare any of these traits."""
     return frozenset(detector.id for detector in DETECTORS if detector.traits & traits)
+
+
+_NEEDED_BY = needed_by(
+    (one.id, (signal for signal in one.needs if signal.read_by is SourceName.METRICS))
+    for one in DETECTORS
+)
+
+
+def unknown_metrics(window: Window) -> tuple[BlindSpot, ...]:
+    """Return the blind spots of the metrics that the agent scrapes itself."""
+    remedy = "let --metrics-url lead to etcd itself, not to a proxy that drops series"
+    spots = (
+        *missing_series(window, _NEEDED_BY, "metrics-series", remedy),
+        *rare_scrapes(window, _NEEDED_BY),
+    )
+    return tuple(replace(spot, detector=source_blind.id) for spot in spots)

@@ -33,6 +33,9 @@ KubernetesImpact = Literal[
 ]
 
 
+Situation = Literal["the cluster serves", "it leads", "it follows"]
+
+
 class Detector(Struct, frozen=True):
     """One kind of fault, and how to detect it.
 
@@ -50,7 +53,8 @@ class Detector(Struct, frozen=True):
         another cause has ended, it is not treated as an effect of that cause.
     ``one_incident_per_cluster``: findings on several members share one incident that names all.
     ``traits``: how the incident lifecycle treats the findings.
-    ``etcd_impact``: ``impact`` without its part about Kubernetes, if it has one.
+    ``impact``: what is true in every state of the cluster. ``etcd_impact``: the same without its
+        part about Kubernetes, if it has one. ``impact_if``: what holds only in one situation.
     """
 
     id: str
@@ -72,6 +76,7 @@ class Detector(Struct, frozen=True):
     kubernetes: KubernetesImpact = ""
     traits: Trait = Trait.NONE
     etcd_impact: str = ""
+    impact_if: Mapping[Situation, str] = field(default_factory=dict)
 
     def hysteresis_limits(self, limits: Limits | None) -> Limits:
         """Return the thresholds below which an existing finding ends."""
@@ -80,6 +85,12 @@ class Detector(Struct, frozen=True):
             {n: value * self.hysteresis.get(n, 1.0) for n, value in values.items()},
             hysteresis_applied=True,
         )
+
+    @property
+    def general_impact(self) -> str:
+        """Return the impact for readers who do not know the state of the cluster."""
+        cases = (f"If {when}: {text}" for when, text in self.impact_if.items())
+        return " ".join((self.impact, *cases))
 
     @property
     def manual(self) -> str:
@@ -132,6 +143,7 @@ class DetectorOptions(TypedDict, total=False):
     kubernetes: KubernetesImpact
     traits: Trait
     etcd_impact: str
+    impact_if: Mapping[Situation, str]
 
 
 def detector(

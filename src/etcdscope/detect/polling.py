@@ -5,7 +5,7 @@ from math import inf
 from statistics import median
 from typing import cast
 
-from etcdscope.detect.facts.cpu import SLOW_RESPONSE_SECONDS
+from etcdscope.detect.facts.cpu import SLOW_READ_SECONDS, SLOW_RESPONSE_SECONDS
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import (
     MAX_RESPONSE_GAP_SECONDS,
@@ -59,14 +59,11 @@ SCRAPE_SOURCES = frozenset({SourceName.METRICS, SourceName.APISERVER, SourceName
 # This long after a scrape, an older scrape drops out of the detectors' time ranges, which can
 # change their results.
 AFTER_SCRAPE_SECONDS = 1.0
-# etcd logs requests that take longer than this. A slow disk affects reads seconds before the next
-# scrape shows it.
-SLOW_READ_SECONDS = 0.1
 # A healthy member may have this many committed entries that are not applied yet.
 MAX_UNAPPLIED_ENTRIES = 10
 INDEXES = ((RAFT_COMMIT, RAFT_APPLIED), (COMMITTED_INDEX, APPLIED_INDEX))
 SLOW_MARGIN_SECONDS = {
-    LINEARIZABLE_SECONDS: SLOW_READ_SECONDS,
+    LINEARIZABLE_SECONDS: SLOW_READ_SECONDS,  # a slow disk shows here before the next scrape
     RAFT_STATUS_SECONDS: SLOW_RESPONSE_SECONDS,
 }
 # A response time is compared with the median of the baseline period, and counts as recent for one

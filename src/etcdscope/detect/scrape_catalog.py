@@ -5,6 +5,7 @@ probes or two polls per second, a function from ``scrapes/`` replaces its evalua
 metrics alone cannot distinguish are not evaluated.
 """
 
+from collections.abc import Iterator
 from functools import cache, partial
 from math import ceil
 from typing import Final
@@ -27,10 +28,12 @@ from etcdscope.detect.families.members import (
 )
 from etcdscope.detect.families.workload import clients, leases, reads, requests, writes
 from etcdscope.detect.scrapes import cluster, members, storage
-from etcdscope.detect.scrapes.missing_series import missing_series
+from etcdscope.detect.unknown_inputs import missing_series, needed_by
 from etcdscope.model import signal as signals
+from etcdscope.model.finding import BlindSpot, Limits
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
+from etcdscope.model.window import Window
 
 _REIMPLEMENTED: Final[tuple[tuple[Detector, DetectorFunction], ...]] = (
     (member.member_down, members.member_down),
@@ -108,6 +111,11 @@ _ALSO_NEEDS: Final = {
     versions.version_known_bad.id: (signals.VERSION,),
     versions.version_skew.id: (signals.VERSION,),
 }
+_NEEDED_BY: Final = needed_by(
+    (one.id, (*(signal for signal in one.needs if signal.names), *_ALSO_NEEDS.get(one.id, ())))
+    for one in (*(detector for detector, _ in _REIMPLEMENTED), *_UNCHANGED)
+)
+
 # Families that evaluate the agent itself, not the cluster.
 AGENT_FAMILIES: Final = ("monitor", "unseen")
 _KUBERNETES_FAMILIES: Final = (
@@ -145,18 +153,13 @@ def scrape_detectors(interval: float) -> tuple[Detector, ...]:
     return (
         *adjusted,
         Detector("prometheus-unseen", partial(cluster.scrape_blind_spots, hidden), "scrapes"),
-        Detector("prometheus-missing-series", partial(missing_series, _needed_by()), "scrapes"),
+        Detector("prometheus-missing-series", _missing_series, "scrapes"),
     )
 
 
-def _needed_by() -> dict[signals.Signal, list[str]]:
-    """Return the ids of the detectors that need each scraped signal."""
-    by_signal: dict[signals.Signal, list[str]] = {}
-    for supported in (*(detector for detector, _ in _REIMPLEMENTED), *_UNCHANGED):
-        scraped = (signal for signal in supported.needs if signal.names)
-        for signal in (*scraped, *_ALSO_NEEDS.get(supported.id, ())):
-            by_signal.setdefault(signal, []).append(supported.id)
-    return by_signal
+def _missing_series(window: Window, _: Limits) -> Iterator[BlindSpot]:
+    remedy = "keep these series in metric_relabel_configs and in remote write"
+    return missing_series(window, _NEEDED_BY, "prometheus-metrics", remedy)
 
 
 def required_flags(detector: Detector) -> str:

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.traits import Trait
+from etcdscope.diagnose.causes import DISTURBING, STOPS_WRITES, UNREACHABLE
 from etcdscope.diagnose.placeholders import (
     Values,
     evidence_values,
@@ -40,6 +41,8 @@ class Context:
     recovering: Mapping[str, str] = field(default_factory=dict)  # by member: the remaining effect
     interval: float = 0.0  # the scrape interval in seconds, if the data comes from Prometheus
     wrong_data: tuple[str, ...] = ()  # the names of the members whose data is known to be wrong
+    leader: str = ""  # its id, if one is known
+    writes_stopped: bool = False
     # Returns a finding's impact on Kubernetes. It depends on the other fields only.
     also: Callable[[Finding], str] = field(default=lambda _: "", compare=False)
     render: RunbookRenderer = field(default=render_plain_steps, compare=False)
@@ -66,7 +69,7 @@ def describe_incident(
         next_test=root.next_test or (str(test) if test else ""),
         alternatives=ranking.alternatives,
         test=test,
-        impact=_impact(detector, context.also(root)),
+        impact=_impact(detector, root, context),
         runbook=(
             *_wrong_data_warning(detector, context),
             *context.render(detector.runbook, values),
@@ -90,7 +93,16 @@ def _wrong_data_warning(detector: Detector, context: Context) -> tuple[Step, ...
     )
 
 
-def _impact(detector: Detector, measured: str) -> str:
-    """Join the general and the measured impact. Measurements replace the text on Kubernetes."""
-    general = detector.etcd_impact if measured and detector.etcd_impact else detector.impact
-    return " ".join(filter(None, (general, measured)))
+def _impact(detector: Detector, root: Finding, context: Context) -> str:
+    """Return the impact in the present state. Measurements replace the text on Kubernetes."""
+    measured = context.also(root)
+    parts = [detector.etcd_impact if measured and detector.etcd_impact else detector.impact]
+    if context.writes_stopped:
+        if detector.id in (DISTURBING | UNREACHABLE) - STOPS_WRITES:
+            parts.insert(0, "Nothing can be written at present.")
+    else:
+        parts.append(detector.impact_if.get("the cluster serves", ""))
+        if context.leader:
+            leads = root.subject.name == context.leader
+            parts.append(detector.impact_if.get("it leads" if leads else "it follows", ""))
+    return " ".join(filter(None, (*parts, measured)))

@@ -4,7 +4,7 @@ Each detector declares its kind of ``kubernetes`` impact. This module describes 
 measurements of failing writes, write latency and lease renewals.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import KubernetesImpact
@@ -15,7 +15,11 @@ from etcdscope.detect.facts.apiservers import (
     write_failure_rates,
 )
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, kubernetes_fact, pinned_to
-from etcdscope.model.finding import Finding, Severity
+from etcdscope.detect.facts.voters import voters
+from etcdscope.detect.families.consensus.leadership import leader_missing
+from etcdscope.diagnose.causes import STOPS_WRITES
+from etcdscope.diagnose.lifecycle.state import Tracking
+from etcdscope.model.finding import CLUSTER, Finding, Severity
 from etcdscope.model.formatting import join_with_and
 from etcdscope.model.kubernetes import Leases
 from etcdscope.model.measurements import Measurements
@@ -34,11 +38,11 @@ _SENTENCES: dict[KubernetesImpact, str] = {
     ),
     "one API server": (
         "API servers that use other members still work. Running pods and deployments are not"
-        " affected while a quorum remains."
+        " affected."
     ),
-    "no margin": "no impact yet. If one more member fails, deployments and all changes stop.",
+    "no margin": "if one more member fails, deployments and all changes stop.",
     "quota fills up": (
-        "no impact yet. Once the quota is used up, every create and update fails, also of node"
+        "once the quota is used up, every create and update fails, also of node"
         " leases: nodes become NotReady, while their pods keep running."
     ),
     "data differ": (
@@ -63,21 +67,47 @@ _SENTENCES: dict[KubernetesImpact, str] = {
 _IMPACT = {d.id: d.kubernetes for d in DETECTORS if d.kubernetes}
 
 
-def kubernetes_impact(window: Window, root: Finding) -> str:
+# These sentences are true only while the cluster serves.
+_WHILE_SERVING = ("one API server", "no margin", "writes are slow")
+# An ordinary election is over before anybody reads of it.
+_ELECTION = (leader_missing.id, CLUSTER)
+
+
+def writes_are_stopped(window: Window, tracking: Tracking, findings: Sequence[Finding]) -> bool:
+    """Return whether nothing can be written: there is no quorum or no leader, or an alarm."""
+    if window.voters and len(window.voters) - len(voters(window).unavailable) < window.quorum:
+        return True
+    election = tracking.tracks.get(_ELECTION)
+    is_long = election is not None and election.seconds >= leader_missing.opens_after
+    return any(
+        finding.detector in STOPS_WRITES
+        and finding.severity is Severity.CRITICAL
+        and (finding.key != _ELECTION or is_long)
+        for finding in findings
+    )
+
+
+def kubernetes_impact(window: Window, root: Finding, *, writes_stopped: bool = False) -> str:
     """Return the finding's impact on Kubernetes; empty if Kubernetes is not watched."""
     if (SourceName.KUBERNETES, KUBERNETES) not in window.targets:
         return ""
     impact = _IMPACT.get(root.detector)
+    if writes_stopped and impact in _WHILE_SERVING:
+        impact = "writes stop"
+    elif not writes_stopped and impact == "writes stop" and root.severity < Severity.CRITICAL:
+        # Such as a hung disk on a follower.
+        impact = "one API server" if root.subject.kind == "member" else None
     parts = [f"In Kubernetes: {_SENTENCES[impact]}"] if impact else []
-    parts.extend(_pinned_apiservers(window, root))
+    if impact == "one API server":
+        parts.extend(_pinned_apiservers(window, root))
     if impact and root.severity > Severity.INFO:
-        parts.extend(_measurements(window))
+        parts.extend(_measurements(window, writes_stopped=impact == "writes stop"))
     return " ".join(parts)
 
 
 def _pinned_apiservers(window: Window, root: Finding) -> Iterator[str]:
     """Yield the API servers that use only this member."""
-    if root.subject.kind != "member" or _IMPACT.get(root.detector) != "one API server":
+    if root.subject.kind != "member":
         return
     nodes = pinned_to(window, root.subject.name)
     if nodes:
@@ -89,7 +119,7 @@ def _pinned_apiservers(window: Window, root: Finding) -> Iterator[str]:
         )
 
 
-def _measurements(window: Window) -> Iterator[str]:
+def _measurements(window: Window, *, writes_stopped: bool) -> Iterator[str]:
     """Yield measurements of the worst API server, and of the node leases."""
     endpoints = [e for e in apiservers(window) if is_single_process(window, e)]
     failing = [
@@ -125,6 +155,6 @@ def _measurements(window: Window) -> Iterator[str]:
         renewal_age = window.now - leases.newest
         if renewal_age > 15.0:
             yield f"Measured: no node lease renewed for {renewal_age:.0f} s."
-        else:
+        elif not writes_stopped:  # otherwise the renewals are from before the fault
             fresh = leases.total - leases.expired
             yield f"Measured: {fresh} of {leases.total} nodes renew their leases."

@@ -7,7 +7,7 @@ is a revision or raft index that falls below its high-water mark, as after a res
 from collections.abc import Iterable, Mapping, Sequence
 
 from etcdscope.detect.facts.liveness import PortState
-from etcdscope.detect.facts.member_lists import reported_member_lists
+from etcdscope.detect.facts.member_lists import reported_member_lists, was_listed
 from etcdscope.model import signal as signals
 from etcdscope.model.cluster import Certificate, Member
 from etcdscope.model.formatting import join_with_and
@@ -37,7 +37,8 @@ def persist(persisted: PersistedState, window: Window) -> PersistedState:
     rewound = {c.what for c in changes if c.what in ("revision", "index")}
     members = tuple(_update_member(persisted.member(m.id), m, window) for m in window.members)
     polled = {endpoint for _, endpoint in window.targets if "://" in endpoint}
-    history = [*persisted.changes, *changes, *_forced_cluster_changes(persisted, window)]
+    forced = [*_forced_cluster_changes(persisted, window)]
+    history = [*persisted.changes, *changes, *(forced or _removals(persisted, window, cluster))]
     if len(window.voters) > 1:
         history = [change for change in history if change.what != "voters"]
     return PersistedState(
@@ -115,6 +116,15 @@ def _forced_cluster_changes(persisted: PersistedState, window: Window) -> Iterab
     if _was_down(window, member.id, last_with_peers_at, first_alone_at):
         dropped = sorted(m.name or m.id for m in persisted.members if m.id != member.id)
         yield IdentityChange("voters", window.now, member.id, join_with_and(dropped), member.label)
+
+
+def _removals(persisted: PersistedState, window: Window, cluster: str) -> Iterable[IdentityChange]:
+    """Yield the members that were removed while etcdscope restarted, and so are in no list."""
+    if persisted.cluster != cluster:
+        return
+    for member in persisted.members:
+        if window.member(member.id) is None and not was_listed(window, member.id):
+            yield IdentityChange("removed", window.now, member.id, member.name or member.id, "")
 
 
 def _was_down(window: Window, member: str, since: float, until: float) -> bool:

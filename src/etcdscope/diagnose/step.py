@@ -5,10 +5,13 @@ from functools import partial
 
 from msgspec import Struct, field
 
+from etcdscope.detect.catalog import unknown_metrics
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.facts.apiservers import any_apiserver_ready
 from etcdscope.detect.facts.health import missing_evidence
+from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.recovery import recovering_members
+from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.facts.scrapes import unscraped_members
 from etcdscope.detect.families.agent.unseen import cluster_unobserved
 from etcdscope.detect.polling import (
@@ -23,7 +26,7 @@ from etcdscope.detect.runner import run_detectors
 from etcdscope.detect.scrape_catalog import scrape_detectors
 from etcdscope.diagnose.causes import LOSSY
 from etcdscope.diagnose.description import Context, render_plain_steps
-from etcdscope.diagnose.impact import kubernetes_impact
+from etcdscope.diagnose.impact import kubernetes_impact, writes_are_stopped
 from etcdscope.diagnose.lifecycle.follow import follow
 from etcdscope.diagnose.lifecycle.grace import updated_grace
 from etcdscope.diagnose.lifecycle.phases import Phase
@@ -32,7 +35,8 @@ from etcdscope.diagnose.persist import persist
 from etcdscope.diagnose.placeholders import placeholder_values
 from etcdscope.diagnose.ranking import FindTest, no_test
 from etcdscope.diagnose.triage import is_unexplained, needs_peer_metrics, run_affected_detectors
-from etcdscope.diagnose.unobserved import awaiting_poll, unobserved_findings
+from etcdscope.diagnose.unobserved import awaiting_scrape, unobserved_findings
+from etcdscope.diagnose.unresolved import unresolved_findings, without_full_listen_queues
 from etcdscope.diagnose.verdict import (
     cluster_id,
     is_unobserved,
@@ -167,12 +171,16 @@ class State(Struct, frozen=True):
         )
 
     def resumed(self, incidents: Sequence[Incident], now: float) -> "State":
-        """Return the state with the open incidents of the previous run."""
+        """Return the state with the open and the recently closed incidents of the previous run."""
+        closed = (*self.tracking.closed, *(one for one in incidents if not one.open))
+        incidents = [incident for incident in incidents if incident.open]
         restored = tuple(OpenIncident.restored(incident, now) for incident in incidents)
         threshold = self.limits.get(cluster_unobserved.id, cluster_unobserved.limits)["warning"]
         unknown = [i.since - threshold for i in incidents if i.cause == cluster_unobserved.id]
         window = replace(self.window, unknown_since=min(unknown, default=None))
-        return replace(self, window=window, tracking=replace(self.tracking, open=restored))
+        return replace(
+            self, window=window, tracking=replace(self.tracking, open=restored, closed=closed)
+        )
 
 
 def step(state: State, readings: Sequence[Reading], now: float) -> tuple[State, list[Event]]:
@@ -246,13 +254,19 @@ def _evaluate(state: State, window: Window) -> tuple[State, list[Event]]:
         results = run_affected_detectors(*inputs, state.judged, state.tracking)
     else:
         results, state = run_detectors(*inputs), replace(state, fully_evaluated_at=now)
-    context = _context(window, state, state.judged.blind_spots)
+        if not window.interval:
+            results = replace(results, blind_spots=results.blind_spots + unknown_metrics(window))
+    context = _context(window, state, results.findings)
     catalog = {d.id: d for d in detectors}
     visible = bool(window.members) or not missing_evidence(window)
     before = state.tracking if visible else _hold_restored_incidents(state.tracking, now)
+    results = replace(
+        results, findings=without_full_listen_queues(window, before, results.findings)
+    )
     findings = with_known_wrong_data(window, before, results.findings)
-    findings = (*findings, *awaiting_poll(window, before, findings, rationed=state.rationed))
+    findings = (*findings, *awaiting_scrape(window, before, findings))
     blind = unobserved_findings(window, before, findings)
+    blind += unresolved_findings(window, before, (*findings, *blind))
     tracking, events = follow(before, findings, now, catalog, context, blind)
     spots, blind_spot_events = _blind_spots(state.blind, results.blind_spots, now, context)
     new = replace(
@@ -308,6 +322,8 @@ def _fault_triggers(state: State) -> Iterator[Hashable]:
     """
     if state.window.unknown_since is not None and any_apiserver_ready(state.window):
         yield "no write seen"  # observing a write takes two scrapes of an API server
+    if requests_may_fail(state.window, unless_known=not state.idle_interval):
+        yield "requests fail"
     for finding in state.judged.findings:
         if finding.severity > Severity.INFO and finding.subject.kind != SELF.kind:
             yield finding.key, finding.severity
@@ -389,16 +405,19 @@ def _blind_spots(
     return after, [Event(kind, now, cluster, blind_spot=s, names=names) for kind, s in changed]
 
 
-def _context(window: Window, state: State, blind_spots: tuple[BlindSpot, ...]) -> Context:
+def _context(window: Window, state: State, findings: Sequence[Finding]) -> Context:
+    stopped = writes_are_stopped(window, state.tracking, findings)
     return Context(
         cluster_id(window) or window.persisted.cluster or state.name,
         {m.id: m.label for m in window.members},
         placeholder_values(window),
-        blind_spots,
+        state.judged.blind_spots,
         recovering=recovering_members(window),
         interval=window.interval,
         wrong_data=members_with_wrong_data(window, state.tracking),
-        also=partial(kubernetes_impact, window),
+        leader=leader(window),
+        writes_stopped=stopped,
+        also=partial(kubernetes_impact, window, writes_stopped=stopped),
         render=partial(state.fit_to, window),
         find_test=state.find_test,
     )

@@ -9,11 +9,9 @@ from datetime import UTC
 from math import inf
 
 from etcdscope.detect.facts.health import missing_evidence
-from etcdscope.detect.facts.liveness import agent_lag
 from etcdscope.detect.facts.scrapes import scrapes_overdue, unscraped_members
 from etcdscope.detect.facts.sources import MIN_CONSECUTIVE_FAILURES
 from etcdscope.detect.families.members.restarts import member_restarting
-from etcdscope.diagnose.causes import ABSENT, UNREACHABLE
 from etcdscope.diagnose.lifecycle.phases import Phase
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.tracks import Track
@@ -46,8 +44,6 @@ REDETECT_SECONDS = 12.0
 FIRST_READ_SECONDS = 60.0
 # During a fault metrics are read every second, and detectors look at the last five or six.
 STALE_SCRAPE_SECONDS = 2.5
-# An agent that lags this much disregards some of its timeouts.
-AGENT_LAG_SECONDS = 0.1
 
 
 def unobserved_findings(
@@ -63,23 +59,20 @@ def unobserved_findings(
     ]
 
 
-def awaiting_poll(
-    window: Window, tracking: Tracking, findings: Sequence[Finding], *, rationed: bool = False
+def awaiting_scrape(
+    window: Window, tracking: Tracking, findings: Sequence[Finding]
 ) -> list[Finding]:
-    """Return the causes of open incidents that lack only a recent poll, as when the agent lags."""
+    """Return the causes of open incidents that lack only a recent scrape."""
     if window.interval:  # with Prometheus, detectors use the last scrapes regardless of age
         return []
-    polls_are_sparse = rationed or agent_lag(window) > AGENT_LAG_SECONDS
     detected = {finding.key for finding in findings}
     return [
         track.finding
         for entry in tracking.open
-        if (key := (entry.incident.cause, entry.incident.subject)) not in detected
-        and (track := tracking.tracks.get(key))
-        and (
-            _scrape_is_stale(window, entry.incident, track)
-            or (polls_are_sparse and _still_unresponsive(window, track, findings))
-        )
+        if entry.cause not in detected
+        and (track := tracking.tracks.get(entry.cause))
+        and track.last >= tracking.at  # otherwise a recent scrape has shown its end
+        and _scrape_is_stale(window, entry.incident, track)
     ]
 
 
@@ -88,17 +81,6 @@ def _scrape_is_stale(window: Window, incident: Incident, track: Track) -> bool:
     return (
         _source(incident) is SourceName.METRICS
         and _last_scrape_at(window, incident.subject) < stale
-    )
-
-
-def _still_unresponsive(window: Window, track: Track, findings: Sequence[Finding]) -> bool:
-    """Return whether the member has not responded since it failed, and has no other finding."""
-    cause, subject = track.finding.key
-    return (
-        cause in ABSENT | UNREACHABLE
-        and window.member(subject.name) is not None
-        and (window.last_response_at(subject.name) or 0.0) < track.since
-        and all(other.subject != subject for other in findings)
     )
 
 

@@ -16,7 +16,7 @@ from etcdscope.detect.facts.apiservers import (
 )
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.leader import leader, leader_reported_by
-from etcdscope.detect.facts.liveness import is_up, silence_duration
+from etcdscope.detect.facts.liveness import has_never_started, is_up, silence_duration
 from etcdscope.detect.facts.nodes import apiservers, uses_kine
 from etcdscope.detect.facts.round_trips import peer_rtt
 from etcdscope.detect.facts.scrapes import (
@@ -28,7 +28,15 @@ from etcdscope.detect.facts.scrapes import (
 from etcdscope.detect.facts.unknown import rejected_login
 from etcdscope.detect.facts.voters import VOTER_TIMEOUT_SECONDS, voters
 from etcdscope.detect.families.agent.unseen import cluster_unobserved
-from etcdscope.diagnose.causes import ABSENT, DISTURBING, EXPLAINS_SILENCE, ISOLATED, UNREACHABLE
+from etcdscope.detect.families.workload.clients import errors_rising
+from etcdscope.diagnose.causes import (
+    ABSENT,
+    DISTURBING,
+    EXPLAINS_SILENCE,
+    ISOLATED,
+    STOPS_WRITES,
+    UNREACHABLE,
+)
 from etcdscope.model.cluster import Member, Role, tolerance
 from etcdscope.model.finding import Severity
 from etcdscope.model.formatting import duration, join_with_and
@@ -164,7 +172,7 @@ def unpolled_members(window: Window) -> tuple[str, ...]:
     return tuple(
         m.id
         for m in window.members
-        if m.started
+        if not has_never_started(window, m.id)
         and not all(source in window.targets_of(m.id) for source in _fastest_sources(window, m))
     )
 
@@ -321,9 +329,16 @@ def most_serious(incidents: Sequence[Incident]) -> str:
     if not serious:
         return ""
     worst = max(
-        serious, key=lambda incident: (incident.severity, incident.confidence, -incident.opened_at)
+        serious,
+        key=lambda one: (one.severity, _fails_requests(one), one.confidence, -one.opened_at),
     )
     return worst.summary + (f" (and {len(serious) - 1} more)" if len(serious) > 1 else "")
+
+
+def _fails_requests(incident: Incident) -> bool:
+    causes = {incident.cause, *incident.effects}
+    critical = incident.severity is Severity.CRITICAL
+    return critical and not causes.isdisjoint((*STOPS_WRITES, errors_rising.id))
 
 
 def _describe_tolerance(window: Window, margin: int | None) -> str:
@@ -473,7 +488,7 @@ def _integer(window: Window, member: str, signal: Signal) -> int | None:
 
 
 def _unreachable_reason(window: Window, member: Member) -> str:
-    if not member.started:
+    if has_never_started(window, member.id):
         return "has never started"
     targets = window.targets_of(member.id)
     for source in (*FAST_POLL_SOURCES, SourceName.PROBE, SourceName.METRICS):

@@ -16,6 +16,8 @@ class Action(StrEnum):
     SEPARATE = "does not join"
     WAIT = "waits"
     CLOSE = "closes"
+    NOTIFY = "notifies again of"
+    KEEP_SILENT = "does not notify again of"
 
 
 class Decision(Struct, frozen=True):

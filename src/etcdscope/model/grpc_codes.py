@@ -55,3 +55,75 @@ CODES = tuple(
 )
 BY_NAME = {code.name: code for code in CODES}
 BY_METRIC_NAME = {code.metric: code for code in CODES}
+
+# Errors of api/v3rpc/rpctypes/error.go that indicate a fault on the member itself.
+# reference/errors/ explains them, and a test keeps the two in sync.
+MEMBER_FAULT_ERRORS = (
+    "etcdserver: mvcc: database space exceeded",
+    "etcdserver: too many requests",
+    "etcdserver: no leader",
+    "etcdserver: leader changed",
+    "etcdserver: server stopped",
+    "etcdserver: request timed out",
+    "etcdserver: request timed out, possibly due to previous leader failure",
+    "etcdserver: request timed out, possibly due to connection lost",
+    "etcdserver: request timed out, waiting for the applied index took too long",
+    "etcdserver: unhealthy cluster",
+    "etcdserver: corrupt cluster",
+    "etcdserver: context deadline exceeded",
+    "etcdserver: no space",
+    "raft: stopped",
+)
+# The few errors that a gRPC code may mean, by method.
+ERRORS_BY_CODE_AND_METHOD = {
+    ("INVALID_ARGUMENT", "Range"): ("key is not provided", "invalid sort option"),
+    ("INVALID_ARGUMENT", "Put"): (
+        "key is not provided",
+        "key not found",
+        "value is provided",
+        "lease is provided",
+        "request is too large",
+    ),
+    ("INVALID_ARGUMENT", "DeleteRange"): ("key is not provided",),
+    ("FAILED_PRECONDITION", "LeaseGrant"): ("lease already exists",),
+    ("FAILED_PRECONDITION", "MemberAdd"): (
+        "member ID already exist",
+        "Peer URLs already exists",
+        "re-configuration failed due to not enough started members",
+        "too many learner members in cluster",
+    ),
+    ("FAILED_PRECONDITION", "MemberUpdate"): ("Peer URLs already exists",),
+    ("FAILED_PRECONDITION", "MemberRemove"): (
+        "re-configuration failed due to not enough started members",
+    ),
+    ("FAILED_PRECONDITION", "MemberPromote"): (
+        "re-configuration failed due to not enough started members",
+        "can only promote a learner member",
+        "can only promote a learner member which is in sync with leader",
+    ),
+    ("INVALID_ARGUMENT", "MemberAdd"): ("given member URLs are invalid",),
+    ("INVALID_ARGUMENT", "MemberUpdate"): ("given member URLs are invalid",),
+    ("FAILED_PRECONDITION", "MoveLeader"): ("not leader", "bad leader transferee"),
+    ("FAILED_PRECONDITION", "AuthEnable"): (
+        "root user does not exist",
+        "root user does not have root role",
+    ),
+    ("FAILED_PRECONDITION", "UserAdd"): ("user name already exists",),
+    ("FAILED_PRECONDITION", "RoleAdd"): ("role name already exists",),
+    ("INVALID_ARGUMENT", "RoleAdd"): ("role name is empty",),
+    ("INVALID_ARGUMENT", "Authenticate"): ("authentication failed, invalid user ID or password",),
+    ("INVALID_ARGUMENT", "RoleGrantPermission"): ("permission not given",),
+    ("FAILED_PRECONDITION", "UserRevokeRole"): ("role is not granted to the user",),
+    ("FAILED_PRECONDITION", "RoleRevokePermission"): ("permission is not granted to the role",),
+    ("FAILED_PRECONDITION", "Authenticate"): ("authentication is not enabled",),
+    ("FAILED_PRECONDITION", "AuthStatus"): ("authentication is not enabled",),
+    ("FAILED_PRECONDITION", "Downgrade"): (
+        "cluster version not found during downgrade",
+        "cluster has a downgrade job in progress",
+        "no inflight downgrade job",
+    ),
+    ("INVALID_ARGUMENT", "Downgrade"): (
+        "wrong downgrade target version format",
+        "invalid downgrade target version",
+    ),
+}

@@ -84,7 +84,7 @@ class HistogramGrowth(NamedTuple):
     samples: Histogram
 
 
-class Burst(NamedTuple):
+class Spike(NamedTuple):
     """A step of a counter, and the highest rate that it may have had within that step."""
 
     growth: Growth
@@ -159,7 +159,7 @@ class Measurements(Struct, frozen=True, gc=False):
             return all_steps.rate
         return TOO_FEW_SCRAPES
 
-    def burst(self, signal: Signal, key: str = "") -> Burst | Unknown:
+    def burst(self, signal: Signal, key: str = "") -> Spike | Unknown:
         """Return the newest step. A long step does not dilute what exceeds the rate before it."""
         steps = self.recent_steps(signal, key)
         if isinstance(steps, Unknown):
@@ -167,7 +167,7 @@ class Measurements(Struct, frozen=True, gc=False):
         newest, usual = steps[0], steps[1].rate
         excess = newest.increase - usual * newest.seconds
         peak_rate = usual + excess / min(newest.seconds, DEFAULT_SCRAPE_SECONDS)
-        return Burst(newest, max(peak_rate, newest.rate))
+        return Spike(newest, max(peak_rate, newest.rate))
 
     # --- histograms ------------------------------------------------------------------------------
 

@@ -390,6 +390,8 @@ LOOP_LAG = _self(SECONDS, "loop_lag")
 SINK_FAILING = _self(SECONDS, "sink_failing", by="sink")
 SINK_DROPPED = _self(NUMBER, "sink_dropped", by="sink")
 PERSISTED = _self(FACT, "memory")
+# The time of a start, and the incidents that the agent continues from its previous run.
+RESUMED = _self(FACT, "resumed")
 STORE_FAILING = _self(SECONDS, "store_failing")
 
 

@@ -7,7 +7,15 @@ from msgspec import Struct
 from etcdscope.detect.facts.distance import connect_times, latency
 from etcdscope.detect.facts.host import throttled_ratio
 from etcdscope.detect.facts.liveness import agent_lag
-from etcdscope.model.signal import RAFT_STATUS_SECONDS, STATUS_SECONDS
+from etcdscope.model.measurements import Measurements, Unknown
+from etcdscope.model.signal import (
+    BACKEND_COMMIT,
+    CLIENT_SENT_BYTES,
+    RAFT_STATUS_SECONDS,
+    STATUS_SECONDS,
+    WAL_FSYNC,
+)
+from etcdscope.model.thresholds import FSYNC_SLOW_SECONDS
 from etcdscope.model.window import Window, cached_per_window
 
 # etcd serves Status and /debug/vars from memory in 1 to 3 ms, and occasionally in 50 ms on a busy
@@ -24,6 +32,11 @@ MIN_SLOW_RESPONSES = 3
 # are not compared.
 MOSTLY_THROTTLED_RATIO = 0.5
 ALWAYS_THROTTLED_RATIO = 0.9
+# A slow disk, or a storm of lists, delayed responses from memory by 15 to 34 ms.
+MILD_DELAY_SECONDS = 0.04
+HEAVY_READS_BYTES_PER_SECOND = 5 * 2**20
+# etcd logs a request that takes longer than this.
+SLOW_READ_SECONDS = 0.1
 # On a busy machine, healthy members responded in 10 to 50 ms, and one with 1.5 % of a core in 200
 # to 900 ms. Few of its polls could be timed, so the comparison needs a longer period.
 OUTLIER_PERIOD_SECONDS = 15.0
@@ -130,11 +143,29 @@ def is_cpu_starved(window: Window, member: str) -> bool:
         return True
     if own.slow_ratio < SLOW_RESPONSE_RATIO or own.raftvars < SLOW_RESPONSE_SECONDS / 2:
         return False
+    if is_mild(window, member, own) and _has_other_load(window, member):
+        return False
     return all(
         peer.slow_ratio < SLOW_RESPONSE_RATIO / 2
         and own.raftvars > SLOWER_THAN_PEERS_FACTOR * peer.raftvars
         for peer in others
     )
+
+
+def is_mild(window: Window, member: str, times: ResponseTimes) -> bool:
+    """Return whether responses are only a little late, and the host shows no throttling."""
+    return max(times.median, times.raftvars) < MILD_DELAY_SECONDS and not is_throttled(
+        window, member
+    )
+
+
+def _has_other_load(window: Window, member: str) -> bool:
+    """Return whether a slow disk or large reads explain a mild delay."""
+    own = Measurements(window, member)
+    writes = (own.mean(s, over=RESPONSE_LOOKBACK_SECONDS) for s in (WAL_FSYNC, BACKEND_COMMIT))
+    sent = own.rate(CLIENT_SENT_BYTES, over=RESPONSE_LOOKBACK_SECONDS)
+    slow_disk = any(mean and mean.value > FSYNC_SLOW_SECONDS for mean in writes)
+    return slow_disk or (not isinstance(sent, Unknown) and sent > HEAVY_READS_BYTES_PER_SECOND)
 
 
 def is_cpu_overloaded(window: Window, member: str) -> bool:

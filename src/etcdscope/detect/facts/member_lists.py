@@ -32,7 +32,14 @@ def recently_removed(window: Window, *, over: float) -> dict[str, tuple[str, flo
     Absence from the window's members is not enough, because a new id is also absent until a quorum
     has confirmed it.
     """
-    present, gone = {m.id for m in window.members}, dict[str, tuple[str, float]]()
+    present = {m.id for m in window.members}
+    gone = {
+        change.member: (str(change.before), change.at)
+        for change in window.persisted.changes
+        if change.what == "removed"
+        and change.at > window.now - over
+        and change.member not in present
+    }
     for reporter in window.members:
         points = window.changes(reporter.id, MEMBER_LIST, over=over)
         lists = [(p.at, p.value.members) for p in points if isinstance(p.value, MemberList)]
@@ -43,6 +50,13 @@ def recently_removed(window: Window, *, over: float) -> dict[str, tuple[str, flo
                 listed[member], gone.get(member, ("", 0.0)), key=lambda entry: entry[1]
             )
     return gone
+
+
+def was_listed(window: Window, member: str) -> bool:
+    """Return whether any member list in the window has this id."""
+    return any(
+        m.id == member for _, listed in reported_member_lists(window) for m in listed.members
+    )
 
 
 def seconds_listed(window: Window, member: str) -> float:

@@ -8,19 +8,26 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
 
+from etcdscope.detect.facts.liveness import is_up
 from etcdscope.model import thresholds
 from etcdscope.model.finding import Evidence, Limits, Severity
-from etcdscope.model.grpc_codes import BY_METRIC_NAME, Code
+from etcdscope.model.grpc_codes import (
+    BY_METRIC_NAME,
+    ERRORS_BY_CODE_AND_METHOD,
+    MEMBER_FAULT_ERRORS,
+    Code,
+)
 from etcdscope.model.measurements import SUSTAINED_GROWTH_SECONDS, Measurements, Unknown
 from etcdscope.model.reading import Failure
-from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     COMMITTED_INDEX,
     GRPC_ERRORS,
+    GRPC_HANDLED,
     GRPC_STARTED,
     STATUS_ERRORS,
 )
+from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
 
 REFUSAL_GAP_ENTRIES = thresholds.APPLY_REFUSAL_ENTRIES
@@ -28,128 +35,96 @@ REFUSAL_GAP_ENTRIES = thresholds.APPLY_REFUSAL_ENTRIES
 # than this rate.
 AGENT_CALLS_PER_SECOND = 2.5
 AGENT_METHODS = frozenset({"Range", "Status", "MemberList", "Authenticate", "HashKV"})
+# Above this share of all reads and writes, failing requests are critical, whatever their code.
+MOST_REQUESTS, MIN_FAILURES_PER_SECOND = 0.5, 1.0
+_KV_SERVICE = "etcdserverpb.KV/"
 # A client with a short timeout causes the first; etcd 3.4 returns the second for cancelled calls.
 _CLIENT_TIMEOUT_CODES = frozenset({"DEADLINE_EXCEEDED", "UNKNOWN"})
-
-# Errors of api/v3rpc/rpctypes/error.go that indicate a fault on the member itself.
-# reference/errors/ explains them, and a test keeps the two in sync.
-MEMBER_FAULT_ERRORS = (
-    "etcdserver: mvcc: database space exceeded",
-    "etcdserver: too many requests",
-    "etcdserver: no leader",
-    "etcdserver: leader changed",
-    "etcdserver: server stopped",
-    "etcdserver: request timed out",
-    "etcdserver: request timed out, possibly due to previous leader failure",
-    "etcdserver: request timed out, possibly due to connection lost",
-    "etcdserver: request timed out, waiting for the applied index took too long",
-    "etcdserver: unhealthy cluster",
-    "etcdserver: corrupt cluster",
-    "etcdserver: context deadline exceeded",
-    "etcdserver: no space",
-    "raft: stopped",
-)
-# The few errors that a gRPC code may mean, by method.
-ERRORS_BY_CODE_AND_METHOD = {
-    ("INVALID_ARGUMENT", "Range"): ("key is not provided", "invalid sort option"),
-    ("INVALID_ARGUMENT", "Put"): (
-        "key is not provided",
-        "key not found",
-        "value is provided",
-        "lease is provided",
-        "request is too large",
-    ),
-    ("INVALID_ARGUMENT", "DeleteRange"): ("key is not provided",),
-    ("FAILED_PRECONDITION", "LeaseGrant"): ("lease already exists",),
-    ("FAILED_PRECONDITION", "MemberAdd"): (
-        "member ID already exist",
-        "Peer URLs already exists",
-        "re-configuration failed due to not enough started members",
-        "too many learner members in cluster",
-    ),
-    ("FAILED_PRECONDITION", "MemberUpdate"): ("Peer URLs already exists",),
-    ("FAILED_PRECONDITION", "MemberRemove"): (
-        "re-configuration failed due to not enough started members",
-    ),
-    ("FAILED_PRECONDITION", "MemberPromote"): (
-        "re-configuration failed due to not enough started members",
-        "can only promote a learner member",
-        "can only promote a learner member which is in sync with leader",
-    ),
-    ("INVALID_ARGUMENT", "MemberAdd"): ("given member URLs are invalid",),
-    ("INVALID_ARGUMENT", "MemberUpdate"): ("given member URLs are invalid",),
-    ("FAILED_PRECONDITION", "MoveLeader"): ("not leader", "bad leader transferee"),
-    ("FAILED_PRECONDITION", "AuthEnable"): (
-        "root user does not exist",
-        "root user does not have root role",
-    ),
-    ("FAILED_PRECONDITION", "UserAdd"): ("user name already exists",),
-    ("FAILED_PRECONDITION", "RoleAdd"): ("role name already exists",),
-    ("INVALID_ARGUMENT", "RoleAdd"): ("role name is empty",),
-    ("INVALID_ARGUMENT", "Authenticate"): ("authentication failed, invalid user ID or password",),
-    ("INVALID_ARGUMENT", "RoleGrantPermission"): ("permission not given",),
-    ("FAILED_PRECONDITION", "UserRevokeRole"): ("role is not granted to the user",),
-    ("FAILED_PRECONDITION", "RoleRevokePermission"): ("permission is not granted to the role",),
-    ("FAILED_PRECONDITION", "Authenticate"): ("authentication is not enabled",),
-    ("FAILED_PRECONDITION", "AuthStatus"): ("authentication is not enabled",),
-    ("FAILED_PRECONDITION", "Downgrade"): (
-        "cluster version not found during downgrade",
-        "cluster has a downgrade job in progress",
-        "no inflight downgrade job",
-    ),
-    ("INVALID_ARGUMENT", "Downgrade"): (
-        "wrong downgrade target version format",
-        "invalid downgrade target version",
-    ),
-}
 
 
 class FailingCalls(Struct, frozen=True):
     """Failing calls of one method through one member; ``rate``: per second."""
 
     member: str
+    key: str
     method: str
     code: Code
     rate: float
     share: float
-    severity: Severity
 
 
-def failing_calls(window: Window, limits: Limits, member: str) -> Iterator[FailingCalls]:
-    """Yield the member's failing calls that exceed the thresholds."""
+def scraped_members(window: Window) -> list[str]:
+    """Return the members with metrics. Without a member list, those that the scrapes name."""
+    scrapes = (t for t in window.targets.values() if t.source is SourceName.METRICS)
+    members = [m.id for m in window.members] or sorted({t.member or t.endpoint for t in scrapes})
+    return [member for member in members if window.fresh(member, GRPC_HANDLED)]
+
+
+def failing_calls(window: Window, member: str, *, latest: bool = False) -> Iterator[FailingCalls]:
+    """Yield the clients' calls that keep failing, or that failed between the last two scrapes."""
+    counters = Measurements(window, member)
+    for key, code in _error_keys(window, member):
+        service, method, _ = key.split("/")
+        rate = (counters.latest_rate if latest else counters.sustained_rate)(GRPC_ERRORS, key)
+        if rate and rate >= (AGENT_CALLS_PER_SECOND if method in AGENT_METHODS else 0.0):
+            calls = counters.mean_rate(GRPC_STARTED, f"{service}/{method}") or rate
+            yield FailingCalls(member, key, method, code, rate, min(rate / calls, 1.0))
+
+
+def _error_keys(window: Window, member: str) -> Iterator[tuple[str, Code]]:
     for key in window.keys(member, GRPC_ERRORS):
-        service, method, name = (*key.split("/"), "", "", "")[:3]
-        code = BY_METRIC_NAME.get(name)
-        if code is None or code.at_fault == "usual":
-            continue
-        rate = Measurements(window, member).sustained_rate(GRPC_ERRORS, key)
-        agent_rate = AGENT_CALLS_PER_SECOND if method in AGENT_METHODS else 0.0
-        if not rate or rate < max(limits[f"{code.at_fault}_rate"], agent_rate):
-            continue
-        calls = Measurements(window, member).mean_rate(GRPC_STARTED, f"{service}/{method}") or rate
-        failing = FailingCalls(member, method, code, rate, min(rate / calls, 1.0), Severity.WARNING)
-        if reportable := _apply_thresholds(window, limits, failing, key):
-            yield reportable
+        code = BY_METRIC_NAME.get(key.rpartition("/")[2])
+        if code and code.at_fault != "usual" and key.count("/") == 2:
+            yield key, code
 
 
-def _apply_thresholds(
-    window: Window, limits: Limits, failing: FailingCalls, key: str
-) -> FailingCalls | None:
+def failed_share(
+    window: Window, failures: Sequence[FailingCalls], *, latest: bool = False
+) -> float:
+    """Return the share of all reads and writes of keys that these failures make up."""
+    failed = sum(calls.rate for calls in failures if calls.key.startswith(_KV_SERVICE))
+    if failed < MIN_FAILURES_PER_SECOND:
+        return 0.0
+    total = 0.0
+    for member in scraped_members(window):
+        counters = Measurements(window, member)
+        rate_of = counters.latest_rate if latest else counters.mean_rate
+        keys = (key for key in window.keys(member, GRPC_STARTED) if key.startswith(_KV_SERVICE))
+        total += sum(rate for key in keys if (rate := rate_of(GRPC_STARTED, key)))
+    return failed / max(total, failed)
+
+
+def requests_may_fail(window: Window, *, unless_known: bool = False) -> bool:
+    """Return whether most requests failed between the last two scrapes.
+
+    ``unless_known``: also if requests have ever failed, and there is only one scrape so far.
+    """
+    members = [member for member in scraped_members(window) if window.keys(member, GRPC_ERRORS)]
+    if unless_known and any(
+        key.startswith(_KV_SERVICE)
+        for member in members
+        if len(Measurements(window, member).scrape_times) == 1 and is_up(window, member)
+        for key, _ in _error_keys(window, member)
+    ):
+        return True
+    failures = [calls for member in members for calls in failing_calls(window, member, latest=True)]
+    return failed_share(window, failures, latest=True) > MOST_REQUESTS
+
+
+def severity_of_calls(window: Window, limits: Limits, failing: FailingCalls) -> Severity | None:
+    if failing.rate < limits[f"{failing.code.at_fault}_rate"]:
+        return None
     if failing.code.at_fault == "server":
         client_timeout = failing.code.name in _CLIENT_TIMEOUT_CODES
-        return (
-            failing
-            if failing.share >= limits["impatient" if client_timeout else "server_share"]
-            else None
-        )
+        threshold = limits["impatient" if client_timeout else "server_share"]
+        return Severity.WARNING if failing.share >= threshold else None
     if failing.share < limits["client_share"]:
         return None
-    baseline = Measurements(window, failing.member).earlier_rate(
-        GRPC_ERRORS, key, ago=2 * SUSTAINED_GROWTH_SECONDS
-    )
+    counters = Measurements(window, failing.member)
+    baseline = counters.earlier_rate(GRPC_ERRORS, failing.key, ago=2 * SUSTAINED_GROWTH_SECONDS)
     if isinstance(baseline, Unknown) or failing.rate < limits["times_before"] * baseline:
         return None
-    return replace(failing, severity=Severity.INFO)
+    return Severity.INFO
 
 
 def rejected_poll_evidence(window: Window, limits: Limits) -> Iterator[Evidence]:

@@ -1,9 +1,11 @@
 """Detects from scrapes that a member is down, frozen, isolated or restarting."""
 
 from collections.abc import Iterator
+from itertools import pairwise
 
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import loss_severity
+from etcdscope.detect.facts.restart_loops import SHORT_LIFE_SECONDS
 from etcdscope.detect.facts.scrapes import (
     RESTART_GRACE_SECONDS,
     ScrapeState,
@@ -170,7 +172,10 @@ def link_cut(window: Window, limits: Limits) -> Iterator[Finding]:
 def member_restarting(window: Window, limits: Limits) -> Iterator[Finding]:
     span = max(4 * window.interval, CRASH_LOOP_LOOKBACK_SECONDS)
     crash_looping = {
-        m.id for m in window.members if process_restarts(window, m.id, span) >= limits["quick"] - 1
+        m.id
+        for m in window.members
+        if process_restarts(window, m.id, span) >= limits["quick"] - 1
+        or _lives_briefly(window, m.id)
     }
     states = voters(window)
     quorum_lost = len({*states.available, *states.unsure} - crash_looping) < window.quorum
@@ -192,6 +197,13 @@ def member_restarting(window: Window, limits: Limits) -> Iterator[Finding]:
             ),
             confidence=0.85,
         )
+
+
+def _lives_briefly(window: Window, member: str) -> bool:
+    """Return whether three new processes followed each other, and a fourth may be due."""
+    starts = sorted(set(window.numbers(member, PROCESS_START, over=600.0)))[1:][-3:]
+    period = max((later - earlier for earlier, later in pairwise(starts)), default=0.0)
+    return len(starts) == 3 and period < SHORT_LIFE_SECONDS and window.now - starts[-1] < 2 * period
 
 
 def _restarting_unscraped(window: Window, member: str, threshold: float) -> Iterator[Finding]:

@@ -11,14 +11,15 @@ from typing import Final
 from etcdscope.detect.causality import KUBERNETES
 from etcdscope.diagnose.causes import CUT, LOSSY, NETWORK, explanations_for, subjects_match
 from etcdscope.diagnose.description import describe_incident
+from etcdscope.diagnose.lifecycle import notifying
 from etcdscope.diagnose.lifecycle.flapping import (
     FLAP_SECONDS,
-    RECURRENCES,
     is_next_episode,
     is_recurrence,
     moves_between_members,
     wait_seconds,
 )
+from etcdscope.diagnose.lifecycle.notifying import Update
 from etcdscope.diagnose.lifecycle.outage import with_end_of_downtime
 from etcdscope.diagnose.lifecycle.phases import Phase, Trigger
 from etcdscope.diagnose.lifecycle.rules import (
@@ -26,19 +27,16 @@ from etcdscope.diagnose.lifecycle.rules import (
     RECOVERY_SECONDS,
     Case,
     RuleInputs,
+    decide,
 )
 from etcdscope.diagnose.lifecycle.severity import next_severity
 from etcdscope.diagnose.lifecycle.state import OpenIncident
-from etcdscope.diagnose.lifecycle.wording import as_worsened, with_extent
-from etcdscope.diagnose.tracks import Group, Key, Track, current_key, explains, is_due
+from etcdscope.diagnose.lifecycle.wording import as_worsened, with_extent, with_failing_requests
+from etcdscope.diagnose.tracks import Group, Key, current_key, explains, is_due
 from etcdscope.model.decision import Action, Decision
-from etcdscope.model.deletion import COMMON_PREFIX
 from etcdscope.model.finding import Finding, Severity
 from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
-
-# A fault that moves from member to member has settled on one after this long.
-SETTLED_SECONDS: Final = 10.0
 
 
 def same_cause(case: Case) -> Decision | None:
@@ -140,17 +138,15 @@ def with_effects(case: Case) -> OpenIncident:
     return _recovering_if_over(tracked, case)
 
 
-def with_cause(case: Case) -> tuple[OpenIncident, Incident | None]:
-    """Make the group's root finding the cause of the incident.
-
-    Return the updated incident, and the version to notify receivers of, if a notification is due.
-    """
+def with_cause(case: Case) -> tuple[OpenIncident, Decision]:
+    """Make the group's root finding the cause of the incident, and decide about a notification."""
     cause, inputs = case.group.root, case.inputs
     severity, severe_at = next_severity(case)
     incident = _updated_incident(case, severity)
+    update = Update(case.open, replace(case.open, incident=incident), inputs.now, cause)
+    decision = decide(notifying.RULES, update)
     reported = case.open.reported_causes or (case.open.cause,)
-    notify = _is_unreported(cause, reported) or _needs_notification(case.incident, incident)
-    if notify:
+    if decision.action is Action.NOTIFY:
         reported = (*(key for key in reported if key != case.finding.key), case.finding.key)
     planned = inputs.detector(incident.cause).planned
     if not planned and (incident.episodes > 1 or moves_between_members(reported)):
@@ -164,10 +160,14 @@ def with_cause(case: Case) -> tuple[OpenIncident, Incident | None]:
         severe_at=severe_at,
         reported_causes=reported,
     )
-    tracked = _recovering_if_over(tracked, case)
-    if not notify:
-        return tracked, None
-    report = as_worsened(incident, case.group) if severity > case.incident.severity else incident
+    return _recovering_if_over(tracked, case), decision
+
+
+def as_notified(tracked: OpenIncident, case: Case) -> tuple[OpenIncident, Incident]:
+    """Return the incident with its worst notification so far, and the version for the receivers."""
+    report, severity = tracked.incident, tracked.incident.severity
+    if severity > case.incident.severity:
+        report = as_worsened(report, case.group)
     is_worst = tracked.worst is None or severity >= tracked.worst.severity
     return replace(tracked, worst=report if is_worst else tracked.worst), report
 
@@ -187,7 +187,7 @@ def _updated_incident(case: Case, severity: Severity) -> Incident:
     tracks = inputs.tracks_of(case.open.keys | case.group.keys)
     incident = with_end_of_downtime(incident, tracks, inputs.now)
     incident = describe_incident(incident, case.group, inputs.catalog, inputs.context)
-    return with_extent(incident, cause.last)
+    return with_failing_requests(with_extent(incident, cause.last), case.group, inputs.now)
 
 
 def _episodes(case: Case) -> int:
@@ -199,35 +199,11 @@ def _episodes(case: Case) -> int:
     return case.incident.episodes + returned
 
 
-def _needs_notification(before: Incident, after: Incident) -> bool:
-    """Return whether the severity has changed, the damage has spread, or a pattern has emerged."""
-    return (
-        after.severity != before.severity
-        or not {before.subject.name, *before.failed_together}.issuperset(after.failed_together)
-        or before.episodes < RECURRENCES <= after.episodes
-        or not _deleted_prefix(after).startswith(_deleted_prefix(before))
-    )
-
-
-def _deleted_prefix(incident: Incident) -> str:
-    return next((str(item.value) for item in incident.evidence if item.signal == COMMON_PREFIX), "")
-
-
 def _recovering_if_over(tracked: OpenIncident, case: Case) -> OpenIncident:
     if case.group.root.present(case.inputs.now):
         return tracked
     latest = max(case.group.tracks.values(), key=lambda track: track.last)
     return tracked.after(Trigger.EFFECTS_REMAIN, latest.finding.text)
-
-
-def _is_unreported(cause: Track, reported: Sequence[Key]) -> bool:
-    """Return whether receivers have yet to be notified of this cause.
-
-    A fault that moves with the leadership is reported once for each member.
-    """
-    key, latest = cause.finding.key, reported[-1]
-    returns = key in reported and key[0] == latest[0]
-    return key != latest and not (returns and cause.seconds < SETTLED_SECONDS)
 
 
 def _retained_keys(tracked: OpenIncident, *, planned: bool) -> set[Key]:

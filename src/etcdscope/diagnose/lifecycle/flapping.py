@@ -7,6 +7,7 @@ open after an episode, in case another follows.
 from collections.abc import Sequence
 from typing import Final
 
+from etcdscope.detect.families.members.restarts import member_restarting
 from etcdscope.diagnose.causes import (
     CRASHED,
     DISTURBING,
@@ -34,8 +35,12 @@ MAX_HOLD_SECONDS: Final = 600.0
 BRIEF_SECONDS: Final = 15.0
 # Sources report one episode at different moments, so only a longer gap starts a new episode.
 EPISODE_GAP_SECONDS: Final = 5.0
-# Faults that can end by themselves. A member that exits again and again is member-restarting.
-INTERMITTENT: Final = (DISTURBING | SYMPTOMS | UNREACHABLE) - CRASHED
+# A fault that returns within this time after its incident has closed is expected to return again.
+SOON_SECONDS: Final = 120.0
+# Faults that end by themselves or by a restart, and so can recur.
+RECURRING: Final = DISTURBING | SYMPTOMS | UNREACHABLE
+INTERMITTENT: Final = RECURRING - CRASHED
+_EXITS: Final = CRASHED | {member_restarting.id}
 
 
 def recent(closed: Sequence[Incident], now: float) -> tuple[Incident, ...]:
@@ -57,12 +62,14 @@ def initial_hold_seconds(finding: Finding, closed: Sequence[Incident], now: floa
         same = [i for i in pages if i.severity is Severity.WARNING and is_recurrence(finding, i)]
         if len(same) == RECURRENCES - 1:
             return min(max(now - same[0].opened_at, 2 * FLAP_SECONDS), MAX_HOLD_SECONDS)
-    just_closed = (
-        incident for incident in closed if now - (incident.closed_at or now) <= FLAP_SECONDS
-    )
-    return (
-        FLAP_SECONDS if any(is_recurrence(finding, incident) for incident in just_closed) else 0.0
-    )
+    earlier = [incident for incident in closed if is_recurrence(finding, incident)]
+    if not earlier:
+        return 0.0
+    pause = now - (earlier[-1].closed_at or now)
+    pages_again = min(finding.severity, earlier[-1].severity) > Severity.INFO
+    if pages_again and finding.detector in RECURRING and pause <= SOON_SECONDS:
+        return 2 * (pause + FLAP_SECONDS)  # the incident closed up to 20 s after the fault ended
+    return FLAP_SECONDS if pause <= FLAP_SECONDS else 0.0
 
 
 def may_return(incident: Incident) -> bool:
@@ -72,6 +79,8 @@ def may_return(incident: Incident) -> bool:
 
 def wait_seconds(incident: Incident, cause: Track) -> float:
     """Return how long the incident stays open after its last finding."""
+    if incident.cause == member_restarting.id:
+        return 0.0  # its finding lasts from one exit to the next
     brief = may_return(incident) and cause.seconds <= BRIEF_SECONDS
     return incident.hold_seconds or (FLAP_SECONDS if brief else 0.0)
 
@@ -91,6 +100,8 @@ def is_recurrence(finding: Finding, incident: Incident) -> bool:
         return subjects_overlap(finding.subject, incident.subject)
     if causes <= STORAGE:
         return True  # shared storage stalls for one member, then for another, then for all
+    if len(causes) > 1 and causes <= _EXITS:
+        return finding.subject == incident.subject
     return len(causes) == 1 and (
         causes <= ONE_INCIDENT_PER_CLUSTER or finding.subject == incident.subject
     )

@@ -4,6 +4,8 @@
 2. Each open incident continues with the group that has its cause (``changing.py``).
 3. Each other group joins an incident (``joining.py``), or opens one (``opening.py``).
 4. Incidents without findings recover and close (``closing.py``).
+
+Whenever an incident is updated, ``notifying.py`` decides whether receivers hear of it.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -11,9 +13,8 @@ from typing import Final
 
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.families.consensus.leadership import leader_flapping
-from etcdscope.diagnose.causes import ONE_INCIDENT_PER_CLUSTER
 from etcdscope.diagnose.description import Context
-from etcdscope.diagnose.lifecycle import changing, closing, joining, opening, wording
+from etcdscope.diagnose.lifecycle import changing, closing, joining, notifying, opening, wording
 from etcdscope.diagnose.lifecycle.flapping import FLAP_SECONDS, recent
 from etcdscope.diagnose.lifecycle.outage import updated_outage, with_end_of_downtime
 from etcdscope.diagnose.lifecycle.phases import Phase, Trigger
@@ -25,8 +26,6 @@ from etcdscope.model.finding import CLUSTER, Finding, Severity
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.records import replace
 
-# Receivers are notified again if the fault reaches another member this long after the first.
-RENOTIFY_AFTER_SECONDS: Final = 20.0
 _ELECTIONS: Final = (leader_flapping.id, CLUSTER)
 
 _EFFECT: Final = Decision(Action.JOIN, "it is a known effect of that cause", "explained-by-cause")
@@ -147,9 +146,9 @@ class _Incidents:
         notified = {event.incident.id for event in events if event.incident}
         for incident_id, tracked in self._open.items():
             count = _elections(tracked, self._inputs)
-            if count and not tracked.elections and incident_id not in notified:
-                self._emit(EventKind.CHANGED, tracked.incident)
-            self._open[incident_id] = replace(tracked, elections=count)
+            self._open[incident_id] = counted = replace(tracked, elections=count)
+            if count and incident_id not in notified:
+                self._notify_if_due(tracked, counted, _ELECTIONS)
         return [self._with_elections(event) for event in (*events, *self.take_events())]
 
     def take_events(self) -> list[Event]:
@@ -177,9 +176,11 @@ class _Incidents:
         if decision.action is not Action.CHANGE:
             self._record(decision, case.finding.key, case.open)
             return changing.with_effects(case) if decision.action is Action.JOIN else case.open
-        tracked, report = changing.with_cause(case)
-        if report:
+        tracked, notification = changing.with_cause(case)
+        if notification.action is Action.NOTIFY:
+            tracked, report = changing.as_notified(tracked, case)
             self._record(decision, case.finding.key, case.open)
+            self._record(notification, case.finding.key, case.open)
             self._emit(EventKind.CHANGED, report)
         self._record_effects(case.group, tracked)
         return tracked
@@ -202,15 +203,17 @@ class _Incidents:
         tracked, finding, now = case.open, case.finding, self._inputs.now
         if finding.detector == tracked.incident.cause and finding.key not in tracked.keys:
             tracked = replace(tracked, keys=tracked.keys | {finding.key})
-            if (
-                finding.detector in ONE_INCIDENT_PER_CLUSTER
-                and now - tracked.incident.opened_at > RENOTIFY_AFTER_SECONDS
-            ):
-                self._emit(EventKind.CHANGED, tracked.incident)
+            self._notify_if_due(case.open, tracked, finding.key)
         cause = self._inputs.tracks.get(tracked.cause)
         if cause and cause.present(now):
             return tracked
         return tracked.after(Trigger.EFFECTS_REMAIN, finding.text)
+
+    def _notify_if_due(self, before: OpenIncident, after: OpenIncident, finding: Key) -> None:
+        decision = decide(notifying.RULES, notifying.Update(before, after, self._inputs.now))
+        if decision.action is Action.NOTIFY:
+            self._record(decision, finding, after)
+            self._emit(EventKind.CHANGED, after.incident)
 
     def _join_surge(self, group: Group) -> OpenIncident | None:
         for tracked in self._open.values():

@@ -11,6 +11,7 @@ finding of the group. A "note" is an INFO incident, and a "page" is a more sever
 from typing import Final
 
 from etcdscope.detect.families.consensus.quorum import quorum_lost
+from etcdscope.detect.families.workload.clients import errors_rising
 from etcdscope.diagnose.causes import (
     ABSENT,
     AFTER_OUTAGE,
@@ -37,6 +38,7 @@ from etcdscope.model.finding import CLUSTER, Severity
 CAUSE_ENDED_AFTER_SECONDS: Final = 2.0
 # In Prometheus data, a symptom stays visible for this many additional scrapes.
 SYMPTOM_DELAY_SCRAPES: Final = 3
+_MOST_REQUESTS_FAIL: Final = (errors_rising.id, Severity.CRITICAL)
 
 
 def members_fail_together(case: Case) -> Decision | None:
@@ -121,12 +123,18 @@ def cause_of_episodes(case: Case) -> Decision | None:
     return None
 
 
+def clients_fail_during_planned_work(case: Case) -> Decision | None:
+    if case.planned and (case.finding.detector, case.finding.severity) == _MOST_REQUESTS_FAIL:
+        return Decision(Action.SEPARATE, "planned work does not excuse that most requests fail")
+    return None
+
+
 def independent_fault(case: Case) -> Decision | None:
     if _is_known_effect(case) or _is_expected(case):
         return None
     if case.finding.key in case.open.keys:
         return _replace_cause_or_separate(
-            case, "it is a fault of its own, which that cause explains no more"
+            case, "it is a fault of its own, which that cause no longer explains"
         )
     return Decision(Action.SEPARATE, "it is no symptom of that cause or of its recovery")
 
@@ -177,6 +185,7 @@ RULES: Final = (
     fault_moves,
     storage_stalls_again,
     cause_of_episodes,
+    clients_fail_during_planned_work,
     independent_fault,
     worse_than_incident,
     symptom_of_bad_link,

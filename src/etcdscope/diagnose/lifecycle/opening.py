@@ -14,7 +14,7 @@ from etcdscope.diagnose.lifecycle.flapping import initial_hold_seconds, wait_sec
 from etcdscope.diagnose.lifecycle.rules import RuleInputs
 from etcdscope.diagnose.lifecycle.severity import severity_of
 from etcdscope.diagnose.lifecycle.state import OpenIncident
-from etcdscope.diagnose.lifecycle.wording import with_extent
+from etcdscope.diagnose.lifecycle.wording import with_extent, with_failing_requests
 from etcdscope.diagnose.tracks import Group, Track, explains, is_due
 from etcdscope.model.decision import Action, Decision
 from etcdscope.model.finding import Severity
@@ -107,6 +107,7 @@ def new_incident(group: Group, inputs: RuleInputs) -> OpenIncident:
         failed_together=inputs.failed_with(group.root),
     )
     incident = with_extent(describe_incident(incident, group, inputs.catalog, context), now)
+    incident = with_failing_requests(incident, group, now)
     return OpenIncident(
         incident,
         group.keys,

@@ -3,9 +3,12 @@
 from collections.abc import Sequence
 from typing import Final
 
+from etcdscope.detect.families.members.restarts import member_restarting
+from etcdscope.detect.families.workload.clients import errors_rising
+from etcdscope.diagnose.causes import STOPS_WRITES
 from etcdscope.diagnose.lifecycle.flapping import FLAP_SECONDS
 from etcdscope.diagnose.tracks import Group, Track
-from etcdscope.model.finding import Severity
+from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.formatting import elapsed, join_with_and
 from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
@@ -25,8 +28,8 @@ def as_flapping(incident: Incident) -> Incident:
     """Explain in the summary that the incident stays open because its cause may recur."""
     ends = [incident.names.get(m, m) for m in (incident.subject.name, incident.subject.to) if m]
     where = f" on {' and '.join(ends)}" if ends else ""
-    course = "comes and goes" if incident.hold_seconds else "has ended, but may return"
-    closes = f"this closes after {elapsed(incident.hold_seconds or FLAP_SECONDS)} without it"
+    course = "is intermittent" if incident.hold_seconds else "has ended, but may return"
+    closes = f"this resolves after {elapsed(incident.hold_seconds or FLAP_SECONDS)} without it"
     times = f" ({incident.episodes} times so far)" if incident.episodes > 1 else ""
     return as_recovering(incident, f"{incident.cause}{where} {course}{times}; {closes}")
 
@@ -39,6 +42,8 @@ def with_extent(incident: Incident, last_seen: float) -> Incident:
         summary += f" (also {join_with_and(names)})"
     if incident.episodes > 1:
         summary += f" (seen {incident.episodes} times in {elapsed(last_seen - incident.since)})"
+    elif incident.hold_seconds > FLAP_SECONDS and incident.cause != member_restarting.id:
+        summary += " (it keeps happening)"
     return replace(incident, summary=summary)
 
 
@@ -50,6 +55,16 @@ def with_worst_summary(incident: Incident, worst: Incident | None) -> Incident:
     if worst is None or worst.severity is Severity.INFO:
         return incident
     return replace(incident, summary=worst.summary, evidence=worst.evidence)
+
+
+def with_failing_requests(incident: Incident, group: Group, now: float) -> Incident:
+    """Start the summary with the clients' failures, if most requests fail for a lesser cause."""
+    errors = group.tracks.get((errors_rising.id, CLUSTER))
+    if errors is None or errors is group.root or errors.last < now:
+        return incident
+    if errors.finding.severity is not Severity.CRITICAL or incident.cause in STOPS_WRITES:
+        return incident
+    return replace(incident, summary=f"Most requests fail. {incident.summary}")
 
 
 def as_worsened(incident: Incident, group: Group) -> Incident:

@@ -67,7 +67,7 @@ def cause(known: Detector) -> ManualPage:
         known.family,
         says,
         facts,
-        known.impact,
+        known.general_impact,
         runbook(known),
         explains=_sorted(row.effect for row in CAUSES if row.cause == known.id),
         explained_by=_sorted(row.cause for row in CAUSES if row.effect == known.id),

@@ -71,7 +71,7 @@ def _rule(detector: Detector, entry: RuleEntry, settings: RuleSettings) -> Alert
     annotations = {
         "summary": entry.summary,
         "description": entry.description,
-        "impact": detector.impact if entry.has_impact else "",
+        "impact": detector.general_impact if entry.has_impact else "",
         "runbook": "\n".join(numbered_steps(runbook(detector))),
     }
     if settings.runbook_url:

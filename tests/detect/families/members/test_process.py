@@ -39,6 +39,13 @@ def since(seconds: float) -> Signals:
     }
 
 
+@pytest.mark.parametrize(
+    ("seconds", "severity"), [(0.016, "info"), (0.034, "info"), (0.4, "warning")]
+)
+def test_a_delay_that_harms_no_client_is_no_page(seconds: float, severity: str) -> None:
+    assert found(cpu_starved, beside(answers(seconds))) == [("m2", severity)]
+
+
 def beside(m2: Signals, rest: float = 0.002, own: Signals | None = None) -> Window:
     return window({"m1": answers(rest), "m2": m2, "m3": answers(rest), "": own or {}})
 
@@ -47,7 +54,6 @@ def beside(m2: Signals, rest: float = 0.002, own: Signals | None = None) -> Wind
     ("seen", "said"),
     [
         pytest.param(beside(answers(0.015)), False, id="at the limit"),
-        pytest.param(beside(answers(0.016)), True, id="just past it"),
         pytest.param(beside(answers(0.016), rest=0.006), False, id="not three times the others"),
         pytest.param(
             beside(answers(0.4) | {RAFT_STATUS_SECONDS: [0.002] * 6}), False, id="its disk is slow"

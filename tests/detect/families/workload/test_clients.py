@@ -55,7 +55,7 @@ def calls(method: str, code: str, rate: float, of: float = 20.0) -> dict[Any, An
         pytest.param(calls("Put", "Unavailable", 5, of=200), [], id="few of many"),
         pytest.param(calls("Put", "DeadlineExceeded", 3), [], id="one impatient client"),
         pytest.param(calls("Put", "DeadlineExceeded", 10), "warning", id="many"),
-        pytest.param(calls("Put", "ResourceExhausted", 20), "warning", id="all refused"),
+        pytest.param(calls("Put", "ResourceExhausted", 20), "critical", id="all refused"),
         pytest.param(calls("Range", "NotFound", 20), [], id="normal: not found"),
         pytest.param(calls("Range", "OutOfRange", 20), [], id="normal: compacted"),
         pytest.param(calls("Range", "Canceled", 20), [], id="normal: cancelled"),

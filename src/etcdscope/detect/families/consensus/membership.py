@@ -19,6 +19,7 @@ from etcdscope.detect.facts.member_lists import (
 )
 from etcdscope.detect.facts.replication import has_applied
 from etcdscope.detect.facts.voters import voters
+from etcdscope.detect.observed import MemberPhase, observed
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
@@ -59,7 +60,10 @@ MIN_DISCONNECTED_SECONDS = 30.0
     impact="It counts for the quorum but cannot vote: the cluster tolerates fewer failures.",
     runbook=(
         offer_fix(Procedure.REMOVE_MEMBER),
-        Step("Start it with the peer URL of `member add` and --initial-cluster-state=existing."),
+        Step(
+            "Start it with the peer URL in the member list. Use --initial-cluster-state=existing if"
+            " it was added, or the --initial-cluster of the others if it is a founding member."
+        ),
         remedy(
             Procedure.REMOVE_MEMBER,
             "Or remove it. That needs a quorum: without one, start it first.",
@@ -72,33 +76,36 @@ MIN_DISCONNECTED_SECONDS = 30.0
     ),
 )
 def member_never_started(window: Window, limits: Limits) -> Iterator[Finding]:
-    """Somebody added a voter that has never joined.
+    """A voter has never joined: one that somebody added, or one of the first members.
 
-    Signal:  an entry without a name in the member list; etcd learns the name when the member joins.
+    Signal:  an entry without a name or a client URL in the member list; etcd learns both when the
+             member joins.
     Source:  Cluster.MemberList.
     Means:   The member counts for the quorum but cannot vote.
     Not:     a member that is just being added.
     """
     for member in window.voters:
-        if (
-            member.started
-            or (listed_seconds := seconds_listed(window, member.id)) < JOIN_GRACE_SECONDS
-        ):
+        if observed(window, member.id).phase is not MemberPhase.NEVER_STARTED:
             continue
-        url = ", ".join(member.peer_urls) or "no peer URL"
+        if (listed_seconds := seconds_listed(window, member.id)) < JOIN_GRACE_SECONDS:
+            continue
+        # One of the first members has a name. After a restore they start one by one.
+        is_first, url = member.started, ", ".join(member.peer_urls) or "no peer URL"
+        expected = is_first or _tolerates_a_failure(window)
+        missing = "it has published no client URL" if is_first else "it has no name yet"
         yield Finding(
             Subject.member(member.id),
             Severity.INFO
-            if listed_seconds < MANUAL_START_GRACE_SECONDS and _tolerates_a_failure(window)
+            if expected and listed_seconds < MANUAL_START_GRACE_SECONDS
             else Severity.WARNING,
-            f"Voter at {url} was added but has not started yet: quorum is now {window.quorum} of"
-            f" {len(window.voters)}",
             (
-                window.evidence(
-                    member.id, MEMBER_LIST, "never", name="started", says="it has no name yet"
-                ),
-            ),
-            ruled_out=(RuledOut("member-down", "it has no name yet, so it never ran"),),
+                f"{member.label} at {url} has never joined the cluster: quorum is"
+                if is_first
+                else f"Voter at {url} was added but has not started yet: quorum is now"
+            )
+            + f" {window.quorum} of {len(window.voters)}",
+            (window.evidence(member.id, MEMBER_LIST, "never", name="started", says=missing),),
+            ruled_out=(RuledOut("member-down", f"{missing}, so it never ran"),),
             confidence=0.97,
         )
 

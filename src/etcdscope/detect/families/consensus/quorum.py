@@ -27,7 +27,7 @@ from etcdscope.detect.facts.voters import (
     served_read_since,
     voters,
 )
-from etcdscope.detect.observed import observed
+from etcdscope.detect.observed import MemberPhase, observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model import thresholds
 from etcdscope.model.cluster import tolerance
@@ -353,7 +353,8 @@ def _all_members_unresponsive(window: Window) -> bool:
     opens_after=3.0,
     closes_after=1.5,
     kubernetes="no margin",
-    impact="None yet. If one more voter fails, all writes stop.",
+    impact="If one more voter fails, the quorum is lost.",
+    impact_if={"the cluster serves": "Clients are not affected yet."},
     runbook=(
         Step("Stop all maintenance on the remaining members."),
         Step(
@@ -380,7 +381,7 @@ def quorum_margin_zero(window: Window, limits: Limits) -> Iterator[Finding]:
     if margin == 0 and tolerance(total) == 0:
         return  # two voters never tolerate a failure: voters-even reports that
     missing = voter_states.unavailable + voter_states.lagging
-    if missing and not any((m := window.member(i)) and m.started for i in missing):
+    if missing and all(observed(window, m).phase is MemberPhase.NEVER_STARTED for m in missing):
         # The voter was added but has not started yet, which member-never-started reports.
         return
     if any(may_be_draining(window, member) for member in missing):

@@ -275,6 +275,7 @@ def alarm_corrupt(window: Window, limits: Limits) -> Iterator[Finding]:
 @detector(
     "auth-diverged",
     traits=Trait.WRONG_DATA | Trait.BY_MAJORITY,
+    needs=(AUTH_REVISION,),
     closes_after=15.0,
     explains=(STOPPED_FOR_REPAIR,),
     kubernetes="data differ",

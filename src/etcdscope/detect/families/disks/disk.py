@@ -125,8 +125,11 @@ def _cpu_explains_slow_fsyncs(window: Window, member: str, fsync_seconds: float)
         on_member_or_its_links(*LINKS, "link-slow", within=15),
     ),
     kubernetes="writes are slow",
-    impact="If this member leads, every write waits for its disk. If it follows, the cluster hides"
-    " the slow disk, until another member fails.",
+    impact="Requests through this member wait for its disk.",
+    impact_if={
+        "it leads": "Every write waits for that disk.",
+        "it follows": "Other writes wait only if another member fails too.",
+    },
     runbook=(
         offer_fix(Procedure.MOVE_LEADER_AWAY),
         remedy(Procedure.MOVE_LEADER_AWAY, "If this member leads, move leadership to a fast disk."),

@@ -122,7 +122,7 @@ DEFRAG_LOOKBACK_SECONDS = 15.0
     planned=True,
     momentary=True,
     closes_after=1.0,
-    impact="None any more. The member served no requests during the defragmentation.",
+    impact="The member served no requests during the defragmentation.",
 )
 def member_defragmented(window: Window, limits: Limits) -> Iterator[Finding]:
     """Somebody has defragmented a member.

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from etcdscope.detect.causality import UNLIMITED_SECONDS, on_same_subject
 from etcdscope.detect.detector import detector
-from etcdscope.detect.facts.member_lists import reported_member_lists
+from etcdscope.detect.facts.member_lists import reported_member_lists, seconds_listed
 from etcdscope.detect.facts.nodes import (
     BY_ADDRESS,
     NodeBinding,
@@ -29,6 +29,8 @@ from etcdscope.model.signal import MEMBER_LIST
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBE_PODS, KUBERNETES
 from etcdscope.model.window import Window
 
+# The mirror pod of a new member may show this much later than the member.
+NEW_POD_SECONDS = 120.0
 _NOT_EXTERNAL_ETCD = RuledOut("an external etcd", "other members run on nodes of this Kubernetes")
 
 
@@ -290,6 +292,7 @@ def etcd_pod_missing(window: Window, limits: Limits) -> Iterator[Finding]:
         if (
             placement.node is None
             or is_joining(window, placement.node)
+            or seconds_listed(window, placement.member.id) < NEW_POD_SECONDS
             or _recently_had_pod(window, placement)
         ):
             continue
@@ -314,6 +317,6 @@ def etcd_pod_missing(window: Window, limits: Limits) -> Iterator[Finding]:
 def _recently_had_pod(window: Window, placement: NodeBinding) -> bool:
     """Return whether the node had an etcd pod within the last two minutes."""
     node = placement.node.name if placement.node else ""
-    recent = window.points(KUBERNETES, KUBE_PODS, over=120.0)
+    recent = window.points(KUBERNETES, KUBE_PODS, over=NEW_POD_SECONDS)
     pod_lists = [p.value for p in recent if isinstance(p.value, tuple)]
     return any(pod.node == node and pod.kind == ETCD for pods in pod_lists for pod in pods)

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from etcdscope.detect.causality import on_member_or_its_links
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts import logs
-from etcdscope.detect.facts.member_lists import reported_member_lists
+from etcdscope.detect.facts.member_lists import reported_member_lists, was_listed
 from etcdscope.detect.facts.starts import failed_starts
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.formatting import join_with_and
@@ -126,7 +126,7 @@ def member_removed_running(window: Window, limits: Limits) -> Iterator[Finding]:
             starts
             and starts.times >= MIN_FAILED_STARTS
             and removed not in removals
-            and _was_in_member_list(window, removed)
+            and was_listed(window, removed)
         ):
             removals[removed] = (starts.since, starts.last, starts.by)
     for removed, (first_at, last_at, evidence) in removals.items():
@@ -161,14 +161,6 @@ def _logged_removals(window: Window) -> dict[str, tuple[float, float, Evidence]]
         first_at = min(event.began for _, event in events)
         removals[removed] = (first_at, newest.at, logs.event_evidence(window, log_source, newest))
     return removals
-
-
-def _was_in_member_list(window: Window, member: str) -> bool:
-    return any(
-        m.id == member
-        for _, member_list in reported_member_lists(window)
-        for m in member_list.members
-    )
 
 
 def _removed_member_name(window: Window, removed: str) -> str:

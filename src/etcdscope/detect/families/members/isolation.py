@@ -59,7 +59,8 @@ STEP_DOWN_SECONDS = 6.0
         on_same_subject("apply-lag", within=30),
     ),
     kubernetes="one API server",
-    impact="Writes and linearizable reads through this member fail. The other members serve.",
+    impact="Writes and linearizable reads through this member fail.",
+    impact_if={"the cluster serves": "The other members have a quorum."},
     runbook=(
         Step("Test its peer port from another member.", "nc -vz {peer_host} {peer_port}"),
         Step("Check firewall rules and routes of the peer network.", "iptables -S; ip route"),
@@ -254,7 +255,8 @@ def _is_confirmed(window: Window, member: str, leader_loss: NotFollowing) -> boo
     one_incident_per_cluster=True,
     explains=(on_same_subject("member-frozen"),),
     kubernetes="one API server",
-    impact="None for the cluster. etcdscope sees this member only through its peers.",
+    impact="etcdscope sees this member only through its peers.",
+    impact_if={"the cluster serves": "The cluster is not affected."},
     runbook=(
         Step(
             "Test the path from etcdscope's host.", "etcdctl --endpoints {endpoint} endpoint health"

@@ -82,7 +82,8 @@ STARTUP_SPREAD_SECONDS = 2.0
         on_member_or_its_links(*LINKS, within=15),
     ),
     kubernetes="one API server",
-    impact="Clients that use only this member fail. The others serve while a quorum remains.",
+    impact="Clients that use only this member fail.",
+    impact_if={"the cluster serves": "The other members have a quorum."},
     runbook=(
         Step("Find out why it stopped.", "journalctl -u etcd -n 50   # on the host of {member}"),
         Step("Start it again, with its data directory as it is.", "systemctl start etcd"),
@@ -297,7 +298,8 @@ def _local_apiserver_polls(window: Window, member: str) -> list[TargetHealth]:
         on_member_or_its_links(*LINKS, within=15),
     ),
     kubernetes="one API server",
-    impact="Requests through this member hang. If it leads, writes stop until the next election.",
+    impact="Requests through this member hang.",
+    impact_if={"it leads": "Writes stop until another member is elected."},
     runbook=(
         Step(
             "Check whether the process is stopped (state T) or stuck (state D).",

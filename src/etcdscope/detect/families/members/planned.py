@@ -16,6 +16,7 @@ from etcdscope.detect.facts.liveness import PortState, port_state
 from etcdscope.detect.facts.maintenance_calls import transfer_requested
 from etcdscope.detect.facts.member_lists import forced_new_cluster, recently_removed, seconds_listed
 from etcdscope.detect.facts.recovery import MAX_POLL_GAP_SECONDS, was_unresponsive
+from etcdscope.detect.facts.restart_loops import restart_loop
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age, max_shutdown_seconds
 from etcdscope.detect.observed import MemberPhase, observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity, Subject
@@ -54,7 +55,8 @@ JOIN_SECONDS = 180.0
         on_member_or_its_links(*LINKS, within=15),
     ),
     kubernetes="one API server",
-    impact="None while a quorum remains: clients reconnect to other members.",
+    impact="Clients lose their connections to this member.",
+    impact_if={"the cluster serves": "They reconnect to the other members, which have a quorum."},
 )
 def member_stopped(window: Window, limits: Limits) -> Iterator[Finding]:
     """A member is shutting down gracefully, probably for a restart or an upgrade.
@@ -70,7 +72,7 @@ def member_stopped(window: Window, limits: Limits) -> Iterator[Finding]:
     """
     for member in window.members:
         seconds_since_stop = graceful_shutdown_age(window, member.id)
-        if seconds_since_stop is None:
+        if seconds_since_stop is None or restart_loop(window, member.id):
             continue
         stopped_at = window.now - seconds_since_stop
         # Through a pod, the shutdown is dated by the logged signal, after which the member still

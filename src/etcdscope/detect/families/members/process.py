@@ -15,6 +15,8 @@ from etcdscope.detect.causality import (
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.cpu import (
     ALWAYS_THROTTLED_RATIO,
+    RESPONSE_LOOKBACK_SECONDS,
+    SLOW_READ_SECONDS,
     SLOW_RESPONSE_RATIO,
     SLOW_RESPONSE_SECONDS,
     SLOWER_THAN_PEERS_FACTOR,
@@ -23,11 +25,12 @@ from etcdscope.detect.facts.cpu import (
     debug_vars_times,
     is_cpu_overloaded,
     is_cpu_starved,
+    is_mild,
     is_throttled,
     latency_outlier,
     response_times,
 )
-from etcdscope.detect.facts.distance import connect_times
+from etcdscope.detect.facts.distance import connect_times, latency
 from etcdscope.detect.facts.host import cpu_evidence, throttled_ratio
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import PortState, port_state
@@ -49,6 +52,8 @@ from etcdscope.model.measurements import Unknown
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     HEARTBEAT_SEND_FAILURES,
+    LINEARIZABLE_OK,
+    LINEARIZABLE_SECONDS,
     PEER_SENT_FAILURES,
     PROCESS_CPU,
     RAFT_STATUS_SECONDS,
@@ -85,8 +90,8 @@ MAX_PAUSE_SECONDS = 30.0
         on_member_or_its_links(*LINKS, "link-slow", within=15),
     ),
     kubernetes="writes are slow",
-    impact="Requests through this member are slow. If it leads, its heartbeats are late, and it may"
-    " lose its leadership.",
+    impact="Requests through this member are slow.",
+    impact_if={"it leads": "Its heartbeats are late, and it may lose its leadership."},
     runbook=(
         Step(
             "Check for CPU throttling.",
@@ -110,6 +115,8 @@ def cpu_starved(window: Window, limits: Limits) -> Iterator[Finding]:
              etcd_server_heartbeat_send_failures_total.
     Means:   A cgroup limit, a noisy neighbour, or CPU steal time. etcd's own log blames a slow disk
              ("likely overloaded from slow disk"), which is wrong.
+    Not:     a delay under 40 ms without throttling. With a slow disk or large reads it is their
+             symptom, and otherwise a note, unless reads through the member take over 100 ms.
     """
     check = _check_not_recovered if limits.hysteresis_applied else _check_response_times
     findings = {finding.subject.name: finding for finding in check(window, limits)}
@@ -152,6 +159,8 @@ def _check_not_recovered(window: Window, limits: Limits) -> Iterator[Finding]:
         timing = times.get(member)
         if _barely_responds(window, member, limits["late_share"]):
             yield _pausing_finding(window, member)
+        elif timing and not others and is_cpu_overloaded(window, member):
+            yield _starved_finding(window, member, timing, None)
         elif others and _is_much_slower(window, member, median(others)):
             yield (
                 _starved_finding(window, member, timing, median(others))
@@ -266,9 +275,10 @@ def _starved_finding(
     host_evidence = cpu_evidence(window, member)
     host_confirms = any(e.signal in {"cpu_throttled", "cpu_stolen"} for e in host_evidence)
     role = " (leader)" if leader(window) == member else ""
+    harmless = is_mild(window, member, timing) and not _reads_are_slow(window, member)
     return Finding(
         Subject.member(member),
-        Severity.WARNING,
+        Severity.INFO if harmless else Severity.WARNING,
         f"{window.label(member)}{role} lacks CPU: {_describe_symptom(window, member, timing)}",
         (*_latency_evidence(window, member, timing, others), *host_evidence),
         ruled_out=without_none(
@@ -280,7 +290,14 @@ def _starved_finding(
         ),
         confidence=0.97 if host_confirms else 0.88,
         alternatives=() if host_confirms else _ALTERNATIVE_CAUSES,
+        latent=harmless,
     )
+
+
+def _reads_are_slow(window: Window, member: str) -> bool:
+    reads = window.numbers(member, LINEARIZABLE_SECONDS, over=RESPONSE_LOOKBACK_SECONDS)
+    seconds = median(reads) - latency(window, member).upper_seconds if reads else 0.0
+    return seconds > SLOW_READ_SECONDS or window.number(member, LINEARIZABLE_OK) == 0
 
 
 def _describe_symptom(window: Window, member: str, timing: ResponseTimes) -> str:

@@ -1,4 +1,4 @@
-"""Detects members in a crash loop."""
+"""Detects members in a crash loop, or in a loop of graceful restarts."""
 
 from collections.abc import Iterator
 from itertools import pairwise
@@ -14,12 +14,15 @@ from etcdscope.detect.causality import (
     on_same_subject,
 )
 from etcdscope.detect.detector import detector
+from etcdscope.detect.facts.liveness import is_up, loss_severity
+from etcdscope.detect.facts.restart_loops import RestartLoop, crash_times, restart_loop
 from etcdscope.detect.facts.shutdown import disconnects, graceful_shutdowns, process_restarts
 from etcdscope.detect.facts.starts import FailedStarts, failed_starts
 from etcdscope.detect.observed import observed
 from etcdscope.model.finding import Alternative, Finding, Limits, Severity, Subject
+from etcdscope.model.formatting import elapsed
 from etcdscope.model.incident import Step
-from etcdscope.model.signal import DATA_MISSING, PORT_STATE, PROCESS_START, Unit
+from etcdscope.model.signal import DATA_MISSING, LIVENESS, PORT_STATE, PROCESS_START, Unit
 from etcdscope.model.window import Window
 
 # systemd restarts a process within seconds, while Kubernetes backs off to minutes. Restarts are
@@ -38,6 +41,7 @@ LOOP_END_INTERVALS = 3.0
         "warning": 6,  # crashes within ten minutes
     },
     closes_after=5.0,
+    independent_fault=True,
     one_incident_per_cluster=True,
     explains=(
         on_any_subject(*SLOW_REQUESTS, within=15),
@@ -67,16 +71,16 @@ LOOP_END_INTERVALS = 3.0
     ),
 )
 def member_restarting(window: Window, limits: Limits) -> Iterator[Finding]:
-    """The member crashes again and again, and a supervisor restarts it.
+    """The member exits again and again, and a supervisor restarts it.
 
-    Signal:  a liveness connection lost without graceful shutdown, or a new process start time,
-             three times within 30 s or six times within ten minutes; or three starts that ended
-             before the member answered. member-down reports a single crash.
+    Signal:  a second crash or a third graceful shutdown, each within two minutes of the start. Or
+             three crashes within 30 s, or six within ten minutes; or three starts that ended before
+             the member answered. member-down reports a single crash.
     Source:  liveness connection, TCP probes, process_start_time_seconds; the member's log and the
              kubelet.
     Means:   Crashes, the out-of-memory killer, or a liveness probe that kills. If it never answers:
              an empty data directory, a wrong flag, or a member that was removed.
-    Not:     a rolling restart, in which each member shuts down gracefully once.
+    Not:     a rolling restart, in which the members shut down gracefully in turn.
     Next:    start-failed names the reason if etcdscope reads the member's log.
     """
     for member in window.members:
@@ -86,12 +90,14 @@ def member_restarting(window: Window, limits: Limits) -> Iterator[Finding]:
             continue
         restarts = _count_crashes(window, member.id, 600.0)
         recent_restarts = _count_crashes(window, member.id, FAST_LOOP_SECONDS)
-        if recent_restarts < limits["quick"] and restarts < limits["warning"]:
-            continue
+        frequent = recent_restarts >= limits["quick"] or restarts >= limits["warning"]
         if (
-            _seconds_since_crash(window, member.id) > 120.0
+            not frequent
+            or _seconds_since_crash(window, member.id) > 120.0
             or observed(window, member.id).silent_for > MAX_DOWNTIME_SECONDS
         ):
+            if loop := restart_loop(window, member.id):
+                yield _loop_finding(window, member.id, loop)
             continue
         if failures and failures.times > 1:  # only the first crash hit a serving process
             yield _failed_starts_finding(window, member.id, failures)
@@ -112,6 +118,23 @@ def member_restarting(window: Window, limits: Limits) -> Iterator[Finding]:
             ),
             confidence=0.9,
         )
+
+
+def _loop_finding(window: Window, member: str, loop: RestartLoop) -> Finding:
+    kind = "crash loop" if loop.crashes > 1 else "restart loop"
+    verb = (
+        "was stopped" if not loop.crashes else "crashed" if loop.crashes == loop.exits else "exited"
+    )
+    now = "" if is_up(window, member) else "; it is down now"
+    return Finding(
+        Subject.member(member),
+        loss_severity(window),
+        f"{window.label(member)} is in a {kind}: it {verb} {loop.exits} times in"
+        f" {elapsed(loop.seconds)}, and serves for at most {elapsed(loop.longest_life)}"
+        f" each time{now}",
+        (window.evidence(member, LIVENESS, float(loop.exits), name="exits", unit=Unit.COUNT),),
+        confidence=0.9,
+    )
 
 
 def _loop_continues(window: Window, failures: FailedStarts) -> bool:
@@ -145,22 +168,17 @@ def _count_crashes(window: Window, member: str, over: float) -> int:
     """Count the restarts without a graceful shutdown. A lost connection alone does not count."""
     graceful = len(graceful_shutdowns(window, member, over))
     by_start = process_restarts(window, member, over) - graceful
-    if not (disconnect_times := disconnects(window, member, over)):
+    if not disconnects(window, member, over):
         return by_start
-    ports = window.points(member, PORT_STATE, "client", over=over)
-    refused = [p.at for p in ports if p.value == "refused"]
-    by_connection = sum(
-        any(abs(at - closed) < 1.0 for closed in refused) for at in disconnect_times
-    )
     # Over a slow network, a short-lived process exits before etcdscope can connect or scrape it.
     probes = (v for v in window.values(member, PORT_STATE, "peer", over=over) if v != "silent")
     by_port = [*pairwise(probes)].count(("open", "refused")) - graceful
-    return max(by_start, by_connection, by_port)
+    return max(by_start, len(crash_times(window, member, over)), by_port)
 
 
 def _seconds_since_crash(window: Window, member: str) -> float:
     """Return how many seconds ago the member last crashed or started."""
-    crash_times = disconnects(window, member, 600.0)
+    times = disconnects(window, member, 600.0)
     starts = window.points(member, PROCESS_START, over=600.0)
-    crash_times += [b.at for a, b in pairwise(starts) if a.value != b.value]
-    return window.now - max(crash_times, default=0.0)
+    times += [b.at for a, b in pairwise(starts) if a.value != b.value]
+    return window.now - max(times, default=0.0)

@@ -8,10 +8,14 @@ from collections.abc import Iterator
 from etcdscope.detect.causality import on_any_subject
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.refusals import (
+    MOST_REQUESTS,
+    failed_share,
     failing_calls,
     failing_calls_evidence,
     failing_calls_summary,
     rejected_poll_evidence,
+    scraped_members,
+    severity_of_calls,
 )
 from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
@@ -36,6 +40,7 @@ DEFAULT_MAX_REQUEST_BYTES = 1.5 * 2**20
     needs=(GRPC_HANDLED,),
     # A client that retries once a second stays below these rates. The etcd-mixin alerts at 5 %.
     limits={
+        "most": MOST_REQUESTS,  # share of all reads and writes above which any code is critical
         "server_rate": 1.0,
         "server_share": 0.05,
         "impatient": 0.2,  # replaces "server_share" for codes that client timeouts cause
@@ -71,7 +76,7 @@ def errors_rising(window: Window, limits: Limits) -> Iterator[Finding]:
              DeadlineExceeded and Unknown count from 20 %, since impatient clients cause them.
              Client errors (InvalidArgument, PermissionDenied, …) count from 20 % as info, and only
              if there are three times as many as before. Calls that may be etcdscope's own are left
-             out.
+             out. It is critical if over half of all reads and writes fail, with any of these codes.
     Source:  grpc_server_handled_total, grpc_server_started_total.
     Means:   etcd refuses clients; the summary explains the code in etcd's words. Canceled, NotFound
              and OutOfRange are normal traffic, and so are all errors of streams (Watch,
@@ -81,24 +86,22 @@ def errors_rising(window: Window, limits: Limits) -> Iterator[Finding]:
     Next:    etcdscope does not see calls that still hang, and messages over 2 MiB, which gRPC
              refuses before it counts them.
     """
-    failures = [
-        failure
-        for member in window.evaluable_members
-        for failure in failing_calls(window, limits, member)
-    ]
+    failing = [calls for m in scraped_members(window) for calls in failing_calls(window, m)]
+    share = failed_share(window, failing)
+    severities = {c: s for c in failing if (s := severity_of_calls(window, limits, c))}
+    if share > limits["most"]:
+        severities = dict.fromkeys(failing, Severity.CRITICAL)
     probe_errors = list(rejected_poll_evidence(window, limits))
-    if not failures and not probe_errors:
+    if not severities and not probe_errors:
         return
-    failures.sort(key=lambda failure: (failure.severity, failure.rate), reverse=True)
-    severity = max(
-        [*(failure.severity for failure in failures), *(Severity.WARNING for _ in probe_errors)]
-    )
+    failures = sorted(severities, key=lambda calls: (severities[calls], calls.rate), reverse=True)
+    summary = failing_calls_summary(window, failures) if failures else probe_errors[0].says
     yield Finding(
         CLUSTER,
-        severity,
-        failing_calls_summary(window, failures) if failures else probe_errors[0].says,
+        max([*severities.values(), *(Severity.WARNING for _ in probe_errors)]),
+        f"Most requests fail ({share:.0%}): {summary}" if share > limits["most"] else summary,
         (*(failing_calls_evidence(window, failure) for failure in failures[:6]), *probe_errors),
-        confidence=0.7,
+        confidence=0.95 if share > limits["most"] else 0.7,
     )
 
 

@@ -1,0 +1,114 @@
+"""Keeps the incident of a missing member or a lost quorum open until there is evidence of its end.
+
+These faults are diagnosed from what the other members see. When those fail too, the detectors find
+nothing, which does not mean that the member is back.
+"""
+
+from collections.abc import Iterator, Sequence
+
+from etcdscope.detect.facts.health import missing_evidence
+from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.liveness import is_up, refused_since
+from etcdscope.detect.families.consensus.quorum import cluster_unreachable, quorum_lost
+from etcdscope.detect.families.members.member import member_down, member_frozen
+from etcdscope.detect.observed import observed
+from etcdscope.diagnose.causes import (
+    ABSENT,
+    ONE_INCIDENT_PER_CLUSTER,
+    UNREACHABLE,
+    explanations_for,
+)
+from etcdscope.diagnose.lifecycle.rules import RECOVERY_SECONDS
+from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.diagnose.unobserved import last_known_finding
+from etcdscope.model.finding import Finding
+from etcdscope.model.window import Window
+
+_MISSING = ABSENT | UNREACHABLE
+_STILL_SILENT = "it has not responded since"
+_QUEUE_IS_FULL = "its port is now silent too: its listen queue is full, or its host is down"
+_NO_LEADER_YET = "no member has had a leader since"
+
+
+def without_full_listen_queues(
+    window: Window, tracking: Tracking, findings: Sequence[Finding]
+) -> tuple[Finding, ...]:
+    """Drop the findings that a frozen member is down, unless its port has refused a connection.
+
+    Its kernel queues every connection of a client or a probe, and ignores new ones when that queue
+    is full. The host then looks dead.
+    """
+    frozen = {
+        (member_down.id, entry.incident.subject)
+        for entry in tracking.open
+        if _may_have_full_queue(window, tracking, entry)
+    }
+    return tuple(finding for finding in findings if finding.key not in frozen)
+
+
+def unresolved_findings(
+    window: Window, tracking: Tracking, findings: Sequence[Finding]
+) -> Iterator[Finding]:
+    """Yield the last known findings of the incidents whose end has not been observed."""
+    detected = {finding.key for finding in findings}
+    for entry in tracking.open:
+        if entry.cause not in detected and (caveat := _caveat(window, tracking, entry, findings)):
+            yield last_known_finding(entry.incident, tracking.tracks.get(entry.cause), caveat)
+
+
+def _caveat(
+    window: Window, tracking: Tracking, entry: OpenIncident, findings: Sequence[Finding]
+) -> str:
+    """Return why the incident is not resolved, or nothing if it may be."""
+    if entry.incident.cause in (quorum_lost.id, cluster_unreachable.id):
+        return _NO_LEADER_YET if _outage_continues(window, tracking, entry, findings) else ""
+    if not _is_still_missing(window, tracking, entry):
+        return ""
+    if any(_supersedes(finding, entry) for finding in findings):
+        return ""
+    port_is_silent = observed(window, entry.incident.subject.name).host_is_silent
+    full = port_is_silent and _may_have_full_queue(window, tracking, entry)
+    return _QUEUE_IS_FULL if full else _STILL_SILENT
+
+
+def _is_still_missing(window: Window, tracking: Tracking, entry: OpenIncident) -> bool:
+    member = entry.incident.subject.name
+    if entry.incident.cause not in _MISSING or window.member(member) is None:
+        return False
+    track, responded_at = tracking.tracks.get(entry.cause), window.last_response_at(member)
+    if track is None or not track.observed:  # the previous run has found it
+        return responded_at is None and not entry.cause_is_over
+    return (responded_at or 0.0) < track.observed and not is_up(window, member)
+
+
+def _may_have_full_queue(window: Window, tracking: Tracking, entry: OpenIncident) -> bool:
+    member = entry.incident.subject.name
+    return (
+        entry.incident.cause == member_frozen.id
+        and not (window.interval or window.through_pod(member))  # these do not probe ports
+        and _is_still_missing(window, tracking, entry)
+        and refused_since(window, member) is None
+    )
+
+
+def _supersedes(finding: Finding, entry: OpenIncident) -> bool:
+    """Return whether a finding is a newer diagnosis of why the member is missing."""
+    cause, subject = entry.cause
+    if finding.subject != subject:
+        return finding.detector == cause and cause in ONE_INCIDENT_PER_CLUSTER
+    return finding.detector in _MISSING or bool(explanations_for(finding.detector, cause))
+
+
+def _outage_continues(
+    window: Window, tracking: Tracking, entry: OpenIncident, findings: Sequence[Finding]
+) -> bool:
+    track = tracking.tracks.get(entry.cause)
+    if track is None or track.last < tracking.at or leader(window) or not missing_evidence(window):
+        return False
+    if any(finding.detector == cluster_unreachable.id for finding in findings):
+        return False
+    up = sum(is_up(window, voter.id) for voter in window.voters)
+    if entry.incident.cause == cluster_unreachable.id:
+        return bool(window.voters) and not up
+    # If a quorum responds but elects no leader, that becomes the cause.
+    return up < window.quorum or window.now - track.observed < RECOVERY_SECONDS

@@ -1,0 +1,63 @@
+"""Generates docs/incident-rules.md; `make docs` runs it, and a test fails if the page is stale."""
+
+import ast
+import inspect
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+
+from etcdscope.diagnose.lifecycle import changing, joining, notifying, opening
+from etcdscope.model.decision import Action
+
+PAGE = Path(__file__).parent.parent / "docs/incident-rules.md"
+
+Rule = Callable[..., object]
+
+INTRODUCTION = """\
+# The rules of an incident
+
+`make docs` generates this page from `src/etcdscope/diagnose/lifecycle/`. Each evaluation groups
+the findings by their cause, and applies these lists. In each list, the first rule that applies
+decides. `etcdscope replay --verbose` prints its name. A *note* is an incident of severity info, and
+a *page* is a more severe one.
+[internals.md](internals.md#incidents) explains the resulting policy.
+"""
+
+LISTS: Sequence[tuple[str, str, Sequence[Rule]]] = (
+    ("Do an incident's own findings change its cause?", "the finding", changing.RULES),
+    ("Is another finding confirmed?", "the finding", opening.BEFORE_JOINING),
+    ("Does it join an open incident?", "the finding", (*joining.RULES, joining.surge_after_outage)),
+    ("Does it open an incident?", "the finding", opening.AFTER_JOINING),
+    ("Are receivers notified again?", "the agent", notifying.RULES),
+)
+_CHANGE_OR_SEPARATE = "replaces the cause if that has ended, and otherwise does not join"
+
+
+def decisions(rule: Rule) -> Iterator[tuple[str, str]]:
+    """Yield the action and the reason of each decision that a rule can return."""
+    calls = (
+        node for node in ast.walk(ast.parse(inspect.getsource(rule))) if isinstance(node, ast.Call)
+    )
+    for call in sorted(calls, key=lambda call: call.lineno):
+        match call:
+            case ast.Call(ast.Name("Decision"), [ast.Attribute(attr=action), ast.Constant(reason)]):
+                yield Action[action].removesuffix(" of"), str(reason)
+            case ast.Call(ast.Name("_replace_cause_or_separate"), [_, ast.Constant(reason)]):
+                yield _CHANGE_OR_SEPARATE, str(reason)
+
+
+def page() -> str:
+    parts = [INTRODUCTION]
+    for question, actor, rules in LISTS:
+        rows = [
+            f"| `{rule.__name__.replace('_', '-')}` | {action} | {reason} |\n"
+            for rule in rules
+            for action, reason in decisions(rule)
+        ]
+        parts.append(
+            f"## {question}\n\n| rule | {actor} | because |\n|---|---|---|\n{''.join(rows)}"
+        )
+    return "\n".join(parts)
+
+
+if __name__ == "__main__":
+    PAGE.write_text(page())
