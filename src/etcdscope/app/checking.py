@@ -50,6 +50,8 @@ WRITE_TIMEOUT = 17.0
 REQUESTS_TIMEOUT = 12.0
 # Two rounds of hashes show which member is damaged.
 HASHES_TIMEOUT = 20.0
+# A poll of a host that has timed out is repeated twice within this time.
+AWAITED_TIMEOUT = 15.0
 # On a machine that lacks CPU it may take so much longer.
 MOST_DELAY = 10.0
 # Where nothing is wrong it does not wait for anything but the answers.
@@ -72,11 +74,16 @@ class Checked(Struct, frozen=True):
 
 
 async def check(
-    settings: Settings, *, observe: float = 0.0, watched: Callable[[State], None] | None = None
+    settings: Settings,
+    *,
+    observe: float = 0.0,
+    watched: Callable[[State], None] | None = None,
+    awaits: Callable[[Window], bool] = lambda _: False,
 ) -> Checked:
     """Poll every member once, or for ``observe`` seconds if asked to, and return the verdict.
 
     Where something is suspect it goes on, for at most ``TIMEOUT`` seconds, until it is sure.
+    ``awaits``: whether the caller needs data that is still missing; see ``AWAITED_TIMEOUT``.
     """
     clock = SystemClock()
     began = clock.now()
@@ -96,7 +103,7 @@ async def check(
         hashes=observe > 0,
         logs=logs,
     ) as engine:
-        await _run_until_sure(engine, clock, observe)
+        await _run_until_sure(engine, clock, observe, awaits)
         state = engine.state
         incidents = _incidents(state, observe)
         verdict = await _final_verdict(engine, incidents, clock.now())
@@ -144,7 +151,9 @@ def _other_ways(settings: Settings, window: Window) -> tuple[str, ...]:
     return ("For the etcd of a Kubernetes cluster add --kubernetes; for another, --endpoints.",)
 
 
-async def _run_until_sure(engine: Engine, clock: SystemClock, observe: float) -> None:
+async def _run_until_sure(
+    engine: Engine, clock: SystemClock, observe: float, awaits: Callable[[Window], bool]
+) -> None:
     began, late = clock.now(), clock.late()  # to find etcd may have taken a while
 
     def observed() -> float:
@@ -152,12 +161,16 @@ async def _run_until_sure(engine: Engine, clock: SystemClock, observe: float) ->
         passed = clock.now() - began
         return max(passed - min(clock.late() - late, MOST_DELAY), min(passed, observe))
 
+    def finished() -> bool:
+        waiting = observed() < AWAITED_TIMEOUT and awaits(engine.state.window)
+        return not waiting and _sure(engine, observed(), observe)
+
     running = asyncio.create_task(engine.run())
     try:
         while not running.done() and engine.connecting:  # the user has raised the timeouts
             await clock.sleep(CHECK_TICK)
             began, late = clock.now(), clock.late()
-        while not running.done() and not _sure(engine, observed(), observe):
+        while not running.done() and not finished():
             await clock.sleep(CHECK_TICK / 2)
         if running.done():
             await running

@@ -18,7 +18,7 @@ from etcdscope.model.plan import NOSPACE, ClusterState, Plan, Precondition, Spac
 from etcdscope.model.protocols import Clock
 from etcdscope.model.rbac import with_rule
 from etcdscope.model.records import replace
-from etcdscope.operations.background import Background, background_of
+from etcdscope.operations.background import Background, awaits_disk_space, background_of
 from etcdscope.operations.executor import (
     ExecutionError,
     ExecutionListener,
@@ -140,7 +140,15 @@ class _Run:
         outage = self._fixes_cluster and cluster.has_alarm(NOSPACE)
         if observe := 0.0 if outage or self.request.member else self.request.observe:
             self.dialog.waiting(f"Observing the cluster for {elapsed(observe)}.")
-        checking = check(self.settings, observe=observe, watched=keep)
+        needs_disks = (
+            self._fixes_cluster or self.request.command == "defrag"
+        ) and Precondition.DISK_SPACE_KNOWN not in self.request.policy.waived
+        checking = check(
+            self.settings,
+            observe=observe,
+            watched=keep,
+            awaits=lambda window: needs_disks and awaits_disk_space(window),
+        )
         _, (keyspace, warnings) = await gather(checking, self._live_data(cluster))
         background = background_of(latest[0])
         return replace(

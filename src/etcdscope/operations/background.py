@@ -6,12 +6,16 @@ from msgspec import Struct
 
 from etcdscope.detect.facts.place import detect_platform
 from etcdscope.diagnose.step import State
+from etcdscope.model.defrag_defects import crashes_on_full_disk
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Incident, Level, warnings_and_critical
 from etcdscope.model.keyspace import KeyspaceCount
 from etcdscope.model.plan import ClusterState, Defragment, Disarm, MemberFacts, Plan, Precondition
+from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
-from etcdscope.model.signal import FS_FREE
+from etcdscope.model.signal import FS_FREE, VERSION
+from etcdscope.model.source import SourceName
+from etcdscope.model.window import Window
 from etcdscope.runbooks.fix import FRAGMENTED, QUOTA_EXHAUSTED, SLOW_DISK, live_bytes
 from etcdscope.runbooks.preconditions import evaluate
 
@@ -66,13 +70,13 @@ def background_of(state: State) -> Background:
     faults = [i for i in incidents if i.cause not in {QUOTA_EXHAUSTED, *FRAGMENTED}]
     members = {}
     for member in verdict.members if verdict else ():
-        subject, free = Subject.member(member.id), state.window.number(member.id, FS_FREE, "data")
+        subject = Subject.member(member.id)
         causes = tuple(incident.cause for incident in faults if incident.subject == subject)
         members[member.id] = MemberFacts(
             quota_bytes=max(member.quota_bytes or 0, 0) or None,
             slow_disk=subject in slow or not SLOW_DISK.isdisjoint(causes),
             incidents=causes,
-            disk_free_bytes=None if free is None else int(free),
+            disk_free_bytes=_disk_free_bytes(state.window, member.id),
             fsync_seconds=member.fsync_p99,
         )
     return Background(
@@ -82,3 +86,21 @@ def background_of(state: State) -> Background:
         platform=detect_platform(state.window),
         doubt=verdict.sentence if verdict and verdict.level is Level.UNKNOWN else "",
     )
+
+
+def awaits_disk_space(window: Window) -> bool:
+    """Return whether a member needs its free disk space known, and its host has yet to answer."""
+    return any(
+        (poll := window.targets_of(member.id).get(SourceName.HOST)) is None
+        or poll.failure is Failure.TIMEOUT
+        for member in window.voters
+        if crashes_on_full_disk(window.string(member.id, VERSION) or "")
+        and _disk_free_bytes(window, member.id) is None
+    )
+
+
+def _disk_free_bytes(window: Window, member: str) -> int | None:
+    """A host that answers before its member does is stored under the URL, not the member's id."""
+    urls = (url for url, found in window.endpoints.items() if found == member)
+    values = (window.number(name, FS_FREE, "data") for name in (member, *urls))
+    return next((int(free) for free in values if free is not None), None)
