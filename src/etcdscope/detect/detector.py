@@ -7,7 +7,7 @@ from msgspec import Struct, field
 
 from etcdscope.detect.causality import Relation
 from etcdscope.detect.traits import Trait
-from etcdscope.model.finding import BlindSpot, Finding, Limits
+from etcdscope.model.finding import BlindSpot, Finding, Limits, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.records import replace
 from etcdscope.model.signal import Signal
@@ -36,6 +36,13 @@ KubernetesImpact = Literal[
 Situation = Literal["the cluster serves", "it leads", "it follows"]
 
 
+class Advice(Struct, frozen=True):
+    """The whole impact, also on Kubernetes, and the runbook for one kind of subject."""
+
+    impact: str
+    runbook: tuple[Step, ...]
+
+
 class Detector(Struct, frozen=True):
     """One kind of fault, and how to detect it.
 
@@ -55,6 +62,7 @@ class Detector(Struct, frozen=True):
     ``traits``: how the incident lifecycle treats the findings.
     ``impact``: what is true in every state of the cluster. ``etcd_impact``: the same without its
         part about Kubernetes, if it has one. ``impact_if``: what holds only in one situation.
+    ``advice_by_subject``: replaces the impact and the runbook, by the kind of a finding's subject.
     """
 
     id: str
@@ -77,6 +85,14 @@ class Detector(Struct, frozen=True):
     traits: Trait = Trait.NONE
     etcd_impact: str = ""
     impact_if: Mapping[Situation, str] = field(default_factory=dict)
+    advice_by_subject: Mapping[str, Advice] = field(default_factory=dict)
+
+    def about(self, subject: Subject) -> "Detector":
+        """Return the detector with the impact and the runbook that apply to this subject."""
+        if (own := self.advice_by_subject.get(subject.kind)) is None:
+            return self
+        general = replace(self, etcd_impact="", kubernetes="", impact_if={})
+        return replace(general, impact=own.impact, runbook=own.runbook)
 
     def hysteresis_limits(self, limits: Limits | None) -> Limits:
         """Return the thresholds below which an existing finding ends."""
@@ -144,6 +160,7 @@ class DetectorOptions(TypedDict, total=False):
     traits: Trait
     etcd_impact: str
     impact_if: Mapping[Situation, str]
+    advice_by_subject: Mapping[str, Advice]
 
 
 def detector(
