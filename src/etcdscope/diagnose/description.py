@@ -53,7 +53,8 @@ def describe_incident(
     incident: Incident, group: Group, catalog: Mapping[str, Detector], context: Context
 ) -> Incident:
     """Return the incident with evidence, effects, alternatives, impact and runbook."""
-    root, detector = group.root.finding, detector_of(group.root, catalog)
+    root = group.root.finding
+    detector = detector_of(group.root, catalog).about(root.subject)
     values = subject_values(root.subject, context.blanks)
     values.update(evidence_values(root.evidence))
     others = [t.finding for t in group.tracks.values() if t.finding.key != root.key]
@@ -95,7 +96,7 @@ def _wrong_data_warning(detector: Detector, context: Context) -> tuple[Step, ...
 
 def _impact(detector: Detector, root: Finding, context: Context) -> str:
     """Return the impact in the present state. Measurements replace the text on Kubernetes."""
-    measured = context.also(root)
+    measured = context.also(root) if detector.kubernetes else ""
     parts = [detector.etcd_impact if measured and detector.etcd_impact else detector.impact]
     if context.writes_stopped:
         if detector.id in (DISTURBING | UNREACHABLE) - STOPS_WRITES:
