@@ -49,7 +49,8 @@ class IdentityChange(Struct, frozen=True):
 class PersistedState(Struct, frozen=True):
     """The saved state of one cluster. ``home``: its id at first contact; ``cluster``: its id now.
 
-    ``endpoints``: the polled URLs. ``term``: the highest of all members.
+    ``endpoints``: the polled URLs. ``term``: the highest of all members. ``platform``: the last one
+    that was recognized, as in ``model/place.py``.
     """
 
     home: str = ""
@@ -60,6 +61,7 @@ class PersistedState(Struct, frozen=True):
     index: HighWaterMark = field(default_factory=HighWaterMark)
     term: float = 0.0
     changes: tuple[IdentityChange, ...] = ()
+    platform: str = ""
 
     def member(self, member_id: str) -> KnownMember | None:
         return next((m for m in self.members if m.id == member_id), None)

@@ -3,13 +3,23 @@
 from etcdscope.detect.facts.nodes import is_stacked, nodes, pods
 from etcdscope.model.kubernetes import ETCD
 from etcdscope.model.place import KUBEADM, platform_from_flags
-from etcdscope.model.signal import PLACE, RETENTION_15M_SECONDS
+from etcdscope.model.signal import FLAGS, PLACE, RETENTION_15M_SECONDS
 from etcdscope.model.window import Window, cached_per_window
 
 
-@cached_per_window
 def detect_platform(window: Window) -> str:
     """Return the platform's name from ``model/place.py``, or an empty string if it is unknown."""
+    return current_platform(window, window.persisted.platform)
+
+
+def current_platform(window: Window, last_known: str) -> str:
+    """An outage hides the platform, so the last known one holds until all members show none."""
+    all_seen = window.members and all(window.fresh(m.id, FLAGS) for m in window.members)
+    return _observed_platform(window) or ("" if all_seen else last_known)
+
+
+@cached_per_window
+def _observed_platform(window: Window) -> str:
     all_nodes = nodes(window)
     if (
         all_nodes
