@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from etcdscope.detect.facts.liveness import PortState
 from etcdscope.detect.facts.member_lists import reported_member_lists, was_listed
+from etcdscope.detect.facts.place import current_platform
 from etcdscope.model import signal as signals
 from etcdscope.model.cluster import Certificate, Member
 from etcdscope.model.formatting import join_with_and
@@ -60,6 +61,7 @@ def persist(persisted: PersistedState, window: Window) -> PersistedState:
         changes=tuple(c for c in history if c.at > window.now - CHANGE_RETENTION_SECONDS)[
             -MAX_CHANGES:
         ],
+        platform=current_platform(window, persisted.platform),
     )
 
 
