@@ -22,6 +22,7 @@ from etcdscope.detect.facts.liveness import is_up
 from etcdscope.detect.facts.nodes import apiservers, nodes
 from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.facts.sources import DENIED
+from etcdscope.detect.facts.unreadable import missing_from_etcd
 from etcdscope.detect.families.consensus.quorum import (
     UNREACHABLE_AFTER_SECONDS,
     cluster_unreachable,
@@ -269,6 +270,7 @@ def _awaits_a_write(state: State) -> bool:
         window.members
         or not any_apiserver_ready(window)
         or not is_unobserved(window, state.incidents)
+        or missing_evidence(window) == missing_from_etcd(window)  # a write has been seen
     ):
         return False
     scraped = any(window.fresh(endpoint, APISERVER_START) for endpoint in apiservers(window))

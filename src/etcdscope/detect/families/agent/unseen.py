@@ -8,12 +8,12 @@ from etcdscope.detect.facts.apiservers import (
     apiserver_subject,
     kubernetes_only_reasons,
 )
-from etcdscope.detect.facts.nodes import pods, uses_kine
+from etcdscope.detect.facts.nodes import uses_kine
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.detect.facts.unknown import why_unknown
+from etcdscope.detect.facts.unreadable import why_unreadable
 from etcdscope.model.finding import CLUSTER, SELF, BlindSpot, Evidence, Finding, Limits
 from etcdscope.model.incident import Step
-from etcdscope.model.kubernetes import ETCD
 from etcdscope.model.rbac import missing_rule
 from etcdscope.model.reading import TargetHealth
 from etcdscope.model.signal_kubernetes import APISERVER_HEALTH, KUBE_DENIED, KUBE_UNSEEN, KUBERNETES
@@ -93,11 +93,6 @@ _KINE = (
     "there is no etcd here: k3s keeps its objects in SQLite or another database, through kine;"
     " etcdscope reads only the API servers"
 )
-# Indexed by whether Kubernetes lists any etcd pods.
-_NOT_SHOWN = (
-    "it is not shown, as in a managed control plane",
-    "no pod has answered, and an API server reaches none while its etcd is down",
-)
 
 
 @detector("etcd-unseen", impact="Problems of quorum, members, disks and quota are not reported.")
@@ -118,13 +113,13 @@ def etcd_unseen(window: Window, limits: Limits) -> Iterator[BlindSpot]:
             "etcd", CLUSTER, _KINE, "set --endpoints if --datastore-endpoint is an etcd"
         )
         return
-    reason = reasons[0].rstrip(".") if reasons else _NOT_SHOWN[bool(pods(window, ETCD))]
+    reason = why_unreadable(window) or "it is not shown, as in a managed control plane"
     yield BlindSpot(
         "etcd",
         CLUSTER,
         f"no etcd member is reachable: {reason}; etcdscope reads only the API servers and sees no"
         " quorum, members, disks or quota",
-        f"add to {rule}, or set --cacert, --cert and --key"
+        f"set --cacert, --cert and --key, or add to {rule}"
         if (rule := missing_rule(reason))
         else "set --endpoints and certificates if etcd is yours",
     )
@@ -144,8 +139,8 @@ def etcd_unseen(window: Window, limits: Limits) -> Iterator[BlindSpot]:
 def cluster_unobserved(window: Window, limits: Limits) -> Iterator[Finding]:
     """etcdscope has not been able to evaluate the cluster for a minute.
 
-    Signal:  seconds without evidence of a leader and a quorum or, where only API servers are
-             visible, of successful writes; or seconds for which etcd has rejected the password.
+    Signal:  seconds without evidence of a leader and a quorum or, where Kubernetes shows no etcd,
+             of successful writes; or seconds for which etcd has rejected the password.
     Source:  etcdscope.
     Means:   Monitoring is broken: a certificate has expired, a password has changed, or Prometheus
              has no scrapes. A receiver gets one notification for all clusters with the same reason.
