@@ -14,6 +14,7 @@ from etcdscope.detect.facts.storage_writes import (
     last_write,
     writes_since_success,
 )
+from etcdscope.detect.facts.unreadable import missing_from_etcd
 from etcdscope.model.signal import HAS_LEADER, LEADER, LINEARIZABLE_OK, LOOP_LAG
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import UNREACHABLE_AFTER_SECONDS, Window, cached_per_window
@@ -28,7 +29,7 @@ OVERLOAD_LAG_SECONDS, OVERLOAD_LOOKBACK_SECONDS = 1.0, 30.0
 def missing_evidence(window: Window) -> str:
     """Return what is missing to show that the cluster works; empty if nothing is.
 
-    That takes a leader and a quorum or, where only API servers are visible, writes that succeed.
+    That takes a leader and a quorum or, where Kubernetes shows no etcd, writes that succeed.
     """
     return (
         _missing_from_members(window)
@@ -99,4 +100,4 @@ def _missing_from_apiservers(window: Window) -> str:
         return f"{writes.failed:.0f} of the last {total:.0f} writes to etcd failed"
     if window.now - last_write(window) > WRITE_MAX_AGE_SECONDS:
         return "neither node leases nor the API servers' metrics show a recent write"
-    return ""
+    return missing_from_etcd(window)
