@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 import msgspec
 from msgspec import Struct, field
 
+from etcdscope.kubernetes.backup_jobs import saves_etcd
 from etcdscope.kubernetes.distributions import completed, words
 from etcdscope.model.addresses import without_userinfo
 from etcdscope.model.kubernetes import (
@@ -124,6 +125,7 @@ class _Container(Struct, frozen=True, rename="camel"):
 
 class _PodSpec(Struct, frozen=True, rename="camel"):
     containers: list[_Container] | None = None
+    init_containers: list[_Container] | None = None
     node_name: str = ""
 
 
@@ -187,8 +189,14 @@ class _CronSpec(Struct, frozen=True, rename="camel"):
     job_template: _JobTemplate = _JobTemplate()
 
 
+class _Reference(Struct, frozen=True):
+    name: str = ""
+
+
 class _CronStatus(Struct, frozen=True, rename="camel"):
     last_successful_time: str | None = None
+    last_schedule_time: str | None = None
+    active: list[_Reference] | None = None
 
 
 class CronObject(KubernetesObject, frozen=True, kw_only=True):
@@ -359,15 +367,11 @@ def unavailable(item: ApiServiceObject) -> tuple[str, str] | None:
 
 
 def backup_job(item: CronObject) -> BackupJob | None:
-    """Return a CronJob whose name or command mentions a backup or snapshot of etcd."""
+    """Return a CronJob that saves snapshots of etcd, None for others."""
     spec = item.spec.job_template.spec.template.spec
-    runs = " ".join(
-        word
-        for c in spec.containers or ()
-        for word in (c.image, *(c.command or ()), *(c.args or ()))
-    )
-    text = f"{item.metadata.name} {runs}".lower()
-    if "etcd" not in text or not any(word in text for word in ("snapshot", "backup")):
+    containers = (*(spec.init_containers or ()), *(spec.containers or ()))
+    commands = [(*(c.command or (c.image,)), *(c.args or ())) for c in containers]
+    if not saves_etcd(item.metadata.name, [c.image for c in containers], commands):
         return None
     return BackupJob(
         item.metadata.namespace,
@@ -376,6 +380,8 @@ def backup_job(item: CronObject) -> BackupJob | None:
         moment(item.metadata.creation_timestamp),
         moment(item.status.last_successful_time),
         bool(item.spec.suspend),
+        moment(item.status.last_schedule_time),
+        bool(item.status.active),
     )
 
 

@@ -173,9 +173,10 @@ class Apis(Struct, frozen=True):
 
 
 class BackupJob(Struct, frozen=True):
-    """A CronJob whose name or command indicates an etcd backup.
+    """A CronJob whose name or command indicates that it saves a snapshot of etcd.
 
     ``last``: when the job last succeeded, or 0 if it never has.
+    ``scheduled``: when its latest scheduled run began, or 0. ``running``: a run has not ended yet.
     """
 
     namespace: str
@@ -184,6 +185,8 @@ class BackupJob(Struct, frozen=True):
     created: float
     last: float = 0.0
     suspended: bool = False
+    scheduled: float = 0.0
+    running: bool = False
 
 
 class Health(Struct, frozen=True):

@@ -28,6 +28,7 @@ MAX_CLOCK_SKEW_SECONDS = HOUR_SECONDS
     "backup-stale",
     # This allows a daily backup to be two hours late.
     limits={"hours": 26.0},
+    hysteresis={"hours": 1.0},  # a failed run stays reported while the next one runs
     closes_after=30.0,
     kubernetes="no backup",
     impact="None now. If the quorum is lost, all writes since the last good backup are lost.",
@@ -41,8 +42,8 @@ MAX_CLOCK_SKEW_SECONDS = HOUR_SECONDS
 def backup_stale(window: Window, limits: Limits) -> Iterator[Finding]:
     """There is no recent backup that could be restored.
 
-    Signal:  age, size and checksum of the newest backup file; the last success of a CronJob that
-             saves etcd, compared with its schedule.
+    Signal:  age, size and checksum of the newest backup file; a CronJob that saves etcd, and whose
+             latest run failed or whose last success is older than its schedule allows.
     Source:  the files of --backup; cronjobs of the Kubernetes API.
     Means:   The backup job fails, its target disk is full, or its certificate has expired. A
              suspect backup was taken after data was lost, under a CORRUPT alarm, or while the
@@ -53,34 +54,40 @@ def backup_stale(window: Window, limits: Limits) -> Iterator[Finding]:
              reported as suspended. Without backup files and CronJobs etcdscope does not check
              backups.
     """
+    max_age = limits["hours"] * HOUR_SECONDS
     newest = window.typed_value(BACKUPS, BACKUP, BackupSnapshot)
-    if newest:
-        if problem := _backup_problem(window, newest, limits["hours"] * HOUR_SECONDS):
-            yield Finding(CLUSTER, Severity.WARNING, problem[0], problem[1], confidence=0.9)
-        return  # the backup file takes precedence over the status of its job
-    jobs = [
-        j
-        for j in kubernetes_fact(window, KUBE_BACKUP_JOBS, tuple) or ()
-        if isinstance(j, BackupJob)
+    if newest and (problem := _backup_problem(window, newest, max_age)):
+        yield Finding(CLUSTER, Severity.WARNING, problem[0], problem[1], confidence=0.9)
+        return
+    listed = kubernetes_fact(window, KUBE_BACKUP_JOBS, tuple) or ()
+    jobs = [job for job in listed if isinstance(job, BackupJob)]
+    failed = [
+        job
+        for job in jobs
+        if job.scheduled > job.last
+        and not job.suspended
+        and (limits.hysteresis_applied or not job.running)
     ]
-    overdue = [j for j in jobs if _is_overdue(window, j, limits["hours"] * HOUR_SECONDS)]
-    if not jobs or len(overdue) < len(jobs):
-        return  # one successful job is enough
-    job = max(overdue, key=lambda j: j.last)
+    # Without a failure, a good file or one recent success is enough.
+    stale = jobs if not newest and all(_is_overdue(window, job, max_age) for job in jobs) else []
+    job = max(failed or stale, key=lambda j: j.last, default=None)
+    if job is None:
+        return
     last = (
         f"succeeded {rough_duration(window.now - job.last)} ago" if job.last else "never succeeded"
     )
+    state = f"has failed, and {'last ' * bool(job.last)}{last}" if failed else last
     yield Finding(
         CLUSTER,
         Severity.WARNING,
-        f"The backup CronJob {job.namespace}/{job.name} {last}"
+        f"The backup CronJob {job.namespace}/{job.name} {state}"
         + (" and is suspended" if job.suspended else ""),
         (
             Evidence(
                 "backup_age",
                 round(window.now - (job.last or job.created)),
                 "s",
-                _max_job_age(job.schedule, limits["hours"] * HOUR_SECONDS),
+                None if failed else _max_job_age(job.schedule, max_age),
                 KUBE_BACKUP_JOBS.source,
                 says=f"schedule {job.schedule}",
             ),
