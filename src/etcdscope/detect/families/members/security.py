@@ -12,7 +12,7 @@ from etcdscope.detect.causality import (
     on_member_or_its_links,
     on_same_subject,
 )
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import Advice, detector
 from etcdscope.model.addresses import host_of, is_loopback
 from etcdscope.model.cluster import Certificate, Member
 from etcdscope.model.finding import CLUSTER, SELF, Evidence, Finding, Limits, Severity, Subject
@@ -37,6 +37,15 @@ PORT_DESCRIPTIONS = {
     "peer": "on its peer port",
     "ours": "of etcdscope",
 }
+_OWN_CERTIFICATE = Advice(
+    "With an expired certificate etcdscope cannot reconnect to etcd, so faults go unreported. etcd"
+    " is not affected, and neither are clients that have another certificate.",
+    (
+        Step("Issue a new client certificate and key from the authority that etcd trusts."),
+        Step("Replace the files of --cert and --key; in Kubernetes, the Secret that holds them."),
+        Step("Restart etcdscope, and any client that shares the certificate, but no member."),
+    ),
+)
 
 
 @detector(
@@ -45,6 +54,7 @@ PORT_DESCRIPTIONS = {
     limits={"warning_days": 30.0, "critical_days": 3.0},
     closes_after=1.0,
     one_incident_per_cluster=True,
+    advice_by_subject={SELF.kind: _OWN_CERTIFICATE},
     kubernetes="certificates",
     impact="None now. Open connections survive the expiry; new ones fail, so a restart isolates the"
     " member.",
@@ -62,29 +72,22 @@ def certificate_expiring(window: Window, limits: Limits) -> Iterator[Finding]:
 
     Signal:  NotAfter of the certificates on ports 2379 and 2380, and of etcdscope's own.
     Source:  etcdscope's TLS handshakes.
-    Means:   Once it has expired, a restart isolates the member or locks out its clients.
+    Means:   Once it has expired, a restart isolates the member or locks out its clients. If only
+             etcdscope's own expires, replace that one and restart no member.
     Next:    After that, certificate-expired reports it.
     """
-    expiries = sorted(_expiry_times(window), key=lambda entry: entry[2])
-    for member, port, expires_at in expiries:
+    until = window.now + limits["warning_days"] * DAY_SECONDS
+    for member, port, expires_at in _to_report(window, window.now, until):
         days = (expires_at - window.now) / DAY_SECONDS
-        if not 0 < days <= limits["warning_days"]:
-            continue
         yield Finding(
-            SELF if port == "ours" else Subject.member(member),
+            _owner(window, member, port),
             Severity.CRITICAL if days <= limits["critical_days"] else Severity.WARNING,
             f"The certificate {_describe_owner(window, member, port)} expires in"
             f" {rough_duration(days * DAY_SECONDS)}"
-            + _other_expiring_suffix(
-                window, member, port, window.now, window.now + limits["warning_days"] * DAY_SECONDS
-            ),
+            + _other_expiring_suffix(window, member, port, window.now, until),
             (
                 window.evidence(
-                    member,
-                    CERTIFICATE_END,
-                    expires_at,
-                    name=f"certificate_end_{port}",
-                    limit=window.now + limits["warning_days"] * DAY_SECONDS,
+                    member, CERTIFICATE_END, expires_at, name=f"certificate_end_{port}", limit=until
                 ),
             ),
             confidence=1.0,
@@ -101,6 +104,7 @@ def certificate_expiring(window: Window, limits: Limits) -> Iterator[Finding]:
         on_same_subject("certificate-mismatched"),
         on_same_subject("certificate-expiring", before=UNLIMITED_SECONDS),
     ),
+    advice_by_subject={SELF.kind: _OWN_CERTIFICATE},
     kubernetes="certificates",
     impact="Open connections go on. New ones fail, so the next restart isolates the member.",
     runbook=(Step("Renew all certificates now, then restart one member at a time."),),
@@ -110,29 +114,27 @@ def certificate_expired(window: Window, limits: Limits) -> Iterator[Finding]:
 
     Signal:  NotAfter of the certificate, or a handshake that fails because of it.
     Source:  etcdscope's TLS handshakes.
-    Means:   Open connections go on; new ones fail.
+    Means:   Open connections go on; new ones fail. If only etcdscope's own has expired, replace
+             that one and restart no member.
     """
     reported = set()
-    for member, port, expires_at in _expiry_times(window):
-        if expires_at <= window.now:
-            reported.add(member)
-            yield Finding(
-                SELF if port == "ours" else Subject.member(member),
-                Severity.CRITICAL,
-                f"The certificate {_describe_owner(window, member, port)} expired"
-                f" {rough_duration(max(window.now - expires_at, 1.0))} ago"
-                f"{_other_expiring_suffix(window, member, port, 0.0, window.now)}",
-                (
-                    window.evidence(
-                        member, CERTIFICATE_END, expires_at, name=f"certificate_end_{port}"
-                    ),
-                ),
-                confidence=1.0,
-                names_others=True,
-            )
+    for member, port, expires_at in _to_report(window, 0.0, window.now):
+        reported.add(member)
+        yield Finding(
+            _owner(window, member, port),
+            Severity.CRITICAL,
+            f"The certificate {_describe_owner(window, member, port)} expired"
+            f" {rough_duration(max(window.now - expires_at, 1.0))} ago"
+            f"{_other_expiring_suffix(window, member, port, 0.0, window.now)}",
+            (window.evidence(member, CERTIFICATE_END, expires_at, name=f"certificate_end_{port}"),),
+            confidence=1.0,
+            names_others=True,
+        )
+    if _own_has_expired(window):
+        return  # which explains every failing handshake
     for target in window.targets.values():
         expired = target.failure is Failure.TLS_EXPIRED and target.source is SourceName.STATUS
-        if expired and target.member not in reported:
+        if expired and reported.isdisjoint((target.member, target.endpoint)):
             reported.add(target.member)
             yield Finding(
                 Subject.member(target.member)
@@ -144,14 +146,35 @@ def certificate_expired(window: Window, limits: Limits) -> Iterator[Finding]:
             )
 
 
-def _expiry_times(window: Window) -> Iterator[tuple[str, str, float]]:
+_Expiry = tuple[str, str, float]  # member, port and time
+
+
+def _expiry_times(window: Window) -> Iterator[_Expiry]:
+    """Until etcd has answered, its certificates and etcdscope's are known by endpoint."""
+    polled = (url for source, url in window.targets if source is SourceName.CERTIFICATE)
     agent_included = False
-    for member in window.members:
-        for port in window.keys(member.id, CERTIFICATE_END):
-            expires_at = window.number(member.id, CERTIFICATE_END, port)
+    for member in [m.id for m in window.members] or polled:
+        for port in window.keys(member, CERTIFICATE_END):
+            expires_at = window.number(member, CERTIFICATE_END, port)
             if expires_at is not None and not (port == "ours" and agent_included):
                 agent_included = agent_included or port == "ours"
-                yield member.id, port, expires_at
+                yield member, port, expires_at
+
+
+def _to_report(window: Window, since: float, until: float) -> list[_Expiry]:
+    """Return the expiries in the period. Those of members come first, and name etcdscope's."""
+    due = sorted((e for e in _expiry_times(window) if since < e[2] <= until), key=lambda e: e[2])
+    return [expiry for expiry in due if expiry[1] != "ours"] or due
+
+
+def _own_has_expired(window: Window) -> bool:
+    return any(port == "ours" and at <= window.now for _, port, at in _expiry_times(window))
+
+
+def _owner(window: Window, member: str, port: str) -> Subject:
+    if port == "ours":
+        return SELF
+    return Subject.member(member) if window.member(member) else Subject.endpoint(member)
 
 
 def _other_expiring_suffix(
@@ -252,7 +275,7 @@ def _check_handshake(window: Window, member: Member) -> Iterator[_Problem]:
     accepting = [
         m.id for m in window.members if m.id != member.id and _handshake_succeeds(window, m)
     ]
-    if not accepting:
+    if not accepting or (target.failure is Failure.TLS_REJECTED and _own_has_expired(window)):
         return  # etcdscope's own certificate or authority may be wrong
     others = window.labels(accepting)
     problem = (
