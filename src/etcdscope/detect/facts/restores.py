@@ -5,6 +5,8 @@ from etcdscope.model.window import Window
 
 # etcdscope reports a restore for an hour: it cannot see whether clients were restarted since.
 RESTORE_REPORTED_SECONDS = 3600.0
+# Clients write to an empty cluster at once, so its first observed revision may be above 1.
+EMPTY_REVISION_RATIO = 0.1
 
 
 def recent_change(window: Window, what: str) -> IdentityChange | None:
@@ -13,3 +15,21 @@ def recent_change(window: Window, what: str) -> IdentityChange | None:
         if change.what == what and 0 <= window.now - change.at < RESTORE_REPORTED_SECONDS:
             return change
     return None
+
+
+def emptied(window: Window) -> IdentityChange | None:
+    """Return the latest fall of the revision, if next to nothing was left."""
+    change = recent_change(window, "revision")
+    if change and float(change.after) <= max(1.0, EMPTY_REVISION_RATIO * float(change.before)):
+        return change
+    return None
+
+
+def wipe(window: Window) -> IdentityChange | None:
+    """Return that fall while the cluster runs on the database that it began anew.
+
+    There every revision has its raft entry. A restore keeps the revision and restarts the raft log.
+    """
+    change, revision = emptied(window), window.persisted.revision.value
+    began_anew = revision <= window.persisted.index.value
+    return change if change and began_anew and revision < float(change.before) else None

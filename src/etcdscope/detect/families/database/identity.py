@@ -11,9 +11,9 @@ from etcdscope.detect.causality import (
     on_member_or_its_links,
     on_same_subject,
 )
-from etcdscope.detect.detector import detector
+from etcdscope.detect.detector import Advice, detector
 from etcdscope.detect.facts import logs
-from etcdscope.detect.facts.restores import recent_change
+from etcdscope.detect.facts.restores import emptied, recent_change, wipe
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.formatting import ago
@@ -46,6 +46,23 @@ _CLIENTS_AHEAD = (
     "Clients with a cached revision are ahead of the cluster: watches miss events or hang,"
     " and caches stay stale."
 )
+# A restore or a wipe stops all members. It continues the incident of that outage.
+_AFTER_OUTAGE = on_any_subject(
+    "cluster-unreachable", "quorum-lost", before=UNLIMITED_SECONDS, only_past_effects=True
+)
+_ALL_DATA_GONE = Advice(
+    "Clients read an empty database, and a restore discards what they write now. In Kubernetes:"
+    " all objects are gone, and kubelets may stop the pods that they no longer find.",
+    (
+        Step("Pause the backup jobs and keep all backups: a snapshot from now on is empty."),
+        Step("Stop the clients, API servers first."),
+        Step(
+            "Check that each member's volume is mounted and --data-dir points to it. If the old"
+            " data is still there, start etcd on it, and stop here."
+        ),
+        remedy(Procedure.RESTORE, "Only if it is gone, restore an earlier snapshot:", heading=True),
+    ),
+)
 
 
 @detector(
@@ -54,16 +71,14 @@ _CLIENTS_AHEAD = (
     explains=(
         on_any_subject("identity-changed", "leader-changed"),
         on_any_subject(*KUBERNETES, within=60),
-        # A restore stops all members. It continues the incident of that outage.
-        on_any_subject(
-            "cluster-unreachable", "quorum-lost", before=UNLIMITED_SECONDS, only_past_effects=True
-        ),
+        _AFTER_OUTAGE,
     ),
     kubernetes="data differ",
     etcd_impact=_CLIENTS_AHEAD,
     impact=f"{_CLIENTS_AHEAD} In Kubernetes: API servers, controllers and kubelets act on objects"
     " that no longer exist.",
     runbook=(
+        Step("Check the data. If it is empty or too old, save nothing: restore another snapshot."),
         Step("Restart all clients with a cache: API servers, controllers, schedulers, kubelets."),
         remedy(Procedure.SAVE_SNAPSHOT, "To make sure that no revision repeats, save a snapshot."),
         remedy(
@@ -82,8 +97,12 @@ def revision_rewound(window: Window, limits: Limits) -> Iterator[Finding]:
     Means:   Somebody restored the cluster from a backup. Later writes are lost, and clients hold
              revisions that no longer exist. etcdscope reports this for an hour.
     Not:     a member that lags; a linearizable read rules that out. After a restore with
-             --bump-revision only the raft index is lower, which is info.
+             --bump-revision only the raft index is lower, which is info. A cluster that began anew
+             without its data is data-dir-empty.
     """
+    loss = emptied(window)
+    if loss and (wipe(window) or window.persisted.revision.value >= float(loss.before)):
+        return  # still empty, or repaired so that no client is ahead
     change = recent_change(window, "revision") or recent_change(window, "index")
     if change is None:
         return
@@ -115,12 +134,14 @@ def revision_rewound(window: Window, limits: Limits) -> Iterator[Finding]:
     opens_after=1.0,
     closes_after=1.0,
     explains=(
+        _AFTER_OUTAGE,
         on_any_subject("leader-changed"),
         on_any_subject("cluster-id-mixed", "quorum-margin-zero", before=UNLIMITED_SECONDS),
         on_same_subject("identity-changed", "member-isolated"),
         on_same_subject("member-down", "member-unreachable", before=UNLIMITED_SECONDS),
         on_member_or_its_links(*LINKS),
     ),
+    advice_by_subject={CLUSTER.kind: _ALL_DATA_GONE},
     kubernetes="data differ",
     impact="Clients of this endpoint read an empty database, and their writes never reach the"
     " cluster. The cluster has one voter less.",
@@ -132,14 +153,30 @@ def revision_rewound(window: Window, limits: Limits) -> Iterator[Finding]:
     ),
 )
 def data_dir_empty(window: Window, limits: Limits) -> Iterator[Finding]:
-    """A member came back without its data, as a cluster of its own.
+    """A member came back without its data, as a cluster of its own; or all members did.
 
     Signal:  another member id and cluster id at the URL of a listed member, with a small part of
-             its former raft index, while the other members go on.
+             its former raft index, while the other members go on. For the whole cluster: a
+             revision that fell to a tenth or less, with a raft log that began at the first one.
     Source:  Maintenance.Status; etcdscope's persisted state.
     Means:   A volume that was not mounted, a wrong --data-dir or a wiped disk, together with
              --initial-cluster-state=new.
+    Next:    If no member has the data, pause the backups and restore a snapshot from before the
+             loss. etcdscope reports that loss until the data is back, for at most an hour.
     """
+    if loss := wipe(window):
+        yield Finding(
+            CLUSTER,
+            Severity.CRITICAL,
+            f"The data is gone: etcd restarted with an empty database {ago(window.now - loss.at)},"
+            f" and its revision fell from {loss.before:.0f} to {loss.after:.0f}",
+            (
+                window.evidence("", REVISION, loss.before, says="reached before"),
+                window.evidence("", REVISION, loss.after, says="after a linearizable read"),
+            ),
+            (RuledOut("revision-rewound", "a restored snapshot would keep its revision"),),
+            confidence=0.95,
+        )
     listed = {m.id for m in window.members}
     for url, current_id in window.endpoints.items():
         before = window.persisted.at(url)
