@@ -24,7 +24,7 @@ from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severit
 from etcdscope.model.formatting import join_with_and
 from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Procedure, remedy
-from etcdscope.model.signal import LINEARIZABLE_OK, MEMBER_LIST, RAFT_STATE, RAFT_TERM
+from etcdscope.model.signal import CLUSTER_ID, LINEARIZABLE_OK, MEMBER_LIST, RAFT_STATE, RAFT_TERM
 from etcdscope.model.window import Window
 
 
@@ -49,8 +49,8 @@ from etcdscope.model.window import Window
             "cp -a DATA_DIR DATA_DIR.split-$(date +%s)   # on {member}",
         ),
         Step(
-            "Do not reconnect the two sides until then: the leader with the higher term deposes"
-            " the other."
+            "Do not reconnect the two sides until then: if they have the same cluster id, the"
+            " leader with the higher term deposes the other."
         ),
         remedy(Procedure.REPLACE_MEMBER, "Then replace it:", heading=True),
     ),
@@ -62,7 +62,8 @@ def split_brain(window: Window, limits: Limits) -> Iterator[Finding]:
              a second later.
     Source:  raft.status at /debug/vars; etcdscope's reads; Cluster.MemberList.
     Means:   Somebody started the member with --force-new-cluster, as one does after losing the
-             quorum, while the others were up.
+             quorum, while the others were up. If its cluster id differs, it was restored or wiped
+             alone.
     """
     leader_id = leader(window)
     for member in window.members if leader_id else ():
@@ -114,12 +115,20 @@ def _served_as_leader(window: Window, member: str, since: float) -> bool:
 
 def _split_brain_finding(window: Window, member: str, leader_id: str) -> Finding:
     member_name, both_names = window.label(member), window.labels((member, leader_id))
+    own_id, other_id = (window.string(one, CLUSTER_ID) for one in (member, leader_id))
+    ruled_out = [RuledOut("member-isolated", f"{member_name} answers linearizable reads")]
+    evidence = [*_member_list_evidence(window, member)]
+    if own_id and own_id == other_id:
+        ruled_out.append(RuledOut("cluster-id-mixed", "both have the same cluster id"))
+    elif own_id and other_id:
+        differs = f"{window.label(leader_id)} has {other_id}"
+        evidence.append(window.evidence(member, CLUSTER_ID, own_id, says=differs))
     return Finding(
         Subject.member(member),
         Severity.CRITICAL,
         f"Split brain: {both_names} both lead a cluster and accept writes",
         (
-            *_member_list_evidence(window, member),
+            *evidence,
             *(
                 window.evidence(
                     claimant,
@@ -130,10 +139,7 @@ def _split_brain_finding(window: Window, member: str, leader_id: str) -> Finding
                 for claimant in (member, leader_id)
             ),
         ),
-        ruled_out=(
-            RuledOut("member-isolated", f"{member_name} answers linearizable reads"),
-            RuledOut("cluster-id-mixed", "both have the same cluster id"),
-        ),
+        ruled_out=tuple(ruled_out),
         confidence=0.97,
     )
 
