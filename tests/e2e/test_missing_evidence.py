@@ -25,12 +25,14 @@ pytestmark = [pytest.mark.system, pytest.mark.etcd]
 @asynccontextmanager
 async def api_server(folder, port, lab):
     """Run a kube-apiserver without nodes and pods; yield its kubeconfig once it is ready."""
-    files = authority(folder)
+    files, own = authority(folder), lab.certificates
+    tls = {"cafile": own.ca, "certfile": own.cert, "keyfile": own.key} if own else {}
     (folder / "tokens").write_text(f"{TOKEN},admin,1,system:masters\n")
     with (folder / "apiserver.log").open("w") as log:
         process = await asyncio.create_subprocess_exec(
             find("kube-apiserver", "1.34").path,
             f"--etcd-servers={','.join(lab.endpoints)}",
+            *(f"--etcd-{flag}={file}" for flag, file in tls.items()),
             f"--secure-port={port}",
             "--bind-address=127.0.0.1",
             "--advertise-address=127.0.0.1",
@@ -166,3 +168,27 @@ async def test_the_leaders_metrics_tell_a_removed_member_from_a_dead_one(tmp_pat
     ids = {f"{int(m['ID']):x}" for m in listed if m["name"] != removed}
     assert {member["id"] for member in checked.json["members"]} == ids, checked.told
     assert "Healthy" not in checked.json["summary"]
+
+
+@pytest.mark.slow
+async def test_an_etcd_that_rejects_the_certificate_is_not_ok(
+    tmp_path, tmp_path_factory, unused_tcp_port
+):
+    limits = tmp_path / "limits.toml"
+    limits.write_text("[limits.cluster-unobserved]\nwarning = 8\n")
+    stranger = authority(tmp_path_factory.mktemp("stranger"))
+    async with (
+        Lab.start(LabSpec(members=1, version="3.5", network="loopback", tls=True)) as lab,
+        api_server(tmp_path, unused_tcp_port, lab) as config,
+    ):
+        flags = (
+            *("--kubeconfig", config, "--endpoints", lab.endpoints[0]),
+            *("--cacert", lab.certificates.ca, "--cert", stranger.cert, "--key", stranger.key),
+        )
+        checked = await run("check", *flags)
+        async with running("watch", *flags, "--config", limits) as agent:
+            await agent.until(lambda: agent.events("opened", cause="cluster-unobserved"))
+
+    assert checked.code == 3, checked.told
+    assert "rejects etcdscope's certificate" in " ".join(checked.out.split())
+    assert "ok" not in [event["verdict"] for event in agent.events("verdict")]

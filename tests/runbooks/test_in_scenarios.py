@@ -32,6 +32,10 @@ def first_runbooks(name):
         ("data-diverged", "data-diverged", "member remove a", "MEMBER_ID"),
         ("data-diverged-of-two", "data-diverged", "asked-how-to-restore", "systemctl stop"),
         ("kubernetes-quorum-lost", "quorum-lost", "/etcd.kept-$(date +%s)   # on m1", "DATA_DIR"),
+        ("only-member-wiped", "data-dir-empty", "restore an earlier snapshot", "snapshot save"),
+        ("own-certificate-expires", "certificate-expiring", "--cert and --key", "restart one"),
+        ("own-certificate-expires", "certificate-expired", "--cert and --key", "restart one"),
+        ("restarted-during-an-outage", "cluster-unreachable", "crictl", "systemctl status etcd"),
     ],
 )
 def test_the_first_report_has_the_right_plan(scenario, cause, expected, absent):
@@ -39,3 +43,11 @@ def test_the_first_report_has_the_right_plan(scenario, cause, expected, absent):
 
     assert expected in runbook
     assert absent not in runbook
+
+
+def test_the_agent_s_certificate_is_no_risk_to_kubernetes():
+    events = events_of(named("own-certificate-expires"))
+    (impact,) = {event.incident.impact for event in events if event.incident}
+
+    assert "etcdscope cannot reconnect" in impact
+    assert "API server" not in impact

@@ -11,7 +11,6 @@ EFFECTS = re.compile(r"\(explains ([^)]+)\)$")
 # The simulated cluster gives these no signature yet; each has its table test. It may only shrink.
 WITHOUT_A_SCENARIO = {
     "certificate-mismatched": "certificates are looked at, not simulated",
-    "data-dir-empty": "a member that comes back with another id is not simulated",
     "identity-changed": "the same",
     "member-id-duplicate": "two processes with one id are not simulated",
     "password-withheld": "scenarios have no users",

@@ -184,6 +184,18 @@ def _ran(kubernetes: SimKubernetes, event: ScenarioEvent) -> None:
     kubernetes.job = BackupJob("ops", event.who, "0 3 * * *", T0 - 9e6, last)
 
 
+def _run(running: bool) -> Callable[[SimKubernetes, ScenarioEvent], None]:
+    """A scheduled run of that CronJob begins, or ends without a success."""
+
+    def changed(kubernetes: SimKubernetes, event: ScenarioEvent) -> None:
+        if (job := kubernetes.job) is None:
+            raise ScenarioError(f"say when {event.who} last ran")
+        scheduled = T0 + event.at if running else job.scheduled
+        kubernetes.job = replace(job, scheduled=scheduled, running=running)
+
+    return changed
+
+
 def _saved(kubernetes: SimKubernetes, event: ScenarioEvent) -> None:
     """``backup saved ago=27h bytes=24MiB``, or ``broken=has_no_hash``: the newest file."""
     at = T0 + event.at - event.amount("ago", "0s")
@@ -200,5 +212,7 @@ _ALL: Mapping[str, Callable[[SimKubernetes, ScenarioEvent], None]] = {
     "terminating": _terminating,
     "gone": _gone,
     "ran": _ran,
+    "run-begins": _run(running=True),
+    "run-fails": _run(running=False),
     "saved": _saved,
 }

@@ -8,7 +8,8 @@ _SAVES: Final = re.compile(r"(?:snapshot|backup) save\b|etcd snapshot\b|cluster-
 _OTHER_WORK: Final = r"verif[a-z]*|status|check|restore|list|ls|prune|delete|clean(?:up)?|rotate"
 # A subcommand or a script, such as `snapshot status` or verify-backup.sh.
 _OTHER_COMMAND: Final = re.compile(
-    rf"(?:snapshot|backup)s?[ _-](?:{_OTHER_WORK})\b|\b(?:{_OTHER_WORK})[_-](?:etcd|snapshot|backup)"
+    rf"(?:snapshot|backup)s?[ _-](?:{_OTHER_WORK})\b"
+    rf"|\b(?:{_OTHER_WORK})[_-](?:etcd|snapshot|backup)"
 )
 _OTHER_NAME: Final = re.compile(rf"^(?:{_OTHER_WORK})-|-(?:{_OTHER_WORK})$")
 # The arguments of these programs show all that they do.

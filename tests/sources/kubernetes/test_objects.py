@@ -101,6 +101,23 @@ def test_nodes_of_k3s_tell_the_members_name_and_address() -> None:
         pytest.param("nightly", ["etcdctl", "snapshot", "save", "/b"], True, id="by its command"),
         pytest.param("etcd-defrag", ["etcdctl", "defrag"], False, id="other work on etcd"),
         pytest.param("backup", ["velero"], False, id="a backup of something else"),
+        pytest.param("check", ["etcdscope", "backup", "save", "/b"], True, id="whatever its name"),
+        pytest.param("a", ["etcdctl", "snapshot", "--debug", "save", "b"], True, id="with a flag"),
+        pytest.param("a", ["k3s", "etcd-snapshot", "save"], True, id="k3s"),
+        pytest.param("a", ["talosctl", "etcd", "snapshot", "b"], True, id="Talos"),
+        pytest.param("etcd-backup", ["sh", "-c", "/run.sh; find /b -delete"], True, id="a script"),
+        pytest.param(
+            "a",
+            ["sh", "-c", "etcdctl snapshot save b && etcdutl snapshot status b"],
+            True,
+            id="it saves and verifies",
+        ),
+        pytest.param("etcd-backup", ["etcdscope", "backup", "verify", "b"], False, id="verifies"),
+        pytest.param("etcd-backup", ["/bin/etcdscope", "defrag"], False, id="only named so"),
+        pytest.param("a", ["sh", "-c", "etcdutl snapshot status b"], False, id="in a shell"),
+        pytest.param("etcd-backup", ["/verify-backup.sh"], False, id="a script that verifies"),
+        pytest.param("a", ["k3s", "etcd-snapshot", "prune"], False, id="prunes"),
+        pytest.param("etcd-backup-cleanup", ["sh"], False, id="cleans up, by its name"),
     ],
 )
 def test_a_job_saves_etcd_if_it_says_so(name: str, command: list[str], is_one: bool) -> None:
@@ -111,6 +128,27 @@ def test_a_job_saves_etcd_if_it_says_so(name: str, command: list[str], is_one: b
     }
 
     assert (objects.backup_job(decoded(CronObject, job)) is not None) == is_one
+
+
+@pytest.mark.parametrize(
+    ("kind", "verb", "is_one"),
+    [
+        ("containers", "save", True),
+        ("containers", "verify", False),
+        ("initContainers", "save", True),
+    ],
+)
+def test_a_job_is_read_with_its_entrypoint_and_its_latest_run(kind, verb, is_one):
+    spec = {kind: [{"image": "r/etcdscope:1", "args": ["backup", verb, "/b"]}]}
+    job = {
+        "metadata": {"name": "nightly", "namespace": "ops"},
+        "spec": {"jobTemplate": {"spec": {"template": {"spec": spec}}}},
+        "status": {"lastScheduleTime": "1970-01-01T00:01:00Z", "active": [{"name": "nightly-1"}]},
+    }
+
+    found = objects.backup_job(decoded(CronObject, job))
+
+    assert (found and (found.scheduled, found.running)) == ((60.0, True) if is_one else None)
 
 
 @pytest.mark.parametrize(

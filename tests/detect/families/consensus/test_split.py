@@ -7,6 +7,7 @@ from etcdscope.detect.families.consensus.split import split_brain
 from etcdscope.detect.families.members.isolation import member_isolated
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.signal import (
+    CLUSTER_ID,
     LINEARIZABLE_OK,
     MEMBER_LIST,
     RAFT_LEAD,
@@ -85,3 +86,17 @@ def test_evidence_has_the_leaders_own_member_list() -> None:
     (finding,) = split_brain(window({"m1": leads("m1"), "m2": FOLLOWS, "m3": m3}))
 
     assert [e.value for e in finding.evidence] == ["m3", 3.0, 3.0]
+
+
+@pytest.mark.parametrize(
+    ("own", "same", "evidence"),
+    [({CLUSTER_ID: "c1"}, True, []), ({CLUSTER_ID: "c2"}, False, ["m1 has c1"]), ({}, False, [])],
+    ids=["forced", "restored alone", "unknown"],
+)
+def test_the_cluster_ids_are_reported_as_they_are(own, same, evidence):
+    seen = {"m1": leads("m1") | {CLUSTER_ID: "c1"}, "m2": FOLLOWS, "m3": leads("m3", 5.0) | own}
+
+    (finding,) = split_brain(window(seen))
+
+    assert any("same cluster id" in one.by for one in finding.ruled_out) is same
+    assert [one.says for one in finding.evidence if one.signal == CLUSTER_ID.name] == evidence

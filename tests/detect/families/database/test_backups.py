@@ -5,6 +5,7 @@ from tests.detect.windows import NOW, Signals, found, window
 
 from etcdscope.detect.families.database.backups import backup_stale, cron_period_seconds
 from etcdscope.model.kubernetes import BackupJob, BackupSnapshot
+from etcdscope.model.records import replace
 from etcdscope.model.signal import DB_IN_USE_BYTES
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_BACKUP_JOBS, KUBERNETES
 
@@ -23,6 +24,10 @@ def job(
 ) -> BackupJob:
     last = NOW - hours * HOUR if hours is not None else 0.0
     return BackupJob("ops", "nightly", schedule, NOW - made * HOUR, last, suspended)
+
+
+def began(hours, before, *, running=False):
+    return replace(before, scheduled=NOW - hours * HOUR, running=running)
 
 
 @pytest.mark.parametrize(
@@ -48,6 +53,16 @@ def job(
         pytest.param(None, (job(5, "0 * * * *"),), WARNS, id="an hourly job"),
         pytest.param(None, (job(100, "0 3 * * 0"),), [], id="a weekly job"),
         pytest.param(None, (job(80), job(10)), [], id="another job succeeds"),
+        pytest.param(None, (began(0.1, job(6)),), WARNS, id="its latest run failed"),
+        pytest.param(None, (began(0.1, job(None, made=1)),), WARNS, id="its first run failed"),
+        pytest.param(None, (began(0.1, job(6), running=True),), [], id="its latest run goes on"),
+        pytest.param(None, (began(6.1, job(6)),), [], id="its latest run succeeded"),
+        pytest.param(None, (began(2, job(1)),), [], id="a manual run succeeded since"),
+        pytest.param(snapshot(), (began(0.1, job(3)),), WARNS, id="it failed after a good file"),
+        pytest.param(None, (began(0.1, job(6)), job(1)), WARNS, id="one of two jobs failed"),
+        pytest.param(
+            None, (began(70, job(80, suspended=True)), job(1)), [], id="a failed job was replaced"
+        ),
     ],
 )
 def test_backups(

@@ -10,7 +10,7 @@ from etcdscope.detect.families.database.identity import (
     member_id_duplicate,
     revision_rewound,
 )
-from etcdscope.model.persisted import IdentityChange, KnownMember, PersistedState
+from etcdscope.model.persisted import HighWaterMark, IdentityChange, KnownMember, PersistedState
 from etcdscope.model.records import replace
 from etcdscope.model.signal import CLUSTER_ID, COMMITTED_INDEX, PROCESS_AT
 from etcdscope.model.window import Window
@@ -56,6 +56,29 @@ def test_restore_reports_the_new_cluster_id() -> None:
     )
 
     assert finding.summary.endswith("3 s ago: revision fell from 900 to 100, new cluster id c2")
+
+
+@pytest.mark.parametrize(
+    ("fell_to", "revision", "index", "expected"),
+    [
+        pytest.param(1, 1, 4, ["data-dir-empty"], id="wiped"),
+        pytest.param(300, 900, 950, ["data-dir-empty"], id="wiped, and clients write at once"),
+        pytest.param(300, 900, 610, ["revision-rewound"], id="a very old snapshot"),
+        pytest.param(8000, 8000, 8100, ["revision-rewound"], id="an older data directory"),
+        pytest.param(1, 8000, 9, ["revision-rewound"], id="wiped, then restored without a bump"),
+        pytest.param(1, 1e9, 9, [], id="wiped, then restored with a bump"),
+        pytest.param(1, 9000, 9100, [], id="the volume is mounted again"),
+    ],
+)
+def test_a_wipe_is_told_from_a_restore(fell_to, revision, index, expected):
+    changes = (
+        IdentityChange("revision", NOW - 5, "", 9000.0, float(fell_to)),
+        IdentityChange("index", NOW - 5, "", 9090.0, 4.0),
+    )
+    marks = {"revision": HighWaterMark(revision), "index": HighWaterMark(index)}
+    seen = replace(window(), persisted=PersistedState(cluster="c1", changes=changes, **marks))
+
+    assert [f.detector for f in (*data_dir_empty(seen), *revision_rewound(seen))] == expected
 
 
 def empty(

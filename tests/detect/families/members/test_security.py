@@ -91,6 +91,32 @@ def test_expired_certificate_of_an_unknown_member_is_reported_of_its_endpoint() 
     assert found(certificate_expired, window(targets=[unknown])) == [("http://m9:2379", "critical")]
 
 
+@pytest.mark.parametrize("failure", [Failure.TLS_EXPIRED, Failure.TLS_REJECTED])
+def test_no_member_is_blamed_for_refusing_our_expired_certificate(failure):
+    accepts = replace(look("status", "m1", None), endpoint="https://m1:2379")
+    refuses = replace(look("status", "m2", failure, ok=60), failures=5)
+    seen = window({"m1": ends_in(-1, "ours")}, targets=[accepts, refuses])
+
+    assert found(certificate_expired, seen) == [("etcdscope", "critical")]
+    assert found(certificate_mismatched, seen) == []
+
+
+def test_our_certificate_is_named_if_it_had_expired_before_any_member_answered():
+    url = "http://m9:2379"
+    failures = {"status": Failure.TLS_EXPIRED, "certificate": None}
+    polls = [replace(look(source, "m9", why), member="") for source, why in failures.items()]
+    seen = window({url: ends_in(-1, "ours")}, members="", targets=polls)
+
+    assert found(certificate_expired, seen) == [("etcdscope", "critical")]
+
+
+def test_a_member_s_certificate_decides_the_advice_if_ours_expires_too():
+    (finding,) = certificate_expiring(window({"m1": ends_in(5, "ours"), "m2": ends_in(10)}))
+
+    assert finding.subject.name == "m2"
+    assert finding.summary.endswith("also renew those of etcdscope")
+
+
 # --- certificates that do not fit ----------------------------------------------------------------
 
 

@@ -42,8 +42,10 @@ _OWN_CERTIFICATE = Advice(
     " is not affected, and neither are clients that have another certificate.",
     (
         Step("Issue a new client certificate and key from the authority that etcd trusts."),
-        Step("Replace the files of --cert and --key; in Kubernetes, the Secret that holds them."),
-        Step("Restart etcdscope, and any client that shares the certificate, but no member."),
+        Step(
+            "Replace the files of --cert and --key; in Kubernetes, the Secret that holds them."
+            " etcdscope reads them again by itself, and no member needs a restart."
+        ),
     ),
 )
 
