@@ -3,6 +3,7 @@
 import asyncio
 import json
 from contextlib import asynccontextmanager, suppress
+from datetime import timedelta
 from urllib.parse import urlsplit
 
 import pytest
@@ -16,6 +17,7 @@ from tests.sinks.fakes import receiving
 from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.kubernetes.kubeconfig import of_files
+from etcdscope_lab.certificates import Authority
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.programs import find
 
@@ -171,12 +173,10 @@ async def test_the_leaders_metrics_tell_a_removed_member_from_a_dead_one(tmp_pat
 
 
 @pytest.mark.slow
-async def test_an_etcd_that_rejects_the_certificate_is_not_ok(
-    tmp_path, tmp_path_factory, unused_tcp_port
-):
+async def test_an_etcd_that_rejects_the_certificate_is_not_ok(tmp_path, unused_tcp_port):
     limits = tmp_path / "limits.toml"
     limits.write_text("[limits.cluster-unobserved]\nwarning = 8\n")
-    stranger = authority(tmp_path_factory.mktemp("stranger"))
+    stranger = Authority(tmp_path / "stranger", "another").issue("agent", (), timedelta(days=365))
     async with (
         Lab.start(LabSpec(members=1, version="3.5", network="loopback", tls=True)) as lab,
         api_server(tmp_path, unused_tcp_port, lab) as config,

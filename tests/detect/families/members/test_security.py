@@ -106,8 +106,12 @@ def test_our_certificate_is_named_if_it_had_expired_before_any_member_answered()
     failures = {"status": Failure.TLS_EXPIRED, "certificate": None}
     polls = [replace(look(source, "m9", why), member="") for source, why in failures.items()]
     seen = window({url: ends_in(-1, "ours")}, members="", targets=polls)
+    both = {CERTIFICATE_END: {"ours": NOW - 9, "client": NOW - 5}}
 
     assert found(certificate_expired, seen) == [("etcdscope", "critical")]
+    assert found(certificate_expired, window({url: both}, members="", targets=polls)) == [
+        (url, "critical")
+    ]
 
 
 def test_a_member_s_certificate_decides_the_advice_if_ours_expires_too():

@@ -3,6 +3,7 @@
 import ipaddress
 from collections.abc import Iterator
 from functools import lru_cache
+from math import inf
 
 from etcdscope.detect.causality import (
     KUBERNETES,
@@ -152,10 +153,14 @@ _Expiry = tuple[str, str, float]  # member, port and time
 
 
 def _expiry_times(window: Window) -> Iterator[_Expiry]:
-    """Until etcd has answered, its certificates and etcdscope's are known by endpoint."""
-    polled = (url for source, url in window.targets if source is SourceName.CERTIFICATE)
+    """An agent that starts with an expired certificate knows only endpoints, and no member."""
+    locked_out = (
+        url
+        for _, url in window.targets
+        if (window.number(url, CERTIFICATE_END, "ours") or inf) <= window.now
+    )
     agent_included = False
-    for member in [m.id for m in window.members] or polled:
+    for member in [m.id for m in window.members] or dict.fromkeys(locked_out):
         for port in window.keys(member, CERTIFICATE_END):
             expires_at = window.number(member, CERTIFICATE_END, port)
             if expires_at is not None and not (port == "ours" and agent_included):
