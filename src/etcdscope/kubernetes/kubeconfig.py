@@ -13,6 +13,7 @@ from msgspec import Struct
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.errors import reason_of
 from etcdscope.inputs.text import read_text
+from etcdscope.inputs.urls import base_url
 from etcdscope.kubernetes.kubeconfig_files import (
     embedded_pem,
     load_kubeconfig,
@@ -246,7 +247,7 @@ def of_files(paths: list[Path], context: str = "") -> Credentials:
 
 
 def _url(value: str, name: str, schemes: tuple[str, ...], where: str) -> str:
-    url = value.strip().rstrip("/")
+    url = base_url(value)
     parts = split_url(url)
     if parts.scheme not in schemes or not parts.hostname:
         forms = " or ".join(f"{scheme}://" for scheme in schemes)
