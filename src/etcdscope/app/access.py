@@ -17,6 +17,7 @@ from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.settings import DEFAULT_ENDPOINTS, Access, Security
 from etcdscope.etcd.tls import client_context
+from etcdscope.model.addresses import host_of, is_loopback
 from etcdscope.model.kubernetes import ETCD, StaticPod
 from etcdscope.model.persisted import EtcdLocation
 from etcdscope.model.protocols import Clock
@@ -209,6 +210,8 @@ async def _no_connection(access: Access, found: "DiscoveredEtcd", kubernetes: "K
     """Return why etcd must be asked through pods; empty if a connection is possible."""
     if found.locked and not access.security.files:
         return found.locked
+    if _on_another_loopback(found.endpoints, kubernetes):
+        return "it listens only on the loopback interface of its node"
     if not found.pods:
         return ""
     states = await _port_states(access.endpoints, access.security)
@@ -217,6 +220,19 @@ async def _no_connection(access: Access, found: "DiscoveredEtcd", kubernetes: "K
     if "refused" in states and not await kubernetes.uses_etcd():
         return ""  # no member runs: a connection will be possible
     return "its client ports are unreachable from here"
+
+
+def _on_another_loopback(endpoints: tuple[str, ...], kubernetes: "Kubernetes") -> bool:
+    """Return whether these addresses would lead to an etcd of this machine, not of that cluster."""
+    from etcdscope.sources.kubernetes.own_node import is_local_cluster
+
+    return (
+        bool(endpoints)
+        and all(is_loopback(host_of(url)) for url in endpoints)
+        and not is_loopback(host_of(kubernetes.server))
+        and not is_local_cluster(kubernetes.authority)
+        and "KUBERNETES_SERVICE_HOST" not in os.environ  # a pod may share the node's network
+    )
 
 
 async def _port_states(urls: Iterable[str], security: Security) -> set[str]:

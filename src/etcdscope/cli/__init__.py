@@ -17,7 +17,8 @@ if TYPE_CHECKING:
     from cyclopts import CycloptsError
 
 # What people type to run us.
-PROGRAM = "kubectl etcdscope" if "kubectl-" in "".join(sys.argv[:1]) else "etcdscope"
+PLUGIN = "kubectl etcdscope"
+PROGRAM = PLUGIN if "kubectl-" in "".join(sys.argv[:1]) else "etcdscope"
 FAILED = 1
 OPERATIONS = ("fix", "defrag", "move-leader", "ok-to-stop", "undelete")
 # `check` serves as a probe, and a probe that could not be made reports neither success nor failure.
@@ -41,6 +42,7 @@ CLUSTER_COMMANDS = (
     "upgrade",
     "audit",
     "bench",
+    "mcp",
     *OPERATIONS,
 )
 # With kubectl these may stand before the command.
@@ -59,13 +61,16 @@ def kubectl() -> int:
     if words[0] == "bench":  # its --agent only receives the result
         given = {word.partition("=")[0] for word in words} - {"--agent"}
         own = not given.isdisjoint((*TARGET_FLAGS, "disk", "publish"))
-    if words[0] in CLUSTER_COMMANDS and not own:
-        words.insert(1, "--kubernetes")
+    saves = words[0] == "backup" and "save" in words[at + 1 : at + 2]
+    if saves:  # kubectl's flags may stand before both words
+        words.insert(1, words.pop(at + 1))
+    if (saves or words[0] in CLUSTER_COMMANDS) and not own:
+        words.insert(1 + saves, "--kubernetes")
         chosen = {"--kubeconfig", "--context", "--in-cluster"} & {w.split("=")[0] for w in words}
         if "KUBERNETES_SERVICE_HOST" in os.environ and not chosen:
             from etcdscope.kubernetes.kubeconfig import flags_of_kubectl
 
-            words[1:1] = flags_of_kubectl()
+            words[1 + saves : 1 + saves] = flags_of_kubectl()
     return main(words)
 
 

@@ -7,6 +7,7 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from etcdscope import cli
 from etcdscope.cli.access import Cluster
 from etcdscope.cli.config_clusters import has_address
 from etcdscope.cli.config_thresholds import default_thresholds
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
     from etcdscope.sources.logs.opened import LogSettings
 
 Notices = tuple[str, ...]
+_ADDRESS_VARIABLES = ("ETCDCTL_ENDPOINTS", "ETCDCTL_DISCOVERY_SRV")
 
 
 def settings_of(
@@ -196,10 +198,17 @@ def _settings(
 ) -> "tuple[Settings, Notices]":
     from etcdscope.app.settings import Settings
 
+    variables = [name for name in _ADDRESS_VARIABLES if environ.get(name)]
+    ignored: Notices = ()
+    if cli.PROGRAM == cli.PLUGIN and not (one.endpoints or one.discovery_srv):
+        # Neither a variable nor the default endpoint may lead away from kubectl's context.
+        one = replace(one, kubernetes=True)
+        environ = {name: value for name, value in environ.items() if name not in variables}
+        ignored = tuple(f"{name} is ignored: {cli.PLUGIN} uses its context." for name in variables)
+        variables = []
     access, notices = access_of(one, environ)
     kubernetes = _kubernetes(one)
-    variables = ("ETCDCTL_ENDPOINTS", "ETCDCTL_DISCOVERY_SRV")
-    said = one.endpoints or one.discovery_srv or any(environ.get(name) for name in variables)
+    said = one.endpoints or one.discovery_srv or variables
     if kubernetes and not said:
         access = replace(access, endpoints=())  # Kubernetes knows them
     settings = Settings(
@@ -212,7 +221,7 @@ def _settings(
         name=name,
         labels=one.labels or {},
     )
-    return settings, notices
+    return settings, (*ignored, *notices)
 
 
 def _kubernetes(one: Cluster) -> "KubernetesSettings | None":
