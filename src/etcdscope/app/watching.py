@@ -22,9 +22,12 @@ from etcdscope.etcd.settings import Access
 from etcdscope.model.keyspace import REGISTRY_ENDPOINT
 from etcdscope.model.protocols import Clock, LoopClock, Source
 from etcdscope.model.reading import Observation
+from etcdscope.model.records import replace
 from etcdscope.model.signal import PLACE
 from etcdscope.model.source import FLEET_SCRAPE_SECONDS
 from etcdscope.model.window import Window
+from etcdscope.runbooks.connection import DiscoveredConnection
+from etcdscope.runbooks.incidents import fit_to
 from etcdscope.scheduling.process_budget import ProcessBudget
 from etcdscope.sources.certificates import CertificatesSource
 from etcdscope.sources.deletions import DeletionSource
@@ -90,6 +93,7 @@ async def open_engine(
         stack.push_async_callback(clients.aclose)
         counted = await counting(clients) if counting else None
         start = start or initial_state(settings.limits, idle_interval=idle_interval)
+        start = _repeating_connection(start, settings, route)
         phase = next(_PHASES) % 1.0 * FLEET_SCRAPE_SECONDS
         sources = await open_sources(
             settings, route, clients, window, stack, liveness=liveness, in_fleet=start.in_fleet
@@ -124,6 +128,17 @@ async def open_engine(
             counted.use_window(window)
             engine.restore(counted.restored())
         yield engine
+
+
+def _repeating_connection(state: State, settings: Settings, route: EtcdRoute) -> State:
+    """Return the state with runbooks whose commands discover etcd as this run did."""
+    if route.found and (given := settings.kubernetes):
+        connection = DiscoveredConnection(given.program, given.flags, given.namespace)
+    elif route.place:
+        connection = DiscoveredConnection()
+    else:
+        return state
+    return replace(state, fit_to=lambda *args: tuple(map(connection.repeated_in, fit_to(*args))))
 
 
 async def open_sources(

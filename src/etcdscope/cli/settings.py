@@ -234,6 +234,7 @@ def _kubernetes(one: Cluster) -> "KubernetesSettings | None":
         context=one.context or "",
         in_cluster=bool(one.in_cluster),
         namespace=one.namespace or "",
+        program=cli.PROGRAM,
     )
 
 

@@ -138,6 +138,7 @@ class KubernetesSettings:
 
     ``namespace``: of etcd's pods, if that is not where their distribution runs them.
     ``debug_image``: of pods that may be created to ask etcd; empty: none may.
+    ``program``: what the user typed to run etcdscope, for the commands that it prints.
     """
 
     kubeconfig: Path | None = None
@@ -145,6 +146,14 @@ class KubernetesSettings:
     in_cluster: bool = False
     namespace: str = ""
     debug_image: str = ""
+    program: str = "etcdscope"
+
+    @property
+    def flags(self) -> tuple[str, ...]:
+        """Return the flags that select this cluster again, without the namespace."""
+        named = {"--kubeconfig": self.kubeconfig, "--context": self.context}
+        words = tuple(word for flag, value in named.items() if value for word in (flag, str(value)))
+        return words or (() if self.program.startswith("kubectl") else ("--kubernetes",))
 
 
 def credentials(
