@@ -36,7 +36,7 @@ def logs(
 
         if not (kept := local_log_files()):
             raise SettingsError("logs: name a file, - for standard input, or --kubeconfig FILE.")
-        named = tuple(f"start-{file.stem}={file}" for file in kept)
+        named = tuple(f"{_name_of(file, several=len(kept) > 1)}={file}" for file in kept)
         explain = f"etcdscope explain {kept[-1]}"
         return _show(named, json=json, output=output, explain=explain)
     from etcdscope.cli.running import run
@@ -45,6 +45,12 @@ def logs(
     with TemporaryDirectory(prefix="etcdscope-") as folder:
         files, explain, place = run(_of_pods(cluster, Path(folder)))
         return _show(files, json=json, output=output, explain=explain, place=place)
+
+
+def _name_of(file: Path, *, several: bool) -> str:
+    """The kubelet writes NAMESPACE_POD_UID/etcd/N.log, where N counts the container's starts."""
+    pod = file.parents[1].name.split("_")[1]
+    return f"{pod} (start {file.stem})" if several else pod
 
 
 async def _of_pods(cluster: Cluster, folder: Path) -> tuple[tuple[str, ...], str, str]:
