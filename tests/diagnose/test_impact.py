@@ -48,7 +48,7 @@ def seen(
         KUBERNETES: {
             KUBE_LEASES: Leases(43, 1, NOW - quiet, NOW - 300),
             KUBE_NODES: Nodes(43, 43, (Node("n1", ("m1",), ready="True"),)),
-            KUBE_PODS: PODS,
+            KUBE_PODS: PODS if members else (),  # a managed control plane shows neither
         },
         AT: {
             APISERVER_HEALTH: health,

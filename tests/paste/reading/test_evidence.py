@@ -139,7 +139,7 @@ def test_a_cluster_of_one_is_not_advised_to_remove_its_member() -> None:
     assert found is not None
     assert found.members == 1
     told = " ".join(f"{step.say} {step.run}" for step in found.steps)
-    assert "Restore the newest snapshot" in told
+    assert "Restore the snapshot that you verified" in told
     assert "remove" not in told.lower()
 
 
