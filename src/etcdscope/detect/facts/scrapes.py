@@ -18,6 +18,7 @@ from etcdscope.model.signal import (
     IS_LEADER,
     PEER_RECEIVED_BYTES,
     PEER_SENT_BYTES,
+    PROCESS_START,
     PROPOSALS_FAILED,
     PROPOSALS_PENDING,
     RAFT_LEAD,
@@ -184,13 +185,18 @@ def raft_blocked(window: Window, member: str) -> bool:
     fsyncs = Measurements(window, member).histogram(WAL_FSYNC, over=0.0)
     if not fsyncs or fsyncs.count or failing_target(window, member):
         return False
-    if not window.fresh(member, WAL_FSYNC):
+    if not window.fresh(member, WAL_FSYNC) or _started_between_scrapes(window, member):
         return False
     return (
         _ignores_entries(window, member)
         or _ignores_proposals(window, member)
         or (_skips_heartbeats(window, member) and _writes_wait(window))
     )
+
+
+def _started_between_scrapes(window: Window, member: str) -> bool:
+    """The counts of two processes may be equal by chance."""
+    return len(set(window.columns(member, PROCESS_START).values[-2:])) > 1
 
 
 def _ignores_entries(window: Window, member: str) -> bool:
