@@ -94,6 +94,10 @@ test-live: $(VENV)/dev browser ## exact pages and delays on real clusters; needs
 	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS)
 	$(PYTEST) -m live
 
+.PHONY: test-rates
+test-rates: $(VENV)/dev ## every scenario with scrapes every 15 and 30 s, and rationed in a fleet
+	$(BIN)/python -m tests.scenarios.other_rates
+
 .PHONY: simulate
 simulate: $(VENV)/dev ## simulate the agent: SEEDS=17, or SEEDS=1000-1499
 	$(BIN)/python -m tests.simulation $(SEEDS)

@@ -56,3 +56,13 @@ def test_one_public_class_name_stands_for_one_thing() -> None:
                 found[name].append(str(path.relative_to(ROOT)))
 
     assert {name: paths for name, paths in found.items() if len(paths) > 1} == {}
+
+
+def test_no_detector_handles_the_scrape_interval_or_the_agents_lag_itself() -> None:
+    """``detect/observed.py`` and ``model/measurements.py`` do that for all of them."""
+    own = re.compile(r"window\.interval|(scrape|poll)_interval|agent_lag|LOOP_LAG", re.IGNORECASE)
+    families = (PACKAGE / "detect/families").rglob("*.py")
+
+    found = {p.name for p in families if p.parent.name != "agent" and own.search(p.read_text())}
+
+    assert found == set()

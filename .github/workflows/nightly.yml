@@ -88,3 +88,5 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: make simulate
+      - run: make test-rates
+        if: ${{ !cancelled() }}

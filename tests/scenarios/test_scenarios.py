@@ -1,9 +1,10 @@
 """Each scenario gives its accepted output. ``pytest --rewrite`` accepts the present one."""
 
 import pytest
+from tests.scenarios.other_rates import VARIANTS, outcome, varied
 from tests.simulation.report import lines_of
 from tests.simulation.run import run_scenario
-from tests.simulation.scenario import SCENARIOS, SEPARATOR, read
+from tests.simulation.scenario import SCENARIOS, SEPARATOR, named, read
 
 # `make test` runs these, and `make test-slow` the others.
 SAMPLE = {"leader-killed", "monitor-restarted", "scraped-leader-killed", "wal-fsync-slow-follower"}
@@ -25,3 +26,18 @@ def test_the_scenario_gives_its_accepted_output(path, request):
         path.write_text("".join(f"{line}\n" for line in (script, SEPARATOR, *lines_of(run))))
     else:
         assert lines_of(run) == list(scenario.expected)
+
+
+@pytest.mark.replay
+@pytest.mark.parametrize("variant", VARIANTS)
+@pytest.mark.parametrize("name", ["leader-killed", "wal-fsync-slow-follower"])
+def test_a_lasting_fault_pages_at_any_rate_of_scrapes(name, variant):
+    assert outcome(named(name), variant) == "page"
+
+
+@pytest.mark.replay
+@pytest.mark.parametrize("variant", VARIANTS)
+def test_leases_that_expire_between_two_scrapes_are_reported(variant):
+    run = run_scenario(varied(named("lease-expiry-storm"), variant))
+
+    assert "lease-expiry-storm" in {event.incident.cause for event in run.events if event.incident}

@@ -3,7 +3,7 @@
 import asyncio
 import logging
 import random
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from logging.handlers import BufferingHandler
@@ -32,6 +32,8 @@ MEMORY = Path("/dev/shm")
 # At so many moments, the stored past is compared with what was shown live.
 LOOKBACKS = 4
 
+Until = Callable[[Sequence[Event]], bool]
+
 
 @dataclass
 class Run:
@@ -57,9 +59,12 @@ class Run:
         return [event for process in self.processes for event in process.events]
 
 
-def run_scenario(scenario: Scenario, *, review: bool = False) -> Run:
-    """Run a scenario. ``review``: afterwards, also read its history and replay its recordings."""
-    with _logged_errors() as errors, _running(scenario) as (runner, world, agent):
+def run_scenario(scenario: Scenario, *, review: bool = False, until: Until | None = None) -> Run:
+    """Run a scenario to its end, or ``until`` its events meet a condition.
+
+    ``review``: afterwards, also read its history and replay its recordings.
+    """
+    with _logged_errors() as errors, _running(scenario, until) as (runner, world, agent):
         run = Run(
             scenario,
             world.truth,
@@ -89,7 +94,9 @@ def readings_of(scenario: Scenario) -> list[Reading]:
 
 
 @contextmanager
-def _running(scenario: Scenario) -> Iterator[tuple[asyncio.Runner, World, Agent]]:
+def _running(
+    scenario: Scenario, until: Until | None = None
+) -> Iterator[tuple[asyncio.Runner, World, Agent]]:
     """Run a scenario to its end. The agent's files exist until the block is left."""
     with (
         TemporaryDirectory(dir=MEMORY if MEMORY.is_dir() else None) as directory,
@@ -98,13 +105,15 @@ def _running(scenario: Scenario) -> Iterator[tuple[asyncio.Runner, World, Agent]
     ):
         world = World(scenario)
         agent = Agent(world, Path(directory))
-        runner.run(_run_together(world, agent))
+        runner.run(_run_together(world, agent, until))
         yield runner, world, agent
 
 
-async def _run_together(world: World, agent: Agent) -> None:
+async def _run_together(world: World, agent: Agent, until: Until | None) -> None:
     """Run until the scenario ends. Errors of either leave unwrapped."""
     tasks = [asyncio.create_task(world.run()), asyncio.create_task(agent.run())]
+    if until:
+        tasks.append(asyncio.create_task(_wait_for(until, agent)))
     done, running = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
     for task in running:
         task.cancel()
@@ -112,6 +121,13 @@ async def _run_together(world: World, agent: Agent) -> None:
             await task
     for task in done:
         task.result()
+
+
+async def _wait_for(until: Until, agent: Agent) -> None:
+    while True:
+        await asyncio.sleep(1.0)
+        if until([event for process in agent.processes for event in process.events]):
+            return
 
 
 async def _look_back(run: Run, agent: Agent) -> None:

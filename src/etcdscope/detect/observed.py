@@ -66,6 +66,11 @@ class ObservedMember(Measurements, frozen=True, gc=False):
         """Return whether the measured response times are too long by at most this much."""
         return agent_lag(self.window) <= seconds
 
+    def missed_one_pod_poll(self, margin: float) -> bool:
+        """Return whether it is polled through its pod, and at most one such poll is overdue."""
+        interval = self.window.pod_poll_interval(self.id)
+        return interval > 0 and self.silent_for <= interval + margin
+
     def awaits_scrape(self, since: float) -> bool:
         """Return whether its scrapes work, but none has ended after that time."""
         poll = self.window.targets_of(self.id).get(SourceName.METRICS)

@@ -195,6 +195,11 @@ class Window(Struct, frozen=True):
                 return True
         return False
 
+    @property
+    def through_prometheus(self) -> bool:
+        """Return whether the members are known only from a Prometheus' scrapes."""
+        return self.interval > 0
+
     def through_pod(self, member: str) -> bool:
         """Return whether the member is polled by exec in its pod: less often, without probes."""
         return bool(self.pod_poll_interval(member))

@@ -19,6 +19,8 @@ from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window, cached_per_window
 
 APISERVER_SCRAPE_INTERVAL_SECONDS = 15.0
+# An election causes slow and failed requests in one scrape. A persistent fault shows in two.
+PERSISTENT_FAULT_SECONDS = APISERVER_SCRAPE_INTERVAL_SECONDS + 5.0
 APISERVER_LOOKBACK_SECONDS = 4 * APISERVER_SCRAPE_INTERVAL_SECONDS
 # A p99 over fewer requests than this is meaningless.
 MIN_APISERVER_REQUESTS = 20.0
@@ -69,6 +71,11 @@ def seconds_since_etcd_failure(window: Window, endpoint: str) -> float:
         if isinstance(report, Health) and fails_etcd_check(report):
             return window.now - at
     return float("inf")
+
+
+def scraped_since_etcd_failure(window: Window, endpoint: str) -> float:
+    """Return the longest span of metrics that has no scrape from before the last etcd failure."""
+    return seconds_since_etcd_failure(window, endpoint) - APISERVER_SCRAPE_INTERVAL_SECONDS
 
 
 def kubernetes_only_reasons(window: Window) -> tuple[str, ...] | None:

@@ -162,9 +162,14 @@ def is_mild(window: Window, member: str, times: ResponseTimes) -> bool:
 def _has_other_load(window: Window, member: str) -> bool:
     """Return whether a slow disk or large reads explain a mild delay."""
     own = Measurements(window, member)
-    writes = (own.mean(s, over=RESPONSE_LOOKBACK_SECONDS) for s in (WAL_FSYNC, BACKEND_COMMIT))
+    # The p99 shows a slow disk from its first seconds on, and for as long as its delays do.
+    over = 2 * RESPONSE_LOOKBACK_SECONDS
+    writes = (own.quantile(signal, 0.99, over=over) for signal in (WAL_FSYNC, BACKEND_COMMIT))
+    means = (own.mean(s, over=RESPONSE_LOOKBACK_SECONDS) for s in (WAL_FSYNC, BACKEND_COMMIT))
     sent = own.rate(CLIENT_SENT_BYTES, over=RESPONSE_LOOKBACK_SECONDS)
-    slow_disk = any(mean and mean.value > FSYNC_SLOW_SECONDS for mean in writes)
+    slow_disk = any(p99 and p99.value > SLOW_READ_SECONDS for p99 in writes) or any(
+        mean and mean.value > FSYNC_SLOW_SECONDS for mean in means
+    )
     return slow_disk or (not isinstance(sent, Unknown) and sent > HEAVY_READS_BYTES_PER_SECOND)
 
 

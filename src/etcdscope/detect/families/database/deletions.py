@@ -82,7 +82,7 @@ def keys_deleted(window: Window, limits: Limits) -> Iterator[Finding | BlindSpot
     drop = key_drop(window, limits)
     cleaned_up = drop is not None and compacted_revision(window) > drop.before.revision
     deletion = last_deletion(window)
-    if drop and window.interval:
+    if drop and window.through_prometheus:
         deletion = (
             compacted_loss(window, drop)
             if cleaned_up

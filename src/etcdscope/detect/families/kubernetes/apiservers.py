@@ -10,8 +10,8 @@ from etcdscope.detect.causality import on_any_subject, on_contained_subject
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.apiservers import (
     APISERVER_LOOKBACK_SECONDS,
-    APISERVER_SCRAPE_INTERVAL_SECONDS,
     MIN_APISERVER_REQUESTS,
+    PERSISTENT_FAULT_SECONDS,
     SINGLE_OBJECT_OPERATIONS,
     apiserver_never_responded,
     apiserver_subject,
@@ -19,7 +19,7 @@ from etcdscope.detect.facts.apiservers import (
     health,
     is_single_process,
     request_rate,
-    seconds_since_etcd_failure,
+    scraped_since_etcd_failure,
     write_failure_rates,
 )
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, pods
@@ -48,8 +48,6 @@ from etcdscope.model.signal_kubernetes import (
 from etcdscope.model.source import SourceName
 from etcdscope.model.window import Window
 
-# An election causes slow and failed requests in one scrape. A persistent fault shows in two.
-TWO_SCRAPES_SECONDS = APISERVER_SCRAPE_INTERVAL_SECONDS + 5.0
 RESTART_GRACE_SECONDS = 120.0
 # An API server that has restarted has several containers. crictl lists the newest first.
 _NEWEST_CONTAINER = "$(crictl ps -aq --name kube-apiserver | head -1)"
@@ -186,7 +184,7 @@ def _is_pod_unready(window: Window, endpoint: str) -> bool:
     # The Kubernetes SLO for an entire single-object request is 1 s.
     limits={"warning": 1.0, "critical": 5.0},
     hysteresis={"warning": 0.5},
-    opens_after=TWO_SCRAPES_SECONDS,
+    opens_after=PERSISTENT_FAULT_SECONDS,
     closes_after=35.0,
     one_incident_per_cluster=True,
     explains=(on_any_subject("node-leases-stale", within=60),),
@@ -262,11 +260,7 @@ def _check_operation_latency(
         return None
     # A request is counted when it ends. Skip the scrapes that include requests which started while
     # etcd was unavailable.
-    connected_seconds = (
-        seconds_since_etcd_failure(window, endpoint)
-        - latency.value
-        - APISERVER_SCRAPE_INTERVAL_SECONDS
-    )
+    connected_seconds = scraped_since_etcd_failure(window, endpoint) - latency.value
     if connected_seconds < APISERVER_LOOKBACK_SECONDS:
         latency = p99(over=connected_seconds) if connected_seconds > 0 else NO_SAMPLES
     if (
@@ -337,7 +331,7 @@ def _describe_etcd_latency(window: Window, wait_seconds: float, etcd_seconds: fl
     # Client retries hide failure rates of up to 5 %. A failure rate of 50 % is an outage.
     limits={"warning": 0.05, "critical": 0.5},
     hysteresis={"warning": 0.5},
-    opens_after=TWO_SCRAPES_SECONDS,
+    opens_after=PERSISTENT_FAULT_SECONDS,
     closes_after=35.0,
     one_incident_per_cluster=True,
     explains=(on_any_subject("node-leases-stale", "node-not-ready", within=60),),

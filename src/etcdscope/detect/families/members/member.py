@@ -384,8 +384,7 @@ def _relay_may_hang(window: Window, member: str) -> bool:
 
     The next poll goes through a different API server.
     """
-    poll_interval = window.pod_poll_interval(member)
-    if not poll_interval or observed(window, member).silent_for > poll_interval + NEXT_POLL_SECONDS:
+    if not observed(window, member).missed_one_pod_poll(NEXT_POLL_SECONDS):
         return False
     return not peer_reachability(window, member, failed_by(window, member)).lost
 
