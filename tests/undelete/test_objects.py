@@ -13,6 +13,7 @@ from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.records import replace
 from etcdscope.model.undelete import KeySelection, KeyState
 from etcdscope.sources.registry.object_marks import marks_of
+from etcdscope.sources.registry.selection import selects
 from etcdscope.undelete.errors import KeyRejectedError
 from etcdscope.undelete.kubernetes.comparison import differences
 from etcdscope.undelete.kubernetes.edits import make_new
@@ -20,7 +21,6 @@ from etcdscope.undelete.kubernetes.encryption import decrypt, load_keys
 from etcdscope.undelete.kubernetes.old_objects import OldObjects
 from etcdscope.undelete.kubernetes.planner import ObjectPlanner
 from etcdscope.undelete.kubernetes.rejections import rejection_of
-from etcdscope.undelete.kubernetes.selection import selects
 from etcdscope.undelete.kubernetes.stored import parse_object
 from etcdscope.undelete.kubernetes.versions import ServedVersions
 from etcdscope.undelete.old_keys import OldKey, OldKeys, is_object

@@ -30,7 +30,7 @@ from tests.undelete.running import (
 )
 from tests.undelete.specimens import SPECIMENS, content, create_specimens, stored_kinds
 
-from etcdscope.undelete.kubernetes.selection import means_resource
+from etcdscope.sources.registry.selection import means_resource
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.programs import find
 

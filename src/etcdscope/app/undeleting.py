@@ -14,8 +14,8 @@ from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.model.operation import OperationResult, OperationStatus
 from etcdscope.model.protocols import Clock
 from etcdscope.model.undelete import UndeleteRequest, UndeleteResult
+from etcdscope.sources.registry.selection import may_select_objects
 from etcdscope.undelete.guard import NO_CONNECTION, ClusterGuard
-from etcdscope.undelete.kubernetes.selection import may_select_objects
 from etcdscope.undelete.plain import PlainTarget
 from etcdscope.undelete.run import UndeleteDialog, UndeleteRun
 from etcdscope.undelete.target import Ledger, UndeleteTarget

@@ -4,10 +4,10 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from etcdscope.model.undelete import KeySelection, KeyState
+from etcdscope.sources.registry.selection import CLAIMS, name_of
 from etcdscope.undelete.errors import KeyRejectedError
 from etcdscope.undelete.kubernetes import related
 from etcdscope.undelete.kubernetes.planner import ObjectPlanner
-from etcdscope.undelete.kubernetes.selection import CLAIMS, name_of
 from etcdscope.undelete.kubernetes.survey import ObjectSurvey, Presence
 from etcdscope.undelete.kubernetes.volumes import ClaimBindings, require_claims
 from etcdscope.undelete.target import Ledger

@@ -12,12 +12,12 @@ from urllib.parse import quote
 
 from google.protobuf.message import DecodeError
 
+from etcdscope.sources.registry.selection import ObjectName
 from etcdscope.undelete.errors import KeyRejectedError
 from etcdscope.undelete.kubernetes import edits
 from etcdscope.undelete.kubernetes.api import ObjectApi
 from etcdscope.undelete.kubernetes.protobuf import Field, Fields, Schema, decode
 from etcdscope.undelete.kubernetes.rejections import Rejection
-from etcdscope.undelete.kubernetes.selection import ObjectName
 from etcdscope.undelete.kubernetes.stored import StoredObject
 from etcdscope.undelete.target import ExportedFile
 

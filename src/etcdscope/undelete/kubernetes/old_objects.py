@@ -2,9 +2,9 @@
 
 from contextlib import suppress
 
+from etcdscope.sources.registry.selection import CRDS, name_of
 from etcdscope.undelete.errors import KeyRejectedError
 from etcdscope.undelete.kubernetes.encryption import EncryptionKey, decrypt, decrypt_if_possible
-from etcdscope.undelete.kubernetes.selection import CRDS, name_of
 from etcdscope.undelete.kubernetes.stored import ObjectHead, StoredObject, parse_object
 from etcdscope.undelete.old_keys import OldKeys
 

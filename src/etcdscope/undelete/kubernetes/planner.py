@@ -10,9 +10,9 @@ from etcdscope.model.formatting import count
 from etcdscope.model.plan import CreateMissing
 from etcdscope.model.undelete import KeySelection, KeyState
 from etcdscope.sources.registry import places
+from etcdscope.sources.registry.selection import CLAIMS, means_resource, name_of, selects
 from etcdscope.undelete.errors import KeyRejectedError
 from etcdscope.undelete.kubernetes import policy
-from etcdscope.undelete.kubernetes.selection import CLAIMS, means_resource, name_of, selects
 from etcdscope.undelete.kubernetes.stored import ObjectHead, StoredObject
 from etcdscope.undelete.old_keys import OldKey
 from etcdscope.undelete.target import HAD_LEASE, KeyGroup, Ledger

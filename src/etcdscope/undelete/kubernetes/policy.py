@@ -3,7 +3,7 @@
 from typing import Final
 
 from etcdscope.model.undelete import KeySelection
-from etcdscope.undelete.kubernetes.selection import CRDS, NAMESPACES, ObjectName, names_resource
+from etcdscope.sources.registry.selection import CRDS, NAMESPACES, ObjectName, names_resource
 from etcdscope.undelete.kubernetes.stored import ObjectHead, StoredObject
 
 RECREATED: Final = "Kubernetes creates it again by itself."

@@ -4,9 +4,9 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from typing import Final
 
+from etcdscope.sources.registry.selection import name_of
 from etcdscope.undelete.errors import KeyRejectedError
 from etcdscope.undelete.kubernetes.planner import MAX_OWNER_DEPTH
-from etcdscope.undelete.kubernetes.selection import name_of
 from etcdscope.undelete.kubernetes.stored import StoredObject, parse_object
 
 _HELM_RECORD: Final = "sh.helm.release.v1."

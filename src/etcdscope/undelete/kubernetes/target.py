@@ -15,6 +15,15 @@ from etcdscope.model.undelete import KeyState, UndeleteRequest
 from etcdscope.operations.executor import POLL_SECONDS
 from etcdscope.sources.registry.bursts import is_routine
 from etcdscope.sources.registry.key_set import KeySet
+from etcdscope.sources.registry.selection import (
+    CRDS,
+    NAMESPACES,
+    ROOT_PREFIXES,
+    ObjectName,
+    name_of,
+    names_resource,
+    selects,
+)
 from etcdscope.undelete.errors import KeyRejectedError, UndeleteError
 from etcdscope.undelete.guard import ClusterGuard, stored_bytes
 from etcdscope.undelete.history import current_keys
@@ -26,15 +35,6 @@ from etcdscope.undelete.kubernetes.creator import ObjectCreator
 from etcdscope.undelete.kubernetes.encryption import EncryptionKey, decrypt, decrypt_if_possible
 from etcdscope.undelete.kubernetes.manifests import manifest
 from etcdscope.undelete.kubernetes.old_objects import OldObjects
-from etcdscope.undelete.kubernetes.selection import (
-    CRDS,
-    NAMESPACES,
-    ROOT_PREFIXES,
-    ObjectName,
-    name_of,
-    names_resource,
-    selects,
-)
 from etcdscope.undelete.kubernetes.stored import parse_object
 from etcdscope.undelete.kubernetes.survey import ObjectSurvey
 from etcdscope.undelete.kubernetes.versions import ServedVersions

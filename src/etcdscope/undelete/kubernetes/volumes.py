@@ -9,10 +9,10 @@ from typing import Final, NamedTuple
 
 from etcdscope.model.incident import Step
 from etcdscope.model.undelete import KeyState
+from etcdscope.sources.registry.selection import CLAIMS, ObjectName, name_of
 from etcdscope.undelete.errors import KeyRejectedError
 from etcdscope.undelete.kubernetes.api import ObjectApi, for_each
 from etcdscope.undelete.kubernetes.old_objects import OldObjects
-from etcdscope.undelete.kubernetes.selection import CLAIMS, ObjectName, name_of
 from etcdscope.undelete.kubernetes.stored import StoredObject
 from etcdscope.undelete.next_steps import command_line
 from etcdscope.undelete.target import Ledger
