@@ -2,8 +2,8 @@
 
 import asyncio
 from bisect import bisect_right
-from collections.abc import AsyncIterator, Sequence
-from contextlib import suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from contextlib import aclosing, suppress
 from typing import Final
 
 from etcdscope.etcd.caller import Caller
@@ -78,20 +78,27 @@ async def pairs_of(
         limit = max(min(fitting, passed * _PAGE_GROWTH_FACTOR, _PAGE_KEYS), 1)
 
 
-async def changes(caller: Caller, after: int, last: int) -> AsyncIterator[Sequence[Message]]:
+async def changes(caller: Caller, after: int, last: int) -> AsyncGenerator[Sequence[Message]]:
     """Yield the events of all keys in batches, at least up to ``last``. Errors: EtcdError."""
     # etcd needs quadratic time to cut the deletion of many keys into fragments.
     fragment = False
     while after < last:
         request = {"key": _FIRST_KEY, "range_end": _FIRST_KEY, "start_revision": after + 1}
         try:
-            async for response in _watch(caller, request | {"fragment": fragment}, last):
-                yield response.events
-                after = max(after, _complete_until(response))
+            responses = _watch(caller, request | {"fragment": fragment}, last)
+            async with aclosing(responses):
+                async for response in responses:
+                    yield response.events
+                    after = max(after, _complete_until(response))
         except EtcdError as error:
             if error.failure is not Failure.TOO_LARGE or fragment:
                 raise
             fragment = True
+
+
+def next_batch(caller: Caller, after: int) -> AsyncGenerator[Sequence[Message]]:
+    """Yield the events of the next revisions that etcd sends at once, up to 1,000, in parts."""
+    return changes(caller, after, after + 1)
 
 
 async def old_values(caller: Caller, prefix: bytes) -> AsyncIterator[bytes]:
@@ -120,17 +127,27 @@ async def old_values(caller: Caller, prefix: bytes) -> AsyncIterator[bytes]:
 
 async def _watch(
     caller: Caller, request: object, last: int, *, ask_progress: bool = False
-) -> AsyncIterator[Message]:
+) -> AsyncGenerator[Message]:
     async with caller.stream("Watch", "Watch", create_request=request) as stream:
         stream.idle_seconds = _IDLE_SECONDS
         while True:
             response = await _next_response(stream, ask_progress=ask_progress)
             if response is None or response.canceled:
-                reason = response.cancel_reason if response else ""
-                raise EtcdError(Failure.REJECTED, reason or "the watch ended early; try again.")
+                raise watch_error(response)
             yield response
             if _complete_until(response) >= last:
                 return
+
+
+def watch_error(response: Message | None) -> EtcdError:
+    """Return why etcd has cancelled a watch, or ended its stream."""
+    reason = response.cancel_reason if response else ""
+    if "permission denied" in reason:
+        return EtcdError(Failure.PERMISSION_DENIED, "the user may not watch these keys.", reason)
+    if response and response.compact_revision:
+        detail = "etcd has compacted these revisions meanwhile; try again."
+        return EtcdError(Failure.REJECTED, detail, _COMPACTED)
+    return EtcdError(Failure.REJECTED, reason or "the watch ended early; try again.")
 
 
 def _reports_progress(text: str) -> bool:

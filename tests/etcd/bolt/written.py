@@ -73,7 +73,7 @@ class Written:
         """Return the whole file."""
         entries = []
         for name, pairs in sorted(buckets.items()):
-            inline = leaf(0, pairs)
+            inline = leaf(0, pairs[: self.fanout])
             if len(pairs) <= self.fanout and len(inline) < self.page_size // 4:
                 entries.append((name, BUCKET.pack(0, 0) + inline, 1))
             else:

@@ -71,9 +71,12 @@ class BoltFile:
     """
 
     def __init__(self, path: Path, identities: Identities = ()) -> None:
-        self.path = path
         with database_path(path, identities) as plain:
-            self._file = os.open(plain, os.O_RDONLY | os.O_CLOEXEC)
+            descriptor = os.open(plain, os.O_RDONLY | os.O_CLOEXEC)
+        self._start(path, descriptor)
+
+    def _start(self, path: Path, descriptor: int) -> None:
+        self.path, self._file = path, descriptor
         try:
             self.bytes = os.fstat(self._file).st_size
             self.meta = self._meta()
@@ -136,6 +139,23 @@ class BoltFile:
             if entry[0] == name and entry[5] & pages.IS_BUCKET:
                 yield from self._entries(LeafEntry(*entry[:5]))
                 return
+
+    def bucket_ascending(self, name: bytes) -> Iterator[LeafEntry]:
+        """Yield the entries of a top-level bucket in their order, skipping damaged pages."""
+        for entry in self._walk_tree(self.meta.root):
+            if entry[0] != name or not entry[5] & pages.IS_BUCKET:
+                continue
+            _, data, begin, end, _ = bucket = LeafEntry(*entry[:5])
+            has_root = end - begin >= BUCKET.size and end <= len(data)
+            if not (root := BUCKET.unpack_from(data, begin)[0] if has_root else 0):
+                yield from reversed([*self._entries(bucket)])
+                return
+            for number, page, count, size, leaf in self._walk_pages(root, ascending=True):
+                if leaf:
+                    offset = number * self.meta.page_size
+                    entries = [*self._readable_leaf_entries(page, number, size, offset, count)]
+                    yield from (LeafEntry(*one[:5]) for one in reversed(entries))
+            return
 
     def bucket_names(self) -> set[bytes]:
         return {entry[0] for entry in self._walk_tree(self.meta.root)}
@@ -251,7 +271,7 @@ class BoltFile:
             )
 
     def _walk_pages(
-        self, root: int, seen: bytearray | None = None
+        self, root: int, seen: bytearray | None = None, *, ascending: bool = False
     ) -> Iterator[tuple[int, bytes, int, int, bool]]:
         """Yield each page of a subtree once, even if a damaged file contains a cycle."""
         seen = seen or bytearray(self._page_count + 1)
@@ -262,7 +282,8 @@ class BoltFile:
                 self._mark_visited(number, seen)
                 data, count, size, leaf = self._read_page(number, seen)
                 if not leaf:
-                    stack.extend(pages.children(data, number, count))
+                    children = [*pages.children(data, number, count)]
+                    stack.extend(reversed(children) if ascending else children)
             except DamagedPageError as damage:
                 self.note(str(damage))
             except OSError as error:
