@@ -11,6 +11,8 @@ KEYS_LOST: Final = "keys_deleted"
 KEYS_BEFORE: Final = "keys_before"
 KEYS_AFTER: Final = "keys_after"
 COMMON_PREFIX: Final = "common_prefix"
+SCOPES_ENDPOINT: Final = "scopes"  # the endpoint of the readings about namespaces and CRDs
+_NOTE_SECONDS, _PAGE_SECONDS = 60.0, 1800.0
 
 
 class DeletedGroup(Struct, frozen=True):
@@ -40,3 +42,29 @@ class KeyDeletion(Struct, frozen=True, kw_only=True):
     kubernetes: bool = False
     estimated: bool = False
     unread: str = ""
+
+
+class DeletedScope(Struct, frozen=True, kw_only=True):
+    """A namespace or a CRD that was deleted, and with it all its objects.
+
+    ``revision``: the last one before the deletion began.
+    ``at``: when it began. ``seen_at``: when the agent learned of it.
+    ``protected``: the user wants a page for it.
+    """
+
+    name: str
+    is_namespace: bool
+    revision: int
+    at: float
+    seen_at: float
+    protected: bool = False
+    created_again: bool = False
+
+    def is_reported(self, now: float) -> bool:
+        """A page lasts until the namespace is back, or the history is surely compacted."""
+        pages = self.protected and not self.created_again
+        return now - self.seen_at <= (_PAGE_SECONDS if pages else _NOTE_SECONDS)
+
+
+class DeletedScopes(Struct, frozen=True):
+    scopes: tuple[DeletedScope, ...] = ()

@@ -381,6 +381,8 @@ REGISTRY = _registry(FACT, "registry")
 REGISTRY_KEYS = _registry(NUMBER, "registry_keys", by="resource")
 REGISTRY_BYTES = _registry(BYTES, "registry_bytes", by="resource")
 KEY_DELETION = declare(SourceName.DELETIONS, FACT, "key_deletion", keep=1800.0)
+CHANGES = declare(SourceName.CHANGES, FACT, "changes", keep=1800.0)
+DELETED_SCOPES = declare(SourceName.SCOPES, FACT, "deleted_scopes", keep=1800.0)
 
 # --- etcdscope itself ----------------------------------------------------------------------------
 SCRAPE_INTERVAL = declare(SourceName.PROMETHEUS, SECONDS, "scrape_interval")

@@ -15,6 +15,7 @@ from etcdscope.model.signal import (
     NUMBER,
     RETENTION_15M_SECONDS,
     SECONDS,
+    SECONDS_TOTAL,
     TABLE,
     TIME,
     WORD,
@@ -96,6 +97,21 @@ APISERVER_CACHE_READS = _counter(
 )
 APISERVER_CACHE_CHECKS = _counter(
     "apiserver_cache_checks", "apiserver_storage_consistency_checks_total", by="status"
+)
+APISERVER_LISTED_OBJECTS = _counter(
+    "apiserver_listed_objects",
+    "apiserver_storage_list_fetched_objects_total",
+    by="group resource",
+    sparse=True,
+    keep=120.0,
+)
+APISERVER_FLOW_SECONDS = _metric(
+    SECONDS_TOTAL,
+    "apiserver_flow_seconds",
+    "apiserver_flowcontrol_request_execution_seconds_sum",
+    by="flow_schema",
+    unless=(("type", "watch"),),
+    keep=120.0,
 )
 APISERVER_START = _metric(TIME, "apiserver_start", "process_start_time_seconds")
 APISERVER_SCRAPE = _metric(SECONDS, "apiserver_scrape")

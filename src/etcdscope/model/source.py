@@ -39,6 +39,8 @@ class SourceName(StrEnum):
     BACKUP = "backup", "backup files", 7200.0
     REGISTRY = "registry", "registry", 8100.0
     DELETIONS = "deletions", "KV.Range", 1800.0
+    CHANGES = "changes", "Watch.Watch", 1800.0
+    SCOPES = "namespaces", "Watch.Watch", 1800.0
     PROMETHEUS = "prometheus", "Prometheus"
 
     SELF = "self", "etcdscope"
@@ -71,6 +73,8 @@ _AUXILIARY = frozenset(
         SourceName.BACKUP,
         SourceName.REGISTRY,
         SourceName.DELETIONS,
+        SourceName.CHANGES,
+        SourceName.SCOPES,
         SourceName.PROMETHEUS,
     }
 )

@@ -8,8 +8,16 @@ be stored, and a file cannot make etcdscope create one. A new field needs a defa
 from collections.abc import Mapping
 from typing import Any, Final
 
+from etcdscope.model.changes import (
+    ChangedKey,
+    ChangeMinute,
+    ChangeRow,
+    ChangeSummary,
+    ChangeTotal,
+    DeletionBurst,
+)
 from etcdscope.model.cluster import Alarm, Certificate, Hashed, Member, MemberList, Role
-from etcdscope.model.deletion import DeletedGroup, KeyDeletion
+from etcdscope.model.deletion import DeletedGroup, DeletedScope, DeletedScopes, KeyDeletion
 from etcdscope.model.finding import (
     Alternative,
     BlindSpot,
@@ -67,6 +75,12 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "census.Helm": Helm,
     "census.Key": KeySize,
     "census.Orphan": Orphan,
+    "changes.ChangedKey": ChangedKey,
+    "changes.ChangeMinute": ChangeMinute,
+    "changes.ChangeRow": ChangeRow,
+    "changes.ChangeSummary": ChangeSummary,
+    "changes.ChangeTotal": ChangeTotal,
+    "changes.DeletionBurst": DeletionBurst,
     "cluster.Alarm": Alarm,
     "cluster.Certificate": Certificate,
     "cluster.Hashed": Hashed,
@@ -74,6 +88,8 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "cluster.MemberList": MemberList,
     "cluster.Role": Role,
     "deletion.DeletedGroup": DeletedGroup,
+    "deletion.DeletedScope": DeletedScope,
+    "deletion.DeletedScopes": DeletedScopes,
     "deletion.KeyDeletion": KeyDeletion,
     "finding.Alternative": Alternative,
     "finding.BlindSpot": BlindSpot,

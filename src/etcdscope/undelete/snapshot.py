@@ -13,12 +13,11 @@ from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.proto import Message, message
 from etcdscope.sources.registry.deletion_history import Decrypt, DeletionCollector, DeletionHistory
 from etcdscope.sources.registry.key_set import KeySet
+from etcdscope.sources.registry.offline import revisions_of
 from etcdscope.undelete.errors import UndeleteError
 from etcdscope.undelete.old_keys import KeyFilter, OldKey, OldKeys, Progress, add_new, old_key
 
 _BATCH_KEYS: Final = 4096
-# A compaction that is only scheduled has removed some of its revisions already.
-_COMPACTION_KEYS: Final = (b"finishedCompactRev", b"scheduledCompactRev")
 _KeyValue: Final = type(message("PutResponse")().prev_kv)
 
 
@@ -70,7 +69,7 @@ def _reading(file: BoltFile) -> Iterator[None]:
 def _read(
     file: BoltFile, revision: int | None, wanted: KeyFilter, decrypt: Decrypt, progress: Progress
 ) -> tuple[OldKeys, DeletionHistory]:
-    first, last = _revisions(file)
+    first, last = revisions_of(file)
     if revision is not None and not first <= revision <= last and not file.damage_count:
         why = "had been compacted. Use an older" if revision < first else "came later. Use a newer"
         raise UndeleteError(
@@ -87,14 +86,6 @@ def _read(
         old.keys += (one for one in alive if one.key not in needless)
     old.keys.sort(key=lambda one: one.key)
     return old, collector.history()
-
-
-def _revisions(file: BoltFile) -> tuple[int, int]:
-    """Return the first and the last revision that can be read."""
-    marks = (file.value(one) for one in file.bucket(b"meta") if one.key in _COMPACTION_KEYS)
-    first = max((int.from_bytes(mark[:8]) for mark in marks), default=1)
-    newest = next(file.bucket(b"key"), None)
-    return first, max(first, mvcc.revision(newest.key)[0] if newest else 1)
 
 
 def _changes(

@@ -12,7 +12,7 @@ from etcdscope.model.protocols import Clock
 from etcdscope.sources.registry.bursts import find_bursts, is_routine
 from etcdscope.sources.registry.deletion_history import read_deletions, read_last_writes
 from etcdscope.sources.registry.live import PageReader
-from etcdscope.sources.registry.places import is_kubernetes_key, key_text, locate_key
+from etcdscope.sources.registry.places import is_kubernetes_key, key_prefix, key_text, locate_key
 
 _ALL: Final = b"\0"  # the lowest key, and also etcd's range end for "no upper bound"
 # etcd loads the values of a page even if it returns only keys.
@@ -123,7 +123,7 @@ class KeyComparison:
             compared = await self._compare_page(old)
             if compared == page.last and not page.more:
                 return
-            start, prefix = compared + b"\0", _prefix(compared)
+            start, prefix = compared + b"\0", key_prefix(compared)
             past_deadline = self._clock.now() > deadline
             sampled += past_deadline
             if sampled > _SAMPLED_PAGES:
@@ -153,7 +153,7 @@ class KeyComparison:
         last = page.last if page.more else last
         for entry in old:
             if entry.key <= last and entry.key not in present and not _is_temporary(entry):
-                self._prefixes[_prefix(entry.key)] += 1
+                self._prefixes[key_prefix(entry.key)] += 1
                 if namespace := locate_key(entry.key).namespace:
                     self._namespaces[namespace] += 1
         return last
@@ -181,24 +181,13 @@ def _is_temporary(stored: KeyMetadata) -> bool:
     return bool(stored.lease) or _is_event(stored.key)
 
 
-def _prefix(key: bytes, levels: int = 2) -> bytes:
-    """Return a Kubernetes key's resource prefix, or another key's first directories.
-
-    The result never includes the last segment of the key.
-    """
-    if is_kubernetes_key(key) and (location := locate_key(key)).shared:
-        return location.prefix + b"/"
-    directories = key.split(b"/")[:-1][: levels + key.startswith(b"/")]
-    return b"".join(name + b"/" for name in directories)
-
-
 def _counts_by_name(prefixes: Counter[bytes]) -> Counter[str]:
     """Label the counts by resource. If there are many, merge other prefixes into their parents."""
     levels = 1 if len(prefixes) > _MAX_GROUPS else 2
     names = Counter[str]()
     for prefix, keys in prefixes.items():
         resource = locate_key(prefix).resource if is_kubernetes_key(prefix) else ""
-        names[resource or key_text(_prefix(prefix, levels)) or "other keys"] += keys
+        names[resource or key_text(key_prefix(prefix, levels)) or "other keys"] += keys
     return names
 
 

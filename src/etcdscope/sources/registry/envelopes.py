@@ -13,7 +13,8 @@ PROTOBUF, JSON, CBOR, ENCRYPTED, EMPTY, UNKNOWN = (
     "empty",
     "other",
 )
-_MAGIC_PREFIXES = ((b"k8s\x00", PROTOBUF), (b"k8s:enc:", ENCRYPTED), (b"\xd9\xd9\xf7", CBOR))
+ENCRYPTED_PREFIX = b"k8s:enc:"
+_MAGIC_PREFIXES = ((b"k8s\x00", PROTOBUF), (ENCRYPTED_PREFIX, ENCRYPTED), (b"\xd9\xd9\xf7", CBOR))
 
 
 def detect_encoding(start: bytes) -> str:

@@ -1,5 +1,6 @@
 """What the metadata of a stored Kubernetes object says about the write that stored it."""
 
+import sys
 from datetime import datetime
 from functools import cache
 from typing import Any, Final, NamedTuple
@@ -22,12 +23,20 @@ _MESSAGES: Final = {
         ("labels", 11, "bytes", True),
         ("managed_fields", 17, "ManagedFields", True),
     ],
-    "ManagedFields": [("time", 4, "Time", False)],
+    "ManagedFields": [
+        ("manager", 1, "bytes", False),
+        ("time", 4, "Time", False),
+        ("fields", 7, "bytes", False),
+    ],
     "Time": [("seconds", 1, "int64", False)],
 }
 # Helm labels the record of a release before it deletes anything. These are entries of that map.
 _HELM: Final = b"\n\x05owner\x12\x04helm"
 _UNINSTALLING: Final = (b"\n\x06status\x12\x0cuninstalling", b"\n\x06status\x12\x0buninstalled")
+_MAX_MANAGER_CHARS: Final = 128  # the API server's own limit
+
+# An entry of managedFields: the name of the manager, its time, and the size of its set of fields.
+Manager = tuple[str, float, int]
 
 
 class WriteMarks(NamedTuple):
@@ -39,10 +48,13 @@ class WriteMarks(NamedTuple):
     not_before: float = 0.0
     is_terminating: bool = False
     is_uninstalling: bool = False
+    managers: tuple[Manager, ...] = ()
 
 
 class _ManagedFields(msgspec.Struct):
     time: datetime | None = None
+    manager: str | None = None
+    fields: msgspec.Raw = msgspec.field(default_factory=msgspec.Raw, name="fieldsV1")
 
 
 class _Metadata(msgspec.Struct, rename="camel"):
@@ -56,33 +68,49 @@ class _Object(msgspec.Struct):
     metadata: _Metadata
 
 
-def marks_of(value: bytes) -> WriteMarks:
+def marks_of(value: bytes, *, with_managers: bool = False) -> WriteMarks:
     """A value that is encrypted, or is not an object, has no marks."""
     try:
         match envelopes.detect_encoding(value):
             case envelopes.PROTOBUF:
-                return _of_protobuf(_envelope().FromString(value[4:]).raw.metadata)
+                metadata = _envelope().FromString(value[4:]).raw.metadata
+                return _of_protobuf(metadata, with_managers=with_managers)
             case envelopes.JSON:
-                return _of_json(msgspec.json.decode(value, type=_Object).metadata)
+                metadata = msgspec.json.decode(value, type=_Object).metadata
+                return _of_json(metadata, with_managers=with_managers)
     except (DecodeError, ValueError, OverflowError, RecursionError):
         pass
     return WriteMarks()
 
 
-def _of_protobuf(metadata: Any) -> WriteMarks:  # noqa: ANN401 - its class is built at run time
+def _of_protobuf(metadata: Any, *, with_managers: bool) -> WriteMarks:  # noqa: ANN401
+    """The class of ``metadata`` is built at run time."""
     deleted, labels = metadata.deleted.seconds, metadata.labels
-    written = [entry.time.seconds for entry in metadata.managed_fields]
+    entries = [(e.manager, e.time.seconds, len(e.fields)) for e in metadata.managed_fields]
+    written = [at for _, at, _ in entries]
     latest = max(metadata.created.seconds, deleted - metadata.grace_seconds, *written)
     uninstalled = _HELM in labels and any(label in labels for label in _UNINSTALLING)
-    return WriteMarks(latest, bool(deleted), uninstalled)
+    managers = [
+        (_name(name.decode(errors="replace")), at, size)
+        for name, at, size in (entries if with_managers else ())
+    ]
+    return WriteMarks(latest, bool(deleted), uninstalled, tuple(managers))
 
 
-def _of_json(metadata: _Metadata) -> WriteMarks:
+def _of_json(metadata: _Metadata, *, with_managers: bool) -> WriteMarks:
     written = [metadata.creation_timestamp, *(one.time for one in metadata.managed_fields or ())]
     times = [at.timestamp() for at in written if at]
     if deleted := metadata.deletion_timestamp:
         times.append(deleted.timestamp() - (metadata.deletion_grace_period_seconds or 0))
-    return WriteMarks(max(times, default=0.0), deleted is not None)
+    managers = [
+        (_name(one.manager or ""), one.time.timestamp() if one.time else 0.0, len(one.fields))
+        for one in (with_managers and metadata.managed_fields) or ()
+    ]
+    return WriteMarks(max(times, default=0.0), deleted is not None, False, tuple(managers))
+
+
+def _name(manager: str) -> str:
+    return sys.intern(manager[:_MAX_MANAGER_CHARS])
 
 
 @cache

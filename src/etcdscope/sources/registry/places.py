@@ -5,9 +5,11 @@ Kubernetes keeps built-in kinds under /registry/<resource>[/<namespace>]/<name>,
 are in SpecialDefaultResourcePrefixes (pkg/kubeapiserver/default_storage_factory_builder.go).
 """
 
+import hashlib
 from typing import NamedTuple
 
 ROOTS = frozenset({b"registry", b"kubernetes.io", b"openshift.io"})
+SECRETS = b"/secrets/"
 # These resources have two path segments, as in /registry/services/specs and
 # /registry/ranges/serviceips.
 _TWO_PARTS = frozenset({b"services", b"ranges"})
@@ -56,6 +58,17 @@ def is_kubernetes_key(prefix: bytes) -> bool:
     return prefix[:1] == b"/" and prefix[1:].partition(b"/")[0] in ROOTS
 
 
+def key_prefix(key: bytes, levels: int = 2) -> bytes:
+    """Return a Kubernetes key's resource prefix, or another key's first directories.
+
+    The result never includes the last segment of the key.
+    """
+    if is_kubernetes_key(key) and (location := locate_key(key)).shared:
+        return location.prefix + b"/"
+    directories = key.split(b"/")[:-1][: levels + key.startswith(b"/")]
+    return b"".join(name + b"/" for name in directories)
+
+
 def group_and_plural(resource: str) -> tuple[str, str] | None:
     """Return the API group and plural of a custom resource, None for a built-in one."""
     group, slash, plural = resource.partition("/")
@@ -65,3 +78,11 @@ def group_and_plural(resource: str) -> tuple[str, str] | None:
 def key_text(name: bytes) -> str:
     """Return a name as text; bytes that are not UTF-8 are escaped."""
     return name.decode(errors="backslashreplace")
+
+
+def hashed_text(key: bytes) -> str:
+    """Return a key as text, with a hash in place of the name of a Secret."""
+    if SECRETS not in key:
+        return key_text(key)
+    parent, _, name = key.rpartition(b"/")
+    return f"{key_text(parent)}/sha256:{hashlib.sha256(name).hexdigest()[:12]}"

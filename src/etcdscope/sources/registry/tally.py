@@ -3,7 +3,6 @@
 A cell holds the totals of one resource in one namespace.
 """
 
-import hashlib
 import heapq
 import re
 from collections import Counter
@@ -15,6 +14,7 @@ from etcdscope.sources.registry.envelopes import detect_encoding
 from etcdscope.sources.registry.places import (
     KeyLocation,
     group_and_plural,
+    hashed_text,
     is_kubernetes_key,
     key_text,
     locate_key,
@@ -33,7 +33,6 @@ SERVICES = "apiregistration.k8s.io/apiservices"
 BUILT_IN = frozenset({"apiextensions.k8s.io", "apiregistration.k8s.io"})
 _KUBE_APISERVER_RESOURCES = frozenset({DEFINITIONS, SERVICES, "namespaces", "pods"})
 _HELM = re.compile(rb"/sh\.helm\.release\.v1\.([^/]+)\.v(\d+)$")
-_SECRETS = b"/secrets/"
 _INVERT_BYTES = bytes(range(255, -1, -1))
 
 # A heap item: the weight, the key inverted so that it sorts in descending order, and the entry.
@@ -217,10 +216,7 @@ class KeyspaceTally:
         )
 
     def _display_name(self, key: bytes) -> str:
-        if self.hashed and _SECRETS in key:
-            parent, _, name = key.rpartition(b"/")
-            return f"{key_text(parent)}/sha256:{hashlib.sha256(name).hexdigest()[:12]}"
-        return key_text(key)
+        return hashed_text(key) if self.hashed else key_text(key)
 
     def orphans(self) -> tuple[Orphan, ...]:
         """Return the custom resources that have keys but no CustomResourceDefinition (CRD).

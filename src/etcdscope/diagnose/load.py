@@ -1,0 +1,140 @@
+"""Names the load in findings about growth, the quota, write load and heavy reads."""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+from etcdscope.detect.facts import logs
+from etcdscope.detect.facts.apiservers import APISERVER_LOOKBACK_SECONDS, request_rate
+from etcdscope.detect.facts.nodes import apiservers
+from etcdscope.diagnose.tracks import Key, Track
+from etcdscope.model.change_wording import UNKNOWN_WRITER, change_headline, describe_keys, plural
+from etcdscope.model.changes import CHANGES_ENDPOINT, ChangeSummary
+from etcdscope.model.finding import Evidence, Finding
+from etcdscope.model.formatting import count, share, size
+from etcdscope.model.logs import REQUEST_SLOW
+from etcdscope.model.printable import one_line
+from etcdscope.model.records import replace
+from etcdscope.model.signal import CHANGES, LOG_EVENT, Signal
+from etcdscope.model.signal_kubernetes import APISERVER_FLOW_SECONDS, APISERVER_LISTED_OBJECTS
+from etcdscope.model.window import Window
+
+WRITE_CAUSES: Final = frozenset(
+    {
+        *("quota-exhausted", "quota-forecast", "quota-near"),
+        *("events-flood", "registry-growing", "transaction-huge", "write-hotspot"),
+    }
+)
+READ_CAUSES: Final = frozenset({"list-storm"})
+_LOUDEST: Final = "loudest_writer"  # the name of the evidence
+# A summary from longer before the findings began is about another problem.
+_EARLIER_SECONDS: Final = 15.0
+# The API servers list some hundred objects in a quiet minute.
+_MIN_LISTED_OBJECTS: Final = 1_000
+_MAX_KEYS, _MAX_NAME_CHARS = 3, 200
+
+_Load = tuple[str, tuple[Evidence, ...]]  # a sentence, and its evidence
+
+
+def with_load(
+    window: Window, tracks: Mapping[Key, Track], findings: Sequence[Finding]
+) -> tuple[Finding, ...]:
+    """Return the findings with a sentence on who causes the load, where that is known."""
+
+    def named(finding: Finding) -> Finding:
+        if finding.detector in WRITE_CAUSES:
+            loads = [*_writers(window, tracks.values())]
+        elif finding.detector in READ_CAUSES:
+            loads = [*_logged_reader(window), *_listed_resource(window)]
+        else:
+            return finding
+        return replace(
+            finding,
+            summary=". ".join((finding.summary, *(sentence for sentence, _ in loads))),
+            evidence=(*finding.evidence, *(one for _, evidence in loads for one in evidence)),
+        )
+
+    return tuple(map(named, findings))
+
+
+def names_new_writer(before: Sequence[Evidence], after: Sequence[Evidence]) -> bool:
+    """Return whether the summary has arrived since a notification, or names someone else."""
+    earlier, now = ({e.value for e in one if e.signal == _LOUDEST} for one in (before, after))
+    return bool(now - earlier)
+
+
+def _writers(window: Window, tracks: Iterable[Track]) -> Iterator[_Load]:
+    point = window.last(CHANGES_ENDPOINT, CHANGES)
+    if point is None or not isinstance(summary := point.value, ChangeSummary):
+        return
+    ongoing = (t for t in tracks if t.finding.detector in WRITE_CAUSES and t.present(window.now))
+    began = min((track.since for track in ongoing), default=window.now)
+    if (loudest := summary.loudest) is None or point.at < began - _EARLIER_SECONDS:
+        return
+    extent = f"of {size(summary.bytes)} in the revisions"
+    extent += f" {count(summary.from_revision + 1)} to {count(summary.to_revision)}"
+    evidence = [
+        _named(
+            _LOUDEST, loudest.writer, f"{describe_keys(loudest)}: {size(loudest.bytes)} {extent}"
+        )
+    ]
+    evidence += (
+        _named("key", key.key, f"{plural(key.writes, 'write')} of {size(key.bytes)}")
+        for key in summary.keys[:_MAX_KEYS]
+    )
+    evidence += (
+        _named(
+            "writer",
+            row.writer,
+            f"{describe_keys(row)}: {plural(row.writes, 'write')} of {size(row.bytes)},"
+            f" {plural(row.deletions, 'deletion')}",
+        )
+        for row in summary.rows
+        if row != loudest
+    )
+    yield change_headline(summary), tuple(evidence)
+
+
+def _named(signal: str, name: str, says: str, source: str = CHANGES.source) -> Evidence:
+    return Evidence(
+        signal, one_line(name, _MAX_NAME_CHARS) or UNKNOWN_WRITER, source=source, says=says
+    )
+
+
+def _logged_reader(window: Window) -> Iterator[_Load]:
+    sent = Counter[tuple[str, str]]()
+    for log in logs.writers(window):
+        for event in logs.events(window, log, REQUEST_SLOW, within=APISERVER_LOOKBACK_SECONDS):
+            if event.operation == "range" and event.client and event.bytes:
+                sent[event.client, event.prefix] += int(event.bytes) * event.count
+    for (client, prefix), read_bytes in sent.most_common(1):
+        part = f"{share(read_bytes, sent.total())} of the bytes of the slow reads in etcd's log"
+        sentence = f"Client {client} reads {prefix or 'a range'}: {part}"
+        yield sentence, (_named("reader", client, part, LOG_EVENT.source),)
+
+
+def _listed_resource(window: Window) -> Iterator[_Load]:
+    listed = _increases(window, APISERVER_LISTED_OBJECTS)
+    if listed.total() < _MIN_LISTED_OBJECTS:
+        return
+    source = APISERVER_LISTED_OBJECTS.source
+    ((resource, objects),) = listed.most_common(1)
+    part = f"{share(objects, listed.total())} of the objects that the API servers list from etcd"
+    yield f"The resource {resource} has {part}", (_named("listed", resource, part, source),)
+    busy = _increases(window, APISERVER_FLOW_SECONDS, scale=1_000)
+    for schema, milliseconds in busy.most_common(1):
+        part = f"{share(milliseconds, busy.total())} of their time for requests"
+        yield (
+            f"The flow schema {schema} takes {part}",
+            (_named("flow_schema", schema, part, source),),
+        )
+
+
+def _increases(window: Window, signal: Signal, scale: int = 1) -> Counter[str]:
+    totals = Counter[str]()
+    for server in apiservers(window):
+        for key in window.keys(server, signal):
+            name = one_line(key.strip("/"), _MAX_NAME_CHARS)
+            per_second = request_rate(window, server, signal, key)
+            totals[name] += round(scale * per_second * APISERVER_LOOKBACK_SECONDS)
+    return +totals
