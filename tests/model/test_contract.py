@@ -46,6 +46,7 @@ from etcdscope.surfaces.bench import sentences as bench
 from etcdscope.surfaces.explain import objects as explain
 from etcdscope.surfaces.logs import objects
 from etcdscope.surfaces.operation import objects as operation
+from etcdscope.surfaces.registry import change_objects
 from etcdscope.surfaces.registry import objects as registry
 from etcdscope.surfaces.replay import objects as replay
 from etcdscope.surfaces.report import objects as report
@@ -128,6 +129,7 @@ def schemas() -> dict[str, str]:
         | {"report.schema.json": report.schema()}
         | {"config.schema.json": config_schema()}
         | registry.schema()
+        | {"registry-changes.schema.json": change_objects.schema()}
         | {"inspect.schema.json": inspection.schema()}
         | {"audit.schema.json": audit.schema(), "backup.schema.json": backup.schema()}
     )

@@ -94,7 +94,8 @@ class Settings:
     kubernetes: "KubernetesSettings | None" = None
     backups: tuple[Path, ...] = ()
     identities: "Identities" = field(default=(), repr=False)  # private keys for the backups
-    registry: bool = True  # whether the agent counts the keys of a Kubernetes cluster
+    registry: bool = True  # whether the agent counts keys and reads their changes
+    protected_namespaces: tuple[str, ...] = ()
     also: tuple["Settings", ...] = ()
     prometheus: PrometheusSettings | None = None
     scraped: "ScrapedCluster | None" = None

@@ -61,16 +61,16 @@ def kubectl() -> int:
     if words[0] == "bench":  # its --agent only receives the result
         given = {word.partition("=")[0] for word in words} - {"--agent"}
         own = not given.isdisjoint((*TARGET_FLAGS, "disk", "publish"))
-    saves = words[0] == "backup" and "save" in words[at + 1 : at + 2]
-    if saves:  # kubectl's flags may stand before both words
+    nested = (words[0], *words[at + 1 : at + 2]) in (("backup", "save"), ("registry", "changes"))
+    if nested:  # kubectl's flags may stand before both words
         words.insert(1, words.pop(at + 1))
-    if (saves or words[0] in CLUSTER_COMMANDS) and not own:
-        words.insert(1 + saves, "--kubernetes")
+    if (nested or words[0] in CLUSTER_COMMANDS) and not own:
+        words.insert(1 + nested, "--kubernetes")
         chosen = {"--kubeconfig", "--context", "--in-cluster"} & {w.split("=")[0] for w in words}
         if "KUBERNETES_SERVICE_HOST" in os.environ and not chosen:
             from etcdscope.kubernetes.kubeconfig import flags_of_kubectl
 
-            words[1 + saves : 1 + saves] = flags_of_kubectl()
+            words[1 + nested : 1 + nested] = flags_of_kubectl()
     return main(words)
 
 

@@ -138,6 +138,13 @@ class Cluster:
             " Repeatable.",
         ),
     ] = None
+    protected_namespace: Annotated[
+        list[str] | None,
+        Parameter(
+            help="A Kubernetes namespace, or a pattern such as 'prod-*', whose deletion pages."
+            " Repeatable."
+        ),
+    ] = None
     labels: Annotated[dict[str, str] | None, Parameter(parse=False)] = None
     kubernetes: Annotated[
         bool | None,

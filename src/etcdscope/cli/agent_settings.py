@@ -80,7 +80,10 @@ class Agent:
     ] = None
     registry: Annotated[
         bool | None,
-        Parameter(help="Count the keys of a Kubernetes cluster once an hour. Default: true."),
+        Parameter(
+            help="Read keys: count those of a Kubernetes cluster once an hour, name writers, and"
+            " record deleted namespaces. Default: true."
+        ),
     ] = None
     workers: Annotated[
         int | Literal["auto"] | None,

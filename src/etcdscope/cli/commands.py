@@ -25,7 +25,7 @@ COMMANDS = {
     "Diagnose": {
         "explain:explain": "Explains what you paste: logs, errors, alerts, metrics.",
         "logs:logs": "Summarizes log files: elections, slow disks and requests.",
-        "registry:registry": "Shows what fills the database, live or in a snapshot.",
+        "registry:registry": "Shows what fills the database, who writes, and what changed.",
         "inspection:inspect": "Checks the data directories of stopped members.",
         "watching:replay": "Finds past incidents in Prometheus or a recording.",
         "history_report:report": "Writes a post-mortem or an availability report.",

@@ -9,20 +9,21 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
-from cyclopts import Parameter
+from cyclopts import App, Parameter
 
 from etcdscope.cli import FAILED, INTERRUPTED
 from etcdscope.cli.access import Cluster, Json, Output
+from etcdscope.cli.database_files import bytes_per_second, database_in
 from etcdscope.cli.identity import IdentityFiles
 from etcdscope.cli.output import notice, write_json
 from etcdscope.cli.progress_bar import bar
+from etcdscope.cli.registry_changes import changes
 from etcdscope.cli.running import run
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.age import Identities, read_identities
 from etcdscope.inputs.moments import moment_or_none
 from etcdscope.inputs.packed import HEAD_BYTES, open_unpacked, packing_of
 from etcdscope.inputs.paths import expand_path
-from etcdscope.inputs.sizes import size_or_none
 from etcdscope.inputs.text import encoding_of, read_text
 
 if TYPE_CHECKING:
@@ -36,8 +37,12 @@ LIVE = "live"
 PAGE_SECONDS = 30.0
 MAX_JSON_BYTES = 256 * 2**20
 
+registry = App(name="registry")
+registry.command(changes)
 
-def registry(
+
+@registry.default
+def count_keys(
     *what: Annotated[
         str,
         Parameter(
@@ -81,13 +86,15 @@ def registry(
         raise SettingsError("registry: give either --json or --csv.")
     query = RegistryQuery(
         cluster,
-        _bytes_per_second(rate),
+        bytes_per_second(rate),
         counts=counts,
         hashed=hash_secrets,
         data_dir=data_dir,
         identities=read_identities(identity),
     )
     printer = RegistryOutput(json=json, csv=csv, rows=max(rows, 1), output=output)
+    if what[:1] == ("changes",) and not Path(what[0]).exists():
+        raise SettingsError("registry changes: write the flags after these two words.")
     if what[:1] == ("diff",):
         return _diff(what[1:], query, printer)
     return _count(what, query, printer)
@@ -150,7 +157,7 @@ class RegistryQuery:
 
             return run(nearest(self._data_dir, at, cluster))
         if path.is_dir():
-            return self._file(_database_in(path), since)
+            return self._file(database_in(path), since)
         raise SettingsError(
             f"registry: {where} is no file"
             + (
@@ -301,23 +308,6 @@ class RegistryOutput:
         from etcdscope.surfaces.registry.text import diff as lines
 
         self.output.write(lambda width: lines(found, rows=self.rows, width=width))
-
-
-def _bytes_per_second(text: str) -> float:
-    """Return 20MB as a number."""
-    rate = size_or_none(text.strip().removesuffix("/s"))
-    if rate is None or rate >= 1e15:
-        raise SettingsError(f"--rate {text} is not a size; write 20MB, or 0 for no limit.")
-    return rate
-
-
-def _database_in(directory: Path) -> Path:
-    for name in ("member/snap/db", "snap/db", "db"):
-        if (directory / name).is_file():
-            return directory / name
-    raise SettingsError(
-        f"registry: the directory {directory} has no member/snap/db; name a snapshot file."
-    )
 
 
 def _is_json(head: bytes) -> bool:

@@ -215,6 +215,7 @@ def _settings(
         access=access,
         kubernetes=kubernetes,
         backups=tuple(one.backups or ()),
+        protected_namespaces=_patterns(one.protected_namespace or ()),
         limits=limits_of(file, name),
         logs=_logs(one.logs or ()),
         node_exporters=dict(map(_node_exporter, one.node_exporter or ())),
@@ -236,6 +237,13 @@ def _kubernetes(one: Cluster) -> "KubernetesSettings | None":
         namespace=one.namespace or "",
         program=cli.PROGRAM,
     )
+
+
+def _patterns(words: Sequence[str]) -> tuple[str, ...]:
+    patterns = tuple(pattern.strip() for word in words for pattern in word.split(","))
+    if "" in patterns:
+        raise SettingsError("--protected-namespace has an empty value.")
+    return patterns
 
 
 def _node_exporter(word: str) -> tuple[str, str]:

@@ -1,20 +1,19 @@
 """The command undelete."""
 
-import os
 import time
 from collections.abc import Iterator
 from contextlib import nullcontext
-from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final
 
-from cyclopts import Group, Parameter
+from cyclopts import Parameter
 
-from etcdscope.cli.access import CLUSTER, KUBERNETES, Cluster, Output
+from etcdscope.cli.access import Output
 from etcdscope.cli.identity import IdentityFiles
 from etcdscope.cli.operations import ExecutionFlags
 from etcdscope.cli.output import notice, write_json
 from etcdscope.cli.running import run
+from etcdscope.cli.selection import SelectionFlags, TargetCluster
 from etcdscope.cli.settings import settings_of
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError, reason_of
@@ -35,61 +34,6 @@ _CONNECTION_FLAGS: Final = (
     *("kubernetes", "kubeconfig", "context", "in_cluster", "config", "cluster"),
     *("command_timeout", "dial_timeout"),
 )
-
-
-@Parameter(name="*", group=Group("Selection", sort_key=5), negative=())
-@dataclass(frozen=True, kw_only=True)
-class SelectionFlags:
-    prefix: Annotated[
-        list[str] | None, Parameter(help="Keys with this prefix; '' selects all. Repeatable.")
-    ] = None
-    namespaces: Annotated[
-        list[str] | None,
-        Parameter(
-            name=("--namespace", "-n"),
-            help="A Kubernetes namespace and its objects. Repeatable; implies --kubernetes.",
-        ),
-    ] = None
-    resource: Annotated[
-        list[str] | None,
-        Parameter(
-            help="Objects of this resource, e.g. secrets or widgets.example.com. Repeatable;"
-            " implies --kubernetes."
-        ),
-    ] = None
-    name: Annotated[
-        list[str] | None,
-        Parameter(help="Objects with this name. Repeatable; implies --kubernetes."),
-    ] = None
-
-    def selection(self) -> KeySelection:
-        selection = KeySelection(
-            prefixes=tuple(map(os.fsencode, self.prefix or ())),
-            namespaces=_words(self.namespaces, "--namespace"),
-            resources=_words(self.resource, "--resource"),
-            names=_words(self.name, "--name"),
-        )
-        if not (selection.prefixes or selection.names_objects):
-            raise SettingsError(
-                "undelete: select keys with --prefix, or Kubernetes objects with --namespace,"
-                " --resource or --name."
-            )
-        return selection
-
-
-@Parameter(name="*", group=CLUSTER, negative=())
-@dataclass(frozen=True, kw_only=True)
-class TargetCluster(Cluster):
-    """The usual flags, except that --namespace selects objects here, as it does in kubectl."""
-
-    namespace: Annotated[
-        str | None,
-        Parameter(
-            name="--etcd-namespace",
-            group=KUBERNETES,
-            help="Namespace of etcd's pods, which other commands take as --namespace.",
-        ),
-    ] = None
 
 
 def undelete(
@@ -150,7 +94,7 @@ def undelete(
 
     Compares the selected keys with what they were then, asks for confirmation, creates the missing
     ones and reads them back. Never overwrites or deletes anything, and prints no value. Kubernetes
-    objects go through the API server.
+    objects go through the API server: --namespace, --resource and --name imply --kubernetes.
 
     Exit codes: 0 all keys have their old values or are skipped, 2 refused or something is left to
     do, 3 could not evaluate.
@@ -174,7 +118,7 @@ def undelete(
         "user": cluster.user and cluster.user.partition(":")[0],
     } | {name: getattr(cluster, name) for name in _CONNECTION_FLAGS}
     request = UndeleteRequest(
-        selection=select.selection(),
+        selection=_required(select.selection()),
         revision=from_revision,
         since=None if since is None else _past_moment(since),
         latest_values=latest_values or since is not None,
@@ -205,6 +149,15 @@ def undelete(
     else:
         dialog.show_result(result)
     return result.operation.status.exit_code
+
+
+def _required(selection: KeySelection) -> KeySelection:
+    if not (selection.prefixes or selection.names_objects):
+        raise SettingsError(
+            "undelete: select keys with --prefix, or Kubernetes objects with --namespace,"
+            " --resource or --name."
+        )
+    return selection
 
 
 def _past_moment(text: str) -> float:
@@ -245,10 +198,3 @@ def _open(path: Path, identity: IdentityFiles) -> "BoltFile":
         return BoltFile(expand_path(path), read_identities(identity))
     except OSError as error:
         raise SettingsError(f"--from-snapshot {path}: {reason_of(error)}.") from None
-
-
-def _words(values: list[str] | None, flag: str) -> frozenset[str]:
-    words = frozenset(word.strip() for value in values or () for word in value.split(","))
-    if "" in words:  # an unset variable in a script must not widen the selection
-        raise SettingsError(f"{flag} has an empty value.")
-    return words

@@ -83,7 +83,7 @@ def _cells(
         columns += [("kept", False), ("history", False)]
     shown = cells[:rows] if keyspace.sized else sorted(cells, key=lambda c: -c.keys)[:rows]
     table = [_cell(cell, total, what, keyspace, bars=bars) for cell in shown]
-    lines = _table(columns, table, width)
+    lines = table_lines(columns, table, width)
     if rest := len(cells) - len(shown):
         lines.append(line("  ", (f"… and {count(rest)} more", DIM)))
     return [*lines, EMPTY]
@@ -114,10 +114,10 @@ def _keys(keys: Iterable[KeySize], what: str, width: int | None) -> list[Wrapped
         [key.key, size(key.value_bytes), count(key.version), count(key.mod_revision)]
         for key in keys
     ]
-    return [*_table(columns, rows, width), EMPTY]
+    return [*table_lines(columns, rows, width), EMPTY]
 
 
-def _table(
+def table_lines(
     columns: Sequence[_Column], rows: Sequence[list[str]], width: int | None
 ) -> list[WrappedLine]:
     """Return the lines of a table that fits ``width``; the first column is cut if necessary."""
@@ -195,7 +195,7 @@ def _changes(
         ]
         for c in changes[:rows]
     ]
-    lines = _table(columns, table, width)
+    lines = table_lines(columns, table, width)
     if len(changes) > rows:
         lines.append(line("  ", (f"… and {count(len(changes) - rows)} more", DIM)))
     return [*lines, EMPTY]

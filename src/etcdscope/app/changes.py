@@ -1,0 +1,85 @@
+"""Connects the readers of changes to a cluster, for `registry changes` and for the agent."""
+
+from collections.abc import Callable
+from contextlib import AsyncExitStack
+from pathlib import Path
+from typing import Final
+
+from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
+from etcdscope.app.settings import Settings
+from etcdscope.clock import SystemClock
+from etcdscope.etcd.caller import Caller
+from etcdscope.etcd.clients import Clients
+from etcdscope.etcd.errors import EtcdError
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.model.reading import Failure
+from etcdscope.model.signal import CURRENT_REVISION
+from etcdscope.sources.registry.least_busy import least_busy
+
+READ_SECONDS: Final = 30.0
+# The steps in which an agent's history is read: seconds back from now, and seconds per sample.
+_STORED_STEPS: Final = ((30 * 86_400.0, 600.0), (86_400.0, 60.0), (3 * 3600.0, 5.0))
+NO_CONNECTION: Final = (
+    "etcd's history needs a direct connection. Use --endpoints, --cacert, --cert and --key, or run"
+    " this on an etcd node."
+)
+
+
+async def _direct_clients(
+    settings: Settings, stack: AsyncExitStack
+) -> tuple[Clients, tuple[str, ...]]:
+    route: EtcdRoute = await route_to(settings, SystemClock(), stack)
+    if route.through or not (given := await endpoints_of(route.access)):
+        raise EtcdError(Failure.UNSUPPORTED, NO_CONNECTION)
+    clients = route.clients(given, route.access.command_timeout)
+    stack.push_async_callback(clients.aclose)
+    return clients, tuple(given)
+
+
+async def connect_to_follower(settings: Settings, stack: AsyncExitStack) -> tuple[Caller, str]:
+    """Return a connection to the least busy follower, and its description. Errors: EtcdError."""
+    clients, given = await _direct_clients(settings, stack)
+    try:
+        endpoint, role = await least_busy(given, clients)
+        of = f"{endpoint} ({role})"
+    except EtcdError as error:
+        if error.failure is not Failure.PERMISSION_DENIED:  # some releases show roles only to root
+            raise
+        endpoint = of = given[0]
+    deadline = max(settings.access.command_timeout, READ_SECONDS)
+    return stack.push_async_exit(clients.caller(endpoint, deadline)), of
+
+
+async def member_callers(settings: Settings, stack: AsyncExitStack) -> Callable[[str], Caller]:
+    """Return what opens a connection to an endpoint, which its user closes. Errors: EtcdError."""
+    clients, _ = await _direct_clients(settings, stack)
+    return lambda endpoint: clients.caller(endpoint, READ_SECONDS)
+
+
+async def stored_revisions(directory: Path, name: str, now: float) -> list[tuple[float, int]]:
+    """Return times and revisions from an agent's history. Errors: StoreError, SettingsError."""
+    from etcdscope.store.archive import Archive
+    from etcdscope.store.charts import Wanted
+    from etcdscope.surfaces.report.history import stored_clusters
+
+    samples: dict[float, int] = {}
+    async with Archive.open(directory) as archive:
+        stored = await stored_clusters(archive)
+        chosen = [one for one in stored if len(stored) == 1 or name in (one.name, *one.keys)]
+        if not chosen:
+            names = ", ".join(one.name for one in stored) or "no cluster"
+            raise SettingsError(
+                f"{directory} has the history of {names}. Choose one with --config and --cluster."
+            )
+        ends = [*(now - back for back, _ in _STORED_STEPS[1:]), now]
+        for key in chosen[0].keys:
+            series = [
+                s for s in await archive.known_series(key) if s.signal == CURRENT_REVISION.name
+            ]
+            wanted = [Wanted(one.member, one.signal, how="max") for one in series]
+            for (back, step), end in zip(_STORED_STEPS, ends, strict=True):
+                for points in await archive.charts(key, wanted, now - back, end, step):
+                    for at, revision in zip(points.at, points.value, strict=True):
+                        if revision > samples.get(at, 0):
+                            samples[float(at)] = int(revision)
+    return sorted(samples.items())
