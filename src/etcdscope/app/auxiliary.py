@@ -1,4 +1,4 @@
-"""The auxiliary sources: logs, backups, and the keys once an hour."""
+"""The auxiliary sources: logs, backups, changes, and the keys once an hour."""
 
 import asyncio
 from collections.abc import Callable, Mapping
@@ -6,11 +6,16 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from etcdscope.app.settings import Settings
+from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.clients import Clients
+from etcdscope.etcd.errors import EtcdError
+from etcdscope.model.deletion import SCOPES_ENDPOINT
 from etcdscope.model.protocols import Clock, Source
+from etcdscope.model.reading import Failure
 from etcdscope.model.window import Window
 
 if TYPE_CHECKING:
+    from etcdscope.diagnose.step import State
     from etcdscope.model.persisted import PersistedState
     from etcdscope.sources.logs.opened import Logs
     from etcdscope.sources.logs.stopped import MemberLog, StoppedLogs
@@ -46,6 +51,30 @@ def stopped_logs(
 
 def _identify(window: Callable[[], Window], named: str) -> str:
     return next((m.id for m in window().members if named in (m.id, m.name)), "")
+
+
+def change_sources(
+    settings: Settings,
+    clients: Clients | None,
+    clock: Clock,
+    state: "Callable[[], State]",
+) -> Callable[[], Mapping[str, Source]]:
+    """Return what gives the sources of changes. ``clients``: None without a direct connection."""
+    from etcdscope.app.changes import NO_CONNECTION, READ_SECONDS
+    from etcdscope.sources.registry.changes.scopes import ScopeDeletionSource
+    from etcdscope.sources.registry.changes.source import ChangesSource
+
+    def connect(endpoint: str) -> Caller:
+        if clients is None:
+            raise EtcdError(Failure.UNSUPPORTED, NO_CONNECTION)
+        return clients.caller(endpoint, READ_SECONDS)
+
+    def window() -> Window:
+        return state().window
+
+    summaries = ChangesSource(connect, clock, window, lambda: state().judged.findings)
+    scopes = ScopeDeletionSource(connect, clock, window, settings.protected_namespaces)
+    return lambda: {SCOPES_ENDPOINT: scopes, **summaries.when_needed()}
 
 
 async def count_keys(

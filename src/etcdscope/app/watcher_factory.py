@@ -110,6 +110,7 @@ class WatcherFactory:
                 shared.clock,
                 deliver,
                 own=own,
+                changes=self.settings.registry,
                 logs=logs,
                 start=start,
                 budget=self.budget,

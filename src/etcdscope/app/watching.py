@@ -7,7 +7,7 @@ from itertools import count, cycle
 from typing import TYPE_CHECKING
 
 from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
-from etcdscope.app.auxiliary import backups_of, stopped_logs
+from etcdscope.app.auxiliary import backups_of, change_sources, stopped_logs
 from etcdscope.app.initial_state import initial_state
 from etcdscope.app.settings import Settings
 from etcdscope.detect.facts.distance import fastest_response
@@ -68,6 +68,7 @@ async def open_engine(
     idle_interval: float = IDLE_INTERVAL_SECONDS,
     liveness: bool = True,
     hashes: bool = True,
+    changes: bool = False,
     own: Callable[[], Iterable[Observation]] = tuple,
     logs: "Logs | None" = None,
     start: State | None = None,
@@ -81,6 +82,7 @@ async def open_engine(
 
     ``locations``: where etcd was before, and ``members`` the ids of its members.
     ``hashes``: if false, the members are hashed only under a CORRUPT alarm.
+    ``changes``: whether to name writers, and to watch for deleted namespaces.
     """
 
     def window() -> Window:
@@ -107,6 +109,8 @@ async def open_engine(
             lambda: engine.state.limits.get(keys_deleted.id, keys_deleted.limits),
             lambda: engine.state.incidents,
         )
+        direct = None if route.through else clients
+        changed = change_sources(settings, direct, clock, lambda: engine.state) if changes else dict
         engine: Engine = Engine(
             phase=phase + next(_SHIFTS) * FLEET_SCRAPE_SECONDS,
             clock=clock,
@@ -119,7 +123,7 @@ async def open_engine(
             close_endpoint=clients.leave,
             shown=shown,
             budget=budget,
-            auxiliary=lambda: {**auxiliary(), **deletions.when_needed()},
+            auxiliary=lambda: {**auxiliary(), **deletions.when_needed(), **changed()},
             extra_time=_extra_time(route.access),
         )
         if route.place:

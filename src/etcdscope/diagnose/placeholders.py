@@ -94,7 +94,12 @@ def _url_values(prefix: str, url: str) -> Values:
 
 
 # The placeholder that is filled with the subject's name, by kind of Kubernetes subject.
-_PLACEHOLDER_BY_KIND = {"node": "node", "apiserver": "node", "namespace": "namespace"}
+_PLACEHOLDER_BY_KIND = {
+    "node": "node",
+    "apiserver": "node",
+    "namespace": "namespace",
+    "resource": "resource",
+}
 
 
 class PlaceholderMap(dict[str, str]):

@@ -31,6 +31,7 @@ from etcdscope.diagnose.lifecycle.follow import follow
 from etcdscope.diagnose.lifecycle.grace import updated_grace
 from etcdscope.diagnose.lifecycle.phases import Phase
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.diagnose.load import with_load
 from etcdscope.diagnose.persist import persist
 from etcdscope.diagnose.placeholders import placeholder_values
 from etcdscope.diagnose.ranking import FindTest, no_test
@@ -263,7 +264,8 @@ def _evaluate(state: State, window: Window) -> tuple[State, list[Event]]:
     results = replace(
         results, findings=without_full_listen_queues(window, before, results.findings)
     )
-    findings = with_known_wrong_data(window, before, results.findings)
+    findings = with_load(window, before.tracks, results.findings)
+    findings = with_known_wrong_data(window, before, findings)
     findings = (*findings, *awaiting_scrape(window, before, findings))
     blind = unobserved_findings(window, before, findings)
     blind += unresolved_findings(window, before, (*findings, *blind))

@@ -11,6 +11,7 @@ from msgspec import Struct
 from etcdscope.diagnose.causes import ONE_INCIDENT_PER_CLUSTER
 from etcdscope.diagnose.lifecycle.flapping import RECURRENCES
 from etcdscope.diagnose.lifecycle.state import OpenIncident
+from etcdscope.diagnose.load import names_new_writer
 from etcdscope.diagnose.tracks import Track
 from etcdscope.model.decision import Action, Decision
 from etcdscope.model.deletion import COMMON_PREFIX
@@ -78,6 +79,12 @@ def wider_deletion(update: Update) -> Decision | None:
     return None
 
 
+def writer_named(update: Update) -> Decision | None:
+    if names_new_writer(update.before.incident.evidence, update.after.incident.evidence):
+        return Decision(Action.NOTIFY, "its loudest writer has become known")
+    return None
+
+
 def repeated_elections(update: Update) -> Decision | None:
     if update.after.elections and not update.before.elections:
         return Decision(Action.NOTIFY, "it has begun to cause repeated elections")
@@ -96,6 +103,7 @@ RULES: Final = (
     reaches_another_member,
     third_episode,
     wider_deletion,
+    writer_named,
     repeated_elections,
     nothing_new,
 )
