@@ -84,6 +84,7 @@ CHAPTERS = (
             "apiservers",
             "apiserver_cache",
             "namespaces",
+            "scopes",
             "unseen",
         ),
         "members without a node, expired leases, slow API servers, flags that differ",

@@ -12,7 +12,7 @@ BLANKS = frozenset(
     {
         "client_host", "client_port", "endpoint", "endpoints",
         "leader_url", "member", "member_id", "namespace", "node",
-        "peer_host", "peer_port", "peer_scheme", "peer_url", "prefix", "revision",
+        "peer_host", "peer_port", "peer_scheme", "peer_url", "prefix", "resource", "revision",
     }
 )  # fmt: skip
 
@@ -39,7 +39,7 @@ def test_manual_says_what_must_be_known(detector: Detector) -> None:
 @each
 def test_impact_and_runbook_are_there(detector: Detector) -> None:
     tells_only = detector.planned or detector.momentary or detector.family == "monitor"
-    tells_only = tells_only or detector.id in {"kubernetes-unseen", "etcd-unseen"}
+    tells_only = tells_only or detector.id in {"kubernetes-unseen", "etcd-unseen", "changes-unread"}
 
     assert detector.impact
     assert detector.runbook or tells_only
