@@ -32,6 +32,8 @@ MIB = 2.0**20
             closely(0, 8, 8, 8, 8, 8), closely(9e3, 8e3, 7e3, 6e3, 5e3, 4e3), False, id="they read"
         ),
         pytest.param(closely(8, 8, 0, 8, 8, 8), closely(*[1e3] * 6), False, id="one was well"),
+        pytest.param(closely(*[1] * 6), closely(*[1e3] * 6), True, id="a single one"),
+        pytest.param(closely(*[1] * 6), closely(*[0] * 6), False, id="one reads the history"),
     ],
 )
 def test_watchers_that_take_nothing_are_reported_within_seconds(

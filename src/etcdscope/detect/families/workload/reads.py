@@ -96,6 +96,7 @@ def _measure_watcher_lag(window: Window, member: str) -> tuple[float, float] | N
         newest.value < min(counts[:MIN_SCRAPE_COUNT])
         or newest.value < max(counts) / 2
         or pending.get(newest.at, 0.0) < pending.get(oldest.at, 0.0)
+        or (newest.value == 1 and pending.get(newest.at) == 0)  # it reads history, and keeps up
     ):
         return None
     return newest.value, newest.at - oldest.at
