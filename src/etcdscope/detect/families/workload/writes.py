@@ -119,7 +119,7 @@ def transaction_huge(window: Window, limits: Limits) -> Iterator[Finding]:
     kubernetes="overload",
     impact="None by itself. History, log and disk usage grow with every write until a compaction.",
     runbook=(
-        Step("See which keys are written.", "etcdctl --endpoints {endpoints} watch --prefix ''"),
+        Step("See who writes which keys.", "etcdscope registry changes --endpoints {endpoints}"),
         Step("Make the client write only changed values."),
     ),
 )
@@ -131,7 +131,7 @@ def write_hotspot(window: Window, limits: Limits) -> Iterator[Finding]:
     Source:  etcd_mvcc_put_total, etcd_debugging_mvcc_keys_total.
     Means:   A loop in a client, or a status that is rewritten without a change. Info.
     Not:     a bulk load, in which the number of keys grows with the puts.
-    Next:    etcdscope does not see which keys, nor hot keys in a large store.
+    Next:    Hot keys in a large store are not found. `registry changes` shows them.
     """
     for member in window.evaluable_members:
         view, keys = observed(window, member), window.number(member, KEYS)
