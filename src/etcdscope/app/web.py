@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
 from typing import TYPE_CHECKING
@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from etcdscope.app.settings import Settings
 from etcdscope.clock import SystemClock
 from etcdscope.fleet import ClusterWatcher, SharedParts
+from etcdscope.model.changes import ChangeQuery, ChangeSummary
 from etcdscope.store.bench_records import BenchRecords
 
 if TYPE_CHECKING:
@@ -55,6 +56,7 @@ class ClusterPages:
             take=logs.take if logs else None,
             bench_records=self._bench_records,
             audit=partial(_audit, one, watcher, reads_keys=self._reads_keys),
+            changes=_changes(one, watcher) if self._reads_keys and not one.scraped else None,
         )
         self._server.add(handle)
         watcher.also_publish(lambda events, _: self._server.publish(handle.key, events))
@@ -64,6 +66,16 @@ class ClusterPages:
         from etcdscope.surfaces.view.handle import ONLY
 
         self._server.remove([name or ONLY for name in names])
+
+
+def _changes(
+    one: Settings, watcher: ClusterWatcher
+) -> Callable[[ChangeQuery], Awaitable[ChangeSummary]]:
+    from etcdscope.app.load_view import RecentChanges
+
+    recent = RecentChanges(one, lambda: watcher.state.window)
+    watcher.also_publish(lambda _, state: recent.times.observe(state.window))
+    return recent.summary
 
 
 async def _audit(one: Settings, watcher: ClusterWatcher, *, reads_keys: bool) -> "AuditReport":

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from etcdscope.diagnose.step import State
+from etcdscope.model.changes import ChangeQuery, ChangeSummary
 from etcdscope.store.bench_records import BenchRecords
 from etcdscope.store.reader import HistoryReader
 
@@ -34,4 +35,5 @@ class ClusterHandle:
     take: Take | None = None
     audit: "Callable[[], Awaitable[AuditReport]] | None" = None
     bench_records: BenchRecords = field(default_factory=BenchRecords)
+    changes: Callable[[ChangeQuery], Awaitable[ChangeSummary]] | None = None
     former_names: tuple[str, ...] = ()

@@ -10,6 +10,7 @@ from etcdscope.surfaces.view.incident_history import IncidentHistory
 from etcdscope.surfaces.web import (
     audit,
     bench,
+    changes,
     clusters,
     fleet_incidents,
     history,
@@ -49,6 +50,7 @@ class Api:
             fleet_incidents.route(fleet_incidents.local_incidents(presenters, histories, now)),
             *history.routes(presenters, histories, now),
             *registry.routes(presenters),
+            *changes.routes(presenters),
             *audit.routes(presenters),
             *silences.routes(silence_backend or silences.LocalSilences(None)),
             *receivers.routes(receiver_backend or receivers.LocalReceivers(None)),

@@ -39,6 +39,12 @@ _ASKED: Mapping[str, str] = {
     "runs_in": "How etcd runs: one of the catalogue's `places`. Default: what the text shows.",
     "a": "Unix seconds; selects the last count at or before this time.",
     "b": "Like `a`, for the second count.",
+    "since": "Only changes since these unix seconds.",
+    "until": "Only changes up to these unix seconds.",
+    "last": "Only changes of the last so many seconds, in place of `since`.",
+    "prefix": "Only keys with this prefix.",
+    "namespace": "Only this Kubernetes namespace and its objects.",
+    "resource": "Only objects of this Kubernetes resource.",
 }
 _EVENTS = """Server-sent events, each with an `id` but the first:
 

@@ -1,0 +1,65 @@
+"""The route of the Load view."""
+
+import time
+from collections.abc import Iterator
+from typing import Annotated
+
+from msgspec import Meta, Struct
+
+from etcdscope.etcd.errors import EtcdError
+from etcdscope.model.changes import ChangeQuery
+from etcdscope.model.undelete import KeySelection
+from etcdscope.surfaces.registry.change_objects import ChangesObject, changes_object
+from etcdscope.surfaces.web.answers import Refusal
+from etcdscope.surfaces.web.routes import Call, Moment, Presenters, Route, one_of
+
+_Name = Annotated[str, Meta(max_length=1_000)]
+
+
+class ChangesQuery(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """``since``, ``until``: unix seconds. ``last``: seconds before now, in place of ``since``."""
+
+    since: Moment | None = None
+    until: Moment | None = None
+    last: Annotated[float, Meta(gt=0, le=86_400 * 365)] | None = None
+    prefix: _Name = ""
+    namespace: _Name = ""
+    resource: _Name = ""
+
+
+def routes(presenters: Presenters) -> Iterator[Route]:
+    async def changes(call: Call[ChangesQuery]) -> ChangesObject:
+        read = one_of(presenters, call.names["cluster"]).watched.changes
+        if read is None:
+            raise Refusal(
+                404,
+                "The agent does not read the keys of this cluster: it runs with --no-registry, or"
+                " sees the cluster only through a Prometheus.",
+            )
+        try:
+            return changes_object(await read(_query(call.query)))
+        except EtcdError as error:
+            raise Refusal(503, f"etcd's history cannot be read: {error.detail}") from None
+
+    yield Route(
+        "/clusters/{cluster}/changes",
+        "The output of `etcdscope registry changes --json`, with the names of Secrets hashed.",
+        changes,
+        ChangesObject,
+        ChangesQuery,
+        missing="The agent does not read the keys of this cluster.",
+    )
+
+
+def _query(asked: ChangesQuery) -> ChangeQuery:
+    if asked.last and asked.since is not None:
+        raise Refusal(400, "Give either last or since.")
+    since = time.time() - asked.last if asked.last else asked.since
+    if since and asked.until is not None and asked.until < since:
+        raise Refusal(400, "until is before since.")
+    selection = KeySelection(
+        prefixes=(asked.prefix.encode(errors="replace"),) if asked.prefix else (),
+        namespaces=frozenset(filter(None, [asked.namespace])),
+        resources=frozenset(filter(None, [asked.resource])),
+    )
+    return ChangeQuery(selection=selection, since=since, until=asked.until, hashed=True)
