@@ -68,6 +68,7 @@ function everything(route, causes) {
       found.push({ kind: "member", name: member.name, say: `${member.role}, ${cluster.name ?? key}`, mark: member.mark, to: link(["c", key, "member", member.id]) });
     }
   }
+  if (current) found.push({ kind: "view", name: "Load", say: `who writes to ${current}, and what changed`, to: link(["c", current, "load"]) });
   if (current) found.push({ kind: "view", name: "Registry", say: `key space of ${current}`, to: link(["c", current, "registry"]) });
   found.push({ kind: "view", name: "Fleet", say: "all clusters", to: "#/fleet" });
   found.push({ kind: "view", name: "Catalogue", say: "all causes", to: "#/catalogue" });

@@ -10,6 +10,7 @@ export const VIEWS = [
   { path: "c/:cluster/incidents", title: "Incidents", tab: "Incidents", load: () => import("./incidents.js") },
   { path: "c/:cluster/incident/:incident", title: "Incident", load: () => import("./incident.js") },
   { path: "c/:cluster/member/:member", title: "Member", load: () => import("./member.js") },
+  { path: "c/:cluster/load", title: "Load", tab: "Load", load: () => import("./load.js") },
   { path: "c/:cluster/registry", title: "Registry", tab: "Registry", load: () => import("./registry.js") },
   { path: "c/:cluster/audit", title: "Security audit", load: () => import("./audit.js") },
   { path: "catalogue", title: "Catalogue", load: () => import("./catalogue.js") },
