@@ -1,7 +1,9 @@
 """The demo: a lab, an agent that watches it, and a tour of faults."""
 
 import asyncio
+import json
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 from etcdscope.app.live import serve
@@ -12,6 +14,8 @@ from etcdscope.fleet import Publish
 from etcdscope.model.incident import Event, Level
 from etcdscope.surfaces.web.server import Served
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
+from etcdscope_lab.runaway import rewrite_configmaps
+from etcdscope_lab.spec import LabError
 from etcdscope_lab.tour import IncidentTracker, ShowCaption, StopResult, TourStop, TourTiming, visit
 
 # Seconds that a new cluster may take until the agent calls it healthy.
@@ -43,6 +47,7 @@ class _Captions:
         self._page: Served | None = None
         self._latest = ("", "")
         self.step = 0
+        self.url = ""
 
     def show(self, title: str, text: str) -> None:
         self._latest = (title, text)
@@ -51,7 +56,7 @@ class _Captions:
             self._page.caption(title, text, self.step, len(self._demo.stops))
 
     def connect(self, page: Served) -> None:
-        self._page = page
+        self._page, self.url = page, page.url
         self._demo.served(page.url)
         page.caption(*self._latest, self.step, len(self._demo.stops))
 
@@ -74,8 +79,19 @@ async def demo(shown: Demo) -> None:
         )
         async with asyncio.TaskGroup() as group:
             agent = group.create_task(serve(settings, lambda _: report, captions.connect))
+            operator = group.create_task(rewrite_configmaps(lab))
             await _tour(shown, lab, tracker, captions)
+            operator.cancel()
             agent.cancel()
+
+
+async def _show_writer(lab: Lab, captions: _Captions, timing: TourTiming) -> None:
+    """Ask the agent what its Load view shows. The tour goes on if it has no answer."""
+    with suppress(LabError, KeyError):
+        url = f"{captions.url.rstrip('/')}/api/v1/clusters/default/changes"
+        headline = json.loads(await lab.gateway.get(url))["headline"]
+        captions.show("Who writes most?", f"{headline} The Load view has the keys.")
+        await asyncio.sleep(timing.reading / 2)
 
 
 async def _tour(shown: Demo, lab: Lab, tracker: IncidentTracker, captions: _Captions) -> None:
@@ -85,6 +101,7 @@ async def _tour(shown: Demo, lab: Lab, tracker: IncidentTracker, captions: _Capt
     )
     await tracker.wait(lambda: tracker.level is Level.OK, HEALTHY_WITHIN)
     await asyncio.sleep(shown.timing.reading / 2)
+    await _show_writer(lab, captions, shown.timing)
     killed: frozenset[str] = frozenset()
     for step, stop in enumerate(shown.stops, 1):
         captions.step = step
