@@ -78,19 +78,19 @@ class ControlPlane:
         await self.until(path, lambda found: found is None)
 
 
-def write_encryption_config(path):
+def write_encryption_config(path, providers):
     def entry(resource, provider):
         key = {"name": "key1", "secret": b64encode(os.urandom(32)).decode()}
-        providers = [{provider: {"keys": [key]}}, {"identity": {}}]
-        return {"resources": [resource], "providers": providers}
+        chain = [{provider: {"keys": [key]}}, {"identity": {}}]
+        return {"resources": [resource], "providers": chain}
 
     head = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration"}
-    path.write_text(yaml.dump(head | {"resources": [entry(*one) for one in PROVIDERS.items()]}))
+    path.write_text(yaml.dump(head | {"resources": [entry(*one) for one in providers.items()]}))
     return path
 
 
 @asynccontextmanager
-async def control_plane(folder):
+async def control_plane(folder, providers=PROVIDERS):
     async with AsyncExitStack() as stack:
         spec = LabSpec(members=1, version="3.5", network="loopback", tls=True)
         lab = await stack.enter_async_context(Lab.start(spec))
@@ -116,7 +116,7 @@ async def control_plane(folder):
             lab,
             await stack.enter_async_context(http),
             kubeconfig(folder / "kubeconfig", server, files.ca, TOKEN),
-            write_encryption_config(folder / "encryption.yaml"),
+            write_encryption_config(folder / "encryption.yaml", providers),
         )
         plane.start_apiserver = partial(
             start,
