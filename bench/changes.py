@@ -45,7 +45,7 @@ WRITES_PER_SECOND = 1_000
 DELETED_SHARE = 0.02
 DEFAULT_RATE = 20e6
 LOAD = LoadSpec(rate=200, watches=0, leases=0)
-IDLE_SECONDS, START_SECONDS = 8.0, 2.0
+IDLE_SECONDS, START_SECONDS = 6.0, 2.0
 WATCHED_REVISIONS = 10_000  # with the revisions before them, the most that a watch reads
 
 
