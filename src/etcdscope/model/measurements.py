@@ -135,6 +135,22 @@ class Measurements(Struct, frozen=True, gc=False):
         steps = self.recent_steps(signal, key)
         return steps if isinstance(steps, Unknown) else min(step.rate for step in steps)
 
+    def batched_rate(self, signal: Signal, key: str = "") -> float:
+        """Return the rate of a counter that grows in regular batches, and 0 if it does not.
+
+        Scrapes at the default interval show such growth as sustained. Faster ones must not hide it.
+        """
+        steps = self.steps(signal, key, over=3 * DEFAULT_SCRAPE_SECONDS)
+        batches = [step for step in steps if step.increase]
+        ends = [*(batch.end for batch in batches), self.window.now]
+        pauses = [after - before for before, after in pairwise(ends)]
+        regular = pauses[1:] and min(pauses[:-1]) >= _MIN_STEP_SECONDS
+        if not regular or max(pauses) > DEFAULT_SCRAPE_SECONDS + _SCRAPE_DELAY_SECONDS:
+            return 0.0
+        seconds = batches[-1].end - batches[0].end
+        increase = sum(batch.increase for batch in batches[1:])
+        return increase / seconds if seconds >= SUSTAINED_GROWTH_SECONDS else 0.0
+
     def mean_rate(self, signal: Signal, key: str = "") -> float | Unknown:
         steps = self.recent_steps(signal, key)
         return steps if isinstance(steps, Unknown) else _joined(steps).rate

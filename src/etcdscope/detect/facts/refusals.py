@@ -66,6 +66,7 @@ def failing_calls(window: Window, member: str, *, latest: bool = False) -> Itera
     for key, code in _error_keys(window, member):
         service, method, _ = key.split("/")
         rate = (counters.latest_rate if latest else counters.sustained_rate)(GRPC_ERRORS, key)
+        rate = rate or counters.batched_rate(GRPC_ERRORS, key)
         if rate and rate >= (AGENT_CALLS_PER_SECOND if method in AGENT_METHODS else 0.0):
             calls = counters.mean_rate(GRPC_STARTED, f"{service}/{method}") or rate
             yield FailingCalls(member, key, method, code, rate, min(rate / calls, 1.0))
