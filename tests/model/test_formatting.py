@@ -24,21 +24,30 @@ def test_a_span_has_the_unit_that_people_would_take(seconds: float, expected: st
     ("octets", "expected"),
     [
         (0, "0 B"),
-        (999, "999 B"),
-        (20_480, "20 kB"),
-        (1.2e9, "1.2 GB"),
-        (2**31, "2.1 GB"),
-        (999_999, "1.0 MB"),
+        (1023, "1023 B"),
+        (20_480, "20 KiB"),
+        (2**20 - 1, "1 MiB"),
+        (1.5 * 2**20, "1.5 MiB"),
+        (2**24, "16 MiB"),
+        (2**31, "2.0 GiB"),
+        (-(2**31), "-2.0 GiB"),
     ],
 )
-def test_sizes_are_decimal_as_those_of_etcdctl(octets: float, expected: str) -> None:
-    assert formatting.size(octets) == expected
+def test_sizes_are_binary_like_the_quota(octets: float, expected: str) -> None:
+    assert formatting.size(octets) == formatting.mib(octets) == expected
+    assert formatting.value(octets, "B") == expected
+
+
+def test_sizes_from_a_pasted_text_read_as_etcdctl_printed_them():
+    sizes = [formatting.etcdctl_size(octets) for octets in (999, 20_480, 999_999, 2**31)]
+
+    assert sizes == ["999 B", "20 kB", "1.0 MB", "2.1 GB"]
 
 
 @pytest.mark.parametrize(
     ("value", "unit", "expected"),
     [
-        (0.412, "s", "412 ms"), (1.2e9, "B", "1.2 GB"), (0.61, "ratio", "61 %"), (2, "count", "2"),
+        (0.412, "s", "412 ms"), (1.2e9, "B", "1.1 GiB"), (0.61, "ratio", "61 %"), (2, "count", "2"),
         (88_120.0, "entries", "88 120 entries"), (0.25, "", "0.25"), ("refused", "", "refused"),
         ("", "", "none"), (1795330169.0, "unix s", "2026-11-22 06:49"), (0.001, "ratio", "< 1 %"),
         (17_030.7, "entries", "17 031 entries"),

@@ -1,4 +1,4 @@
-"""Formats durations, sizes, numbers and names for people: 412 ms, 1.2 GB, 60 %, m1."""
+"""Formats durations, sizes, numbers and names for people: 412 ms, 1.2 GiB, 60 %, m1."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime, tzinfo
@@ -18,7 +18,8 @@ _DURATION_UNITS: tuple[tuple[float, float, int, str], ...] = (
     (48 * 3600.0, 3600.0, 1, "h"),
     (float("inf"), 86400.0, 0, "d"),
 )
-_SIZE_UNITS = ((1e12, "TB"), (1e9, "GB"), (1e6, "MB"), (1e3, "kB"))
+_BINARY_UNITS = ((2**40, "TiB"), (2**30, "GiB"), (2**20, "MiB"), (2**10, "KiB"))
+_DECIMAL_UNITS = ((1e12, "TB"), (1e9, "GB"), (1e6, "MB"), (1e3, "kB"))
 
 
 def duration(seconds: float) -> str:
@@ -51,24 +52,28 @@ def rough_duration(seconds: float) -> str:
     return f"{hours:.0f} h" if hours < 72 else f"{hours / 24:.0f} days"
 
 
-def mib(size_bytes: float) -> str:
-    """Format bytes in binary units, like etcd's own limits: 64 MiB, 2 GiB."""
-    if size_bytes >= 10 * 2**30:
-        return f"{size_bytes / 2**30:.0f} GiB"
-    if size_bytes >= 2**30:
-        return f"{size_bytes / 2**30:.1f} GiB"
-    if size_bytes >= 2**20 or size_bytes == 0:
-        return f"{size_bytes / 2**20:.0f} MiB"
-    return f"{size_bytes / 2**10:.0f} KiB"
-
-
 def size(size_bytes: float) -> str:
-    """Format bytes in decimal units, like etcdctl: 20 kB, 1.2 GB."""
-    for scale, unit in _SIZE_UNITS:
-        if abs(size_bytes) >= scale * 0.9995:
-            number = size_bytes / scale
-            return f"{number:.1f} {unit}" if abs(number) < 9.95 else f"{number:.0f} {unit}"
+    """Format bytes in binary units, like etcd's own limits: 20 KiB, 1.5 MiB, 2.0 GiB."""
+    for scale, unit in _BINARY_UNITS:
+        if abs(size_bytes) >= scale * 1023.5 / 1024:
+            digits = _short_number(size_bytes / scale)
+            return f"{digits if scale >= 2**30 else digits.removesuffix('.0')} {unit}"
     return f"{size_bytes:.0f} B"
+
+
+mib = size
+
+
+def etcdctl_size(size_bytes: float) -> str:
+    """Format bytes in decimal units, only to quote a pasted text as it reads: 20 kB, 1.2 GB."""
+    for scale, unit in _DECIMAL_UNITS:
+        if abs(size_bytes) >= scale * 0.9995:
+            return f"{_short_number(size_bytes / scale)} {unit}"
+    return f"{size_bytes:.0f} B"
+
+
+def _short_number(number: float) -> str:
+    return f"{number:.1f}" if abs(number) < 9.95 else f"{number:.0f}"
 
 
 def count(number: float) -> str:
@@ -99,13 +104,10 @@ def value(number: float | str, unit: str, zone: tzinfo | None = None) -> str:
 _FORMATS: Mapping[str, Callable[[float], str]] = {
     "s": duration,
     "B": size,
-    "binary B": mib,
     "ratio": lambda number: share(number, 1),
     "": count,
     "count": count,
 }
-# Summaries show these signals in binary units, like etcd's quota.
-_QUOTA_SIGNALS = frozenset({"db_bytes", "db_in_use_bytes", "quota_bytes"})
 
 
 def format_evidence(evidence: Evidence, names: Mapping[str, str]) -> str:
@@ -117,7 +119,7 @@ def format_evidence(evidence: Evidence, names: Mapping[str, str]) -> str:
     if isinstance(measurement, str):
         measurement = names.get(measurement, measurement)
     prefix = f"{member_name(evidence.member, names)}: " if evidence.member else ""
-    unit = "binary B" if evidence.signal in _QUOTA_SIGNALS else evidence.unit
+    unit = evidence.unit
     limit = "" if evidence.limit is None else f" (limit {value(evidence.limit, unit)})"
     remark = f", {evidence.says}" if evidence.says else ""
     return f"{prefix}{signal_label(evidence.signal)} {value(measurement, unit)}{limit}{remark}"

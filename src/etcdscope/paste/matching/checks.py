@@ -12,7 +12,7 @@ from typing import Final
 
 from etcdscope.etcd.logs.messages import recognise
 from etcdscope.etcd.logs.quantities import parse_go_duration
-from etcdscope.model.formatting import count, join_with_and, share, size
+from etcdscope.model.formatting import count, etcdctl_size, join_with_and, share
 from etcdscope.model.logs import ERROR_LEVELS, FATAL_LEVELS
 from etcdscope.model.regex import regex
 from etcdscope.model.version import DEFAULT_QUOTA_BYTES
@@ -81,7 +81,7 @@ def _live_data(paste: PastedText) -> Mapping[str, str] | None:
     reached = quota[-1] if quota else max(file_sizes, default=0)  # the size that raised the alarm
     if not used or used[-1] < _LIVE_DATA_RATIO * reached:
         return None
-    return {"used": size(used[-1]), "quota": size(quota[-1])} if quota else {}
+    return {"used": etcdctl_size(used[-1]), "quota": etcdctl_size(quota[-1])} if quota else {}
 
 
 def _logged_nearly_full(paste: PastedText) -> Mapping[str, str] | None:
@@ -94,7 +94,7 @@ def _logged_nearly_full(paste: PastedText) -> Mapping[str, str] | None:
     last, quota = [0, *sizes, *map(int, newest)][-1], [0, *quotas][-1]
     if quota:
         return (
-            {"share": share(last, quota), "quota": size(quota)}
+            {"share": share(last, quota), "quota": etcdctl_size(quota)}
             if last > _NEAR_QUOTA_RATIO * quota
             else None
         )

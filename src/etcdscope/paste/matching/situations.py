@@ -25,7 +25,7 @@ from typing import Final
 from msgspec import Struct, field
 
 from etcdscope.etcd.logs.quantities import number, parse_go_duration
-from etcdscope.model.formatting import count, size
+from etcdscope.model.formatting import count, etcdctl_size
 from etcdscope.model.formatting import duration as spoken_duration
 from etcdscope.model.numbers import parse_uint
 from etcdscope.model.regex import regex
@@ -191,4 +191,4 @@ def _format_value(name: str, value: str) -> str:
     if name in _DURATIONS and (seconds := parse_go_duration(value)) is not None:
         return f"{seconds:.1f} s" if 1 <= seconds < 60 else spoken_duration(seconds)
     size_bytes = parse_uint(value) if name in ("size", "most") else None
-    return value if size_bytes is None else size(size_bytes)
+    return value if size_bytes is None else etcdctl_size(size_bytes)

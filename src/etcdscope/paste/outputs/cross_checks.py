@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, Literal, NamedTuple
 
-from etcdscope.model.formatting import join_with_and, size
+from etcdscope.model.formatting import etcdctl_size, join_with_and
 from etcdscope.model.incident import Step
 from etcdscope.model.regex import regex
 from etcdscope.model.remedy import Procedure, remedy
@@ -54,13 +54,13 @@ def _check_quota(_error: str, outputs: Sequence[EtcdctlOutput]) -> CrossCheck | 
         return None
     fullest = max(rows, key=lambda row: (_share_of_quota(row), raised_alarm(row)))
     total, used = bytes_in(fullest["db_size"]), bytes_in(fullest["in_use"])
-    shown = f"{size(total)} on {fullest['endpoint']}"
+    shown = f"{etcdctl_size(total)} on {fullest['endpoint']}"
     if _share_of_quota(fullest) >= _FAR_BELOW_QUOTA_RATIO:
         fix = "defragmenting frees the rest" if used < total / 2 else "compact it first"
-        in_use = f" Of that, {size(used)} is in use, so {fix}." if used else ""
+        in_use = f" Of that, {etcdctl_size(used)} is in use, so {fix}." if used else ""
         return CrossCheck(f"The fullest database has {shown}.{in_use}", contradicts=False)
     quota = bytes_in(fullest["quota"])
-    limit = f"its quota of {size(quota)}" if quota else "the default quota of 2 GiB"
+    limit = f"its quota of {etcdctl_size(quota)}" if quota else "the default quota of 2 GiB"
     summary = (
         f"etcd reported a full database, but the status shows at most {shown}, far below {limit}."
     )

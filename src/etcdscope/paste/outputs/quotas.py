@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from etcdscope.model.addresses import host_of
-from etcdscope.model.formatting import join_with_and, size
+from etcdscope.model.formatting import etcdctl_size, join_with_and
 from etcdscope.model.incident import Step
 from etcdscope.model.regex import regex
 from etcdscope.model.remedy import Procedure, remedy
@@ -39,8 +39,8 @@ def uneven_quotas(text: str, outputs: Sequence[EtcdctlOutput]) -> CrossCheck | N
     names = join_with_and(sorted(full))
     setting = f"--quota-backend-bytes={largest:.0f}"
     return CrossCheck(
-        f"The quota of {names} is too small for the data: {size(min(full.values()))}, while another"
-        f" member has {size(largest)}. One member over its quota stops the writes of all.",
+        f"The quota of {names} is too small for the data: {etcdctl_size(min(full.values()))}, while another"
+        f" member has {etcdctl_size(largest)}. One member over its quota stops the writes of all.",
         (
             Step(f"Set {setting} on {names} and restart etcd there, one member at a time."),
             remedy(Procedure.DISARM, "Then clear the alarm. It never clears by itself."),

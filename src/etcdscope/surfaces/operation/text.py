@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from etcdscope.model.cluster import quorum
-from etcdscope.model.formatting import count, mib
+from etcdscope.model.formatting import count, size
 from etcdscope.model.incident import Step
 from etcdscope.model.keyspace import KeyspaceCount
 from etcdscope.model.operation import OperationResult, OperationStatus
@@ -131,9 +131,9 @@ def _largest(keyspace: KeyspaceCount, width: int | None) -> Lines:
     yield [("Largest prefixes", "bold")]
     for cell in keyspace.by_resource()[:LARGEST]:
         row = f"{cell.prefix} (keys: {count(cell.keys)})"
-        yield from paragraph(row, width, indent=f"{mib(cell.bytes):>10}  ")
+        yield from paragraph(row, width, indent=f"{size(cell.bytes):>10}  ")
     yield [("Largest keys", "bold")]
     for key in keyspace.largest[:LARGEST]:
-        yield from paragraph(key.key, width, indent=f"{mib(key.value_bytes):>10}  ")
+        yield from paragraph(key.key, width, indent=f"{size(key.value_bytes):>10}  ")
     yield from paragraph(f"{DELETE_OR_RAISE} etcdscope registry shows more.", width)
     yield []

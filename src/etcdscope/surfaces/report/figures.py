@@ -7,7 +7,7 @@ from typing import Final
 
 import numpy as np
 
-from etcdscope.model.formatting import elapsed, member_name, mib, moment, size, value
+from etcdscope.model.formatting import elapsed, member_name, moment, size, value
 from etcdscope.store.chunks import Floats
 from etcdscope.surfaces.html_file import Html, tag
 from etcdscope.surfaces.report.availability import Availability, Interval, ServiceState
@@ -76,7 +76,7 @@ def _path(times: Floats, heights: Floats, span: Interval) -> Iterator[str]:
 def _amount(number: float, unit: str) -> str:
     if unit == "B/s":
         return f"{size(number)}/s"
-    return mib(number) if unit == "B" else value(number, unit.removeprefix("1"))
+    return value(number, unit.removeprefix("1"))
 
 
 def _time_axis(span: Interval, zone: tzinfo) -> Html:

@@ -7,7 +7,7 @@ from math import floor
 from typing import Final
 
 from etcdscope.model.finding import Severity
-from etcdscope.model.formatting import elapsed, mib, moment, share
+from etcdscope.model.formatting import elapsed, moment, share, size
 from etcdscope.model.incident import Incident, Step, warnings_and_critical
 from etcdscope.surfaces.report.availability import Availability, ServiceState
 from etcdscope.surfaces.report.blocks import Block, ChartBlock, HeadingBlock, ListBlock, TableBlock
@@ -140,15 +140,15 @@ def _risks(cluster: ClusterHistory, zone: tzinfo) -> Iterator[Block]:
 
 def _growth(one: DatabaseGrowth) -> tuple[str, ...]:
     def signed(octets: float) -> str:
-        return f"{'-' if octets < 0 else '+'}{mib(abs(octets))}"
+        return f"{'-' if octets < 0 else '+'}{size(abs(octets))}"
 
     change = one.last - one.first
     return (
         one.member,
-        mib(one.first),
-        mib(one.last),
+        size(one.first),
+        size(one.last),
         signed(change),
         signed(change * DAY / one.seconds) if one.seconds >= DAY / 2 else "n/a",
-        "unknown" if one.in_use is None else mib(one.in_use),
+        "unknown" if one.in_use is None else size(one.in_use),
         "unknown" if one.quota_ratio is None else share(one.quota_ratio, 1),
     )

@@ -11,10 +11,10 @@ const SPANS = [
   [Infinity, 86400, 0, "d"],
 ];
 const SIZES = [
-  [1e12, "TB"],
-  [1e9, "GB"],
-  [1e6, "MB"],
-  [1e3, "kB"],
+  [2 ** 40, "TiB"],
+  [2 ** 30, "GiB"],
+  [2 ** 20, "MiB"],
+  [2 ** 10, "KiB"],
 ];
 
 export const known = (value) => value !== null && value !== undefined && !Number.isNaN(value);
@@ -33,11 +33,13 @@ export function millis(seconds) {
   return `${(seconds * 1000).toFixed(seconds < 0.00995 ? 1 : 0)}${NBSP}ms`;
 }
 
+/** Bytes in binary units, like etcd's own limits. */
 export function size(octets) {
   for (const [worth, unit] of SIZES) {
-    if (Math.abs(octets) >= worth * 0.9995) {
+    if (Math.abs(octets) >= (worth * 1023.5) / 1024) {
       const number = octets / worth;
-      return `${number.toFixed(Math.abs(number) < 9.95 ? 1 : 0)}${NBSP}${unit}`;
+      const digits = number.toFixed(Math.abs(number) < 9.95 ? 1 : 0);
+      return `${worth >= 2 ** 30 ? digits : digits.replace(/\.0$/, "")}${NBSP}${unit}`;
     }
   }
   return `${octets.toFixed(0)}${NBSP}B`;
