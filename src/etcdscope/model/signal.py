@@ -267,6 +267,16 @@ PUT_BYTES = _bytes("put_bytes", "etcd_debugging_mvcc_total_put_size_in_bytes")
 EVENTS_SENT = _counter("events_sent", "etcd_debugging_mvcc_events_total")
 EVENTS_PENDING = _number("events_pending", "etcd_debugging_mvcc_pending_events_total")
 SLOW_WATCHERS = _number("slow_watchers", "etcd_debugging_mvcc_slow_watcher_total")
+WATCHERS = _number("watchers", "etcd_debugging_mvcc_watcher_total")
+WATCH_STREAMS = _number("watch_streams", "etcd_debugging_mvcc_watch_stream_total")
+# Only with --metrics=extensive.
+WRITE_SECONDS = _durations(
+    "write_seconds",
+    "grpc_server_handling_seconds",
+    by="grpc_method",
+    where=(("grpc_service", "etcdserverpb.KV"),),
+    unless=tuple(("grpc_method", method) for method in ("Compact", "Range", "RangeStream")),
+)
 LEASES_GRANTED = _counter("leases_granted", "etcd_debugging_lease_granted_total")
 LEASES_REVOKED = _counter("leases_revoked", "etcd_debugging_lease_revoked_total")
 LEASES_EXPIRED = _counter("leases_expired", "etcd_debugging_server_lease_expired_total")
