@@ -82,7 +82,29 @@ def test_a_subject_is_called_by_its_name(subject: Subject, expected: str) -> Non
     assert formatting.subject_label(subject, {"a": "m1", "b": "m2"}) == expected
 
 
-def test_the_size_of_a_database_has_the_unit_of_its_quota():
-    evidence = Evidence("db_bytes", 15 * 2**20, "B", 16 * 2**20)
-
-    assert formatting.format_evidence(evidence, {}) == "database bytes 15 MiB (limit 16 MiB)"
+@pytest.mark.parametrize(
+    ("evidence", "expected"),
+    [
+        (Evidence("db_bytes", 15 * 2**20, "B", 2**24), "database size 15 MiB (limit 16 MiB)"),
+        (Evidence("grpc_started", 12, "count", member="a", says="per second"), "m1: 12 requests/s"),
+        (Evidence("grpc_started", 7, "count", says="Txn calls per second"), "7 Txn requests/s"),
+        (
+            Evidence("client_sent_bytes", 2**21, "B", says="per second, without watch events"),
+            "sends 2 MiB/s to clients, without watch events",
+        ),
+        (
+            Evidence("errors_a_second", 2.79, "count", says="Range Unknown, 23% of its calls"),
+            "23 % of Range requests fail (Unknown), 2.79/s",
+        ),
+        (
+            Evidence("commit_write_share", 1.0, "ratio", says="of the commit time is write"),
+            "100 % of the commit time is write",
+        ),
+        (
+            Evidence("wal_fsync_p90", 0.412, "s", 0.1, says="of 312 fsyncs"),
+            "WAL fsync p90 412 ms (limit 100 ms), of 312 fsyncs",
+        ),
+    ],
+)
+def test_evidence_reads_as_words(evidence, expected):
+    assert formatting.format_evidence(evidence, {"a": "m1"}) == expected

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime, tzinfo
 from math import isfinite
 
+from etcdscope.model.evidence_phrases import FAILING_METHOD, PHRASES, RATES, SPELLINGS
 from etcdscope.model.finding import Evidence, Subject
 from etcdscope.model.incident import Step
 
@@ -112,17 +113,30 @@ _FORMATS: Mapping[str, Callable[[float], str]] = {
 
 def format_evidence(evidence: Evidence, names: Mapping[str, str]) -> str:
     """Format evidence: m1: WAL fsync p99 412 ms (limit 100 ms), it leads."""
-    measurement = evidence.value
+    measurement, says = evidence.value, evidence.says
     if evidence.signal == "voters_counting" and evidence.limit is not None:
         voters = "1 voter is" if measurement == 1 else f"{value(measurement, '')} voters are"
         return f"{voters} up, and the quorum needs {count(evidence.limit)}"
+    prefix = f"{member_name(evidence.member, names)}: " if evidence.member else ""
+    if evidence.signal == "errors_a_second" and (failing := FAILING_METHOD.fullmatch(says)):
+        method, code, percent = failing.groups()
+        rate = value(measurement, "")
+        return f"{prefix}{percent} % of {method} requests fail ({code}), {rate}/s"
     if isinstance(measurement, str):
         measurement = names.get(measurement, measurement)
-    prefix = f"{member_name(evidence.member, names)}: " if evidence.member else ""
-    unit = evidence.unit
-    limit = "" if evidence.limit is None else f" (limit {value(evidence.limit, unit)})"
-    remark = f", {evidence.says}" if evidence.says else ""
-    return f"{prefix}{signal_label(evidence.signal)} {value(measurement, unit)}{limit}{remark}"
+    amount = value(measurement, evidence.unit)
+    if evidence.signal in RATES and "per second" in says:
+        text, says = RATES[evidence.signal].format(amount), says.partition("per second")[2]
+        text = text.replace("requests", "Txn requests") if evidence.says.startswith("Txn") else text
+    elif evidence.signal in PHRASES:
+        text = PHRASES[evidence.signal].format(amount)
+    elif evidence.unit == "ratio" and says.startswith("of the commit time"):
+        text, says = f"{amount} {says}", ""
+    else:
+        text = f"{signal_label(evidence.signal)} {amount}"
+    limit = "" if evidence.limit is None else f" (limit {value(evidence.limit, evidence.unit)})"
+    remark = f", {says.lstrip(', ')}" if says else ""
+    return f"{prefix}{text}{limit}{remark}"
 
 
 def numbered_steps(steps: Iterable[Step], command: str = "   {}") -> Iterator[str]:
@@ -146,6 +160,11 @@ def moment(at: float, zone: tzinfo | None = None) -> datetime:
 
 def clock(at: float, zone: tzinfo | None = None) -> str:
     return f"{moment(at, zone):%H:%M:%S}"
+
+
+def zone_name(at: float, zone: tzinfo | None = None) -> str:
+    """Return the name of the zone at that time, such as UTC or CEST."""
+    return f"{moment(at, zone):%Z}"
 
 
 def day(at: float, zone: tzinfo | None = None) -> str:
@@ -182,5 +201,4 @@ def join_with_and(words: Iterable[str]) -> str:
 
 def signal_label(name: str) -> str:
     """Format the name of a signal: ``wal_fsync_p90`` becomes "WAL fsync p90"."""
-    spellings = {"wal": "WAL", "db": "database", "rtt": "RTT", "grpc": "gRPC", "fds": "descriptors"}
-    return " ".join(spellings.get(word, word) for word in name.split("_"))
+    return " ".join(SPELLINGS.get(word, word) for word in name.split("_"))
