@@ -61,5 +61,8 @@ def print_verdict(
         from etcdscope.surfaces import text
 
         notes = (*notices, *checked.notices)
-        write(lambda width: text.check(*found, notices=notes, at=checked.at, width=width), colour)
+        at, began = checked.at, checked.at - checked.seconds
+        write(
+            lambda width: text.check(*found, notices=notes, at=at, began=began, width=width), colour
+        )
     return checked.verdict.level.exit_code

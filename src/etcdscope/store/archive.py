@@ -97,7 +97,10 @@ class Archive:
     async def incidents(
         self, cluster: str, begin: float, end: float, limit: int = _MOST
     ) -> list[Incident]:
-        """Return the newest incidents that were open within the span, oldest first."""
+        """Return the newest incidents that were open within the span, oldest first.
+
+        Closed ones are at their worst; ``events_of`` has every version.
+        """
         return await self._of(ledger.incidents, cluster, begin, end, limit)
 
     async def incident(self, cluster: str, name: str) -> Incident | None:

@@ -7,12 +7,14 @@ import apsw
 import msgspec
 
 from etcdscope.model.incident import Event, Incident
+from etcdscope.model.retrospect import at_its_worst
 from etcdscope.store.database import rows, transaction
 from etcdscope.store.facts import Made, UnknownFact, made, plain
 from etcdscope.store.unreadable import report_unreadable
 
 T = TypeVar("T")
 _SLICE: Final = 256
+_NO_LIMIT: Final = -1  # in SQLite
 
 
 def packed(value: object) -> bytes:
@@ -74,12 +76,22 @@ def incidents(
         "SELECT data FROM incident WHERE cluster = ? AND opened_at < ? "
         "AND (closed_at IS NULL OR closed_at >= ?) ORDER BY opened_at DESC LIMIT ?"
     )
-    return _read(connection, Incident, query, cluster, end, begin, limit)[::-1]
+    found = _read(connection, Incident, query, cluster, end, begin, limit)
+    return [_as_shown(connection, cluster, one) for one in reversed(found)]
 
 
 def incident(connection: apsw.Connection, cluster: int, name: str) -> Incident | None:
     query = "SELECT data FROM incident WHERE id = ? AND cluster = ?"
-    return next(iter(_read(connection, Incident, query, name, cluster)), None)
+    found = _read(connection, Incident, query, name, cluster)
+    return _as_shown(connection, cluster, found[0]) if found else None
+
+
+def _as_shown(connection: apsw.Connection, cluster: int, latest: Incident) -> Incident:
+    """Return an open incident as it is now, and a closed one at its worst."""
+    if latest.open:
+        return latest
+    reports = events_of(connection, cluster, latest, _NO_LIMIT)
+    return at_its_worst([*(event.incident for event in reports if event.incident), latest])
 
 
 def events_of(connection: apsw.Connection, cluster: int, one: Incident, limit: int) -> list[Event]:

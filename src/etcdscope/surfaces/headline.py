@@ -5,8 +5,9 @@ from datetime import tzinfo
 
 from rich.text import Text
 
-from etcdscope.model.formatting import certainty, clock, duration, subject_label
+from etcdscope.model.formatting import certainty, clock, elapsed, subject_label
 from etcdscope.model.incident import Incident, Level, Verdict, warnings_and_critical
+from etcdscope.model.retrospect import lasted
 from etcdscope.surfaces.lines import fold, line
 from etcdscope.surfaces.members import margin_and_quorum
 from etcdscope.surfaces.symbols import DIM, LEVELS, OK, SEVERITIES
@@ -59,7 +60,7 @@ def headline_incident(incidents: Sequence[Incident]) -> Incident:
 
 
 def duration_of(incident: Incident, now: float) -> str:
-    return duration(max((incident.closed_at or now) - incident.since, 0.0))
+    return elapsed(lasted(incident, now))
 
 
 def incident_row(incident: Incident, now: float, width: int, zone: tzinfo | None = None) -> Text:
@@ -71,7 +72,7 @@ def incident_row(incident: Incident, now: float, width: int, zone: tzinfo | None
     )
     cause, who = (28, 12) if width >= 100 else (20, 7)
     text = Text(" ").append(f"{sign.shape} ", style=sign.style)
-    text.append(f"{clock(incident.opened_at, zone)} ")
+    text.append(f"{clock(incident.since, zone)} ")
     text.append(f"{incident.cause:{cause}.{cause}} ", style="bold" if incident.open else "")
     text.append(f"{subject:{who}.{who}} {incident.state:8} ")
     text.append(f"{duration_of(incident, now):>6}  ")

@@ -5,6 +5,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import tzinfo
+from math import ceil
 
 from rich.text import Text
 
@@ -13,12 +14,13 @@ from etcdscope.model.formatting import (
     certainty,
     clock,
     day,
-    duration,
+    elapsed,
     format_evidence,
     join_with_and,
     member_name,
     share,
     subject_label,
+    zone_name,
 )
 from etcdscope.model.incident import (
     Event,
@@ -28,6 +30,7 @@ from etcdscope.model.incident import (
     Verdict,
     warnings_and_critical,
 )
+from etcdscope.model.retrospect import lasted
 from etcdscope.surfaces.lines import (
     EMPTY,
     WrappedLine,
@@ -44,6 +47,8 @@ from etcdscope.surfaces.symbols import BLIND, DIM, LEVELS, OK, SEVERITIES, Sign
 SURE = 0.9
 # Blind spots name this many hidden causes, and count the others.
 NAMED = 4
+# Longer output scrolls the verdict out of a terminal of 24 lines, so `check` repeats it last.
+SCREEN_LINES = 22
 # Columns of the event's name in `watch`; the following lines are indented to it.
 WORD = 8
 INDENT = len("00:00:00  X ")
@@ -59,16 +64,18 @@ def check(
     *,
     notices: Sequence[str] = (),
     at: float,
+    began: float | None = None,
     width: int | None = None,
     zone: tzinfo | None = None,
 ) -> list[Text]:
-    """Return what ``check`` prints."""
+    """Return what ``check`` prints. ``began``: when it started."""
     lines = [verdict_line(verdict.level, verdict.sentence), *_cluster_facts(verdict), EMPTY]
     for incident in warnings_and_critical(incidents):
         sign = SEVERITIES[incident.severity]
         repeated = verdict.sentence.startswith(incident.summary)
         title = [] if repeated else [_title(sign, f"{incident.summary}.", f"bold {sign.style}")]
-        body = [line("  ", about_incident(incident, at, zone)), *indented(explanation(incident), 2)]
+        about = about_incident(incident, at, zone, began)
+        body = [line("  ", about), *indented(explanation(incident), 2)]
         lines += [*title, *body, EMPTY]
     lines += [*members, EMPTY] if (members := rows(verdict, incidents, width)) else []
     notes = [i for i in incidents if i.severity is Severity.INFO]
@@ -80,7 +87,15 @@ def check(
         lines += [*section, EMPTY] if section else []
     while lines[-1] == EMPTY:
         lines.pop()
-    return fold(lines, width)
+    printed = fold(lines, width)
+    if width is not None and _screen_lines(printed, width) > SCREEN_LINES:
+        printed += fold([EMPTY, lines[0]], width)
+    return printed
+
+
+def _screen_lines(printed: Sequence[Text], width: int) -> int:
+    """Return the lines that a terminal needs; it wraps the commands itself."""
+    return sum(max(ceil(text.cell_len / width), 1) for text in printed)
 
 
 def verdict_line(level: Level, sentence: str) -> WrappedLine:
@@ -113,11 +128,15 @@ def _note(incident: Incident) -> WrappedLine:
 # --- an incident -------------------------------------------------------------------------------
 
 
-def about_incident(incident: Incident, at: float, zone: tzinfo | None) -> Text:
-    seconds = (incident.closed_at or at) - incident.since
-    ago = f" ({duration(seconds)})" if seconds >= 1.0 else ""
-    since = f"since {clock(incident.since, zone)}{ago}"
-    words = [certainty(incident.confidence), _cause(incident), since]
+def about_incident(
+    incident: Incident, at: float, zone: tzinfo | None, began: float | None = None
+) -> Text:
+    """Return confidence, cause and start. A start after ``began`` is only our first look at it."""
+    words = [certainty(incident.confidence), _cause(incident)]
+    if began is None or incident.since < began:
+        seconds = lasted(incident, at)
+        ago = f" ({elapsed(seconds)})" if seconds >= 1.0 else ""
+        words.append(f"since {clock(incident.since, zone)} {zone_name(incident.since, zone)}{ago}")
     return Text(" · ".join(words), style=DIM)
 
 
@@ -132,7 +151,7 @@ def explanation(incident: Incident) -> list[WrappedLine]:
     return [
         *_section("why", _why(incident)),
         *_section("what it means", [line("  ", incident.impact)] if incident.impact else []),
-        *_section("what to do", runbook_lines(incident.runbook)),
+        *_section("what to do" if incident.open else "steps at that time", runbook_lines(incident.runbook)),
     ]
 
 
@@ -235,7 +254,7 @@ class EventPrinter:
         for event in events:
             if (today := day(event.at, self._zone)) != self._day:
                 self._day = today
-                lines.append(line("", (today, DIM)))
+                lines.append(line("", (f"{today} {zone_name(event.at, self._zone)}", DIM)))
             lines += self._event(event)
         return fold(lines, width)
 

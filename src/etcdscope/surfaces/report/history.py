@@ -8,7 +8,7 @@ import numpy as np
 
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.persisted import PersistedState
-from etcdscope.model.records import replace
+from etcdscope.model.retrospect import at_its_worst
 from etcdscope.store.archive import Archive
 from etcdscope.store.persisted import MEMORY, NAME
 from etcdscope.surfaces.report.availability import (
@@ -104,7 +104,7 @@ async def read_history(
     for stored in await incidents_of(archive, cluster, span):
         events = [event for event in await events_of(archive, cluster, stored) if event.at <= end]
         versions = [event.incident for event in events if event.incident] or [stored]
-        incidents.append(replace(_at_its_worst(versions), closed_at=versions[-1].closed_at))
+        incidents.append(at_its_worst(versions))
         still_open += [one for one in versions[-1:] if one.open]
         outages += outages_of(stored, events, end)
         names = {**stored.names, **names}
@@ -122,12 +122,6 @@ async def read_history(
         tuple(_growth(*await drawn(("db-size", "db-in-use", "quota-used"), SIZE_POINTS))),
         tuple(chart for chart in await drawn(charts, CHART_POINTS) if chart.lines),
     )
-
-
-def _at_its_worst(versions: Sequence[Incident]) -> Incident:
-    """Return the first version of the gravest diagnosis; later ones describe the recovery."""
-    worst = max(reversed(versions), key=lambda one: one.severity)
-    return next(v for v in versions if (v.severity, v.cause) == (worst.severity, worst.cause))
 
 
 def _growth(sizes: Drawn, in_use: Drawn, quota: Drawn) -> Iterator[DatabaseGrowth]:

@@ -49,13 +49,14 @@ class ClusterHistoryObject(Struct, frozen=True, kw_only=True, omit_defaults=True
 
 
 class HistoryReportObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Only the report of one incident has ``incident`` and a timeline."""
+    """Only the report of one incident has ``incident``, a timeline and ``ended_by``."""
 
     since: Moment
     until: Moment
     clusters: tuple[ClusterHistoryObject, ...]
     incident: IncidentLine | None = None
     timeline: tuple[TimelineEntryObject, ...]
+    ended_by: tuple[str, ...] = ()
 
 
 def report_object(found: Postmortem | Sequence[ClusterHistory]) -> HistoryReportObject:
@@ -67,6 +68,7 @@ def report_object(found: Postmortem | Sequence[ClusterHistory]) -> HistoryReport
         clusters=tuple(map(_cluster, clusters)),
         incident=latest_line(one.incident) if one else None,
         timeline=tuple(TimelineEntryObject(moment(at), say) for at, say in timeline),
+        ended_by=one.ended_by if one else (),
     )
 
 

@@ -19,6 +19,8 @@ from etcdscope.surfaces.report.history import (
     read_history,
 )
 from etcdscope.surfaces.report.period import availability_blocks, incident_table, timestamp
+from etcdscope.surfaces.view import ending
+from etcdscope.surfaces.view.chart_data import draw_history
 from etcdscope.surfaces.view.charts import of_incident
 from etcdscope.surfaces.view.story import moments
 
@@ -32,6 +34,7 @@ class Postmortem:
     incident: Incident
     cluster: ClusterHistory
     timeline: tuple[tuple[float, str], ...]
+    ended_by: tuple[str, ...]
 
 
 async def read_postmortem(
@@ -61,7 +64,11 @@ async def read_postmortem(
         if gap.state is ServiceState.NOT_OBSERVED and incident.since <= gap.begin < end
     ]
     worst = next(one for one in history.incidents if one.id == incident.id)
-    return Postmortem(worst, history, tuple(sorted(timeline, key=lambda entry: entry[0])))
+    changes = await draw_history(
+        ending.CHARTS, ending.span_of(worst, end), cluster.members, archive, cluster.keys
+    )
+    ended_by = ending.what_ended(worst, changes, verdicts)
+    return Postmortem(worst, history, tuple(sorted(timeline, key=lambda entry: entry[0])), ended_by)
 
 
 def postmortem_report(postmortem: Postmortem, zone: tzinfo) -> Iterator[Block]:
@@ -75,10 +82,13 @@ def postmortem_report(postmortem: Postmortem, zone: tzinfo) -> Iterator[Block]:
     yield from availability_blocks(cluster.availability.within(*marked), zone)
     yield HeadingBlock(2, "Timeline")
     rows = [
-        (timestamp(at, zone), duration(max(at - incident.since, 0.0)), text)
+        (timestamp(at, zone), elapsed(max(at - incident.since, 0.0)), text)
         for at, text in postmortem.timeline
     ]
     yield TableBlock(("Time", "After", "Event"), rows)
+    if postmortem.ended_by:
+        yield HeadingBlock(2, "What ended it")
+        yield ListBlock([Step(text) for text in postmortem.ended_by])
     yield HeadingBlock(2, "Evidence")
     yield ListBlock([Step(text) for text in _evidence(incident)])
     yield from (ChartBlock(chart, cluster.span, marked) for chart in cluster.charts)

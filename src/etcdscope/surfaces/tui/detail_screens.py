@@ -18,6 +18,7 @@ from etcdscope.surfaces.tui.views import BACK, HELP, QUIT, TextScreen
 
 # Keys are counted once an hour, but the first count should appear soon.
 REFRESH_SECONDS = 10.0
+_RUNBOOK = ("what to do", "steps at that time")
 
 
 class Commands(TextScreen):
@@ -82,7 +83,7 @@ class IncidentScreen(Commands):
     def action_runbook(self) -> None:
         body = self.query_one("#body", SelectableRows)
         at = next(
-            (i for i, r in enumerate(body.rows) if r.text.plain.strip() == "what to do"), None
+            (i for i, r in enumerate(body.rows) if r.text.plain.strip() in _RUNBOOK), None
         )
         if at is None:
             self.top.notify_briefly("This incident has no runbook.")

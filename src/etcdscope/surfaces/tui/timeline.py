@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from etcdscope.diagnose.step import State
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.incident import Event, EventKind, Incident, Verdict
+from etcdscope.model.retrospect import at_its_worst
 from etcdscope.surfaces.tui.keyspace import KeyspaceQuery, KeyspaceStatus, latest_count
 
 if TYPE_CHECKING:
@@ -79,9 +80,14 @@ class Timeline:
         self.now = snapshot
 
     def add_events(self, events: Iterable[Event]) -> None:
-        self.events.extend(
-            IncidentEvent(e.at, e.kind, e.incident) for e in events if e.incident is not None
-        )
+        """Add the events of incidents. A closed incident is kept at its worst."""
+        for event in events:
+            if (incident := event.incident) is None:
+                continue
+            if not incident.open:
+                earlier = (one.incident for one in self.events_of(incident.id, event.at))
+                incident = at_its_worst([*earlier, incident])
+            self.events.append(IncidentEvent(event.at, event.kind, incident))
 
     def at(self, when: float | None) -> ClusterSnapshot | None:
         """Return the snapshot at a time, or the current one."""

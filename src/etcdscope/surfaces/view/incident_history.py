@@ -4,7 +4,10 @@ from collections import deque
 from collections.abc import Sequence
 from typing import Final
 
+from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident
+from etcdscope.model.records import replace
+from etcdscope.model.retrospect import at_its_worst
 from etcdscope.surfaces.view.handle import ClusterHandle
 
 # Events in memory without a data directory: some hundred incidents.
@@ -18,9 +21,27 @@ class IncidentHistory:
     def __init__(self, watched: ClusterHandle) -> None:
         self._watched = watched
         self._events: deque[Event] = deque(maxlen=UNWRITTEN if watched.archive else IN_MEMORY)
+        self._reports: dict[str, dict[tuple[Severity, str], Incident]] = {}  # of open incidents
 
-    def publish(self, events: Sequence[Event]) -> None:
-        self._events.extend(events)
+    def publish(self, events: Sequence[Event]) -> list[Event]:
+        """Remember the events, and return them with each closed incident at its worst."""
+        shown = []
+        for event in events:
+            shown.append(self._as_shown(event))
+            self._events.append(shown[-1])
+        return shown
+
+    def _as_shown(self, event: Event) -> Event:
+        if (latest := event.incident) is None:
+            return event
+        if latest.open:
+            reports = self._reports.setdefault(latest.id, {})
+            # The first report of each diagnosis, in the order in which each was last reported.
+            diagnosis = latest.severity, latest.cause
+            reports[diagnosis] = reports.pop(diagnosis, latest)
+            return event
+        earlier = self._reports.pop(latest.id, {}).values()
+        return replace(event, incident=at_its_worst([*earlier, latest]))
 
     async def incidents(self, begin: float, end: float) -> list[Incident]:
         """Return up to a thousand incidents that were open within the span, oldest first."""
@@ -29,19 +50,18 @@ class IncidentHistory:
             for name in await self._names():
                 kept = await archive.incidents(name, begin, end, MOST)
                 found.update((one.id, one) for one in kept)
-        # Memory is newer than the history.
-        found.update((i.id, i) for i in self._in_memory() if _within(i, begin, end))
+        for one in self._in_memory():
+            if _within(one, begin, end):
+                found[one.id] = _newest(one, found.get(one.id))
         return sorted(found.values(), key=lambda i: (i.opened_at, i.id))[-MOST:]
 
     async def incident(self, name: str) -> Incident | None:
-        for one in reversed(self._in_memory()):
-            if one.id == name:
-                return one
-        if archive := self._watched.archive:
+        recent = next((one for one in self._in_memory() if one.id == name), None)
+        if (archive := self._watched.archive) and not (recent and recent.open):
             for cluster in await self._names():
                 if kept := await archive.incident(cluster, name):
-                    return kept
-        return None
+                    return _newest(recent, kept) if recent else kept
+        return recent
 
     async def events_of(self, incident: Incident) -> list[Event]:
         events = [e for e in self._events if e.incident and e.incident.id == incident.id]
@@ -68,6 +88,11 @@ class IncidentHistory:
         archive = self._watched.archive
         there = {*await archive.clusters()} if archive else set[str]()
         return [name for name in self._watched.stored_as() if name in there]
+
+
+def _newest(recent: Incident, kept: Incident | None) -> Incident:
+    """Memory is newer, but only the history has the reports from before a restart."""
+    return kept if kept and kept.closed_at == recent.closed_at and not kept.open else recent
 
 
 def _within(incident: Incident, begin: float, end: float) -> bool:

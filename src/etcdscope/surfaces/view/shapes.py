@@ -357,10 +357,15 @@ class SimilarObject(Struct, frozen=True, kw_only=True):
     severity: SeverityWord
     subject: SubjectObject
     summary: str
+    since: float | None = None
 
 
 class StoryObject(Struct, frozen=True, kw_only=True):
-    """An incident with its timeline, charts, log lines and similar incidents."""
+    """An incident with its timeline, charts, log lines and similar incidents.
+
+    A closed incident is shown at its worst moment. ``ended_by``: what changed just before its end.
+    ``evidence_text``: each item of the incident's evidence in words.
+    """
 
     incident: IncidentLine
     story: tuple[MomentObject, ...]
@@ -368,6 +373,8 @@ class StoryObject(Struct, frozen=True, kw_only=True):
     logs: tuple[LogObject, ...]
     logs_read: bool
     similar: tuple[SimilarObject, ...]
+    ended_by: tuple[str, ...] = ()
+    evidence_text: tuple[str, ...] = ()
 
 
 class FindingObject(Struct, frozen=True, kw_only=True):

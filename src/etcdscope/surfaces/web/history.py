@@ -12,11 +12,12 @@ import msgspec
 from msgspec import Meta, Struct, field
 
 from etcdscope.model.contract import evidence_object, latest_line, subject_object
-from etcdscope.model.incident import Incident
+from etcdscope.model.formatting import format_evidence
+from etcdscope.model.incident import Event, Incident
 from etcdscope.model.records import replace
 from etcdscope.model.reshaping import reshape
 from etcdscope.model.source import SourceName
-from etcdscope.surfaces.view import chart_data, roles, story, time_travel
+from etcdscope.surfaces.view import chart_data, ending, roles, story, time_travel
 from etcdscope.surfaces.view.charts import BY_ID, CHARTS, Chart, limit, of_incident
 from etcdscope.surfaces.view.cluster import ClusterPresenter, incident_lines
 from etcdscope.surfaces.view.incident_history import IncidentHistory
@@ -218,7 +219,21 @@ class Past:
             logs=logs or (),
             logs_read=logs is not None,
             similar=story.similar(incident, before),
+            ended_by=await self._ended_by(presenter, incident, verdicts),
+            evidence_text=tuple(format_evidence(e, incident.names) for e in incident.evidence),
         )
+
+    async def _ended_by(
+        self, presenter: ClusterPresenter, incident: Incident, verdicts: Sequence[Event]
+    ) -> tuple[str, ...]:
+        if incident.closed_at is None:
+            return ()
+        watched, span = presenter.watched, ending.span_of(incident, incident.closed_at)
+        async with self._turn():
+            charts = await chart_data.draw(
+                ending.CHARTS, span, watched.state(), watched.archive, watched.stored_as()
+            )
+        return ending.what_ended(incident, charts, verdicts)
 
     async def findings(self, call: Call[NoQuery]) -> FindingsObject:
         state = one_of(self.presenters, call.names["cluster"]).watched.state()

@@ -99,8 +99,7 @@ async def serving(
 
     def publish(key: str, events: Sequence[Event]) -> None:
         if events:
-            histories[key].publish(events)
-            hub.publish(key, events)
+            hub.publish(key, histories[key].publish(events))
 
     def remove(keys: Sequence[str]) -> None:
         for key in keys:

@@ -1,0 +1,44 @@
+"""How an incident is shown once it is over: one moment of it, and one duration."""
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from etcdscope.model.finding import Severity
+from etcdscope.model.formatting import elapsed
+from etcdscope.model.incident import Incident
+from etcdscope.model.records import replace
+
+_DURATION_IN_NOTE: Final = re.compile(r"^Over after [\d.]+ \w+")
+
+
+def lasted(incident: Incident, now: float) -> float:
+    """Return the seconds from the first symptom to the end, or to ``now`` while it is open."""
+    return max((incident.closed_at or now) - incident.since, 0.0)
+
+
+def at_its_worst(versions: Sequence[Incident]) -> Incident:
+    """Return the first report of the gravest diagnosis, with the end of the last version.
+
+    Cause, summary, evidence, impact and steps all come from that report. Later ones describe the
+    recovery, and the version that closes an incident mixes several moments. ``versions``: oldest
+    first.
+    """
+    last = shown = versions[-1]
+    reports = [one for one in versions if one.open] or versions
+    gravest = max(reversed(reports), key=lambda one: one.severity)
+    if gravest.severity > Severity.INFO:
+        diagnosis = gravest.severity, gravest.cause
+        shown = next(one for one in reports if (one.severity, one.cause) == diagnosis)
+    effects = dict.fromkeys((*shown.effects, *last.effects))
+    return replace(
+        shown,
+        since=last.since,
+        closed_at=last.closed_at,
+        note=_DURATION_IN_NOTE.sub(f"Over after {elapsed(lasted(last, last.since))}", last.note),
+        merged_into=last.merged_into,
+        episodes=last.episodes,
+        outage_ended_at=last.outage_ended_at,
+        names={**last.names, **shown.names},
+        effects=tuple(effect for effect in effects if effect != shown.cause),
+    )
