@@ -41,7 +41,7 @@ async def test_a_summary_does_not_call_merged_incidents_resolved():
         await sleep(20)
         outbox.put(event(closed, name, merged_into="other") for name in NAMES)
 
-    assert chat.titles[-1] == "warning: 60 merged incidents, wal-fsync-slow"
+    assert chat.titles[-1] == "warning: 60 merged, wal-fsync-slow"
 
 
 @simulated
@@ -53,8 +53,8 @@ async def test_an_outage_with_updates_and_recovery_is_five_messages():
 
     assert chat.titles == [
         "warning: m1's disk is slow",
-        "warning: 59 new incidents, wal-fsync-slow",
-        "warning: 60 updated incidents, wal-fsync-slow",
+        "warning: 59 firing, wal-fsync-slow",
+        "warning: 60 firing, wal-fsync-slow",
         "Resolved: m1's disk is slow",
         "Resolved: 59 incidents, wal-fsync-slow",
     ]

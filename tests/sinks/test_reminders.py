@@ -22,7 +22,7 @@ async def test_open_incidents_are_repeated_together_until_they_end():
         outbox.put([event(closed, "b")])
 
     assert [*zip(chat.times, chat.titles, strict=True)][2:] == [
-        (300, "warning: 2 still open incidents, wal-fsync-slow"),
+        (300, "warning: 2 firing, wal-fsync-slow"),
         (320, "Resolved: m1's disk is slow"),
         (600, "warning, still open: m1's disk is slow"),
         (620, "Resolved: m1's disk is slow"),

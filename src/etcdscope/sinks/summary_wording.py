@@ -7,7 +7,6 @@ from enum import StrEnum
 from typing import Final
 
 from etcdscope.model.finding import Severity
-from etcdscope.model.formatting import join_with_and
 from etcdscope.model.incident import EventKind
 from etcdscope.model.printable import one_line
 from etcdscope.sinks import wording
@@ -29,6 +28,13 @@ class _State(StrEnum):
     RESOLVED = "resolved"
 
 
+_IN_TITLE: Final = {
+    _State.MERGED: "merged",
+    _State.SHORT_LIVED: "resolved",
+    _State.RESOLVED: "resolved",
+}
+
+
 @dataclass(frozen=True, slots=True)
 class _Group:
     """The latest notifications of incidents that are alike. ``severity``: None if resolved."""
@@ -48,11 +54,11 @@ def title(summary: Summary) -> str:
     groups = _groups(summary)
     causes = {group.cause for group in groups}
     about = groups[0].cause if len(causes) == 1 else f"{len(causes)} causes"
-    counts = Counter(group.state for group in groups for _ in group.latest)
+    counts = Counter(_IN_TITLE.get(group.state, "firing") for group in groups for _ in group.latest)
     if groups[0].severity is None:
         return f"Resolved: {counts.total()} incidents, {about}"
-    states = join_with_and(f"{count} {state}" for state, count in counts.items())
-    return f"{groups[0].severity}: {states} incidents, {about}"
+    states = ", ".join(f"{count} {state}" for state, count in counts.items())
+    return f"{groups[0].severity}: {states}, {about}"
 
 
 def scope(summary: Summary) -> str:

@@ -55,5 +55,5 @@ async def test_a_summary_links_to_every_incident(tmp_path):
         await emptied(outbox)
 
     _, summary = mailbox.accepted
-    assert summary["Subject"] == "[etcd] warning: 59 new incidents, wal-fsync-slow (cluster prod)"
+    assert summary["Subject"] == "[etcd] warning: 59 firing, wal-fsync-slow (cluster prod)"
     assert summary.get_content().count("https://example.com/#/c/prod/incident/i") == 59
