@@ -53,6 +53,9 @@ install: ## install into PREFIX/libexec/etcdscope, and link the commands into PR
 demo: $(VENV)/runtime ## a real local cluster, real faults and a tour, with its page
 	$(BIN)/etcdscope demo
 
+.PHONY: runtime
+runtime: $(VENV)/runtime ## only what etcdscope and its lab need to run, in .venv
+
 .PHONY: setup
 setup: $(VENV)/dev ## everything that check and test need, in .venv
 

@@ -88,7 +88,7 @@ async def test_the_tutorial_leads_from_a_page_to_a_post_mortem(clone, unused_tcp
     ports = {port: str(unused_tcp_port_factory()) for port in ("2390", "2391")}
     commands = COMMAND.findall(re.sub(r"\b239[01]\b", lambda old: ports[old[0]], PAGE.read_text()))
     work = clone / "build" / "tutorial"
-    assert commands.pop(0) == "make setup"  # it has made the environment of this test
+    assert commands.pop(0) == "make runtime"  # the environment of this test includes that
 
     async with shell(clone / "first", commands) as first, shell(clone / "pager", commands) as pager:
         await first.run(". .venv/bin/activate")

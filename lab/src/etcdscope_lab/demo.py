@@ -20,6 +20,7 @@ from etcdscope_lab.tour import IncidentTracker, ShowCaption, StopResult, TourSto
 
 # Seconds that a new cluster may take until the agent calls it healthy.
 HEALTHY_WITHIN = 20.0
+NEXT = "Next, try etcdscope check --endpoints URL on your own cluster, or docs/tutorial.md."
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -27,7 +28,8 @@ class Demo:
     """What to show, and the functions that show it.
 
     ``report`` takes what the agent reports, ``served`` the URL of its page, which also shows the
-    captions, and ``done`` each result.
+    captions, and ``done`` each result. ``stay``: keep the cluster and the page after the tour,
+    until cancelled.
     """
 
     stops: Sequence[TourStop]
@@ -37,6 +39,7 @@ class Demo:
     done: Callable[[StopResult], None]
     served: Callable[[str], None] = lambda _: None
     listen: str = "127.0.0.1:0"
+    stay: bool = False
 
 
 class _Captions:
@@ -109,5 +112,8 @@ async def _tour(shown: Demo, lab: Lab, tracker: IncidentTracker, captions: _Capt
         if result.fault == "kill":
             killed |= {*result.members}
         shown.done(result)
-    captions.show("The tour is over.", "The cluster and this agent stop now.")
+    if shown.stay:
+        captions.show("The tour is over.", f"The page stays up until Ctrl-C. {NEXT}")
+        await asyncio.Event().wait()
+    captions.show("The tour is over.", f"The cluster and this agent stop now. {NEXT}")
     await asyncio.sleep(shown.timing.pause)

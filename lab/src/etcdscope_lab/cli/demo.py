@@ -1,5 +1,6 @@
 """demo."""
 
+import sys
 import time
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated
@@ -46,7 +47,10 @@ def demo(
     ] = "127.0.0.1:0",
     output: Output = Output(),
 ) -> int:
-    """Start a local cluster, inject five faults and show each diagnosis. Takes three minutes."""
+    """Start a local cluster, inject five faults and show each diagnosis. Takes three minutes.
+
+    In a terminal, the cluster and its web page then stay up until Ctrl-C.
+    """
     from etcdscope.surfaces.console import open_console, print_lines
     from etcdscope_lab.tour import FAST, SLOW
     from etcdscope_lab.tour_text import summary
@@ -57,6 +61,9 @@ def demo(
     wanted = _Wanted(_stops(once), FAST if fast else SLOW, listen, browser, results)
     try:
         run(_show(console, wanted, lines=plain or not console.is_terminal))
+    except KeyboardInterrupt:
+        if len(results) < len(wanted.stops):
+            raise
     finally:
         if results:
             print_lines(console, summary(results))
@@ -103,6 +110,7 @@ class _Wanted:
             show_caption=show_caption,
             served=opened,
             done=self.results.append,
+            stay=sys.stdin.isatty() and sys.stdout.isatty(),
         )
 
 
