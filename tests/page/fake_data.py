@@ -23,6 +23,18 @@ CHARTS: tuple[tuple[str, str, str, str, float | None], ...] = (
     ("db-in-use", "space", "In use", "ratio", None),
 )
 
+TRAFFIC = {
+    "requests_per_s": 840.0,
+    "errors_per_s": 0.0,
+    "writes_per_s": 212.4,
+    "read_seconds": 0.004,
+    "write_p99": None,
+    "wal_fsync_p99": 0.0021,
+    "watchers": 1_900,
+    "watch_streams": 310,
+    "members": 3,
+}
+
 MEASURED = """# Benchmark results
 
 All figures come from `the commands` shown, **which** anyone can *repeat*; see [more](more.md).
@@ -121,11 +133,17 @@ class Cluster:
         return {
             "ok": f"Healthy: {self.members} of {self.members} members up, leader {lead}. "
             "Tolerates 1 more failure.",
-            "warning": "The database of m2 is near its quota: 1.8 GB of 2.1 GB.",
+            "warning": "The database of m2 is near its quota: 1.7 GiB of 2.0 GiB.",
             "critical": "Writes are slow: m1 waits 412 ms for its WAL disk. "
             "The other disks are fine (and 1 more).",
             "unknown": "Unknown: no member has responded yet.",
         }[self.level]
+
+    def headline_incident(self) -> Json | None:
+        for one in self.incidents:
+            if "until" not in one and one["severity"] != "info":
+                return {"id": one["incident"], "cause": one["cause"], "since": unix(one["since"])}
+        return None
 
     def standing(self) -> Json:
         blind = self.level == "unknown"
@@ -139,6 +157,7 @@ class Cluster:
             "cluster_id": "10e5e39849dab251",
             "level": self.level,
             "headline": self.headline,
+            "headline_incident": self.headline_incident(),
             "margin": None if blind else self.members - quorum - lost,
             "voters": self.members,
             "quorum": quorum,
@@ -176,6 +195,7 @@ class Cluster:
             **self.standing(),
             "members": self.rows,
             "links": self.links(),
+            "traffic": TRAFFIC,
             "incidents": self.counts(),
             "blind_spots": len(self.spots()),
         }
@@ -185,6 +205,7 @@ class Cluster:
             **self.standing(),
             "members": self.rows,
             "links": self.links(),
+            "traffic": TRAFFIC,
             "counts": self.counts(),
             "incidents": [one for one in self.incidents if "until" not in one],
             "planned": [],

@@ -85,7 +85,7 @@ async def test_page_reconnects_to_the_agent(pages: Pages, port: int) -> None:
         await look.sees("No connection to the agent.", "This page reconnects automatically.")
         assert await look.barriers() == []
         assert "Healthy: 3 of 3 members up" in await look.text()  # what was known stays
-        assert await look.page.title() == "prod · Cluster · etcdscope"
+        await look.until("document.title === '? prod · Cluster · etcdscope'")
 
         agent.started = time.time()
         cluster = agent.clusters["prod"]
@@ -129,7 +129,7 @@ async def test_live_events_are_shown(pages: Pages) -> None:
         ended["seconds"] = 2.0
         cluster.incidents = [ended]  # the page may still be loading them
         agent.publish("incident", ended, "prod")
-        await look.sees("resolved after 2.0 s")
+        await look.sees("resolved after 2 s")
 
 
 async def test_a_later_note_does_not_paint_over_a_warning(pages: Pages) -> None:

@@ -78,7 +78,7 @@ VIEWS: dict[str, tuple[str, tuple[str, ...]]] = {
         (
             "Largest resource: events, 42 % of 1.2 GB",
             "Since yesterday",
-            "+61 MB",
+            "+58 MiB",
             "sh.helm.release.v1.shop.v0",
         ),
     ),

@@ -31,7 +31,7 @@ PHRASES: Final[Mapping[str, str]] = {
     "backup_age": "the last backup is {} old",
     "backup_bytes": "the backup has {}",
     "bytes_a_refusal": "{} received for each refused request",
-    "commits_per_second": "{} committed per second",
+    "commits_per_second": "{} commits/s",
     "compaction_seconds": "a compaction takes {}",
     "db_bytes": "database size {}",
     "db_growth_per_second": "the database grows by {}/s",

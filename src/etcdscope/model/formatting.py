@@ -127,9 +127,12 @@ def format_evidence(evidence: Evidence, names: Mapping[str, str]) -> str:
     amount = value(measurement, evidence.unit)
     if evidence.signal in RATES and "per second" in says:
         text, says = RATES[evidence.signal].format(amount), says.partition("per second")[2]
-        text = text.replace("requests", "Txn requests") if evidence.says.startswith("Txn") else text
+        if evidence.says.startswith("Txn"):
+            text = text.replace("requests", "Txn requests")
     elif evidence.signal in PHRASES:
         text = PHRASES[evidence.signal].format(amount)
+    elif evidence.signal == "others" and says:  # the remark names them
+        text, says = says, ""
     elif evidence.unit == "ratio" and says.startswith("of the commit time"):
         text, says = f"{amount} {says}", ""
     else:

@@ -12,7 +12,7 @@ from etcdscope.model.cluster import Role
 from etcdscope.surfaces.symbols import BARS, DIM, GAP, ROLES
 
 T = TypeVar("T")
-_ROLE_STYLES: Mapping[str, str] = {Role.LEADER: "bold yellow", Role.FOLLOWER: DIM}
+_ROLE_STYLES: Mapping[str, str] = {Role.LEADER: "bold", Role.FOLLOWER: DIM}
 
 
 class SparkPoint(NamedTuple):

@@ -36,15 +36,15 @@ SEVERITIES: Mapping[Severity, Sign] = {
 BLIND = LEVELS[Level.UNKNOWN]
 DIM = "dim"
 
-# Okabe and Ito's colours, which are distinct for all kinds of colour vision.
+# None is amber or red, which mean a warning and a failure. The shapes tell similar colours apart.
 MARKS = (
     Sign("●", "#0072b2"),
-    Sign("■", "#e69f00"),
+    Sign("■", "#cc79a7"),
     Sign("▲", "#009e73"),
-    Sign("◆", "#cc79a7"),
+    Sign("◆", "#8c6fd9"),
     Sign("★", "#56b4e9"),
-    Sign("✚", "#d55e00"),
-    Sign("⬟", "#f0e442"),
+    Sign("✚", "#8091a0"),
+    Sign("⬟", "#7f9c2e"),
 )
 CROWN = "♛"
 # The symbols of roles in a chart over time.

@@ -151,7 +151,9 @@ def explanation(incident: Incident) -> list[WrappedLine]:
     return [
         *_section("why", _why(incident)),
         *_section("what it means", [line("  ", incident.impact)] if incident.impact else []),
-        *_section("what to do" if incident.open else "steps at that time", runbook_lines(incident.runbook)),
+        *_section(
+            "what to do" if incident.open else "steps at that time", runbook_lines(incident.runbook)
+        ),
     ]
 
 

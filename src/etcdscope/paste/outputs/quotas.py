@@ -39,8 +39,9 @@ def uneven_quotas(text: str, outputs: Sequence[EtcdctlOutput]) -> CrossCheck | N
     names = join_with_and(sorted(full))
     setting = f"--quota-backend-bytes={largest:.0f}"
     return CrossCheck(
-        f"The quota of {names} is too small for the data: {etcdctl_size(min(full.values()))}, while another"
-        f" member has {etcdctl_size(largest)}. One member over its quota stops the writes of all.",
+        f"The quota of {names} is too small for the data: {etcdctl_size(min(full.values()))},"
+        f" while another member has {etcdctl_size(largest)}. One member over its quota stops the"
+        " writes of all.",
         (
             Step(f"Set {setting} on {names} and restart etcd there, one member at a time."),
             remedy(Procedure.DISARM, "Then clear the alarm. It never clears by itself."),

@@ -40,7 +40,9 @@ class RemoteCluster:
         """Return the last summary; while the agent does not respond, with the reason."""
         if not (why := self.agent.trouble):
             return self._summary
-        return replace(self._summary, level="unknown", headline=why, margin=None)
+        return replace(
+            self._summary, level="unknown", headline=why, margin=None, headline_incident=None
+        )
 
     def live(self) -> LiveObject:
         return reshape(LiveObject, self.summary(), members=(), links=())

@@ -2,11 +2,13 @@
 
 import asyncio
 import json
+import time
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from functools import partial
 from http import HTTPStatus
+from math import inf
 from typing import Final
 from urllib.parse import quote
 
@@ -24,8 +26,10 @@ from etcdscope.surfaces.registry.objects import DiffObject, RegistryObject
 from etcdscope.surfaces.tui.keyspace import KeyspaceStatus
 from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline
 from etcdscope.surfaces.view.handle import ONLY
+from etcdscope.surfaces.view.shapes import TrafficObject
 
 INTERVAL: Final = 1.0  # seconds
+TRAFFIC_INTERVAL: Final = 5.0  # as often as the agent scrapes
 TIMEOUT: Final = 5.0
 MOST_BYTES: Final = 16 << 20
 # Growth is shown for a day, or else for an hour. Counts are about an hour apart.
@@ -72,17 +76,28 @@ class AgentClient:
 
     async def _follow(self, timeline: Timeline) -> None:
         before: tuple[Incident, ...] = ()
+        traffic, traffic_at = None, -inf
         while True:
+            began = time.monotonic()
             try:
+                if began - traffic_at >= TRAFFIC_INTERVAL:
+                    traffic, traffic_at = await self._traffic(timeline.name), began
                 answer = await self.get(f"{self.clusters[timeline.name]}/check")
                 if answer.status == HTTPStatus.OK:
-                    before = _updated(timeline, answer.body, before)
+                    before = _updated(timeline, answer.body, before, traffic)
                     timeline.trouble = ""
                 else:
                     timeline.trouble = _refusal(answer)
             except (AgentError, EtcdError, ValueError) as error:
                 timeline.trouble = f"no data from the agent: {_reason(error)}"
-            await asyncio.sleep(INTERVAL)
+            await asyncio.sleep(max(began + INTERVAL - time.monotonic(), INTERVAL / 2))
+
+    async def _traffic(self, name: str) -> TrafficObject | None:
+        """Return None from an agent that is too old to have this route."""
+        answer = await self.get(f"{self.clusters[name]}/traffic")
+        if answer.status != HTTPStatus.OK:
+            return None
+        return msgspec.json.decode(answer.body, type=TrafficObject)
 
     async def keys(self, name: str) -> KeyspaceStatus:
         """Return the agent's last key count of a cluster, and the growth within a day."""
@@ -141,13 +156,17 @@ def _refusal(answer: HttpAnswer) -> str:
         return f"the agent responds with {answer.status}."
 
 
-def _updated(timeline: Timeline, body: bytes, before: Sequence[Incident]) -> tuple[Incident, ...]:
+def _updated(
+    timeline: Timeline, body: bytes, before: Sequence[Incident], traffic: TrafficObject | None
+) -> tuple[Incident, ...]:
     """Add a state to the timeline, and the events since the previous one."""
     state = contract.parse_check(body)
     at = parse_iso_time(state.at)
     now = received.incidents(state)
     timeline.add_events(_changes(before, now, at))
-    timeline.add(ClusterSnapshot(at, received.verdict(state), now, received.blind_spots(state)))
+    spots = received.blind_spots(state)
+    timeline.add(ClusterSnapshot(at, received.verdict(state), now, spots, traffic))
+    timeline.clock_offset = time.time() - at
     return now
 
 
@@ -165,10 +184,11 @@ def _changes(before: Sequence[Incident], now: Sequence[Incident], at: float) -> 
     for ident, incident in old.items():
         if ident not in new:
             lasted = at - incident.since
-            over = replace(incident, closed_at=at, note=f"Resolved after {elapsed(lasted)}.")
+            over = replace(incident, closed_at=at, note=f"Over after {elapsed(lasted)}.")
             changes.append((EventKind.CLOSED, at, over))
     return [Event(kind, when, one.cluster, incident=one) for kind, when, one in changes]
 
 
 def _reason(error: Exception) -> str:
-    return error.detail if isinstance(error, EtcdError) else str(error)
+    """Return what went wrong, without the advice for a member of etcd that cannot be reached."""
+    return error.detail.partition("; check")[0] if isinstance(error, EtcdError) else str(error)

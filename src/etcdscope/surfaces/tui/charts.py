@@ -50,8 +50,10 @@ def _charts_per_row(width: int) -> int:
     return 1 + sum(width >= least for least in (110, 150, 190))
 
 
-def measures_from(first: int, width: int) -> list[Measure]:
-    return [MEASURES[(first + i) % len(MEASURES)] for i in range(_charts_per_row(width))]
+def rows_from(first: int, width: int) -> list[Sequence[Measure]]:
+    """Return all measures in rows of charts, beginning with the one at ``first``."""
+    ordered, most = (*MEASURES[first:], *MEASURES[:first]), _charts_per_row(width)
+    return [ordered[start : start + most] for start in range(0, len(ordered), most)]
 
 
 def charts(

@@ -5,13 +5,14 @@ from datetime import tzinfo
 
 from rich.text import Text
 
-from etcdscope.model.formatting import subject_label
-from etcdscope.model.incident import Incident
+from etcdscope.model.formatting import clock, subject_label
+from etcdscope.model.incident import Incident, Level
+from etcdscope.model.records import replace
 from etcdscope.surfaces import table
 from etcdscope.surfaces.headline import cut, heading, headline, incident_row
 from etcdscope.surfaces.symbols import BLIND, DIM
 from etcdscope.surfaces.text import grouped, unobserved
-from etcdscope.surfaces.tui import timebar
+from etcdscope.surfaces.tui import timebar, traffic
 from etcdscope.surfaces.tui.row import Row, plain
 from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline, worst_first
 
@@ -29,7 +30,17 @@ class Cursor:
 
     @property
     def snapshot(self) -> ClusterSnapshot | None:
-        return self.timeline.at(self.when)
+        """Return the state at the selected time. Without fresh data its verdict is unknown."""
+        found = self.timeline.at(self.when)
+        if found is None:
+            return None
+        live = self.when is None
+        age = self.at - found.at - (self.timeline.clock_offset if live else 0.0)
+        if age <= timebar.STALLED and not (live and self.timeline.trouble):
+            return found
+        sentence = f"No data since {clock(found.at, self.zone)}. Before: {found.verdict.sentence}"
+        verdict = replace(found.verdict, level=Level.UNKNOWN, sentence=sentence, margin=None)
+        return replace(found, verdict=verdict, traffic=None, stale=True)
 
     @property
     def at(self) -> float:
@@ -54,14 +65,16 @@ def head(cursor: Cursor, width: int) -> list[Text]:
     )
     if snapshot is None:
         return [top, *trouble, Text(), Text("   Connecting to the cluster …", style=DIM)]
-    return [top, *trouble, *headline(snapshot.verdict, snapshot.incidents, cursor.at, width)]
+    current = () if snapshot.stale else snapshot.incidents
+    verdict = headline(snapshot.verdict, current, cursor.at, width)
+    return [top, *trouble, *verdict, *traffic.figures(snapshot, width)]
 
 
 def members(snapshot: ClusterSnapshot, width: int) -> list[Row]:
     if not snapshot.verdict.members:
         return plain(Text("   No member has responded yet.", style=DIM))
     listed = table.rows(snapshot.verdict, snapshot.incidents, width)
-    rows = [Row(text, MEMBER + m.id) for m, text in listed]
+    rows = [Row(Text(t.plain, DIM) if snapshot.stale else t, MEMBER + m.id) for m, t in listed]
     return [*plain(table.heading(width)), *rows]
 
 
@@ -80,7 +93,8 @@ def incidents(cursor: Cursor, snapshot: ClusterSnapshot, words: str, width: int)
             rows.append(Row(_blind(reason, width), f"{BLIND_SPOTS} {number}"))
     if rows:
         return rows
-    return plain(Text(f"   Nothing matches {words}." if words else "   No incidents.", DIM))
+    none = "   Incidents are unknown." if snapshot.stale else "   No incidents."
+    return plain(Text(f"   Nothing matches {words}." if words else none, DIM))
 
 
 def _blind(reason: str, width: int) -> Text:

@@ -82,9 +82,7 @@ class IncidentScreen(Commands):
 
     def action_runbook(self) -> None:
         body = self.query_one("#body", SelectableRows)
-        at = next(
-            (i for i, r in enumerate(body.rows) if r.text.plain.strip() in _RUNBOOK), None
-        )
+        at = next((i for i, r in enumerate(body.rows) if r.text.plain.strip() in _RUNBOOK), None)
         if at is None:
             self.top.notify_briefly("This incident has no runbook.")
             return

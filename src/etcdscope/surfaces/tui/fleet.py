@@ -1,12 +1,12 @@
 """The text of the fleet view: one row a cluster, the most severe first. Pure functions."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from rich.text import Text
 
 from etcdscope.model.formatting import join_with_and, share
 from etcdscope.model.incident import Level, Verdict, warnings_and_critical
-from etcdscope.surfaces.headline import cut, heading, spread
+from etcdscope.surfaces.headline import cut, heading, headline_incident, spread
 from etcdscope.surfaces.sparklines import Axis, SparkPoint, bars, slowest
 from etcdscope.surfaces.symbols import DIM, LEVELS, WORST_FIRST
 from etcdscope.surfaces.tui import timebar
@@ -18,6 +18,7 @@ CLUSTER = "cluster "
 _WORDS = {Level.WARNING: "degraded", Level.OK: "healthy"}
 LAST = 60.0  # seconds of the sparkline
 MIN_SCALE = 0.02
+MOST_GROUPS = 3
 LONGEST_LEADER = 15  # an IPv4 address
 
 
@@ -31,7 +32,20 @@ def head(cursor: Cursor, clusters: Sequence[Cursor], width: int) -> list[Text]:
     text = Text(
         f" {sign.shape} {len(clusters)} clusters: {join_with_and(counts)}.", f"bold {sign.style}"
     )
-    return [heading("fleet", None, right, width), cut(text, width)]
+    together = (cut(Text(f"   {line}", DIM), width) for line in _failing_together(clusters))
+    return [heading("fleet", None, right, width), cut(text, width), *together]
+
+
+def _failing_together(clusters: Sequence[Cursor]) -> Iterator[str]:
+    """Yield the causes that several clusters have in their headline, the most frequent first."""
+    names: dict[str, list[str]] = {}
+    for cursor in clusters:
+        snapshot = cursor.snapshot
+        if snapshot and not snapshot.stale and (found := warnings_and_critical(snapshot.incidents)):
+            names.setdefault(headline_incident(found).cause, []).append(cursor.timeline.name)
+    for cause, group in sorted(names.items(), key=lambda item: -len(item[1]))[:MOST_GROUPS]:
+        if len(group) > 1:
+            yield f"{len(group)} with {cause}: {', '.join(sorted(group))}"
 
 
 def rows(clusters: Iterable[Cursor], words: str, width: int) -> list[Row]:
@@ -67,8 +81,10 @@ def _rank(snapshot: ClusterSnapshot | None) -> int:
 
 def _row(cursor: Cursor, width: int, leader: int, *, wide: bool) -> Text:
     snapshot, name = cursor.snapshot, cursor.timeline.name
-    if snapshot is None or cursor.timeline.trouble:
-        text = cursor.timeline.trouble or "connecting …"
+    if snapshot is None or snapshot.stale:
+        text = cursor.timeline.trouble or (
+            snapshot.verdict.sentence if snapshot else "connecting …"
+        )
         return cut(Text(f" {LEVELS[Level.UNKNOWN].shape} {name:16.16} {text}", DIM), width)
     verdict = snapshot.verdict
     sign = LEVELS[verdict.level]

@@ -78,7 +78,9 @@ def help_page(width: int) -> list[Row]:
             " the last 15 s. RTT is the leader's smoothed measurement of the round trip to the"
             " member, about half a minute late; it is left out while reads prove it wrong. QUOTA"
             " is the share of the database quota in use. RESPONSE is the response time to"
-            " etcdscope.",
+            " etcdscope. Requests, errors and watchers are totals of the members that respond, and"
+            " include etcdscope's own requests. Read is the slowest member's last linearizable"
+            " read. Write p99 needs etcd's --metrics=extensive.",
         ),
     ]
     return plain(*fold(lines, min(width - 2, 100)))

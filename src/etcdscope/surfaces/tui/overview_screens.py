@@ -10,7 +10,7 @@ from textual.containers import Horizontal
 from textual.widgets import Input
 
 from etcdscope.surfaces.symbols import DIM
-from etcdscope.surfaces.tui import charts, cluster, fleet, pages, timebar
+from etcdscope.surfaces.tui import charts, cluster, fleet, pages, timebar, traffic
 from etcdscope.surfaces.tui.cluster import BLIND_SPOTS, INCIDENT, MEMBER, Cursor
 from etcdscope.surfaces.tui.detail_screens import (
     BlindSpotScreen,
@@ -28,6 +28,7 @@ from etcdscope.surfaces.tui.views import BACK, HELP, QUIT, TimeBar, TimelineScre
 # Screens with this many columns show the selected incident beside the list.
 WIDE = 150
 LEAST = 4  # lines of incidents that charts must leave room for
+TALL = 15  # with more free lines, the traffic gets charts too
 
 
 class Filtered(TimelineScreen):
@@ -140,7 +141,7 @@ class ClusterScreen(Filtered):
         """Draw charts and preview once a second, or at once after a key press."""
         picked = self._incidents.key
         shown = (self.top.when, self.top.span, self._first, self.app.size, room, picked)
-        if (drawn := (*shown, int(snapshot.at))) != self._drawn:
+        if (drawn := (*shown, int(snapshot.at), snapshot.stale)) != self._drawn:
             self._drawn = drawn
             self._paint_charts(snapshot, self.width, room)
             self._paint_preview(cursor, snapshot, picked)
@@ -153,16 +154,23 @@ class ClusterScreen(Filtered):
         return lines
 
     def _paint_charts(self, snapshot: ClusterSnapshot, width: int, room: int) -> None:
-        panel = self.query_one("#charts", Rows)
-        lines = len(snapshot.verdict.members) + 2
-        if not snapshot.verdict.members or lines + LEAST + 2 > room:
-            set_height(panel, 0)
-            return
-        span, measures = self.top.span, charts.measures_from(self._first, width)
+        """Show the members' charts; a tall screen also gets the traffic and all other charts."""
+        verdict, span, rule = snapshot.verdict, self.top.span, self.separator(width)
         snapshots = self.timeline.between(snapshot.at - span, snapshot.at)
-        drawn = charts.charts(snapshots, snapshot.verdict, measures, snapshot.at, span, width)
-        panel.show(plain(*drawn, self.separator(width)))
-        set_height(panel, lines)
+        height, room = len(verdict.members) + 2, room - LEAST - 2
+        lines: list[Text] = []
+        if verdict.members and height <= room:
+            above = [*traffic.charts(snapshots, snapshot, span, width), rule] if room > TALL else []
+            lines += above if len(above) + height <= room else []
+            # Beyond the first row of charts, leave half of the room to an incident and its preview.
+            spare = (room // 2 if snapshot.incidents else room) - len(lines)
+            rows = charts.rows_from(self._first, width)[: max(spare // height, 1)]
+            for measures in rows:
+                drawn = charts.charts(snapshots, verdict, measures, snapshot.at, span, width)
+                lines += [*drawn, rule]
+        panel = self.query_one("#charts", Rows)
+        panel.show(plain(*lines))
+        set_height(panel, len(lines))
 
     def _paint_incidents(self, cursor: Cursor, snapshot: ClusterSnapshot, width: int) -> None:
         listed = self._incidents

@@ -6,7 +6,7 @@ from datetime import tzinfo
 
 from rich.text import Text
 
-from etcdscope.model.formatting import clock, duration
+from etcdscope.model.formatting import clock, duration, zone_name
 from etcdscope.model.incident import EventKind
 from etcdscope.surfaces.symbols import DIM, OK, SEVERITIES
 from etcdscope.surfaces.tui.timeline import IncidentEvent, Timeline
@@ -71,15 +71,16 @@ def time_label(
     timeline: Timeline, when: float | None, now: float, zone: tzinfo | None = None
 ) -> Text:
     """Return the right end of the heading: live, or the selected time."""
+
+    def time(at: float) -> str:
+        return f"{clock(at, zone)} {zone_name(at, zone)}"
+
     if when is not None:
         ago = duration(max(now - when, 0.0))
-        return Text(f" as of {clock(when, zone)}, {ago} ago ", style=f"bold reverse {PAST}")
+        return Text(f" as of {time(when)}, {ago} ago ", style=f"bold reverse {PAST}")
     if timeline.trouble:
-        last = (
-            f"last seen {clock(timeline.now.at, zone)} " if timeline.now else "not connected yet "
-        )
+        last = f"last seen {time(timeline.now.at)} " if timeline.now else "not connected yet "
         return Text(last, style="bold red")
-    if timeline.now and now - timeline.now.at > STALLED:
-        stalled = duration(now - timeline.now.at)
-        return Text(f"no update for {stalled} ", style="bold yellow")
-    return Text(f"{clock(now, zone)} live ", style=DIM)
+    if timeline.now and (age := now - timeline.clock_offset - timeline.now.at) > STALLED:
+        return Text(f"no update for {duration(age)} ", style="bold yellow")
+    return Text(f"{time(now)} live ", style=DIM)

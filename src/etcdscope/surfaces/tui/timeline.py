@@ -11,6 +11,8 @@ from etcdscope.model.finding import BlindSpot
 from etcdscope.model.incident import Event, EventKind, Incident, Verdict
 from etcdscope.model.retrospect import at_its_worst
 from etcdscope.surfaces.tui.keyspace import KeyspaceQuery, KeyspaceStatus, latest_count
+from etcdscope.surfaces.view.shapes import TrafficObject
+from etcdscope.surfaces.view.traffic import traffic
 
 if TYPE_CHECKING:
     from etcdscope.model.window import Window
@@ -23,12 +25,14 @@ REMEMBERED = 500
 
 @dataclass(frozen=True, slots=True)
 class ClusterSnapshot:
-    """The state of a cluster at one time."""
+    """The state of a cluster at one time. ``stale``: it is only the last one that is known."""
 
     at: float
     verdict: Verdict
     incidents: tuple[Incident, ...] = ()
     blind_spots: tuple[BlindSpot, ...] = ()
+    traffic: TrafficObject | None = None
+    stale: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +56,8 @@ class Timeline:
         self.name = name
         self.now: ClusterSnapshot | None = None
         self.trouble = ""  # why there are no updates at the moment
+        self.clock_offset = 0.0  # seconds by which our clock is ahead of that of the snapshots
+        self._traffic: tuple[int, TrafficObject] | None = None  # with its second
         self.keys: KeyspaceQuery = self._counted
         self._counts = counts
         self._window: Window | None = None
@@ -61,8 +67,10 @@ class Timeline:
     def publish(self, events: Sequence[Event], state: State) -> None:
         self._window = state.window
         if state.verdict is not None:
-            spots = state.judged.blind_spots
-            self.add(ClusterSnapshot(state.window.now, state.verdict, state.incidents, spots))
+            now, spots = state.window.now, state.judged.blind_spots
+            if self._traffic is None or self._traffic[0] != int(now):
+                self._traffic = int(now), traffic(state)
+            self.add(ClusterSnapshot(now, state.verdict, state.incidents, spots, self._traffic[1]))
         self.add_events(events)
 
     async def _counted(self) -> KeyspaceStatus:

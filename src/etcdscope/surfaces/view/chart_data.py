@@ -19,6 +19,9 @@ from etcdscope.surfaces.view.charts import Chart, limit
 from etcdscope.surfaces.view.members import marks
 from etcdscope.surfaces.view.shapes import LineObject, RangeObject
 
+# The lines of a chart by method, each with the gRPC methods that begin so.
+METHODS = ("Range", "Put", "Txn", "Delete", "Lease", "other")
+
 
 @dataclass(frozen=True, slots=True)
 class TimeSpan:
@@ -135,6 +138,14 @@ def _lines(chart: Chart, by: Mapping[Wanted, Floats]) -> list[tuple[str, str, Fl
     for one, values in by.items():
         if one.signal == chart.signal.name and one.how == chart.how:
             own.setdefault(one.member, {})[one.key] = values
+    if chart.by == "method":
+        return _by_method(own)
+    for one, values in by.items():
+        if chart.zero_with and one.signal == chart.zero_with.name and one.how == chart.how:
+            lines_of_member = own.setdefault(one.member, {})
+            key = one.key if chart.each else ""
+            zeros = np.where(np.isnan(values), np.nan, 0.0)
+            lines_of_member[key] = _added([lines_of_member.get(key, zeros), zeros])
     if chart.each:
         return [(m, key, v) for m in sorted(own) for key, v in sorted(own[m].items())]
     lines = [(member, "", _added(list(own[member].values()))) for member in sorted(own)]
@@ -149,6 +160,16 @@ def _lines(chart: Chart, by: Mapping[Wanted, Floats]) -> list[tuple[str, str, Fl
             if o is not None
         ]
     return lines
+
+
+def _by_method(own: Mapping[str, Mapping[str, Floats]]) -> list[tuple[str, str, Floats]]:
+    groups: dict[str, list[Floats]] = {}
+    for lines in own.values():
+        for key, values in lines.items():
+            method = key.rpartition("/")[2]
+            group = next((one for one in METHODS if method.startswith(one)), METHODS[-1])
+            groups.setdefault(group, []).append(values)
+    return [(group, "", _added(groups[group])) for group in METHODS if group in groups]
 
 
 def _added(lines: Sequence[Floats]) -> Floats:
@@ -197,6 +218,8 @@ def _recent(window: Window, one: Wanted, span: TimeSpan) -> Points:
 def shown(drawn: Drawn, state: State) -> RangeObject:
     """Return a chart for the API, with values rounded to six digits."""
     mark = marks(m.id for m in state.window.members)
+    if drawn.chart.by == "method":
+        mark = {method: number for number, method in enumerate(METHODS)}
     return RangeObject(
         id=drawn.chart.id,
         unit=drawn.chart.unit,

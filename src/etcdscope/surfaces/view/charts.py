@@ -22,7 +22,10 @@ class Chart:
     """One chart with one line per member, or with ``each`` one per member and key, such as a peer.
 
     Without ``each`` the keys are summed. ``less``: signal to subtract; ``of``: signal to divide by.
-    ``limit``: a detector and the name of its limit.
+    ``limit``: a detector and the name of its limit. ``by``: with "method", a line is the sum of a
+    group of gRPC methods over all members. ``zero_with``: etcd leaves the signal out until it first
+    counts something, so it is zero where this other one has a value.
+    ``needs``: why the chart may be empty.
     """
 
     id: str
@@ -35,10 +38,13 @@ class Chart:
     less: Signal | None = None
     of: Signal | None = None
     limit: tuple[str, str] | None = None
+    by: Literal["member", "method"] = "member"
+    zero_with: Signal | None = None
+    needs: str | None = None
 
     @property
     def signals(self) -> tuple[Signal, ...]:
-        return tuple(s for s in (self.signal, self.less, self.of) if s)
+        return tuple(s for s in (self.signal, self.less, self.of, self.zero_with) if s)
 
 
 CHARTS: tuple[Chart, ...] = (
@@ -52,22 +58,30 @@ CHARTS: tuple[Chart, ...] = (
     Chart("disk-free", "disk", "Free disk space", "B", signals.FS_FREE, "min", each=True),
     Chart("peer-rtt", "network", "Peer round-trip time", "s", signals.PEER_RTT, "mean", each=True),
     Chart("peer-failures", "network", "Failed messages to peers", "1/s", signals.PEER_SENT_FAILURES,
-          "rate", each=True),
+          "rate", each=True, zero_with=signals.PEER_SENT_BYTES),
     Chart("peer-sent", "network", "Sent to peers", "B/s", signals.PEER_SENT_BYTES, "rate",
           each=True),
     Chart("peer-received", "network", "Received from peers", "B/s", signals.PEER_RECEIVED_BYTES,
           "rate", each=True),
     Chart("connect", "network", "TCP connect time", "s", signals.CONNECT_SECONDS, "max"),
     Chart("retransmitted", "network", "TCP retransmits", "1/s", signals.TCP_RETRANSMITTED, "rate"),
-    Chart("linearizable-read", "clients", "Linearizable read", "s", signals.LINEARIZABLE_SECONDS,
-          "max", limit=("read-index-slow", "warning")),
-    Chart("serializable-read", "clients", "Serializable read", "s", signals.SERIALIZABLE_SECONDS,
-          "max"),
-    Chart("answers", "clients", "Status response time", "s", signals.STATUS_SECONDS, "max"),
-    Chart("calls", "clients", "gRPC requests", "1/s", signals.GRPC_STARTED, "rate"),
+    Chart("requests", "clients", "Requests by gRPC method", "1/s", signals.GRPC_STARTED, "rate",
+          by="method"),
     Chart("errors", "clients", "gRPC errors", "1/s", signals.GRPC_ERRORS, "rate",
-          limit=("errors-rising", "server_rate")),
+          limit=("errors-rising", "server_rate"), zero_with=signals.GRPC_STARTED),
+    Chart("linearizable-read", "clients", "Read latency, linearizable", "s",
+          signals.LINEARIZABLE_SECONDS, "max", limit=("read-index-slow", "warning")),
+    Chart("watchers", "clients", "Watchers", "count", signals.WATCHERS, "max"),
+    Chart("write-latency", "clients", "Write latency, p99", "s", signals.WRITE_SECONDS, "p99",
+          each=True, needs="etcd measures this only with --metrics=extensive."),
+    Chart("calls", "clients", "gRPC requests by member", "1/s", signals.GRPC_STARTED, "rate"),
     Chart("puts", "clients", "Puts", "1/s", signals.PUTS, "rate"),
+    Chart("watch-streams", "clients", "Watch streams", "count", signals.WATCH_STREAMS, "max"),
+    Chart("leases-granted", "clients", "Leases granted", "1/s", signals.LEASES_GRANTED, "rate"),
+    Chart("leases-expired", "clients", "Leases expired", "1/s", signals.LEASES_EXPIRED, "rate"),
+    Chart("serializable-read", "clients", "Read latency, serializable", "s",
+          signals.SERIALIZABLE_SECONDS, "max"),
+    Chart("answers", "clients", "Status response time", "s", signals.STATUS_SECONDS, "max"),
     Chart("client-received", "clients", "Received from clients", "B/s",
           signals.CLIENT_RECEIVED_BYTES, "rate"),
     Chart("client-sent", "clients", "Sent to clients", "B/s", signals.CLIENT_SENT_BYTES, "rate"),

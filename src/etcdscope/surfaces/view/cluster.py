@@ -14,7 +14,8 @@ from etcdscope.model.contract import (
     latest_line,
 )
 from etcdscope.model.finding import BlindSpot
-from etcdscope.model.incident import Incident, MemberState, Verdict
+from etcdscope.model.incident import Incident, MemberState, Verdict, warnings_and_critical
+from etcdscope.model.reshaping import reshape
 from etcdscope.model.signal import (
     DB_BYTES,
     DB_IN_USE_BYTES,
@@ -23,6 +24,7 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.trend import forecast_quota
 from etcdscope.model.window import Window
+from etcdscope.surfaces.headline import headline_incident
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.view.members import chips, links, members
 from etcdscope.surfaces.view.promises import promises
@@ -30,11 +32,14 @@ from etcdscope.surfaces.view.shapes import (
     ClusterView,
     CountsObject,
     ForecastObject,
+    HeadlineIncidentObject,
     LiveObject,
     QuotaFullObject,
     Rebuilt,
     SummaryObject,
+    TrafficObject,
 )
+from etcdscope.surfaces.view.traffic import traffic
 
 SLOTS = 60
 SLOT_SECONDS = 2.0
@@ -50,6 +55,7 @@ class ClusterPresenter:
         self.watched = watched
         self._leader, self._since = "", 0.0
         self._forecast_at = 0.0
+        self._basis = 0, False
         self._forecast: ForecastObject | None = None
         self._latency: tuple[float | None, ...] = ()
         self._slot = 0
@@ -72,12 +78,16 @@ class ClusterPresenter:
             blind_spots=len(state.judged.blind_spots),
         )
 
+    def traffic(self) -> TrafficObject:
+        return TrafficObject() if self.watched.trouble() else traffic(self.watched.state())
+
     def live(self) -> LiveObject:
         state = self.watched.state()
         return LiveObject(
             **self._common(state),
             members=members(state, sources=False),
             links=links(state),
+            traffic=self.traffic(),
             incidents=counts(state.incidents),
             blind_spots=len(state.judged.blind_spots),
         )
@@ -96,11 +106,16 @@ class ClusterPresenter:
             **self._common(state, past=as_of is not None),
             members=members(state),
             links=links(state),
+            traffic=self.traffic() if as_of is None else traffic(state),
             counts=counts(state.incidents),
             incidents=incident_lines(i for i in state.incidents if i.cause not in PLANNED),
             planned=incident_lines(i for i in state.incidents if i.cause in PLANNED),
             blind_spots=blind_spot_lines(state),
-            promises=promises(state, bench if bench and bench.at <= (as_of or bench.at) else None),
+            promises=promises(
+                state,
+                bench if bench and bench.at <= (as_of or bench.at) else None,
+                observed=as_of is not None or not self.watched.trouble(),
+            ),
             forecast=forecast(state) if as_of is not None else self._forecast,
             quorum_say=quorum_say(state.verdict),
             as_of=as_of,
@@ -116,7 +131,8 @@ class ClusterPresenter:
             full, since = forecast(state), _leader_since(state)
         else:
             full, since = self._cached_forecast(state), self._leader_since(state)
-        trouble = self.watched.trouble()
+        trouble = "" if past else self.watched.trouble()
+        serious = [] if trouble else warnings_and_critical(state.incidents)
         return {
             "key": self.watched.key,
             "name": self.watched.name or self.watched.key,
@@ -125,7 +141,10 @@ class ClusterPresenter:
             "cluster_id": (verdict.cluster if verdict else "") or window.persisted.home or None,
             "level": verdict.level.value if verdict and not trouble else "unknown",
             "headline": trouble or (verdict.sentence if verdict else "No data yet."),
-            "margin": verdict.margin if verdict else None,
+            "headline_incident": (
+                reshape(HeadlineIncidentObject, headline_incident(serious)) if serious else None
+            ),
+            "margin": verdict.margin if verdict and not trouble else None,
             "voters": verdict.voters if verdict else 0,
             "quorum": verdict.quorum if verdict else 0,
             "leader": (verdict.leader if verdict else "") or None,
@@ -154,8 +173,13 @@ class ClusterPresenter:
         return self._latency
 
     def _cached_forecast(self, state: State) -> ForecastObject | None:
-        if not 0 <= state.window.now - self._forecast_at < FORECAST_EVERY:
+        """Return a forecast that fits the size of now, to a twentieth of the quota."""
+        members = state.verdict.members if state.verdict else ()
+        fill = [20 * m.db_bytes // m.quota_bytes for m in members if m.db_bytes and m.quota_bytes]
+        basis = max(fill, default=0), _is_full(state)
+        if basis != self._basis or not 0 <= state.window.now - self._forecast_at < FORECAST_EVERY:
             self._forecast, self._forecast_at = forecast(state), state.window.now
+            self._basis = basis
         return self._forecast
 
 
@@ -168,9 +192,13 @@ def _leader_since(state: State) -> float | None:
 
 def forecast(state: State) -> ForecastObject | None:
     """Return the forecast of the member that reaches its quota first, None without growth."""
-    members = state.verdict.members if state.verdict else ()
+    members = state.verdict.members if state.verdict and not _is_full(state) else ()
     forecasts = (_forecast(state.window, member) for member in members)
     return min((f for f in forecasts if f), key=lambda f: f.likely, default=None)
+
+
+def _is_full(state: State) -> bool:
+    return any(one.cause == "quota-exhausted" for one in state.incidents)
 
 
 def _forecast(window: Window, member: MemberState) -> ForecastObject | None:

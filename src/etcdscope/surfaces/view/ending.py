@@ -7,6 +7,7 @@ from typing import Final
 import numpy as np
 
 from etcdscope.model import signal as signals
+from etcdscope.model.finding import Severity
 from etcdscope.model.formatting import join_with_and, member_name, size
 from etcdscope.model.incident import Event, Incident, Verdict
 from etcdscope.model.trend import DEFRAG_DROP_RATIO
@@ -43,8 +44,8 @@ def span_of(incident: Incident, end: float) -> TimeSpan:
 def what_ended(
     incident: Incident, charts: Sequence[Drawn], verdicts: Sequence[Event]
 ) -> tuple[str, ...]:
-    """Return one sentence for each change; none if the incident is open or was merged."""
-    if incident.closed_at is None or incident.merged_into:
+    """Return one sentence for each change; none for a note, or an incident that goes on."""
+    if incident.closed_at is None or incident.merged_into or incident.severity is Severity.INFO:
         return ()
     begin = max(incident.since, incident.closed_at - RECENT_SECONDS)
     started, compacted, sizes, quotas = (_changes(chart, begin) for chart in charts)

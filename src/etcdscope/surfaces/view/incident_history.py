@@ -15,13 +15,14 @@ IN_MEMORY: Final = 2_000
 # Events in memory with a data directory: those that may not be written yet.
 UNWRITTEN: Final = 200
 MOST: Final = 1_000
+_Diagnosis = tuple[Severity, str]
 
 
 class IncidentHistory:
     def __init__(self, watched: ClusterHandle) -> None:
         self._watched = watched
         self._events: deque[Event] = deque(maxlen=UNWRITTEN if watched.archive else IN_MEMORY)
-        self._reports: dict[str, dict[tuple[Severity, str], Incident]] = {}  # of open incidents
+        self._reports: dict[str, dict[_Diagnosis, Incident]] = {}  # of open incidents
 
     def publish(self, events: Sequence[Event]) -> list[Event]:
         """Remember the events, and return them with each closed incident at its worst."""

@@ -1,37 +1,68 @@
 """etcd's four promises (simple, secure, fast, reliable), and whether this cluster keeps them."""
 
+from collections.abc import Sequence
+
 from etcdscope.diagnose.step import State
 from etcdscope.model.addresses import host_of, is_loopback
 from etcdscope.model.bench import BenchRecord
 from etcdscope.model.cluster import tolerance
 from etcdscope.model.formatting import day, duration, join_with_and
-from etcdscope.model.incident import Incident, Verdict
+from etcdscope.model.incident import Incident, Level, Verdict
+from etcdscope.model.records import replace
+from etcdscope.model.source import FAST_POLL_SOURCES
 from etcdscope.model.window import Window
+from etcdscope.surfaces.members import down_members
 from etcdscope.surfaces.view.members import certificate_ends
 from etcdscope.surfaces.view.shapes import PromiseObject
 
 DAY = 86_400.0
+OVERDUE_SECONDS = 1.0
 # Causes that break the promise of security.
 _INSECURE = frozenset({"certificate-expired", "certificate-mismatched"})
 
 
-def promises(state: State, bench: BenchRecord | None = None) -> tuple[PromiseObject, ...]:
+def promises(
+    state: State, bench: BenchRecord | None = None, *, observed: bool = True
+) -> tuple[PromiseObject, ...]:
+    """Return the promises. None is kept while the cluster is critical, unknown or incomplete."""
     verdict = state.verdict
-    if verdict is None or not verdict.members:
+    if verdict is None or not verdict.members or not observed:
         return tuple(
-            PromiseObject(id=name, kept="unknown", say="No data yet.")
+            PromiseObject(id=name, kept="unknown", say="No current data.")
             for name in ("simple", "secure", "fast", "reliable")
         )
-    return (
-        _simple(state.window, verdict),
+    down = down_members(state.incidents)
+    silent = sorted(m.name for m in verdict.members if not m.reachable or m.id in down)
+    judged = (
+        _simple(state.window, verdict, silent),
         _secure(state.window, verdict, state.incidents),
         _fast(verdict, bench),
         _reliable(verdict),
     )
+    if verdict.level is Level.CRITICAL:
+        say = "Not judged during a critical incident."
+    elif verdict.level is Level.UNKNOWN:
+        say = "Not judged while the state of the cluster is unknown."
+    elif silent or any(_is_overdue(state.window, m.id) for m in verdict.members):
+        say = "Not judged while a member does not respond."
+    else:
+        return judged
+    return tuple(replace(p, kept="unknown", say=say) if p.kept == "yes" else p for p in judged)
 
 
-def _simple(window: Window, verdict: Verdict) -> PromiseObject:
-    silent = sorted(m.name for m in verdict.members if not m.reachable)
+def _is_overdue(window: Window, member: str) -> bool:
+    """Return whether polls of the member time out, which shows before its incident opens."""
+    responded_at = window.last_response_at(member) or window.began
+    return (
+        any(
+            target.failure and target.at > responded_at and source in FAST_POLL_SOURCES
+            for source, target in window.targets_of(member).items()
+        )
+        and (window.seconds_since_response(member) or 0.0) > OVERDUE_SECONDS
+    )
+
+
+def _simple(window: Window, verdict: Verdict, silent: Sequence[str]) -> PromiseObject:
     if silent:
         verb = "does" if len(silent) == 1 else "do"
         return PromiseObject(
@@ -72,17 +103,24 @@ def _fast(verdict: Verdict, bench: BenchRecord | None) -> PromiseObject:
         say = "Not measured. Run etcdscope bench --agent URL."
         return PromiseObject(id="fast", kept="unknown", say=say)
     say = f"{bench.summary} Measured on {day(bench.at)}."
-    if bench.verdict == "inconclusive":
+    if bench.verdict == "inconclusive" or (
+        bench.verdict == "pass" and verdict.level is not Level.OK
+    ):
         return PromiseObject(id="fast", kept="unknown", say=say)
     return PromiseObject(id="fast", kept="yes" if bench.verdict == "pass" else "no", say=say)
 
 
 def _reliable(verdict: Verdict) -> PromiseObject:
+    if verdict.level is Level.CRITICAL:
+        return PromiseObject(id="reliable", kept="no", say="A critical incident is open.")
     if verdict.margin is None:
         say = "The number of healthy voters is unknown."
         return PromiseObject(id="reliable", kept="unknown", say=say)
-    normal, margin = tolerance(verdict.voters), max(verdict.margin, 0)
-    kept = margin >= normal > 0
-    say = f"Tolerates the failure of {margin or 'no'} voter{'' if margin <= 1 else 's'}"
-    say += "." if kept or not normal else f", normally of {normal}."
-    return PromiseObject(id="reliable", kept="yes" if kept else "no", say=say)
+    normal, margin = tolerance(verdict.voters), verdict.margin
+    if margin <= 0:
+        say = "One more failure loses quorum." if margin == 0 else "The quorum is lost."
+        return PromiseObject(id="reliable", kept="no", say=say)
+    say = f"Tolerates the failure of {margin} voter{'' if margin == 1 else 's'}"
+    if margin < normal:
+        return PromiseObject(id="reliable", kept="no", say=f"{say} instead of {normal}.")
+    return PromiseObject(id="reliable", kept="yes", say=f"{say}.")

@@ -3,10 +3,13 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from etcdscope.diagnose.step import State
+from etcdscope.model.cluster import Role
 from etcdscope.model.incident import Event, Incident
+from etcdscope.model.records import replace
 from etcdscope.model.series import Series
 from etcdscope.model.signal import RAFT_STATE
 from etcdscope.store.reader import HistoryReader
+from etcdscope.store.sampler import SLOT
 from etcdscope.store.series import Run
 from etcdscope.surfaces.view.chart_data import names_of
 from etcdscope.surfaces.view.cluster import PLANNED
@@ -42,7 +45,26 @@ async def lanes(
             found.append(lane)
     marked = [_mark(one) for one in incidents if one.cause not in ELECTIONS]
     marked += elections(verdicts, names)
-    return LanesObject(lanes=tuple(found), marks=tuple(sorted(marked, key=lambda m: m.at)))
+    return LanesObject(lanes=_one_leader(found), marks=tuple(sorted(marked, key=lambda m: m.at)))
+
+
+def _one_leader(lanes: Sequence[LaneObject]) -> tuple[LaneObject, ...]:
+    """End a leadership where the next begins, if they only share the slot of one sample."""
+    begins = [(lane.member, run.begin) for lane in lanes for run in lane.runs if _leads(run)]
+
+    def ended(member: str, run: RunObject) -> RunObject:
+        earliest = max(run.begin, run.end - SLOT)
+        successors = (at for other, at in begins if other != member and earliest <= at < run.end)
+        end = min(successors, default=run.end) if _leads(run) else run.end
+        return replace(run, end=end) if end > run.begin else run
+
+    return tuple(
+        replace(lane, runs=tuple(ended(lane.member, run) for run in lane.runs)) for lane in lanes
+    )
+
+
+def _leads(run: RunObject) -> bool:
+    return run.role == Role.LEADER
 
 
 def elections(verdicts: Iterable[Event], names: Mapping[str, str]) -> Iterator[MarkObject]:

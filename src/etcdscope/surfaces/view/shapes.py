@@ -53,6 +53,34 @@ class ChipObject(Struct, frozen=True, kw_only=True):
     reachable: bool
 
 
+class TrafficObject(Struct, frozen=True, kw_only=True):
+    """What clients do, as totals of the members that respond. Rates are of the last 15 s.
+
+    ``requests_per_s``: gRPC requests without streams, including those of etcdscope.
+    ``writes_per_s``: committed raft entries. ``read_seconds``: the last linearizable read of the
+    slowest member. ``write_p99``: of the slowest of Put, Txn and DeleteRange; etcd measures it only
+    with ``--metrics=extensive``. ``members``: how many members' requests are counted.
+    """
+
+    requests_per_s: float | None = None
+    errors_per_s: float | None = None
+    writes_per_s: float | None = None
+    read_seconds: float | None = None
+    write_p99: float | None = None
+    wal_fsync_p99: float | None = None
+    watchers: int | None = None
+    watch_streams: int | None = None
+    members: int = 0
+
+
+class HeadlineIncidentObject(Struct, frozen=True, kw_only=True):
+    """The warning or critical incident of the headline."""
+
+    id: str
+    cause: str
+    since: float
+
+
 class ClusterFields(Struct, frozen=True, kw_only=True):
     """The state of one cluster.
 
@@ -82,6 +110,7 @@ class ClusterFields(Struct, frozen=True, kw_only=True):
     latency: tuple[float | None, ...]
     judged_at: float | None
     former_names: tuple[str, ...] = ()
+    headline_incident: HeadlineIncidentObject | None = None
 
 
 class SummaryObject(ClusterFields, frozen=True, kw_only=True):
@@ -175,6 +204,7 @@ class LiveObject(ClusterFields, frozen=True, kw_only=True):
     links: tuple[LinkView, ...]
     incidents: CountsObject
     blind_spots: int
+    traffic: TrafficObject = TrafficObject()
 
 
 class ClusterView(ClusterFields, frozen=True, kw_only=True):
@@ -189,6 +219,7 @@ class ClusterView(ClusterFields, frozen=True, kw_only=True):
     promises: tuple[PromiseObject, ...]
     forecast: ForecastObject | None
     quorum_say: str
+    traffic: TrafficObject = TrafficObject()
     as_of: float | None = None
     rebuilt_from: Rebuilt | None = None
 
@@ -225,7 +256,7 @@ class LimitObject(Struct, frozen=True, kw_only=True):
 
 
 class ChartObject(Struct, frozen=True, kw_only=True):
-    """One available chart."""
+    """One available chart. ``by``: what a line stands for. ``needs``: why it may have no data."""
 
     id: str
     family: Literal["disk", "network", "clients", "raft", "space", "process", "kubernetes"]
@@ -233,6 +264,8 @@ class ChartObject(Struct, frozen=True, kw_only=True):
     unit: UnitWord
     limit: LimitObject | None
     kind: Literal["line"] = "line"
+    by: Literal["member", "method"] = "member"
+    needs: str | None = None
 
 
 class ChartsObject(Struct, frozen=True, kw_only=True):
@@ -242,7 +275,10 @@ class ChartsObject(Struct, frozen=True, kw_only=True):
 
 
 class LineObject(Struct, frozen=True, kw_only=True):
-    """The line of one member, or of one member and ``key``, such as a peer."""
+    """The line of one member, or of one member and ``key``, such as a peer.
+
+    In a chart by method, ``member`` and ``name`` are the method.
+    """
 
     member: str
     name: str

@@ -12,7 +12,7 @@ from etcdscope.model.incident import Level
 from etcdscope.model.records import replace
 from etcdscope.surfaces.symbols import WORST_FIRST
 from etcdscope.surfaces.view.cluster import ClusterPresenter, blind_spot_lines
-from etcdscope.surfaces.view.shapes import ClustersObject, ClusterView
+from etcdscope.surfaces.view.shapes import ClustersObject, ClusterView, TrafficObject
 from etcdscope.surfaces.web.answers import EVENT_STREAM, Refusal
 from etcdscope.surfaces.web.events import LISTENERS, Hub, Presenter, stream
 from etcdscope.surfaces.web.routes import (
@@ -84,9 +84,13 @@ def routes(presenters: Presenters, now: Callable[[], float]) -> Iterator[Route]:
         state = one_of(presenters, call.names["cluster"]).watched.state()
         return BlindSpots(blind_spots=blind_spot_lines(state))
 
+    async def traffic(call: Call[NoQuery]) -> TrafficObject:
+        return one_of(presenters, call.names["cluster"]).traffic()
+
     one = "/clusters/{cluster}"
     yield Route(one, "One cluster with all data.", cluster, ClusterView)
     yield Route(f"{one}/check", "The output of `etcdscope check --json`.", check, CheckObject)
+    yield Route(f"{one}/traffic", "Requests, errors, latency, watchers.", traffic, TrafficObject)
     yield Route(f"{one}/blind-spots", "Missing data, and why.", blind_spots, BlindSpots)
 
 

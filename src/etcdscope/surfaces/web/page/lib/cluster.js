@@ -1,7 +1,7 @@
 // The state of one cluster, live or at a past time.
 import { get, path } from "./api.js";
 import { useEffect, useMemo, useState } from "./dom.js";
-import { setIncidents, useStore } from "./store.js";
+import { outdated, setIncidents, useStore } from "./store.js";
 
 // Seconds between two requests for links, forecasts and promises, which the event stream lacks.
 const WHOLE_SECONDS = 10;
@@ -47,10 +47,17 @@ function useLive(key, on) {
       abort.abort();
       clearInterval(timer);
     };
-  }, [key, on, epoch, link === "live", summary?.leader, summary?.term, summary?.level]);
+  }, [key, on, epoch, link === "live", summary?.leader, summary?.term, summary?.level, summary?.margin]);
 
   const data = whole.key === key ? whole.data : null;
-  const cluster = useMemo(() => merged(data, summary), [data, summary]);
+  const cluster = useMemo(() => {
+    const newest = merged(data, summary);
+    if (!newest) return null;
+    const shown = link === "lost" ? outdated(newest) : newest;
+    // The promises were judged for another state of the cluster, and are being loaded again.
+    const fit = shown.level === data.level && shown.margin === data.margin;
+    return fit ? shown : { ...shown, promises: shown.promises?.map(({ id }) => ({ id, kept: "unknown", say: "No current data." })) };
+  }, [data, summary, link]);
   const list = useMemo(() => [...incidents.values()], [incidents]);
   return { cluster, incidents: list, error: whole.error, loading: !cluster && !whole.error };
 }

@@ -59,6 +59,7 @@ async function load(renewed) {
     setClusters((await get("clusters")).clusters, renewed);
   } catch (error) {
     setError(error);
+    if (stream.stopped && state.link.state !== "denied") setLink("lost", error.message); // a hidden tab
   }
 }
 

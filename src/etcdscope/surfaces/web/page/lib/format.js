@@ -27,6 +27,11 @@ export function duration(seconds) {
   return `${(seconds / worth).toFixed(digits)}${NBSP}${unit}`;
 }
 
+/** How long something lasted, in whole seconds or longer units. */
+export function elapsed(seconds) {
+  return seconds < 119.5 ? `${Math.max(0, seconds).toFixed(0)}${NBSP}s` : duration(seconds);
+}
+
 /** A latency in milliseconds, with one decimal below ten. */
 export function millis(seconds) {
   if (seconds >= 0.9995) return duration(seconds);
@@ -91,13 +96,21 @@ export function day(at) {
   return `${time.getFullYear()}-${two(time.getMonth() + 1)}-${two(time.getDate())}`;
 }
 
-export function moment(at) {
-  return `${day(at)} ${minute(at)}`;
+const ZONE = new Intl.DateTimeFormat(undefined, { timeZoneName: "short" });
+
+/** The name of the browser's time zone at that time, such as UTC or GMT+2. */
+export function zone(at) {
+  const time = new Date(unix(at) * 1000);
+  return Number.isNaN(time.getTime()) ? "" : ZONE.formatToParts(time).find((part) => part.type === "timeZoneName").value;
 }
 
-/** The time of day, with the date if it is not today. */
+export function moment(at) {
+  return `${day(at)} ${minute(at)}${NBSP}${zone(at)}`;
+}
+
+/** The time of day and its zone, with the date if it is not today. */
 export function when(at, now = Date.now() / 1000) {
-  return day(at) === day(now) ? clock(at) : `${day(at)} ${clock(at)}`;
+  return `${day(at) === day(now) ? "" : `${day(at)} `}${clock(at)}${NBSP}${zone(at)}`;
 }
 
 export function ago(seconds) {
@@ -108,12 +121,6 @@ export function ago(seconds) {
 export function certainty(confidence) {
   if (confidence >= 0.9) return "almost certain";
   return confidence >= 0.7 ? "likely" : "one of several possible causes";
-}
-
-/** `wal_fsync_p90` is "WAL fsync p90". */
-export function spoken(name) {
-  const capitals = { wal: "WAL", db: "database", rtt: "RTT", grpc: "gRPC", fds: "descriptors" };
-  return name.split("_").map((word) => capitals[word] ?? word).join(" ");
 }
 
 /** Shortens a name but keeps its end, since names of members often start alike. */

@@ -23,7 +23,7 @@ addEventListener("keydown", (event) => {
 });
 
 export const HELP = [
-  ["/", "search clusters, members, incidents, causes"],
+  ["/", "search clusters, members, incidents, charts, causes, or a time"],
   ["j / k", "next, previous row"],
   ["Enter", "open"],
   ["g", "fleet"],

@@ -97,7 +97,7 @@ export function drawNames(u, lines) {
   ctx.textAlign = "left";
   for (const { line, y } of ends) {
     ctx.fillStyle = palette().members[line.mark % 7];
-    ctx.fillText(short(line.name, 6), bbox.left + bbox.width + 5 * scale, y, 38 * scale);
+    ctx.fillText(short(line.name, 6), bbox.left + bbox.width + 5 * scale, y, 41 * scale);
   }
   ctx.restore();
 }

@@ -22,6 +22,13 @@ export function matchersOf(cluster, incident) {
   return Object.entries(labels).filter(([, value]) => value).map(([name, value]) => `${name}=${JSON.stringify(value)}`).join(", ");
 }
 
+/** Matchers that select one cause in several clusters. */
+export function matchersOfAll(clusters, cause) {
+  const named = clusters.every((one) => /^[\w.-]+$/.test(one.key));
+  const values = clusters.map((one) => (named ? one.key : one.cluster_id)).filter(Boolean);
+  return `${named ? "cluster" : "cluster_id"}=~"${values.join("|").replaceAll(".", "[.]")}", cause="${cause}"`;
+}
+
 /** `secret`: the write token, if it is not the token of the page. */
 export async function createSilence(silence, secret) {
   const headers = { "Content-Type": "application/json" };

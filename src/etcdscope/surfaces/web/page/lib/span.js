@@ -7,6 +7,7 @@ export const SPANS = [
   ["6h", 21_600, "6 h"],
   ["24h", 86_400, "24 h"],
   ["7d", 604_800, "7 d"],
+  ["30d", 2_592_000, "30 d"],
 ];
 const SHORTEST = 20;
 // While there is less data than the default range shows, the shortest of these that holds it all.
@@ -26,6 +27,9 @@ export function windowOf(query, now) {
   return { from: now - seconds, to: now, at, live: true, seconds, name };
 }
 
+/** The parameters of a URL that select the time; links to other views of the cluster keep them. */
+export const timeOf = ({ at, span, from, to }) => ({ at, span, from, to });
+
 /** The range without the time before the first data, unless somebody chose the range. */
 export function sinceFirstData(shown, query, first) {
   const seconds = YOUNG.find((one) => first && shown.to - first < one);
@@ -44,6 +48,7 @@ export const setSpan = (name) => ask({ span: name, from: null, to: null });
 export const zoom = (from, to) => ask({ from: whole(from), to: whole(Math.max(to, from + SHORTEST)) });
 export const zoomOut = () => ask({ from: null, to: null });
 export const lookAt = (at, replace = true) => ask({ at: at && whole(at) }, replace);
+export const jumpTo = (at) => ask({ at: whole(at), from: null, to: null });
 export const backToNow = () => ask({ at: null, from: null, to: null });
 
 /** Moves the range by a share of its length, but not beyond now. */

@@ -1,5 +1,6 @@
 // The data from the agent. Views render again only if their part of it changes.
 import { useEffect, useState } from "./dom.js";
+import { when } from "./format.js";
 
 // Milliseconds in which changes are rendered together.
 const TOGETHER_MS = 40;
@@ -57,7 +58,15 @@ export function useStore(select, key) {
 export function setLink(word, why = "") {
   if (state.link.state === word && state.link.why === why) return;
   state.link = { state: word, why, since: state.link.state === word ? state.link.since : Date.now() / 1000 };
+  if (word === "lost" || word === "denied") state.clusters = new Map([...state.clusters].map(([key, one]) => [key, outdated(one)]));
   changed();
+}
+
+/** A cluster of which only an earlier state is known. It stays so until the agent sends another. */
+export function outdated(cluster) {
+  if (cluster.stale) return cluster;
+  const headline = `No data${cluster.judged_at ? ` since ${when(cluster.judged_at)}` : ""}. Before: ${cluster.headline}`;
+  return { ...cluster, stale: true, level: "unknown", headline, headline_incident: null, margin: null, traffic: null };
 }
 
 /** `renewed`: other loaded data may be stale too. */
@@ -83,7 +92,7 @@ export function setError(error) {
 export function takeCluster(summary) {
   const key = summary.key;
   const before = state.clusters.get(key);
-  const next = { ...before, ...summary };
+  const next = { ...before, ...summary, stale: false };
   if (before?.term && next.term > before.term) {
     const leads = next.members?.find((member) => member.id === next.leader)?.name;
     note(key, {

@@ -17,6 +17,6 @@ export function ticks(from, to, width) {
 }
 
 function called(at, step) {
-  if (step >= 86_400) return day(at).slice(5);
+  if (step >= 86_400 || (step >= 3600 && minute(at) === "00:00")) return day(at).slice(5);
   return step < 60 ? clock(at) : minute(at);
 }

@@ -2,34 +2,50 @@
 import uPlot from "../vendor/uplot.js";
 import { html, memo, names, useEffect, useRef, useState } from "../lib/dom.js";
 import { everySecond, now } from "../lib/clock.js";
-import { clock, known, value } from "../lib/format.js";
+import { known, value, when } from "../lib/format.js";
 import { palette } from "../lib/palette.js";
 import { drawGaps, drawLimit, drawMoments, drawNames, gaps, heights, patience } from "../lib/plot.js";
+import { go, here, link } from "../lib/route.js";
 import { Series } from "../lib/series.js";
 import { zoom, zoomOut } from "../lib/span.js";
 import { onTheme } from "../lib/theme.js";
 import { ticks } from "../lib/ticks.js";
+import { Mark } from "./sign.js";
 
-const HEIGHT = 112;
-const LEFT = 50;
-const RIGHT = 42;
+const HEIGHT = 150;
+const LEFT = 58;
+const RIGHT = 46;
 // Seconds between updates. All charts update in the same second, with a single request.
 const FOLLOW_SECONDS = 5;
-// Maximum values beside the title.
+// Maximum values below the title, and in the tooltip.
 const MOST_READ = 3;
+const MOST_IN_TIP = 8;
+// A click enlarges the chart, unless a second one follows within this time.
+const DOUBLE_CLICK_MS = 350;
+const POWERS_OF_TWO = Array.from({ length: 50 }, (_, power) => 2 ** power);
 // The chart that a drag began in.
 let dragged = null;
 
-/** `live`: moves with the time. `member`: only its lines. `events`: times to mark. */
-export const Chart = memo(({ cluster, chart, from, to, at, live, seconds, member, events, height = HEIGHT }) => {
+/** The address of this view with one chart enlarged. `range`: `{from, to}`, if not that of the view. */
+export function chartLink(id, range) {
+  const { parts, query } = here();
+  return link(parts, { ...query, ...range, chart: id });
+}
+
+/** `live`: moves with the time. `member`: only its lines. `events`: times to mark. `cropped`: has a range of its own. */
+export const Chart = memo(({ cluster, chart, from, to, at, live, seconds, member, events, cropped, large, height = HEIGHT }) => {
   const box = useRef(null);
   const readout = useRef(null);
+  const tip = useRef(null);
   const plot = useRef(null);
-  const [state, setState] = useState({ loaded: false, error: null, empty: false, say: "" });
+  const [state, setState] = useState({ loaded: false, error: null, empty: false, say: "", rows: [] });
   const span = live ? `live ${seconds}` : `${from} ${to}`;
+  const enlarged = useRef(null);
+  enlarged.current = () => chartLink(chart.id, cropped && { from: Math.floor(from), to: Math.ceil(to) });
+  const enlarge = large ? null : () => go(enlarged.current());
 
   useEffect(() => {
-    plot.current = new Plot(box.current, readout.current, { cluster, chart, height, member, events, onChange: setState });
+    plot.current = new Plot(box.current, readout.current, tip.current, { cluster, chart, height, member, events, enlarge, onChange: setState });
     return () => plot.current.destroy();
   }, [cluster, chart.id, member]);
   useEffect(() => {
@@ -40,19 +56,31 @@ export const Chart = memo(({ cluster, chart, from, to, at, live, seconds, member
   }, [at]);
 
   return html`<figure class="chart" data-chart=${chart.id}>
-    <figcaption><span class="chart-title">${chart.title}</span><span class="chart-read tnum" ref=${readout}></span></figcaption>
+    <figcaption>
+      ${!large && html`<button type="button" class="chart-title" title="Enlarge" onClick=${enlarge}>${chart.title}<svg width="11" height="11" viewBox="0 0 12 12" aria-hidden="true"><path d="M7 1h4v4M11 1 7 5M5 11H1V7M1 11l4-4" /></svg></button>`}
+      <span class="chart-read tnum" ref=${readout}></span>
+    </figcaption>
     <div class=${names("chart-box", state.empty && "is-empty")} ref=${box} role="img" aria-label=${`${chart.title}: ${state.say || "no data"}`} style=${{ height: `${height}px` }}>
       ${!state.loaded && !state.error && html`<span class="bone chart-bone"></span>`}
       ${state.error && html`<p class="chart-none">${state.error.message}</p>`}
-      ${state.loaded && state.empty && html`<p class="chart-none"><span>No data.</span></p>`}
+      ${state.loaded && state.empty && html`<p class="chart-none"><span>No data. ${chart.needs}</span></p>`}
     </div>
+    <div class="chart-tip tnum" ref=${tip} hidden></div>
+    ${large && state.rows.length > 0 && html`<${Legend} rows=${state.rows} />`}
   </figure>`;
 });
 
+function Legend({ rows }) {
+  return html`<table class="chart-legend">
+    <thead><tr><th scope="col">line</th><th scope="col" class="is-number">last</th><th scope="col" class="is-number">highest</th></tr></thead>
+    <tbody>${rows.map((row) => html`<tr key=${row.name}><th scope="row"><span class="name"><${Mark} mark=${row.mark} />${row.name}</span></th><td class="is-number">${row.last}</td><td class="is-number">${row.highest}</td></tr>`)}</tbody>
+  </table>`;
+}
+
 /** The drawing itself, outside of Preact: a diff every second would be too slow. */
 class Plot {
-  constructor(box, readout, { cluster, chart, height, member, events, onChange }) {
-    Object.assign(this, { box, readout, chart, height, events, onChange });
+  constructor(box, readout, tip, { cluster, chart, height, member, events, enlarge, onChange }) {
+    Object.assign(this, { box, readout, tip, chart, height, events, enlarge, onChange });
     this.series = new Series(cluster, chart.id, member);
     this.seen = true;
     this.followed = 0;
@@ -71,6 +99,7 @@ class Plot {
 
   destroy() {
     for (const stop of this.stops) stop();
+    clearTimeout(this.clicked);
     this.sight.disconnect();
     this.size.disconnect();
     this.u?.destroy();
@@ -80,6 +109,7 @@ class Plot {
 
   async show(shown) {
     this.shown = shown;
+    this.u?.setSelect({ left: 0, width: 0, top: 0, height: 0 }, false); // of the drag in another chart
     await this.#load(() => this.series.load(...this.range().map(Math.floor)));
   }
 
@@ -132,17 +162,24 @@ class Plot {
   #describe() {
     const lines = this.series.lines;
     const empty = !lines.some((line) => line.values.some(known));
-    const say = lines.map((line) => `${called(line)} ${value(line.values.findLast(known), this.series.unit)}`).join(", ");
-    const key = `${this.series.loaded} ${empty} ${this.broken?.message} ${say}`;
+    const [begin] = this.range();
+    const rows = lines.map((line) => {
+      const values = line.values.filter((one, i) => known(one) && this.series.at[i] >= begin);
+      const [last, highest] = [values.at(-1), values.length ? Math.max(...values) : null].map((one) => value(one, this.series.unit));
+      return { name: called(line), mark: line.mark, last, highest };
+    });
+    const say = rows.map((row) => `${row.name} ${row.last}`).join(", ");
+    const key = `${this.series.loaded} ${empty} ${this.broken?.message} ${JSON.stringify(rows)}`;
     if (key === this.described) return;
     this.described = key;
-    this.onChange({ loaded: this.series.loaded, error: this.broken, empty, say });
-    this.rest();
+    this.onChange({ loaded: this.series.loaded, error: this.broken, empty, say, rows });
+    if (!(this.u?.cursor.left >= 0)) this.rest();
   }
 
-  /** Without a crosshair, show the limit beside the title. */
+  /** Without a crosshair, show the limit below the title. */
   rest() {
     const { limit, unit } = this.series;
+    this.tip.hidden = true;
     this.readout.textContent = limit ? `limit ${value(limit.value, unit)}` : "";
   }
 
@@ -159,11 +196,27 @@ class Plot {
     this.names = this.series.names;
     this.u = new uPlot(this.#options(), [[], ...this.series.lines.map(() => [])], this.box);
     this.u.root.setAttribute("aria-hidden", "true");
-    this.u.over.addEventListener("mousedown", () => (dragged = this));
+    this.#listen(this.u);
     const [min, max] = this.range();
     this.u.batch(() => {
       this.u.setData([this.series.at, ...this.series.lines.map((line) => line.values)], false);
       this.u.setScale("x", { min, max });
+    });
+  }
+
+  /** A click enlarges the chart, a drag zooms, and a tap shows the values. */
+  #listen(u) {
+    let down = null;
+    u.over.addEventListener("pointerenter", () => (this.pointed = true));
+    u.over.addEventListener("pointerleave", (event) => (this.pointed = event.pointerType !== "mouse"));
+    u.over.addEventListener("pointerdown", (event) => {
+      clearTimeout(this.clicked);
+      [dragged, down] = [this, event];
+      if (event.pointerType !== "mouse") u.setCursor({ left: event.offsetX, top: event.offsetY });
+    });
+    u.over.addEventListener("mouseup", (event) => {
+      const click = down?.pointerType === "mouse" && !event.button && event.detail === 1 && Math.abs(event.clientX - down.clientX) < 4;
+      if (click && this.enlarge) this.clicked = setTimeout(this.enlarge, DOUBLE_CLICK_MS);
     });
   }
 
@@ -193,6 +246,7 @@ class Plot {
         {
           stroke: colours.axis, font, size: LEFT, gap: 6, space: 34, ticks: { show: false },
           grid: { stroke: colours.line, width: 1 },
+          ...(unit.startsWith("B") && { incrs: POWERS_OF_TWO }),
           values: (u, splits) => splits.map((split) => (split ? value(split, unit).replace(/\.0(?=\D)/, "") : "0")),
         },
       ],
@@ -221,12 +275,36 @@ class Plot {
   }
 
   #read(u) {
-    const { idx } = u.cursor;
-    if (idx === null || idx === undefined || u.cursor.left < 0) return this.rest();
-    const lines = this.series.lines.filter((line) => known(line.values[idx]));
-    lines.sort((a, b) => b.values[idx] - a.values[idx]);
-    const values = lines.slice(0, MOST_READ).map((line) => `${called(line)} ${value(line.values[idx], this.series.unit)}`);
-    this.readout.textContent = `${clock(this.series.at[idx])}  ${values.join("  ")}${lines.length > MOST_READ ? " …" : ""}`;
+    const { left, idx } = u.cursor;
+    if (!known(idx) || left < 0) return this.rest();
+    const at = u.posToVal(left, "x");
+    const found = this.series.lines.map((line) => [line, this.#nearest(line, idx, at)]).filter(([, one]) => known(one));
+    found.sort(([, a], [, b]) => b - a);
+    const values = found.map(([line, one]) => [called(line), value(one, this.series.unit)]);
+    this.readout.textContent = values.slice(0, MOST_READ).map((pair) => pair.join(" ")).join(" · ");
+    this.tip.hidden = !this.pointed;
+    if (this.pointed) this.#tell(at, values, LEFT + left);
+  }
+
+  /** The value of a line nearest to a time, unless that is in a gap. */
+  #nearest(line, idx, at) {
+    const reach = Math.ceil(this.patience / this.series.step);
+    for (let step = 0; step <= reach; step++) {
+      for (const i of [idx - step, idx + step]) {
+        if (known(line.values[i]) && Math.abs(this.series.at[i] - at) <= this.patience / 2) return line.values[i];
+      }
+    }
+    return null;
+  }
+
+  /** Fills the tooltip, beside the crosshair at `x`. */
+  #tell(at, values, x) {
+    const cell = (tag, textContent) => Object.assign(document.createElement(tag), { textContent });
+    const rows = values.slice(0, MOST_IN_TIP).flatMap(([name, text]) => [cell("span", name), cell("b", text)]);
+    const rest = values.length > MOST_IN_TIP ? `${values.length - MOST_IN_TIP} lower values` : !values.length && "no data";
+    this.tip.replaceChildren(cell("time", when(at)), ...rows, ...(rest ? [cell("span", rest)] : []));
+    const wide = this.tip.offsetWidth;
+    this.tip.style.left = `${x + wide + 12 <= this.width ? x + 12 : Math.max(0, x - wide - 12)}px`;
   }
 }
 

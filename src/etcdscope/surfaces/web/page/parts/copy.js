@@ -2,6 +2,8 @@
 import { html, useRef, useState } from "../lib/dom.js";
 
 const SAID_MS = 1600;
+// Characters that fit into a line on a phone.
+const LONGEST_WHOLE = 24;
 
 export function Command({ run }) {
   const [done, setDone] = useState("");
@@ -11,11 +13,14 @@ export function Command({ run }) {
     setTimeout(() => setDone(""), SAID_MS);
   };
   return html`<div class="command">
-    <pre tabindex="0"><code ref=${code}>${run}</code></pre>
+    <pre><code ref=${code}>${words(run)}</code></pre>
     <button type="button" class="button copy" onClick=${copy} aria-label=${`Copy: ${run}`}>${done || "copy"}</button>
     <span class="unseen" role="status">${done}</span>
   </div>`;
 }
+
+/** A line may break between words, and within a long one, but not at the hyphen of a flag. */
+const words = (run) => run.split(/(\s+)/).map((word) => (word.includes("-") && word.length <= LONGEST_WHOLE ? html`<span class="whole">${word}</span>` : word));
 
 /** Over plain HTTP there is no clipboard API: select the text instead. */
 async function copied(text, element) {

@@ -1,18 +1,20 @@
 // The database size with its forecast as a cone, and the quota as a line.
 import { html, memo } from "../lib/dom.js";
-import { day, known, size } from "../lib/format.js";
+import { day, known, minute, size } from "../lib/format.js";
 import { useWidth } from "./lanes.js";
 
 const H = 150;
-// Seconds to show after now without a forecast.
-const NOTHING_AHEAD = 900;
-const PAD = { top: 14, bottom: 20, left: 46, right: 12 };
+// The shortest past to show, in seconds.
+const SHORTEST = 60;
+const PAD = { top: 14, bottom: 20, left: 54, right: 12 };
 
 /** `past`: [at, bytes] pairs of the largest member; `full`: `{early, late}` in unix seconds. */
 export const Forecast = memo(({ past, quota, full, now, say }) => {
   const [ref, width] = useWidth();
-  const end = horizon(full, now);
-  const begin = past.length ? Math.min(past[0][0], now - (end - now) / 4) : now - (end - now) / 4;
+  const first = Math.min(past[0][0], now - SHORTEST);
+  const end = full ? horizon(full, now) : now + (now - first) / 20;
+  const begin = Math.min(first, now - (end - now) / 4);
+  const label = end - now > 86_400 ? day : minute;
   const top = Math.max(quota ?? 0, ...past.map(([, bytes]) => bytes)) * 1.12 || 1;
   const x = (at) => PAD.left + ((at - begin) / (end - begin)) * (width - PAD.left - PAD.right);
   const y = (bytes) => H - PAD.bottom - (bytes / top) * (H - PAD.top - PAD.bottom);
@@ -29,14 +31,13 @@ export const Forecast = memo(({ past, quota, full, now, say }) => {
       ${past.length > 1 && html`<path class="size" d=${`M${past.map(([at, bytes]) => `${x(at).toFixed(1)} ${y(bytes).toFixed(1)}`).join("L")}`} />`}
       <circle class="here" cx=${x(now)} cy=${y(last)} r="3" />
       <text class="axis" x=${x(now)} y=${H - 5} text-anchor="middle">now</text>
-      ${full && html`<text class="axis" x=${Math.min(x(full.early), width - 80)} y=${H - 5} text-anchor="middle">${day(full.early)}</text>`}
-      ${full?.late && x(full.late) - x(full.early) > 90 && html`<text class="axis" x=${Math.min(x(full.late), width - 34)} y=${H - 5} text-anchor="middle">${day(full.late)}</text>`}
+      ${full && x(full.early) - x(now) > 44 && html`<text class="axis" x=${Math.min(x(full.early), width - 80)} y=${H - 5} text-anchor="middle">${label(full.early)}</text>`}
+      ${full?.late && x(full.late) - x(full.early) > 90 && html`<text class="axis" x=${Math.min(x(full.late), width - 34)} y=${H - 5} text-anchor="middle">${label(full.late)}</text>`}
     </svg>`}
   </figure>`;
 });
 
 function horizon(full, now) {
-  if (!full) return now + NOTHING_AHEAD;
   const late = full.late ?? full.early + (full.early - now) * 2;
-  return Math.min(late + (late - now) * 0.06, now + (full.early - now) * 4);
+  return Math.max(Math.min(late + (late - now) * 0.06, now + (full.early - now) * 4), now + 10);
 }

@@ -1,9 +1,10 @@
 // The verdict on a cluster.
-import { html, memo } from "../lib/dom.js";
+import { html, memo, useMemo, useRef } from "../lib/dom.js";
 import { useNow } from "../lib/clock.js";
-import { certainty, duration, share, unix, when } from "../lib/format.js";
+import { certainty, elapsed, share, unix, when } from "../lib/format.js";
 import { link } from "../lib/route.js";
 import { marginText, Pips } from "./pips.js";
+import { prose } from "./prose.js";
 import { Level } from "./sign.js";
 import { SilenceButton } from "./silence.js";
 import { Num } from "./tip.js";
@@ -17,9 +18,9 @@ function sentences(text = "") {
 export const Headline = memo(({ cluster, incident, at }) => {
   const [first, rest] = sentences(cluster.headline);
   return html`<section class="headline is-${cluster.level}" aria-label="Verdict">
-    <div class="headline-say" aria-live=${at ? "off" : "polite"} aria-atomic="true">
-      <h1><${Level} level=${cluster.level} size=${30} /><span>${first}</span></h1>
-      ${rest && html`<p class="headline-rest">${rest}</p>`}
+    <div class="headline-say">
+      <h1><${Level} level=${cluster.level} size=${30} /><span>${prose(first)}</span></h1>
+      ${rest && html`<p class="headline-rest">${prose(rest)}</p>`}
     </div>
     <div class="margin" title=${cluster.quorum_say}>
       <span class="margin-label">quorum</span>
@@ -27,8 +28,18 @@ export const Headline = memo(({ cluster, incident, at }) => {
       <span class="margin-say"><strong class="tnum">margin ${cluster.margin ?? "?"}</strong><span>${marginText(cluster.margin)}</span></span>
     </div>
     ${incident && html`<${About} incident=${incident} cluster=${cluster.key} at=${at} />`}
+    <${Announced} text=${cluster.headline} news=${`${cluster.level} ${incident?.cause}`} silent=${Boolean(at)} />
   </section>`;
 });
+
+/** Tells screen readers of a change of `news`, but not of every new number in the text. */
+export function Announced({ text, news, silent }) {
+  const first = useMemo(() => news, []);
+  const changed = useRef(false);
+  changed.current ||= news !== first;
+  const said = useMemo(() => (changed.current && !silent ? text : ""), [news]);
+  return html`<p class="unseen" aria-live="polite" aria-atomic="true">${said}</p>`;
+}
 
 function About({ incident, cluster, at }) {
   const to = (part) => link(["c", cluster, "incident", incident.incident], { show: part, at });
@@ -39,7 +50,7 @@ function About({ incident, cluster, at }) {
       <span>since <span class="tnum">${when(since)}</span> <${Since} since=${since} at=${at} /></span>
       <a class="cause" href=${to("")}>${incident.cause}</a>
     </p>
-    ${incident.impact && html`<p class="headline-impact">${incident.impact}</p>`}
+    ${incident.impact && html`<p class="headline-impact">${prose(incident.impact)}</p>`}
     <p class="headline-do">
       <a class="button is-main" href=${to("runbook")}>What to do</a>
       <a class="button" href=${to("evidence")}>Evidence</a>
@@ -50,5 +61,5 @@ function About({ incident, cluster, at }) {
 
 function Since({ since, at }) {
   const now = useNow();
-  return html`<span class="tnum since">(${duration(Math.max(0, Math.floor((at ?? now) - since)))})</span>`;
+  return html`<span class="tnum since">(${elapsed((at ?? now) - since)})</span>`;
 }

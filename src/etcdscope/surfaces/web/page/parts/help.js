@@ -19,7 +19,7 @@ export function Help({ onClose }) {
         ([level, text]) => html`<li key=${level}><${Level} level=${level} quiet />${text}</li>`,
       )}
     </ul>
-    <p class="faint">Hover over a number to see its source and age. Drag over a chart to zoom, double-click to reset.</p>
+    <p class="faint">Hover over a number to see its source and age. Click a chart to enlarge it, drag over it to zoom, double-click to reset.</p>
     <p class="faint"><a href="#/catalogue" onClick=${onClose}>All causes</a> · <a href="#/explain" onClick=${onClose}>Explain a log</a> · <a href="#/benchmarks" onClick=${onClose}>Benchmarks</a>${agent?.version && ` · etcdscope ${agent.version}`}</p>
     <button type="button" class="button" onClick=${onClose}>Close</button>
   <//>`;

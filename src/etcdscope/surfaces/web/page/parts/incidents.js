@@ -1,8 +1,9 @@
 // A list of incidents, with links.
 import { html, memo } from "../lib/dom.js";
-import { duration, plural, subject, unix, when } from "../lib/format.js";
+import { elapsed, plural, subject, unix, when } from "../lib/format.js";
 import { link } from "../lib/route.js";
 import { silenceOf, useSilences } from "../lib/silences.js";
+import { prose } from "./prose.js";
 import { Level } from "./sign.js";
 
 const RANK = { critical: 0, warning: 1, info: 2 };
@@ -24,9 +25,9 @@ const IncidentRow = memo(({ incident, cluster, at, silenced, owner }) => {
     <a class="row-link inc-link" href=${link(["c", cluster, "incident", incident.incident], { at })} data-incident=${incident.incident}>
       <${Level} level=${over ? "over" : incident.severity} />
       <span class="tnum inc-at">${when(since)}</span>
-      <span class="inc-say">${owner && html`<b class="inc-owner">${owner}</b> `}${incident.summary}</span>
+      <span class="inc-say">${owner && html`<b class="inc-owner">${owner}</b> `}${prose(incident.summary)}</span>
       <span class="inc-cause">${incident.cause}<span class="faint"> · ${subject(incident.subject)}</span></span>
-      <span class="inc-state tnum">${over ? `${incident.severity === "info" ? ending : `was ${incident.severity}, ${ending}`} after ${duration(incident.seconds ?? unix(incident.until) - since)}` : silenced ? "open, silenced" : "open"}${incident.effects?.length ? html`<span class="faint"> · ${plural(incident.effects.length, "effect")}</span>` : ""}</span>
+      <span class="inc-state tnum">${over ? `${incident.severity === "info" ? ending : `was ${incident.severity}, ${ending}`} after ${elapsed(incident.seconds ?? unix(incident.until) - since)}` : silenced ? "open, silenced" : "open"}${incident.effects?.length ? html`<span class="faint"> · ${plural(incident.effects.length, "effect")}</span>` : ""}</span>
     </a>
   </li>`;
 });

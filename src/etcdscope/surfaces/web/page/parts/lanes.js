@@ -1,6 +1,6 @@
 // The raft role of each member over time, with elections, incidents and planned work.
 import { html, memo, names, useLayoutEffect, useRef, useState } from "../lib/dom.js";
-import { clock, duration, short, unix, when } from "../lib/format.js";
+import { clock, duration, short, unix, when, zone } from "../lib/format.js";
 import { worstLast } from "../lib/layers.js";
 import { colour } from "../lib/marks.js";
 import { link } from "../lib/route.js";
@@ -49,6 +49,11 @@ export const Lanes = memo(({ cluster, members, data, from, to, at }) => {
   </div>`;
 });
 
+export function LanesLegend({ at }) {
+  const keys = ["leader", "follower", "no data", "election", "incident", "planned work"];
+  return html`<p class="lanes-legend">${keys.map((name) => html`<span key=${name}><i class=${`is-${name.replace(" ", "-")}`}></i>${name}</span>`)}<span>times in ${zone(at)}</span></p>`;
+}
+
 function Hatch() {
   return html`<defs>
     <pattern id="hatch" width="5" height="5" patternUnits="userSpaceOnUse" patternTransform="rotate(45)"><path d="M0 0V5" /></pattern>
@@ -77,7 +82,7 @@ function Sign({ mark, x, to, cluster, width }) {
   const lines = () => [
     [mark.kind === "incident" ? mark.severity : mark.kind, mark.say],
     ["at", when(unix(mark.at))],
-    ...(mark.end ? [["until", clock(unix(mark.end))]] : []),
+    ...(mark.end ? [["until", when(unix(mark.end))]] : []),
   ];
   const tip = { onMouseEnter: (event) => show(event.currentTarget, lines), onMouseLeave: hide, onFocus: (event) => show(event.currentTarget, lines), onBlur: hide };
   if (mark.kind === "election") {

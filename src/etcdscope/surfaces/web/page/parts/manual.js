@@ -2,6 +2,7 @@
 import { html } from "../lib/dom.js";
 import { Command } from "./copy.js";
 import { Cause } from "./evidence.js";
+import { prose } from "./prose.js";
 
 const TITLES = [
   ["needs", "Needs"],
@@ -17,28 +18,28 @@ const CAUSES = [
 export function Manual({ page, heading = "h1" }) {
   const diagnosis = page.kind === "trouble"; // what is wrong and what to do come first
   const { "Runs in": place, Commands: assumed = place, ...facts } = page.facts ?? {};
-  const steps = page.runbook?.length > 0 && html`<section><h2>What to do</h2>${assumed && html`<p class="faint">${assumed}</p>`}<ol class="steps">${page.runbook.map((step, i) => html`<${Step} key=${i} ...${step} />`)}</ol></section>`;
+  const steps = page.runbook?.length > 0 && html`<section><h2>What to do</h2>${assumed && html`<p class="faint">${prose(assumed)}</p>`}<ol class="steps">${page.runbook.map((step, i) => html`<${Step} key=${i} ...${step} />`)}</ol></section>`;
   return html`<article class="manual">
     <p class="faint">${[page.kind === "word" ? "term" : page.kind, page.family].filter(Boolean).join(" · ")}</p>
     <${heading} class="title"><code>${page.name}</code><//>
-    <p class="lead">${page.says}</p>
+    <p class="lead">${prose(page.says)}</p>
     ${page.lines?.length > 0 && html`<section><h2>The lines that show it</h2>${page.lines.map((line) => html`<p key=${line}><code>${line}</code></p>`)}</section>`}
-    ${page.because?.length > 0 && html`<section><h2>Why it happens</h2><ol class="because">${page.because.map((say) => html`<li key=${say}>${say}</li>`)}</ol></section>`}
+    ${page.because?.length > 0 && html`<section><h2>Why it happens</h2><ol class="because">${page.because.map((say) => html`<li key=${say}>${prose(say)}</li>`)}</ol></section>`}
     ${diagnosis && steps}
     <dl class="manual-facts">
-      ${Object.entries(facts).map(([title, say]) => html`<div key=${title}><dt>${title}</dt><dd>${say}</dd></div>`)}
-      ${page.isnt && html`<div><dt>Is not</dt><dd>${page.isnt}</dd></div>`}
-      ${page.impact && html`<div><dt>Impact</dt><dd>${page.impact}</dd></div>`}
+      ${Object.entries(facts).map(([title, say]) => html`<div key=${title}><dt>${title}</dt><dd>${prose(say)}</dd></div>`)}
+      ${page.isnt && html`<div><dt>Is not</dt><dd>${prose(page.isnt)}</dd></div>`}
+      ${page.impact && html`<div><dt>Impact</dt><dd>${prose(page.impact)}</dd></div>`}
       ${page.cause && page.cause !== page.name && html`<div><dt>Cause id</dt><dd class="effects"><${Cause} id=${page.cause} /></dd></div>`}
       ${CAUSES.filter(([name]) => page[name]?.length).map(([name, title]) => html`<div key=${name}><dt>${name === "causes" && page.kind === "word" ? "Incidents" : title}</dt><dd class="effects">${page[name].map((id) => html`<${Cause} key=${id} id=${id} />`)}</dd></div>`)}
       ${TITLES.filter(([name]) => page[name]?.length).map(([name, title]) => html`<div key=${name}><dt>${title}</dt><dd>${page[name].join(", ")}</dd></div>`)}
     </dl>
-    ${Object.keys(page.instead ?? {}).length > 0 && html`<section><h2>Look-alikes</h2><dl class="manual-facts">${Object.entries(page.instead).map(([id, say]) => html`<div key=${id}><dt>${page.kind !== "cause" ? id : html`<${Cause} id=${id} />`}</dt><dd>${say}</dd></div>`)}</dl></section>`}
+    ${Object.keys(page.instead ?? {}).length > 0 && html`<section><h2>Look-alikes</h2><dl class="manual-facts">${Object.entries(page.instead).map(([id, say]) => html`<div key=${id}><dt>${page.kind !== "cause" ? id : html`<${Cause} id=${id} />`}</dt><dd>${prose(say)}</dd></div>`)}</dl></section>`}
     ${!diagnosis && steps}
   </article>`;
 }
 
 /** A branch or a heading is the condition for the steps below it. */
 function Step({ say, run, branch, heading }) {
-  return html`<li class=${branch || heading ? "is-condition" : undefined}><p>${say}</p>${run && html`<${Command} run=${run} />`}</li>`;
+  return html`<li class=${branch || heading ? "is-condition" : undefined}><p>${prose(say)}</p>${run && html`<${Command} run=${run} />`}</li>`;
 }

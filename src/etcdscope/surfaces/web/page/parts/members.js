@@ -25,13 +25,13 @@ function lag(entries) {
   return entries ? `−${count(entries)}` : "0";
 }
 
-export const Members = memo(({ cluster, at }) => {
+export const Members = memo(({ cluster, time }) => {
   const ref = useRef(null);
   const members = cluster.members ?? [];
   return html`<div class="table-box" tabindex="0" role="region" aria-label="Members">
     <table class="members" ref=${ref} onKeyDown=${(event) => arrows(event, ref.current)}>
       <thead><tr><th scope="col">member</th><th scope="col">role</th>${COLUMNS.map(([head]) => html`<th scope="col" class="is-number" key=${head}>${head}</th>`)}<th scope="col" class="is-number">database</th></tr></thead>
-      <tbody>${members.map((member) => html`<${Row} key=${member.id} member=${member} cluster=${cluster.key} judged=${cluster.judged_at} at=${at} />`)}</tbody>
+      <tbody>${members.map((member, i) => html`<${Row} first=${i === 0} key=${member.id} member=${member} cluster=${cluster.key} judged=${cluster.judged_at} time=${time} />`)}</tbody>
     </table>
   </div>`;
 });
@@ -47,25 +47,25 @@ function arrows(event, table) {
   next.focus();
 }
 
-function Row({ member, cluster, judged, at }) {
+function Row({ member, cluster, judged, time, first }) {
   const dead = (member.state && member.state !== "ok") || !member.reachable;
   return html`<tr class=${names(dead && "is-dead")} data-member=${member.id}>
-    <th scope="row"><${Name} member=${member} href=${link(["c", cluster, "member", member.id], { at })} /></th>
+    <th scope="row"><${Name} member=${member} href=${link(["c", cluster, "member", member.id], time)} /></th>
     <td><${Role} member=${member} /></td>
-    ${COLUMNS.map(([head, what, field, say, bad]) => html`<td class="is-number" key=${head} data-head=${head}>
+    ${COLUMNS.map(([head, what, field, say, bad], i) => html`<td class="is-number" key=${head} data-head=${head}>
       ${head === "lag" && html`<i class="lag-bar" aria-hidden="true"><i style=${{ width: `${filled(member.lag) * 100}%` }}></i></i>`}
-      <${Figure} member=${member} judged=${judged} what=${what} field=${field} say=${say} bad=${bad} />
+      <${Figure} member=${member} judged=${judged} what=${what} field=${field} say=${say} bad=${bad} entry=${first && i === 0} />
     </td>`)}
     <td class="is-number" data-head="database"><${Quota} member=${member} judged=${judged} /></td>
   </tr>`;
 }
 
-function Figure({ member, judged, what, field, say, bad }) {
+function Figure({ member, judged, what, field, say, bad, entry }) {
   const number = member[field];
   const source = member.sources?.[field];
   const text = known(number) ? say(number) : "–";
   const why = known(number) ? "" : (member.why ?? "no data");
-  return html`<${Num} text=${text} what=${`${member.name}: ${what}`} source=${source?.source} at=${source && judged ? judged - (source.age ?? 0) : undefined} why=${why} tone=${known(number) && bad?.(number) ? "is-bad" : ""} />`;
+  return html`<${Num} text=${text} skipped=${!entry} what=${`${member.name}: ${what}`} source=${source?.source} at=${source && judged ? judged - (source.age ?? 0) : undefined} why=${why} tone=${known(number) && bad?.(number) ? "is-bad" : ""} />`;
 }
 
 function Quota({ member, judged }) {
@@ -74,6 +74,6 @@ function Quota({ member, judged }) {
   const part = known(whole) && quota ? ` · ${share(whole / quota)}` : "";
   const text = known(whole) ? `${size(whole)}${part}` : "–";
   const tone = whole / quota >= 0.8 ? "is-bad" : "";
-  return html`<${Num} text=${text} what=${`${member.name}: database size${quota ? `, share of the quota of ${size(quota)}` : ""}`} source=${source?.source} at=${source && judged ? judged - (source.age ?? 0) : undefined} tone=${tone} />`;
+  return html`<${Num} text=${text} skipped what=${`${member.name}: database size${quota ? `, share of the quota of ${size(quota)}` : ""}`} source=${source?.source} at=${source && judged ? judged - (source.age ?? 0) : undefined} tone=${tone} />`;
 }
 

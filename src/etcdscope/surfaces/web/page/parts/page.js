@@ -31,6 +31,7 @@ export function Page() {
   const agent = useStore(linkOf);
   const only = useStore(onlyOf);
   const found = find(route.parts);
+  const cluster = found?.params.cluster;
   const past = Boolean(route.query.at);
 
   // Links in earlier notifications have the former name of a renamed cluster.
@@ -62,15 +63,24 @@ export function Page() {
     <${Top} route=${route} found=${found} onSearch=${() => setOpen("palette")} onHelp=${() => setOpen("help")} />
     <${Banner} at=${route.query.at} />
     <main id="main" tabindex="-1">
+      ${cluster && cluster !== "default" && html`<p class="wrap cluster-name">${cluster}</p>`}
       ${agent.state === "denied"
         ? html`<${AskToken} refused=${Boolean(token.get())} />`
         : html`<${Outlet} key=${found ? found.view.path : "none"} found=${found} route=${route} />`}
     </main>
+    ${cluster && route.query.chart && agent.state !== "denied" && html`<${LargeChart} params=${found.params} query=${route.query} />`}
     ${open === "palette" && html`<${Palette} route=${route} onClose=${() => setOpen("")} />`}
     ${open === "help" && html`<${Help} onClose=${() => setOpen("")} />`}
     <${Tour} />
     <${Tip} />
   `;
+}
+
+/** The library for charts is loaded only by the views that need it. */
+function LargeChart(props) {
+  const [view, setView] = useState(null);
+  useEffect(() => void import("./enlarged.js").then((module) => setView(() => module.Enlarged), () => {}), []);
+  return view && html`<${view} ...${props} />`;
 }
 
 function toMain(event) {

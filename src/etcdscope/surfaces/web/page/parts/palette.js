@@ -1,9 +1,14 @@
-// The search for clusters, members, incidents, causes and views.
+// The search for clusters, members, incidents, charts, times, causes and views.
 import { html, names, useEffect, useMemo, useRef, useState } from "../lib/dom.js";
-import { get } from "../lib/api.js";
+import { get, path } from "../lib/api.js";
+import { now } from "../lib/clock.js";
+import { when } from "../lib/format.js";
+import { useLoad } from "../lib/load.js";
 import { explain, explainLines } from "../lib/pasted.js";
 import { go, link } from "../lib/route.js";
+import { timeOf } from "../lib/span.js";
 import { state } from "../lib/store.js";
+import { typedTime } from "../lib/typed_time.js";
 import { Dialog } from "./dialog.js";
 import { byLevel, Level, Mark } from "./sign.js";
 
@@ -18,8 +23,11 @@ export function Palette({ route, onClose }) {
   useEffect(() => {
     if (!causes) get("catalogue").then((found) => setKnown((causes = found.causes)), () => {});
   }, []);
-  const all = useMemo(() => everything(route, known), [known]);
-  const hits = useMemo(() => filtered(all, text), [all, text]);
+  // Charts and times are of the cluster that is open, else of the worst one.
+  const cluster = route.parts[0] === "c" ? route.parts[1] : [...state.clusters.values()].sort(byLevel)[0]?.key;
+  const charts = useLoad(cluster ? path(["clusters", cluster, "charts"]) : null).data?.charts;
+  const all = useMemo(() => [...everything(route, known), ...chartsOf(cluster, charts, route)], [known, charts]);
+  const hits = useMemo(() => [...timeIn(text, cluster), ...filtered(all, text)], [all, text]);
   useEffect(() => list.current?.querySelector(".is-at")?.scrollIntoView({ block: "nearest" }), [at, hits]);
 
   const open = (hit) => {
@@ -40,7 +48,7 @@ export function Palette({ route, onClose }) {
   return html`<${Dialog} label="Search" kind="palette" onClose=${onClose}>
     <input class="palette-in" type="text" role="combobox" aria-expanded="true" aria-controls="hits" aria-label="Search"
       aria-activedescendant=${hits[at] ? `hit-${at}` : undefined} autocomplete="off" spellcheck=${false} autofocus
-      placeholder="Cluster, member, incident, cause, or paste a log" value=${text} onPaste=${(event) => explainLines(event) && onClose()} onKeyDown=${pressed}
+      placeholder="Cluster, incident, chart, cause, 14:05, or paste a log" value=${text} onPaste=${(event) => explainLines(event) && onClose()} onKeyDown=${pressed}
       onInput=${(event) => { setText(event.target.value); setAt(0); }} />
     <ul id="hits" class="hits" role="listbox" aria-label="Results" ref=${list}>
       ${hits.map((hit, i) => html`<li key=${hit.kind + hit.to} id=${`hit-${i}`} role="option" aria-selected=${i === at} class=${names("hit", i === at && "is-at")}
@@ -58,7 +66,9 @@ function everything(route, causes) {
   const current = route.parts[0] === "c" ? route.parts[1] : null;
   const worst = [...state.clusters].sort(([, a], [, b]) => byLevel(a, b));
   for (const [key, cluster] of worst) {
-    found.push({ kind: "cluster", name: cluster.name ?? key, say: cluster.headline, level: cluster.level, to: link(["c", key]) });
+    // While one cluster is open, the page gets no news of the others.
+    const verdict = !current || key === current ? { say: cluster.headline, level: cluster.level } : {};
+    found.push({ kind: "cluster", name: cluster.name ?? key, ...verdict, to: link(["c", key]) });
     for (const one of state.incidents.get(key)?.values() ?? []) {
       const level = one.event === "closed" ? "over" : one.severity;
       found.push({ kind: "incident", name: one.cause, say: one.summary, level, to: link(["c", key, "incident", one.incident]) });
@@ -79,6 +89,16 @@ function everything(route, causes) {
   found.push({ kind: "view", name: "Benchmarks", say: "benchmark results", to: "#/benchmarks" });
   for (const one of causes) found.push({ kind: "cause", name: one.id, say: one.summary, to: link(["catalogue", one.id]) });
   return found;
+}
+
+function chartsOf(cluster, charts = [], route) {
+  const to = (chart) => link(["c", cluster], { ...timeOf(route.query), chart: chart.id });
+  return charts.map((chart) => ({ kind: "chart", name: chart.title, say: `${chart.family}${chart.unit === "s" ? ", latency" : ""} · ${cluster}`, to: to(chart) }));
+}
+
+function timeIn(text, cluster) {
+  const at = cluster && typedTime(text, now());
+  return at ? [{ kind: "time", name: when(at), say: `${cluster} at that time`, to: link(["c", cluster], { at: Math.round(at) }) }] : [];
 }
 
 function filtered(all, text) {

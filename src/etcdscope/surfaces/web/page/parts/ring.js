@@ -15,7 +15,7 @@ const NO_LAG = 10;
 const FAR_BEHIND = 100_000;
 const FULL = 2 * Math.PI * (R + 5);
 
-export const Ring = memo(({ cluster, at }) => {
+export const Ring = memo(({ cluster, time }) => {
   const places = placed(cluster.members ?? []);
   const links = (cluster.links ?? []).filter((one) => places.has(one.from) && places.has(one.to));
   const rows = [...places.values()].map((place) => place.y);
@@ -23,7 +23,7 @@ export const Ring = memo(({ cluster, at }) => {
   const aside = places.size < 5 ? 36 : 0; // fewer members leave room at the sides
   return html`<svg class="ring" viewBox="${aside} ${top} ${W - 2 * aside} ${bottom - top}" role="group" aria-label="Members and the links between them">
     <g class="links">${links.map((one) => html`<${Link} key=${one.from + one.to} one=${one} places=${places} few=${places.size < 5} cluster=${cluster} />`)}</g>
-    ${[...places.values()].map((place) => html`<${Node} key=${place.member.id} place=${place} cluster=${cluster} at=${at} alone=${places.size === 1} />`)}
+    ${[...places.values()].map((place) => html`<${Node} key=${place.member.id} place=${place} cluster=${cluster} time=${time} alone=${places.size === 1} />`)}
   </svg>`;
 });
 
@@ -98,11 +98,11 @@ export function filled(behind) {
   return Math.max(0, 1 - Math.log10(behind / NO_LAG) / Math.log10(FAR_BEHIND / NO_LAG));
 }
 
-function Node({ place, cluster, at, alone }) {
+function Node({ place, cluster, time, alone }) {
   const { member, x, y, side } = place;
   const role = roleOf(member);
   const leads = role === "leader";
-  const to = linkTo(["c", cluster.key, "member", member.id], { at });
+  const to = linkTo(["c", cluster.key, "member", member.id], time);
   const lines = () => [
     [member.name, roleText(member)],
     ["term", known(member.term) ? count(member.term) : "unknown"],

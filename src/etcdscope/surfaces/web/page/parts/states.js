@@ -2,6 +2,7 @@
 import { html, useState } from "../lib/dom.js";
 import { token } from "../lib/api.js";
 import { retry, start } from "../lib/feed.js";
+import { prose } from "./prose.js";
 import { Level } from "./sign.js";
 
 /** Grey placeholder lines; screen readers get `what`. */
@@ -25,7 +26,7 @@ export function Failed({ error, again = retry }) {
   return html`<div class="state" role="alert">
     <${Level} level=${error.status === 404 ? "unknown" : "warning"} size=${28} quiet />
     <h2>${title}</h2>
-    <p>${error.message}</p>
+    <p>${prose(error.message)}</p>
     <button type="button" class="button" onClick=${again}>Try again</button>
   </div>`;
 }

@@ -1,9 +1,10 @@
 // The time bar at the bottom: the visible range, and the selected time.
 import { html, memo, names, useRef } from "../lib/dom.js";
-import { clock, unix, when } from "../lib/format.js";
+import { clock, unix, when, zone } from "../lib/format.js";
 import { useKeys } from "../lib/keys.js";
 import { worstLast } from "../lib/layers.js";
-import { backToNow, lookAt, pan, setSpan, SPANS } from "../lib/span.js";
+import { backToNow, jumpTo, lookAt, pan, setSpan, SPANS } from "../lib/span.js";
+import { EXAMPLES, typedTime } from "../lib/typed_time.js";
 import { now } from "../lib/clock.js";
 
 // Milliseconds between two requests while the slider moves.
@@ -25,9 +26,8 @@ export const Timebar = memo(({ from, to, at, live, name, marks }) => {
   };
   return html`<div class="timebar" role="group" aria-label="Time">
     <div class="wrap">
-      <div class="spans" role="group" aria-label="Time range">
-        ${SPANS.map(([key, , text]) => html`<button type="button" key=${key} class=${names("span", key === name && "is-here")} aria-pressed=${key === name} onClick=${() => setSpan(key)}>${text}</button>`)}
-      </div>
+      <${Spans} name=${name} />
+      <${GoTo} />
       <button type="button" class="icon" aria-label="Earlier" title="Earlier" onClick=${() => pan(shown, -0.5, now())}>◀</button>
       <span class="tnum edge">${when(from)}</span>
       <div class="track" ref=${track} onPointerDown=${(event) => drag(event, track.current, shown)}>
@@ -41,6 +41,28 @@ export const Timebar = memo(({ from, to, at, live, name, marks }) => {
       <button type="button" class="button to-now" disabled=${live && !at} onClick=${backToNow}>now</button>
     </div>
   </div>`;
+});
+
+export function Spans({ name }) {
+  return html`<div class="spans" role="group" aria-label="Time range">
+    ${SPANS.map(([key, , text]) => html`<button type="button" key=${key} class=${names("span", key === name && "is-here")} aria-pressed=${key === name} onClick=${() => setSpan(key)}>${text}</button>`)}
+  </div>`;
+}
+
+const GoTo = memo(() => {
+  const submit = (event) => {
+    event.preventDefault();
+    const field = event.target.elements.time;
+    const at = typedTime(field.value, now());
+    field.setCustomValidity(at ? "" : `Write a past time, such as ${EXAMPLES}.`);
+    if (!field.reportValidity()) return;
+    field.value = "";
+    jumpTo(at);
+  };
+  return html`<form class="go-to" onSubmit=${submit}>
+    <input type="text" name="time" aria-label="Go to a time" title=${EXAMPLES} placeholder=${`Go to 14:05 ${zone(now())}`} enterkeyhint="go"
+      autocomplete="off" spellcheck=${false} onInput=${(event) => event.target.setCustomValidity("")} />
+  </form>`;
 });
 
 const percent = (time, shown) => `${Math.min(Math.max((time - shown.from) / shown.seconds, 0), 1) * 100}%`;

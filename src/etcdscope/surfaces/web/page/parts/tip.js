@@ -72,8 +72,8 @@ export function tooltip({ what, full, source, at, why }) {
   return lines;
 }
 
-/** A number with a tooltip. `still`: cannot be focused. */
-export function Num({ text, still = false, tone = "", ...about }) {
+/** A number with a tooltip. `still`: cannot be focused. `skipped`: not by the Tab key. */
+export function Num({ text, still = false, skipped = false, tone = "", ...about }) {
   const lines = () => tooltip({ full: text, ...about });
   const on = {
     onMouseEnter: (event) => show(event.currentTarget, lines),
@@ -85,5 +85,5 @@ export function Num({ text, still = false, tone = "", ...about }) {
     onBlur: hide,
     onClick: (event) => show(event.currentTarget, lines),
   };
-  return html`<button type="button" class="num ${tone}" ...${on} ...${focus}>${text}</button>`;
+  return html`<button type="button" class="num ${tone}" tabindex=${skipped ? "-1" : "0"} ...${on} ...${focus}>${text}</button>`;
 }

@@ -1,9 +1,9 @@
 // The top bar: navigation, search, connection state.
 import { html, names, useEffect, useState } from "../lib/dom.js";
-import { clock } from "../lib/format.js";
+import { clock, when, zone } from "../lib/format.js";
 import { retry } from "../lib/feed.js";
 import { link } from "../lib/route.js";
-import { backToNow } from "../lib/span.js";
+import { backToNow, timeOf } from "../lib/span.js";
 import { useStore } from "../lib/store.js";
 import { chosen, onTheme, toggle } from "../lib/theme.js";
 import { VIEWS } from "../views/table.js";
@@ -19,7 +19,7 @@ export function Top({ route, found, onSearch, onHelp }) {
     <div class="wrap top-in">
       <a class="brand" href="#/fleet" aria-label="etcdscope: all clusters"><svg viewBox="0 0 32 32" width="20" height="20" aria-hidden="true"><path class="tri" d="M16 8 8 23h16z" /><circle class="lead" cx="16" cy="8" r="5" /><circle class="foll" cx="8" cy="23" r="4" /><circle class="foll" cx="24" cy="23" r="4" /></svg><span>etcdscope</span></a>
       <${Crumbs} found=${found} cluster=${cluster} route=${route} />
-      ${cluster && html`<${Tabs} cluster=${cluster} path=${found.view.path} at=${route.query.at} />`}
+      ${cluster && html`<${Tabs} cluster=${cluster} path=${found.view.path} time=${timeOf(route.query)} />`}
       ${!cluster && html`<${FleetTabs} path=${found && (found.view.path || "fleet")} />`}
       <span class="grow"></span>
       <button type="button" class="search" onClick=${onSearch} aria-label="Search" aria-keyshortcuts="/">
@@ -41,16 +41,16 @@ function Crumbs({ found, cluster, route }) {
   const more = found?.view.path.includes("/:") && found.view.path.split("/").length > 2;
   return html`<nav class="crumbs" aria-label="Where you are">
     <a href="#/fleet" aria-current=${route.parts.length < 2 && !cluster ? "page" : undefined}>fleet</a>
-    ${cluster && html`<span aria-hidden="true">▸</span><a href=${link(["c", cluster], { at: route.query.at })} data-level=${level}>${cluster}</a>`}
+    ${cluster && html`<span aria-hidden="true">▸</span><a href=${link(["c", cluster], timeOf(route.query))} data-level=${level}>${cluster}</a>`}
     ${more && !cluster && html`<span aria-hidden="true">▸</span><span>${found.view.title.toLowerCase()}</span>`}
     ${!cluster && found && route.parts[0] && !found.view.fleetTab && !more && html`<span aria-hidden="true">▸</span><span>${found.view.title.toLowerCase()}</span>`}
   </nav>`;
 }
 
-function Tabs({ cluster, path, at }) {
+function Tabs({ cluster, path, time }) {
   return html`<nav class="tabs" aria-label="Views of this cluster">
     ${TABS.map((view) => {
-      const to = link(["c", cluster, ...view.path.split("/").slice(2)], { at });
+      const to = link(["c", cluster, ...view.path.split("/").slice(2)], time);
       const here = view.path === path || (view.tab === "Incidents" && path.includes("/incident/"));
       return html`<a key=${view.path} href=${to} class=${names("tab", here && "is-here")} aria-current=${here ? "page" : undefined}>${view.tab}</a>`;
     })}
@@ -68,8 +68,8 @@ const STATES = { live: "live", waiting: "connecting", lost: "disconnected", deni
 function Live({ past }) {
   const agent = useStore(linkOf);
   const word = past && agent.state === "live" ? "past" : agent.state;
-  const text = word === "past" ? clock(Number(past)) : STATES[agent.state];
-  const say = agent.state === "lost" ? `Disconnected from the agent since ${clock(agent.since)}` : `Agent: ${STATES[agent.state]}`;
+  const text = word === "past" ? `${clock(Number(past))} ${zone(Number(past))}` : STATES[agent.state];
+  const say = agent.state === "lost" ? `Disconnected from the agent since ${when(agent.since)}` : `Agent: ${STATES[agent.state]}`;
   return html`<button type="button" class="live is-${word}" title=${say} aria-label=${word === "past" ? `Showing ${text}. Back to now` : say} onClick=${word === "past" ? backToNow : retry}>
     <i aria-hidden="true"></i><span>${text}</span>
   </button>`;

@@ -5,6 +5,7 @@ import { useLoad } from "../lib/load.js";
 import { explain, explainLines } from "../lib/pasted.js";
 import { ask, link } from "../lib/route.js";
 import { Manual } from "../parts/manual.js";
+import { prose } from "../parts/prose.js";
 import { Empty, Failed, Loading } from "../parts/states.js";
 
 export function View({ params, query }) {
@@ -26,7 +27,7 @@ function List({ query }) {
       <button type="button" class="button" onClick=${() => explain(text)}>Explain</button></div>
     ${!shown.length && html`<${Empty} title="No matching cause.">Errors, log lines, metrics and terms have a page too. Press “Explain”.<//>`}
     ${topics.map(([topic, list]) => html`<section key=${topic} aria-label=${topic}><h2>${topic}</h2>
-      <ul class="causes">${list.map((one) => html`<li key=${one.id}><a class="row-link" href=${link(["catalogue", one.id])}><code>${one.id}</code><span>${one.summary}${one.planned && html`<i class="plan">planned work</i>`}</span></a></li>`)}</ul></section>`)}
+      <ul class="causes">${list.map((one) => html`<li key=${one.id}><a class="row-link" href=${link(["catalogue", one.id])}><code>${one.id}</code><span>${prose(one.summary)}${one.planned && html`<i class="plan">planned work</i>`}</span></a></li>`)}</ul></section>`)}
   </div>`;
 }
 

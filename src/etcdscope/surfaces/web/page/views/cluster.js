@@ -3,26 +3,33 @@ import { html, memo, names, useMemo, useRef, useState } from "../lib/dom.js";
 import { path } from "../lib/api.js";
 import { now, useNow } from "../lib/clock.js";
 import { useCluster } from "../lib/cluster.js";
-import { plural, subject, unix } from "../lib/format.js";
+import { plural, subject, unix, when } from "../lib/format.js";
 import { useEvery, useLoad } from "../lib/load.js";
-import { sinceFirstData, windowOf } from "../lib/span.js";
+import { sinceFirstData, timeOf, windowOf } from "../lib/span.js";
+import { link } from "../lib/route.js";
 import { useStore } from "../lib/store.js";
 import { Chart } from "../parts/chart.js";
 import { Headline } from "../parts/headline.js";
 import { IncidentList, isOver, ordered } from "../parts/incidents.js";
-import { Lanes } from "../parts/lanes.js";
+import { Lanes, LanesLegend } from "../parts/lanes.js";
 import { Members } from "../parts/members.js";
 import { Promises } from "../parts/promises.js";
+import { prose } from "../parts/prose.js";
 import { Ring } from "../parts/ring.js";
+import { roleOf } from "../parts/sign.js";
 import { Space } from "../parts/space.js";
 import { Failed, Loading } from "../parts/states.js";
 import { Timebar } from "../parts/timebar.js";
+import { Traffic } from "../parts/traffic.js";
 
 // Seconds between two requests for the roles; events bring the changes in between.
 const LANES_SECONDS = 10;
 // Visible charts per family; a button shows the others.
 const FIRST = 2;
-const FAMILIES = ["disk", "raft", "network", "clients", "space", "process", "kubernetes"];
+const FIRST_OF_CLIENTS = 4;
+// Seconds before and after a past time in which its events are listed.
+const NEAR_SECONDS = 300;
+const FAMILIES = ["clients", "disk", "raft", "network", "space", "process", "kubernetes"];
 // Causes that the timeline shows as elections, as the agent does.
 const ELECTIONS = new Set(["leader-changed", "leader-missing", "leader-flapping"]);
 // Elections within this many seconds are the same one, seen by the page and by the agent.
@@ -37,25 +44,29 @@ export function View({ params, query }) {
   const whole = useShown(query);
   const lanes = useLanes(key, whole, cluster, incidents, at);
   const shown = sinceFirstData(whole, query, useFirstData(key, lanes));
+  const time = useMemo(() => timeOf(query), [query]);
 
   if (!cluster && error) {
     return html`<div class="wrap"><${Failed} error=${error} />${at && html`<${Bar} shown=${shown} at=${at} marks=${lanes?.marks ?? NONE} />`}</div>`;
   }
   if (!cluster) return html`<div class="wrap"><${Loading} rows=${7} what="Loading the cluster" /></div>`;
   const open = ordered(incidents.filter((one) => !isOver(one)));
-  const worst = open.find((one) => one.severity !== "info");
+  const serious = cluster.stale ? [] : open.filter((one) => one.severity !== "info");
+  const worst = serious.find((one) => one.incident === cluster.headline_incident?.id) ?? serious[0];
   return html`<div class="wrap cluster" data-level=${cluster.level}>
     <${Headline} cluster=${cluster} incident=${worst} at=${at} />
+    <${Traffic} cluster=${cluster} time=${time} />
     <${Incidents} incidents=${incidents} above=${worst} cluster=${key} at=${at} blind=${cluster.blind_spots} />
+    ${at && lanes && html`<${Near} cluster=${key} marks=${lanes.marks} at=${at} />`}
     <section class="raft" aria-label="Raft now">
-      <div class="raft-ring"><${Ring} cluster=${cluster} at=${at} /></div>
-      <div class="raft-rows"><${Members} cluster=${cluster} at=${at} /><${Promises} promises=${cluster.promises} cluster=${key} /></div>
+      <div class="raft-ring"><${Ring} cluster=${cluster} time=${time} /></div>
+      <div class="raft-rows"><${Members} cluster=${cluster} time=${time} /><${Promises} promises=${cluster.promises} cluster=${key} /></div>
     </section>
-    <section class="when" aria-labelledby="h-roles"><h2 id="h-roles">Roles</h2>
+    <section class="when" aria-labelledby="h-roles"><div class="family-head"><h2 id="h-roles">Roles</h2><${LanesLegend} at=${shown.to} /></div>
       <${Lanes} cluster=${key} members=${useMembers(cluster)} data=${lanes} from=${shown.from} to=${shown.to} at=${at} />
     </section>
     <${Charts} cluster=${key} from=${shown.live ? 0 : shown.from} to=${shown.live ? 0 : shown.to} live=${shown.live} seconds=${shown.seconds} at=${at} />
-    <${Space} cluster=${cluster} at=${at} />
+    <${Space} cluster=${cluster} at=${at} refuses=${open.some((one) => one.cause === "quota-exhausted" && !one.recovering)} />
     <${Bar} shown=${shown} at=${at} marks=${lanes?.marks ?? NONE} />
   </div>`;
 }
@@ -101,14 +112,14 @@ function useLanes(key, shown, cluster, incidents, at) {
   const { data } = useLoad(asked);
   const seen = useStore(marksOf, key) ?? NONE;
   const live = shown.live && !at;
-  return useMemo(() => data && fresh(data, seen, cluster, incidents, live), [data, seen, cluster?.leader, incidents, live, live ? Math.floor(shown.to) : 0]);
+  return useMemo(() => data && fresh(data, seen, cluster, incidents, live), [data, seen, cluster?.leader, cluster?.stale, incidents, live, live ? Math.floor(shown.to) : 0]);
 }
 
 function fresh(data, seen, cluster, incidents, live) {
   if (!live) return { ...data, marks: withElections(data.marks, elected(data.lanes)) };
   const marks = data.marks.filter((mark) => !incidents.some((one) => one.incident === mark.id));
   for (const one of incidents) marks.push(markOf(one));
-  return { lanes: data.lanes.map((lane) => upToNow(lane, cluster)), marks: withElections(marks, [...seen, ...elected(data.lanes)]) };
+  return { lanes: cluster?.stale ? data.lanes : oneLeader(data.lanes.map((lane) => upToNow(lane, cluster)), cluster), marks: withElections(marks, [...seen, ...elected(data.lanes)]) };
 }
 
 /** Elections without an incident: where a member's role becomes leader. */
@@ -139,11 +150,39 @@ function markOf(one) {
 function upToNow(lane, cluster) {
   const member = cluster?.members.find((one) => one.id === lane.member);
   const last = lane.runs.at(-1);
-  if (!member?.reachable || !member.role) return lane;
+  if (!member?.reachable || !member.role || roleOf(member) === "gone" || member.state === "frozen") return lane;
   const runs = lane.runs.slice();
   if (last && last.role === member.role) runs[runs.length - 1] = { ...last, end: now() };
   else runs.push({ begin: last ? Math.max(unix(last.end), now() - 10) : now() - 1, end: now(), role: member.role });
   return { ...lane, runs };
+}
+
+/** A former leader's last sample may reach past the election of the present one. */
+function oneLeader(lanes, cluster) {
+  const elected = cluster?.leader_since;
+  if (!elected) return lanes;
+  return lanes.map((lane) => {
+    const leads = lane.member === cluster.leader;
+    const claims = cluster.members.some((one) => one.id === lane.member && roleOf(one) === "leader");
+    const trimmed = (run) => {
+      if (run.role !== "leader" || run.begin >= elected || run.end <= elected) return run;
+      if (leads) return elected - run.begin <= LANES_SECONDS ? { ...run, begin: elected } : run;
+      return claims ? run : { ...run, end: elected };
+    };
+    return { ...lane, runs: lane.runs.map(trimmed) };
+  });
+}
+
+/** What began or ended within minutes of a past time. */
+function Near({ cluster, marks, at }) {
+  const edges = marks.flatMap((mark) => [[unix(mark.at), mark, ""], ...(mark.end && mark.severity !== "info" ? [[unix(mark.end), mark, "Ended: "]] : [])]);
+  const near = edges.filter(([time]) => Math.abs(time - at) <= NEAR_SECONDS).sort(([a], [b]) => Math.abs(a - at) - Math.abs(b - at));
+  return html`<section aria-labelledby="h-near"><h2 id="h-near">Within five minutes of this time</h2>
+    ${!near.length && html`<p class="faint">No election, incident or planned work began or ended.</p>`}
+    <ul class="similar">${near.slice(0, 12).sort(([a], [b]) => a - b).map(([time, mark, word]) => html`<li key=${`${mark.id} ${time} ${word}`}>
+      <span class="tnum faint">${when(time)}</span> ${mark.kind === "election" ? mark.say : html`<a href=${link(["c", cluster, "incident", mark.id])}>${word}${prose(mark.say)}</a>`}
+    </li>`)}</ul>
+  </section>`;
 }
 
 /** The other open incidents, recently closed ones, and blind spots. */
@@ -154,8 +193,8 @@ const Incidents = memo(({ incidents, above, cluster, at, blind }) => {
   if (!list.length && !spots.length) return null;
   return html`<section class="open-incidents" aria-label="Incidents">
     ${list.length > 0 && html`<${IncidentList} incidents=${list} cluster=${cluster} at=${at} label="Incidents, worst first" />`}
-    ${spots.length > 0 && html`<details class="blind"><summary>${plural(spots.length, "blind spot")}<span class="faint"> · ${spots[0].why}${spots.length > 1 ? " …" : ""}</span></summary>
-      <ul>${spots.map((spot) => html`<li key=${spot.source + subject(spot.subject) + spot.why}><b>${subject(spot.subject)}</b>: ${spot.why}${spot.remedy && html` <span class="faint">${spot.remedy}</span>`}</li>`)}</ul>
+    ${spots.length > 0 && html`<details class="blind"><summary>${plural(spots.length, "blind spot")}<span class="faint"> · ${prose(spots[0].why)}${spots.length > 1 ? " …" : ""}</span></summary>
+      <ul>${spots.map((spot) => html`<li key=${spot.source + subject(spot.subject) + spot.why}><b>${subject(spot.subject)}</b>: ${prose(spot.why)}${spot.remedy && html` <span class="faint">${prose(spot.remedy)}</span>`}</li>`)}</ul>
     </details>`}
   </section>`;
 });
@@ -172,12 +211,13 @@ const Charts = memo(({ cluster, from, to, live, seconds, at }) => {
 
 function Family({ family, charts, one }) {
   const [all, setAll] = useState(false);
-  const more = charts.length - FIRST;
-  return html`<section class=${names("family", all && "is-all")} aria-labelledby=${`h-${family}`}>
+  const first = family === "clients" ? FIRST_OF_CLIENTS : FIRST;
+  const more = charts.length - first;
+  return html`<section class=${names("family", (all || family === "clients") && "is-all")} aria-labelledby=${`h-${family}`}>
     <div class="family-head"><h2 id=${`h-${family}`}>${family[0].toUpperCase() + family.slice(1)}</h2>
       ${more > 0 && html`<button type="button" class="more" aria-expanded=${all} onClick=${() => setAll(!all)}>${all ? "fewer" : `${more} more`}</button>`}
     </div>
-    <div class="multiples">${(all ? charts : charts.slice(0, FIRST)).map(one)}</div>
+    <div class="multiples">${(all ? charts : charts.slice(0, first)).map(one)}</div>
   </section>`;
 }
 

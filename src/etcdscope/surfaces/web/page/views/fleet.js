@@ -1,11 +1,15 @@
 // All clusters, the worst first, one row each.
-import { html, memo, useMemo } from "../lib/dom.js";
-import { known, plural, short, size, day } from "../lib/format.js";
+import { html, memo, useMemo, useState } from "../lib/dom.js";
+import { day, known, millis, plural, short, size, when } from "../lib/format.js";
 import { ask, link } from "../lib/route.js";
+import { matchersOfAll, silenceOf, useSilences } from "../lib/silences.js";
 import { useStore } from "../lib/store.js";
 import { Age } from "../parts/age.js";
 import { Bar } from "../parts/bar.js";
+import { Cause } from "../parts/evidence.js";
+import { Announced } from "../parts/headline.js";
 import { Pips } from "../parts/pips.js";
+import { prose } from "../parts/prose.js";
 import { byLevel, Level, worstLevel } from "../parts/sign.js";
 import { Spark } from "../parts/spark.js";
 import { Empty, Failed, Loading } from "../parts/states.js";
@@ -13,6 +17,9 @@ import { Empty, Failed, Loading } from "../parts/states.js";
 const clustersOf = (state) => state.clusters;
 const loadedOf = (state) => state.loaded;
 const errorOf = (state) => state.error;
+
+// Of the latency, two seconds each: an older value is not shown as the present one.
+const RECENT_SLOTS = 8;
 
 const type = (event) => ask({ q: event.target.value }, true);
 
@@ -24,6 +31,8 @@ export function View({ query }) {
   const all = [...clusters.values()];
   const labels = useMemo(() => labelled(all), [clusters]);
   const shown = sorted(all.filter((one) => fits(one, text)));
+  const { data: silences } = useSilences(all.some((one) => one.headline_incident));
+  const silence = (one) => one.headline_incident && silenceOf(silences, one.key, one.headline_incident.id);
   const groups = grouped(shown, query.group);
 
   if (!loaded && error) return html`<div class="wrap"><${Failed} error=${error} /></div>`;
@@ -43,7 +52,9 @@ export function View({ query }) {
     ${!shown.length && html`<${Empty} title="No matching cluster.">Change the filter “${text}”.<//>`}
     ${groups.map(([name, list]) => html`<section key=${name} class="fleet-group" aria-label=${name || "Clusters"}>
       ${name && html`<h2>${name}<span class="faint tnum"> ${list.length}</span></h2>`}
-      <ul class="rows">${list.map((one) => html`<${Row} key=${one.key} cluster=${one} />`)}</ul>
+      <ul class="rows">${byCause(list).map((same) => same.length > 1
+        ? html`<${Together} key=${`cause ${same[0].headline_incident.cause}`} clusters=${same} silence=${silence} />`
+        : html`<${Row} key=${same[0].key} cluster=${same[0]} silenced=${Boolean(silence(same[0]))} />`)}</ul>
     </section>`)}
   </div>`;
 }
@@ -52,7 +63,7 @@ const sorted = (list) => list.sort((a, b) => byLevel(a, b) || (a.margin ?? 0) - 
 
 function fits(one, text) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
-  const fields = [one.key, one.name, one.version, one.headline, one.level, ...Object.entries(one.labels ?? {}).flat(), ...Object.entries(one.labels ?? {}).map((pair) => pair.join("="))];
+  const fields = [one.key, one.name, one.version, one.headline, one.level, one.headline_incident?.cause, ...Object.entries(one.labels ?? {}).flat(), ...Object.entries(one.labels ?? {}).map((pair) => pair.join("="))];
   const all = fields.join(" ").toLowerCase();
   return words.every((word) => all.includes(word));
 }
@@ -71,6 +82,49 @@ function grouped(shown, label) {
   return [...found]; // the group with the worst cluster first
 }
 
+/** Lists of the clusters that have the same cause; every other cluster is alone. */
+function byCause(list) {
+  const found = new Map();
+  for (const one of list) {
+    const key = one.headline_incident?.cause ?? one;
+    found.set(key, [...(found.get(key) ?? []), one]);
+  }
+  return [...found.values()];
+}
+
+/** The labels that most of the clusters have, as in a notification. */
+function inCommon(clusters) {
+  const counts = new Map();
+  for (const pair of clusters.flatMap((one) => Object.entries(one.labels ?? {}).map((label) => label.join("=")))) counts.set(pair, (counts.get(pair) ?? 0) + 1);
+  const shared = [...counts].filter(([, times]) => times > Math.max(1, clusters.length / 2)).sort(([, a], [, b]) => b - a);
+  return shared.map(([pair, times]) => (times < clusters.length ? `${pair} (${times} of them)` : pair)).join(", ");
+}
+
+/** Clusters that fail in the same way, the worst first. */
+function Together({ clusters, silence }) {
+  const [open, setOpen] = useState(false);
+  const [first] = clusters;
+  const { cause } = first.headline_incident;
+  const silenced = clusters.filter(silence).length;
+  const shared = inCommon(clusters);
+  const facts = [`since ${when(Math.min(...clusters.map((one) => one.headline_incident.since)))}`, shared && `In common: ${shared}`, silenced > 0 && `${silenced} silenced`];
+  return html`<li class="together" data-cause=${cause}>
+    <${Level} level=${first.level} size=${18} />
+    <div>
+      <p><b>${clusters.length} clusters: </b><${Cause} id=${cause} /> <span class="faint tnum">· ${facts.filter(Boolean).join(" · ")}</span></p>
+      <p class="faint">For example ${first.name}: ${prose(first.headline)}</p>
+      ${!open && html`<p class="together-names">${clusters.map((one) => html`<a key=${one.key} class="row-link" href=${link(["c", one.key])}>${one.name}</a>`)}</p>`}
+    </div>
+    <p class="headline-do">
+      <button type="button" class="button" aria-expanded=${open} onClick=${() => setOpen(!open)}>${open ? "Hide rows" : "Show rows"}</button>
+      ${silenced === clusters.length
+        ? html`<a class="button" href="#/silences">Silenced</a>`
+        : html`<a class="button" href=${link(["silences"], { matchers: matchersOfAll(clusters, cause) })}>Silence</a>`}
+    </p>
+    ${open && html`<ul class="rows">${clusters.map((one) => html`<${Row} key=${one.key} cluster=${one} silenced=${Boolean(silence(one))} />`)}</ul>`}
+  </li>`;
+}
+
 /** The state of all clusters in one sentence. */
 function Summary({ all }) {
   const of = (level) => all.filter((one) => one.level === level).length;
@@ -78,24 +132,26 @@ function Summary({ all }) {
   const level = worstLevel(all) ?? "ok";
   const parts = [critical && `${critical} critical`, warning && `${warning} degraded`, unknown && `${unknown} unknown`].filter(Boolean);
   const well = { 1: "The cluster is", 2: "Both clusters are" }[all.length] ?? `All ${all.length} clusters are`;
-  const say = parts.length ? `${parts.join(", ")}.` : `${well} healthy.`;
+  const say = all.every((one) => one.stale) ? `No data from the agent: ${plural(all.length, "cluster")} unknown.` : parts.length ? `${parts.join(", ")}.` : `${well} healthy.`;
   const healthy = all.length - critical - warning - unknown;
   return html`<section class=${`headline is-${level} fleet-headline`} aria-label="Verdict">
-    <div class="headline-say" aria-live="polite"><h1><${Level} level=${level} size=${30} /><span>${say}</span></h1>
+    <div class="headline-say"><h1><${Level} level=${level} size=${30} /><span>${say}</span></h1>
     ${parts.length > 0 && healthy > 0 && html`<p class="headline-rest">${healthy} healthy.</p>`}</div>
+    <${Announced} text=${say} news=${say} />
   </section>`;
 }
 
-const Row = memo(({ cluster }) => {
+const Row = memo(({ cluster, silenced }) => {
+  const latency = cluster.stale ? null : cluster.latency?.slice(-RECENT_SLOTS).findLast(known);
   const leader = cluster.members?.find((member) => member.id === cluster.leader);
   return html`<li class=${`row is-${cluster.level}`} data-cluster=${cluster.key}>
     <${Level} level=${cluster.level} size=${18} />
     <a class="row-link row-name" href=${link(["c", cluster.key])}>${cluster.name ?? cluster.key}</a>
-    <span class="row-say">${cluster.headline}</span>
+    <span class="row-say">${silenced && html`<i class="plan">silenced</i>`}${cluster.headline_incident && html`<span class="faint tnum">since ${when(cluster.headline_incident.since)} · </span>`}${prose(cluster.headline)}</span>
     <${Pips} cluster=${cluster} small />
     <span class="row-leader tnum">${leader ? html`<span title=${leader.name}>${short(leader.name, 12)}</span> <${Age} since=${cluster.leader_since} />` : html`<span class="faint">no leader</span>`}</span>
     <span class="row-quota"><${Bar} part=${cluster.db_size} inside=${cluster.db_in_use} whole=${cluster.quota} still what=${`database: ${known(cluster.db_size) ? size(cluster.db_size) : "unknown"} of its quota`} source="Status of the largest member" at=${cluster.judged_at} />${cluster.quota_full ? html`<span class="row-full tnum">${day(cluster.quota_full.early).slice(5)}</span>` : ""}</span>
-    <${Spark} values=${cluster.latency} label="Latency of linearizable reads" />
+    <span class="row-latency tnum"><${Spark} values=${cluster.latency} label="Latency of linearizable reads" />${known(latency) ? millis(latency) : "–"}</span>
     <span class="row-version tnum">${cluster.version}</span>
   </li>`;
 });

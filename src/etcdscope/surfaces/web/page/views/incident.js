@@ -1,8 +1,8 @@
 // One incident: runbook, timeline, evidence, charts, logs.
 import { html, names, useEffect, useMemo } from "../lib/dom.js";
 import { path } from "../lib/api.js";
-import { useNow } from "../lib/clock.js";
-import { certainty, clock, day, duration, plural, share, subject, unix, when } from "../lib/format.js";
+import { now, useNow } from "../lib/clock.js";
+import { certainty, clock, elapsed, plural, share, subject, unix, when, zone } from "../lib/format.js";
 import { useEvery, useLoad } from "../lib/load.js";
 import { link } from "../lib/route.js";
 import { useStore } from "../lib/store.js";
@@ -11,6 +11,7 @@ import { Command } from "../parts/copy.js";
 import { Cause, Evidence } from "../parts/evidence.js";
 import { isOver } from "../parts/incidents.js";
 import { Notified } from "../parts/notified.js";
+import { prose } from "../parts/prose.js";
 import { Level } from "../parts/sign.js";
 import { SilenceButton } from "../parts/silence.js";
 import { Failed, Loading } from "../parts/states.js";
@@ -18,29 +19,30 @@ import { Num } from "../parts/tip.js";
 
 // Seconds between two requests for the timeline of an open incident.
 const AGAIN_SECONDS = 5;
+// The history gets the last changes of a resolved incident within this time.
+const SETTLES_SECONDS = 30;
 const incidentsOf = (state, key) => state.incidents.get(key);
 
 export function View({ params, query }) {
   const { cluster: key, incident: id } = params;
   const fresh = useStore(incidentsOf, key)?.get(id);
-  const again = useEvery(AGAIN_SECONDS, !fresh || !isOver(fresh));
-  const { data, error } = useLoad(path(["clusters", key, "incidents", id]), `${again} ${fresh?.event}`);
+  const again = useEvery(AGAIN_SECONDS, !fresh || !isOver(fresh) || now() - unix(fresh.until) < SETTLES_SECONDS);
+  const { data, error } = useLoad(path(["clusters", key, "incidents", id]), `${again} ${fresh?.event} ${fresh?.at}`);
   useEffect(() => {
     if (data && query.show) document.getElementById(query.show)?.scrollIntoView({ block: "start" });
   }, [Boolean(data), query.show]);
 
   if (error && !data) return html`<div class="wrap"><${Failed} error=${error} /></div>`;
   if (!data) return html`<div class="wrap"><${Loading} rows=${7} what="Loading the incident" /></div>`;
-  // The event stream is newer than the response, but has no timeline.
-  const incident = fresh && unix(fresh.at) >= unix(data.incident.at) ? { ...data.incident, ...fresh } : data.incident;
+  const { incident } = data; // all of one moment; an event only makes the view load it again
   return html`<article class="wrap incident">
     <${Head} incident=${incident} cluster=${key} at=${query.at} />
     <div class="incident-in">
-      <aside class="incident-do"><${Do} incident=${incident} /></aside>
+      <aside class="incident-do"><${Ending} changes=${data.ended_by ?? []} /><${Do} incident=${incident} /></aside>
       <div class="incident-main">
         <${Story} story=${data.story.filter((entry) => !entry.restates)} />
         <${Notified} cluster=${key} incident=${incident} />
-        <${Why} incident=${incident} />
+        <${Why} incident=${incident} texts=${data.evidence_text} />
         <${Crops} cluster=${key} crops=${data.charts ?? []} incident=${incident} />
         <${Logs} logs=${data.logs ?? []} read=${data.logs_read} />
         <${Others} data=${data} cluster=${key} />
@@ -54,8 +56,8 @@ function Head({ incident, cluster, at }) {
   const since = unix(incident.since);
   return html`<header class=${`headline is-${over ? "over" : incident.severity}`}>
     <div class="headline-say">
-      <h1><${Level} level=${over ? "over" : incident.severity} size=${30} /><span>${over && (incident.merged_into ? "Continues in another incident: " : "Resolved: ")}${incident.summary.replace(/\.?$/, ".")}</span></h1>
-      ${incident.impact && html`<p class="headline-rest">${incident.impact.replace(/\.?$/, ".")}</p>`}
+      <h1><${Level} level=${over ? "over" : incident.severity} size=${30} /><span>${over && (incident.merged_into ? "Continues in another incident: " : "Resolved: ")}${prose(incident.summary.replace(/\.?$/, "."))}</span></h1>
+      ${incident.impact && html`<p class="headline-rest">${over && "At that time: "}${prose(incident.impact.replace(/\.?$/, "."))}</p>`}
     </div>
     <div class="headline-about">
       <p class="headline-facts">
@@ -63,7 +65,7 @@ function Head({ incident, cluster, at }) {
         <${Cause} id=${incident.cause} />
         <span>${subject(incident.subject)}</span>
         <${Num} text=${certainty(incident.confidence)} what="confidence" source=${`ranking of causes: ${share(incident.confidence)}`} />
-        <span class="tnum">${over ? `${day(since)} ${clock(since)} to ${clock(incident.until)}, ${duration(incident.seconds ?? unix(incident.until) - since)}` : html`since ${when(since)} <${Since} since=${since} />`}</span>
+        <span class="tnum">${over ? `${when(since)} to ${when(incident.until, since)}, ${elapsed(incident.seconds ?? unix(incident.until) - since)}` : html`since ${when(since)} <${Since} since=${since} />`}</span>
       </p>
       <p class="headline-do"><a class="button" href=${link(["c", cluster], { at: at ?? since.toFixed(1) })}>Show the cluster at that time</a>
         ${!over && html`<${SilenceButton} cluster=${cluster} incident=${incident} />`}</p>
@@ -72,21 +74,27 @@ function Head({ incident, cluster, at }) {
 }
 
 function Since({ since }) {
-  const now = useNow();
-  return html`<span class="since">(${duration(Math.max(0, Math.floor(now - since)))})</span>`;
+  return html`<span class="since">(${elapsed(useNow() - since)})</span>`;
+}
+
+function Ending({ changes }) {
+  if (!changes.length) return null;
+  return html`<section aria-labelledby="h-ended"><h2 id="h-ended">What ended it</h2>
+    <ul class="ended">${changes.map((say) => html`<li key=${say}>${say}</li>`)}</ul>
+  </section>`;
 }
 
 function Do({ incident }) {
   const steps = incident.runbook ?? [];
   const { test } = incident;
   return html`
-    <section id="runbook" aria-labelledby="h-do"><h2 id="h-do">What to do</h2>
-      ${steps.length ? html`<ol class="steps">${steps.map((step, i) => html`<li key=${i}><p>${step.say}</p>${step.run && html`<${Command} run=${step.run} />`}</li>`)}</ol>` : html`<p class="faint">No action needed.</p>`}
+    <section id="runbook" aria-labelledby="h-do"><h2 id="h-do">${isOver(incident) ? "Steps recommended at that time" : "What to do"}</h2>
+      ${steps.length ? html`<ol class="steps">${steps.map((step, i) => html`<li key=${i}><p>${prose(step.say)}</p>${step.run && html`<${Command} run=${step.run} />`}</li>`)}</ol>` : html`<p class="faint">No action needed.</p>`}
     </section>
-    ${(test || incident.next_test) && html`<section aria-labelledby="h-test"><h2 id="h-test">How to confirm</h2>
-      <p>${test?.say ?? incident.next_test}</p>
+    ${!isOver(incident) && (test || incident.next_test) && html`<section aria-labelledby="h-test"><h2 id="h-test">How to confirm</h2>
+      <p>${prose(test?.say ?? incident.next_test)}</p>
       ${test?.run && html`<${Command} run=${test.run} />`}
-      ${test?.then?.length > 0 && html`<ul class="outcomes">${test.then.map((one, i) => html`<li key=${i}><span>${one.sees}</span> → <${Cause} id=${one.cause} /></li>`)}</ul>`}
+      ${test?.then?.length > 0 && html`<ul class="outcomes">${test.then.map((one, i) => html`<li key=${i}><span>${prose(one.sees)}</span> → <${Cause} id=${one.cause} /></li>`)}</ul>`}
     </section>`}`;
 }
 
@@ -105,23 +113,24 @@ function withoutRepeats(story = []) {
 
 function Story({ story }) {
   const moments = useMemo(() => withoutRepeats(story), [story]);
-  return html`<section aria-labelledby="h-story"><h2 id="h-story">Timeline</h2>
+  return html`<section aria-labelledby="h-story"><h2 id="h-story">Timeline<span class="faint"> ${zone(moments[0]?.at ?? now())}</span></h2>
     <ol class="story">${moments.map((moment, i) => html`<li key=${i} class=${`is-${moment.event}`}>
       <time class="tnum" dateTime=${new Date(moment.at * 1000).toISOString()}>${clock(moment.at)}</time>
       <i aria-hidden="true"></i>
-      <div><span class="story-word">${WORDS[moment.event] ?? moment.event}</span><p>${moment.say.replace(/^First symptom: /, "")}</p></div>
+      <div><span class="story-word">${WORDS[moment.event] ?? moment.event}</span><p>${prose(moment.say.replace(/^First symptom: /, ""))}</p></div>
     </li>`)}</ol>
   </section>`;
 }
 
-function Why({ incident }) {
-  const [speaksFor, against] = useMemo(() => [incident.evidence.filter((one) => one.for), incident.evidence.filter((one) => !one.for)], [incident]);
+function Why({ incident, texts }) {
+  const evidence = incident.evidence.map((one, i) => ({ ...one, text: texts?.[i] }));
+  const [speaksFor, against] = [evidence.filter((one) => one.for), evidence.filter((one) => !one.for)];
   return html`<section id="evidence" aria-labelledby="h-why"><h2 id="h-why">Evidence</h2>
     <div class="why">
       <div><h3>Supports ${incident.cause}</h3><${Evidence} list=${speaksFor} />${!speaksFor.length && html`<p class="faint">No measurements.</p>`}</div>
       ${against.length > 0 && html`<div><h3>Contradicts it, or fits another cause</h3><${Evidence} list=${against} /></div>`}
-      ${incident.ruled_out?.length > 0 && html`<div><h3>Ruled out</h3><ul class="ruled">${incident.ruled_out.map((one) => html`<li key=${one.cause}><${Cause} id=${one.cause} /><span>${one.by}</span></li>`)}</ul></div>`}
-      ${incident.alternatives?.length > 0 && html`<div><h3>Other possible causes</h3><ul class="ruled">${incident.alternatives.map((one) => html`<li key=${one.cause}><span><${Cause} id=${one.cause} /> <span class="faint tnum">${share(one.confidence)}</span></span><span>${one.why}</span></li>`)}</ul></div>`}
+      ${incident.ruled_out?.length > 0 && html`<div><h3>Ruled out</h3><ul class="ruled">${incident.ruled_out.map((one) => html`<li key=${one.cause}><${Cause} id=${one.cause} /><span>${prose(one.by)}</span></li>`)}</ul></div>`}
+      ${incident.alternatives?.length > 0 && html`<div><h3>Other possible causes</h3><ul class="ruled">${incident.alternatives.map((one) => html`<li key=${one.cause}><span><${Cause} id=${one.cause} /> <span class="faint tnum">${share(one.confidence)}</span></span><span>${prose(one.why)}</span></li>`)}</ul></div>`}
       ${incident.effects?.length > 0 && html`<div><h3>Effects</h3><p class="effects">${incident.effects.map((one) => html`<${Cause} key=${one} id=${one.split(" ")[0]} />`)}</p></div>`}
     </div>
   </section>`;
@@ -133,12 +142,12 @@ function Crops({ cluster, crops, incident }) {
   const events = useMemo(() => [unix(incident.since), ...(incident.until ? [unix(incident.until)] : [])], [incident.since, incident.until]);
   if (!crops.length) return null;
   return html`<section aria-labelledby="h-charts"><h2 id="h-charts">Charts</h2>
-    <div class="multiples is-wide">${crops.map((crop) => html`<${Chart} key=${crop.chart} cluster=${cluster} chart=${titles.get(crop.chart) ?? { id: crop.chart, title: crop.chart }} from=${crop.from} to=${Math.max(crop.to, crop.from + 30)} live=${false} seconds=${0} events=${events} />`)}</div>
+    <div class="multiples is-wide">${crops.map((crop) => html`<${Chart} key=${crop.chart} cluster=${cluster} chart=${titles.get(crop.chart) ?? { id: crop.chart, title: crop.chart }} from=${crop.from} to=${Math.max(crop.to, crop.from + 30)} live=${false} seconds=${0} events=${events} cropped />`)}</div>
   </section>`;
 }
 
 function Logs({ logs, read }) {
-  return html`<section aria-labelledby="h-logs"><h2 id="h-logs">Logs</h2>
+  return html`<section aria-labelledby="h-logs"><h2 id="h-logs">Logs<span class="faint"> ${logs.length > 0 && zone(logs[0].at)}</span></h2>
     ${logs.length > 0
       ? html`<div class="logs" tabindex="0" role="region" aria-label="Log lines"><ol>${logs.map((line, i) => html`<li key=${i} class=${names("log", `is-${line.level}`)}><time class="tnum">${clock(line.at)}</time><b>${line.name ?? line.member}</b><span class="log-level">${line.level}</span><span class="log-text">${line.message}${line.count > 1 && html` <span class="faint">×${line.count}</span>`}</span></li>`)}</ol></div>`
       : html`<p class="faint">${read === false ? html`etcdscope reads no logs. Add them with <code>etcdscope serve --log m1=PATH</code>.` : "No log lines at that time."}</p>`}
@@ -149,5 +158,5 @@ function Others({ data, cluster }) {
   const { similar } = data;
   return html`
     ${similar.length > 0 && html`<section aria-labelledby="h-similar"><h2 id="h-similar">${plural(similar.length, "similar incident")}</h2>
-      <ul class="similar">${similar.map((one) => html`<li key=${one.id}><a href=${link(["c", cluster, "incident", one.id])}><span class="tnum faint">${day(one.opened_at)} ${clock(one.opened_at)}</span> ${one.summary}${one.closed_at && html` <span class="faint tnum">${duration(one.closed_at - one.opened_at)}</span>`}</a></li>`)}</ul></section>`}`;
+      <ul class="similar">${similar.map((one) => html`<li key=${one.id}><a href=${link(["c", cluster, "incident", one.id])}><span class="tnum faint">${when(one.since ?? one.opened_at)}</span> ${prose(one.summary)}${one.closed_at && html` <span class="faint tnum">${elapsed(one.closed_at - (one.since ?? one.opened_at))}</span>`}</a></li>`)}</ul></section>`}`;
 }

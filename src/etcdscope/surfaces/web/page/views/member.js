@@ -6,7 +6,7 @@ import { useCluster } from "../lib/cluster.js";
 import { count, day, duration, known, millis, rate, size } from "../lib/format.js";
 import { useLoad } from "../lib/load.js";
 import { link } from "../lib/route.js";
-import { windowOf } from "../lib/span.js";
+import { timeOf, windowOf } from "../lib/span.js";
 import { Bar } from "../parts/bar.js";
 import { Chart } from "../parts/chart.js";
 import { IncidentList, isOver, ordered } from "../parts/incidents.js";
@@ -56,7 +56,7 @@ export function View({ params, query }) {
         <div><dt>quota usage</dt><dd><${Bar} part=${member.db_size} inside=${member.db_in_use} whole=${member.quota} what=${`of ${known(member.quota) ? size(member.quota) : "the quota"}`} source=${member.sources?.db_size?.source} at=${cluster.judged_at} /></dd></div>
       </dl>
     </section>
-    ${cluster.members.length > 1 && html`<${Links} cluster=${cluster} member=${member} at=${at} />`}
+    ${cluster.members.length > 1 && html`<${Links} cluster=${cluster} member=${member} time=${timeOf(query)} />`}
     <${Charts} cluster=${key} member=${member.id} from=${live ? 0 : shown.from} to=${live ? 0 : shown.to} live=${live} seconds=${seconds} at=${at} />
     <${Timebar} from=${shown.from} to=${shown.to} at=${at} live=${live} name=${shown.name} marks=${NONE} />
   </div>`;
@@ -73,7 +73,7 @@ function Fact({ what, value, say, source, judged, why }) {
 }
 
 /** Both directions to each other member. */
-function Links({ cluster, member, at }) {
+function Links({ cluster, member, time }) {
   const others = cluster.members.filter((one) => one.id !== member.id);
   const find = (from, to) => cluster.links.find((one) => one.from === from && one.to === to);
   return html`<section aria-labelledby="h-links"><h2 id="h-links">Links</h2>
@@ -81,7 +81,7 @@ function Links({ cluster, member, at }) {
       <thead><tr><th scope="col">peer</th><th scope="col">to peer</th><th scope="col" class="is-number">RTT</th><th scope="col" class="is-number">failures</th><th scope="col">from peer</th><th scope="col" class="is-number">RTT</th><th scope="col" class="is-number">failures</th><th scope="col" class="is-number">peer lag</th></tr></thead>
       <tbody>${others.map((other) => {
         const [to, from] = [find(member.id, other.id), find(other.id, member.id)];
-        return html`<tr key=${other.id}><th scope="row"><${Name} member=${other} href=${link(["c", cluster.key, "member", other.id], { at })} /></th>
+        return html`<tr key=${other.id}><th scope="row"><${Name} member=${other} href=${link(["c", cluster.key, "member", other.id], time)} /></th>
           <${Direction} one=${to} /><${Direction} one=${from} />
           <td class="is-number">${known(to?.behind) ? `${count(to.behind)}${to.progress && to.progress !== "replicate" ? ` · ${to.progress}` : ""}` : "–"}</td></tr>`;
       })}</tbody>
@@ -97,7 +97,7 @@ function Direction({ one }) {
 
 const Charts = memo(({ cluster, member, from, to, live, seconds, at }) => {
   const { data } = useLoad(path(["clusters", cluster, "charts"]));
-  const charts = useMemo(() => data?.charts ?? [], [data]);
+  const charts = useMemo(() => (data?.charts ?? []).filter((chart) => chart.by !== "method"), [data]);
   if (!data) return html`<section><${Loading} rows=${4} what="Loading the charts" /></section>`;
   return html`<section aria-labelledby="h-charts"><h2 id="h-charts">Charts</h2>
     <div class="multiples">${charts.map((chart) => html`<${Chart} key=${chart.id} cluster=${cluster} chart=${chart} from=${from} to=${to} live=${live} seconds=${seconds} at=${at} member=${member} />`)}</div>

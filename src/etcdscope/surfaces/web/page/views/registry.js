@@ -4,6 +4,7 @@ import { path } from "../lib/api.js";
 import { count, moment, share, size, unix } from "../lib/format.js";
 import { useLoad } from "../lib/load.js";
 import { ask } from "../lib/route.js";
+import { prose } from "../parts/prose.js";
 import { Level } from "../parts/sign.js";
 import { Sortable } from "../parts/sortable.js";
 import { Failed, Loading } from "../parts/states.js";
@@ -26,7 +27,7 @@ export function View({ params, query }) {
   return html`<div class="wrap registry">
     <header class="registry-head"><h1 class="title">${data.headline}</h1>
       <p class="faint tnum">Counted ${moment(unix(data.at))} at revision ${count(data.revision)}${data.complete ? "" : ", incomplete"}${data.sized ? "" : ", without sizes"}</p>
-      ${data.remarks?.length > 0 && html`<ul class="remarks">${data.remarks.map((say) => html`<li key=${say}><${Level} level="info" size=${13} quiet />${say}</li>`)}</ul>`}
+      ${data.remarks?.length > 0 && html`<ul class="remarks">${data.remarks.map((say) => html`<li key=${say}><${Level} level="info" size=${13} quiet /><span>${prose(say)}</span></li>`)}</ul>`}
     </header>
     <${Map} data=${data} query=${query} />
     <${Diff} cluster=${key} at=${unix(data.at)} />
@@ -41,7 +42,7 @@ function NotCounted({ why }) {
   return html`<div class="state">
     <svg class="lock" width="40" height="28" viewBox="0 0 40 28" aria-hidden="true"><rect x="1" y="1" width="22" height="26" rx="2" /><rect x="25" y="1" width="14" height="15" rx="2" /><rect x="25" y="18" width="14" height="9" rx="2" /></svg>
     <h1>No key-space count yet.</h1>
-    <p>${why}</p>
+    <p>${prose(why)}</p>
     <p>After the first count, this page shows the size of each resource and namespace, their growth, and the largest objects. <code>etcdscope registry</code> counts immediately.</p>
   </div>`;
 }
