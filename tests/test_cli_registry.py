@@ -43,7 +43,7 @@ def test_a_snapshot_is_reported_as_json_with_its_ground_truth(
     jsonschema.validate(reported, schema()["registry.schema.json"])
     assert reported["revision"] == expected()["revision"]
     assert reported["keys"] == expected()["keys_total"]
-    assert reported["headline"].startswith("Largest resource: pods, 44 % of 46 MB in 16 434 keys")
+    assert reported["headline"].startswith("Largest resource: pods, 44 % of 44 MiB in 16 434 keys")
 
 
 def test_a_snapshot_is_reported_as_text(capsys: Printed, small: Path) -> None:

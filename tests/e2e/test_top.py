@@ -1,6 +1,7 @@
 """``etcdscope top`` on a real terminal, beside a real cluster that is harmed."""
 
 import asyncio
+import re
 import signal
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -209,6 +210,7 @@ async def test_it_shows_what_a_running_agent_sees_and_says_when_it_is_gone(lab: 
         await served.judged("ok")
         async with terminal("top", "--agent", served.url) as top:
             await top.until(lambda s: "Healthy: 3 of 3 members" in s)
+            await top.until(lambda s: re.search(r"requests [\d.]+/s .* watchers \d+", s))
             leader = await lab.leader()
             await lab.fault("kill", member=leader)
             await top.until(lambda s: f"{leader} is down" in s and "member-down" in s)
@@ -220,6 +222,7 @@ async def test_it_shows_what_a_running_agent_sees_and_says_when_it_is_gone(lab: 
 
             await served.run.end(signal.SIGTERM)
             await top.until(lambda s: "no data from the agent" in s and "last seen" in s)
+            await top.until(lambda s: "No data since" in s and "✓ Healthy" not in s)
 
     assert_pages([served.run], ["member-down"], exact=exact)
 

@@ -28,7 +28,7 @@ def registry(now: float) -> Json:
     return {
         "at": iso(now - 600),
         "of": "m2",
-        "headline": "Largest resource: events, 42 % of 1.2 GB in 299 000 keys.",
+        "headline": "Largest resource: events, 42 % of 1.1 GiB in 299 000 keys.",
         "revision": 8_812_004,
         "complete": True,
         "sized": True,
@@ -98,7 +98,7 @@ def diff(now: float) -> Json:
     ]
     moment = {"of": "m2", "revision": 1, "keys": 1, "bytes": 1, "complete": True}
     return {
-        "headline": "+61 MB, +12 360 keys in 24 h: events grew most, by 61 MB.",
+        "headline": "+58 MiB, +12 360 keys in 24 h: events grew most, by 58 MiB.",
         "before": moment | {"at": iso(now - 86_400)},
         "after": moment | {"at": iso(now)},
         "seconds": 86_400.0,

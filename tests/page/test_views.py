@@ -68,7 +68,10 @@ VIEWS: dict[str, tuple[str, tuple[str, ...]]] = {
             "another writer",
         ),
     ),
-    "incident that is over": (f"#/c/sick/incident/{OVER}", ("No write was lost", "Resolved: ")),
+    "incident that is over": (
+        f"#/c/sick/incident/{OVER}",
+        ("No write was lost", "Resolved: ", "Steps recommended at that time"),
+    ),
     "member": (
         f"#/c/sick/member/{MEMBER}",
         ("10.0.0.1:2379", "etcd 3.5.30", "WAL fsync p99", "412 ms", "peer lag", "cut"),
@@ -76,7 +79,7 @@ VIEWS: dict[str, tuple[str, tuple[str, ...]]] = {
     "registry": (
         "#/c/sick/registry",
         (
-            "Largest resource: events, 42 % of 1.2 GB",
+            "Largest resource: events, 42 % of 1.1 GiB",
             "Since yesterday",
             "+58 MiB",
             "sh.helm.release.v1.shop.v0",

@@ -17,6 +17,7 @@ from etcdscope.clock import SystemClock
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State
 from etcdscope.fleet import ClusterWatcher, SharedParts
+from etcdscope.model.finding import Severity
 from etcdscope.model.protocols import StoreError
 from etcdscope.model.records import replace
 from etcdscope.model.window import Window
@@ -144,6 +145,23 @@ async def test_the_api_shows_the_past_as_the_release_did(directory):
             assert {key: after.get(key) for key in before} == pytest.approx(before, rel=1e-3)
 
     assert "member-down" in [incident.cause for incident in watcher.incidents]
+
+
+async def test_a_stored_incident_is_shown_as_one_of_its_reports(directory):
+    def moment(one):
+        return one.cause, one.severity, one.summary, one.evidence, one.impact, one.runbook
+
+    closed = []
+    async with History.open(directory) as history:
+        archive = history.archive
+        for cluster in await archive.clusters():
+            for one in await archive.incidents(cluster, 0, inf):
+                if not one.open and one.severity > Severity.INFO:
+                    reports = [event.incident for event in await archive.events_of(cluster, one)]
+                    closed.append(moment(one) in [moment(r) for r in reports if r.open])
+
+    assert closed
+    assert all(closed)
 
 
 async def test_key_counts_are_read_without_a_migration(directory):

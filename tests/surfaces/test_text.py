@@ -65,8 +65,24 @@ def test_folding_loses_no_word(case: str) -> None:
         " ".join(" ".join(line.plain for line in shown(case, width)).split())
         for width in (1_000, 60)
     )
+    verdict = shown(case, None)[0].plain  # which long output repeats
+    whole, folded = (text.removesuffix(f" {verdict}") for text in (whole, folded))
 
     assert folded.replace(" of quota)", ")") == whole.replace(" of quota)", ")")
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_the_verdict_is_on_the_last_screen_of_a_small_terminal(case):
+    lines = shown(case, 80)
+
+    assert lines[0].plain in [line.plain for line in lines[-22:]]
+
+
+@pytest.mark.parametrize(("began", "has_since"), [(states.AT - 60, False), (states.AT - 5, True)])
+def test_check_does_not_take_its_own_start_for_that_of_an_incident(began, has_since):
+    lines = check(states.slow_disk(), [states.SLOW_DISK], (), at=states.AT, began=began, zone=UTC)
+
+    assert any("since 06:48:51 UTC (38 s)" in line.plain for line in lines) is has_since
 
 
 @pytest.mark.parametrize("case", CASES)
@@ -124,7 +140,7 @@ def test_of_several_clusters_each_line_says_which_and_none_speaks_for_another() 
         for event, name in ((well, "a"), (well, "b"), (well, "a"), (trouble, "b"))
     ]
 
-    assert "2026-11-22\n06:49:29  ✓ ok        a: etcd is fine." in reported[0]
+    assert "2026-11-22 UTC\n06:49:29  ✓ ok        a: etcd is fine." in reported[0]
     assert reported[1].startswith(
         "06:49:29  ✓ ok        b: etcd is fine."
     )  # the day is reported once

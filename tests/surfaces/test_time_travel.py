@@ -32,7 +32,7 @@ from etcdscope.surfaces.view.incident_history import IncidentHistory
 CLUSTER = "cdf8"
 SECONDS = 130
 DOWN = replace(LEADER_DOWN, cluster=CLUSTER, since=BEGAN + 58, opened_at=BEGAN + 60, closed_at=None)
-SURE = replace(DOWN, summary="m2 is down, that is certain")
+SURE = replace(DOWN, summary="m2 is down, that is certain", confidence=1.0)
 OVER = replace(SURE, closed_at=BEGAN + 90)
 TOLD = {
     60: Event(EventKind.OPENED, BEGAN + 60, CLUSTER, DOWN),

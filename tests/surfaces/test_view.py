@@ -14,15 +14,18 @@ from tests.surfaces.states import (
     incident,
     leader_killed,
 )
-from tests.surfaces.watching import BEGAN, LEADS, NAMES, watched
+from tests.surfaces.watching import BEGAN, LEADS, NAMES, readings, status, watched
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
-from etcdscope.diagnose.step import State
+from etcdscope.diagnose.step import State, step
 from etcdscope.model.finding import CLUSTER, Limits, Severity, Subject
 from etcdscope.model.incident import EventKind, Incident, Level, Verdict
+from etcdscope.model.reading import Observation
 from etcdscope.model.records import replace
-from etcdscope.model.signal import TABLE
+from etcdscope.model.signal import GRPC_ERRORS, GRPC_STARTED, TABLE, WATCHERS
+from etcdscope.model.source import SourceName
+from etcdscope.store.series import Run
 from etcdscope.surfaces import table
 from etcdscope.surfaces.members import rows as check_rows
 from etcdscope.surfaces.view import chart_data, charts, roles, story
@@ -30,7 +33,7 @@ from etcdscope.surfaces.view.cluster import SLOTS, ClusterPresenter
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.view.incident_history import IncidentHistory
 from etcdscope.surfaces.view.members import links, members
-from etcdscope.surfaces.view.shapes import LimitObject
+from etcdscope.surfaces.view.shapes import LimitObject, TrafficObject
 
 WELL, _ = watched(30)
 
@@ -227,6 +230,112 @@ def test_lost_voter_breaks_the_promise_of_reliability() -> None:
     assert kept(less)["reliable"] == "no"
 
 
+FROZEN = incident("member-frozen", Subject.member("a1"), Severity.WARNING, "m1 is frozen")
+NOSPACE = incident("quota-exhausted", CLUSTER, Severity.CRITICAL, "The cluster refuses writes")
+
+
+@pytest.mark.parametrize(
+    ("incidents", "level", "broken"),
+    [
+        pytest.param([FROZEN], Level.WARNING, "simple", id="frozen, but reachable a moment ago"),
+        pytest.param([NOSPACE], Level.CRITICAL, "reliable", id="NOSPACE"),
+        pytest.param([], Level.UNKNOWN, "secure", id="unknown"),
+    ],
+)
+def test_no_promise_is_kept_by_a_cluster_that_does_not_work(incidents, level, broken):
+    state = replace(troubled(*incidents), verdict=replace(WELL.verdict, level=level))
+
+    assert "yes" not in kept(state).values()
+    assert kept(state)[broken] == "no"
+
+
+def test_no_promise_is_kept_between_a_freeze_and_its_incident():
+    state = WELL
+    for at in (BEGAN + 30.6, BEGAN + 31.15):
+        state, _ = step(state, readings(at, 31, without="a1"), at)
+
+    assert not state.incidents
+    assert "yes" not in kept(state).values()
+
+
+def test_a_cluster_that_cannot_be_monitored_has_no_current_figures():
+    whole = presenter(trouble=lambda: "no such name").whole()
+
+    assert {one.kept for one in whole.promises} == {"unknown"}
+    assert (whole.margin, whole.traffic) == (None, TrafficObject())
+
+
+def test_a_summary_names_the_incident_of_its_headline():
+    assert presenter(troubled(FROZEN, NOSPACE)).summary().headline_incident.cause == NOSPACE.cause
+    assert presenter().summary().headline_incident is None
+
+
+def test_a_forecast_ends_when_the_quota_is_reached():
+    state = State(DETECTORS)
+    for second in range(41):
+        at = BEGAN + second
+        others = [one for one in readings(at, second) if one.source is not SourceName.STATUS]
+        sizes = [status(m, at, index=100 + 10 * second, size=1e9 + 1e7 * second) for m in NAMES]
+        state, _ = step(state, [*others, *sizes], at)
+    shown = ClusterPresenter(ClusterHandle("prod", lambda: state))
+
+    assert shown.whole().forecast.likely == pytest.approx(BEGAN + 100, abs=1)
+    state = replace(state, tracking=troubled(NOSPACE).tracking)
+    assert (shown.whole().forecast, shown.summary().quota_full) == (None, None)
+
+
+# --- traffic ---------------------------------------------------------------------------------
+
+
+def with_clients():
+    """Each member gets 20 Range and 10 Put a second and has 7 watchers. On m1, 2 Puts fail."""
+    state = State(DETECTORS)
+    for second in range(31):
+        at, seen = BEGAN + second, []
+        for one in readings(BEGAN + second, second):
+            counted = [
+                Observation(GRPC_STARTED, 20.0 * second + 1, "etcdserverpb.KV/Range"),
+                Observation(GRPC_STARTED, 10.0 * second + 1, "etcdserverpb.KV/Put"),
+                Observation(WATCHERS, 7.0),
+            ]
+            if one.member == "a1":
+                key = "etcdserverpb.KV/Put/NotFound"
+                counted.append(Observation(GRPC_ERRORS, 2.0 * second + 1, key))
+            scraped = one.source is SourceName.METRICS
+            seen.append(
+                replace(one, observations=(*one.observations, *counted)) if scraped else one
+            )
+        state, _ = step(state, seen, at)
+    return state
+
+
+def test_traffic_is_the_total_of_the_members_that_respond():
+    state = with_clients()
+    whole = presenter(state).traffic()
+    partial = presenter(replace(state, tracking=troubled(FROZEN).tracking)).traffic()
+
+    assert (whole.requests_per_s, whole.errors_per_s, whole.watchers) == (90, 2, 21)
+    assert (whole.writes_per_s, whole.read_seconds, whole.members) == (10, 0.003, 3)
+    assert (partial.requests_per_s, partial.errors_per_s, partial.members) == (60, 0, 2)
+
+
+def test_traffic_without_its_metrics_is_unknown_and_not_zero():
+    found = presenter().traffic()
+
+    assert (found.requests_per_s, found.errors_per_s, found.watchers) == (None, None, None)
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [("requests", {"Range": 60, "Put": 30}), ("errors", {"m1": 2, "m2": 0, "m3": 0})],
+)
+async def test_requests_are_drawn_by_method_and_no_errors_as_zero(name, expected):
+    state, span = with_clients(), chart_data.TimeSpan(BEGAN, BEGAN + 30, 5.0)
+    (found,) = await chart_data.draw([charts.BY_ID[name]], span, state, None, ())
+
+    assert {one.name: one.values[-1] for one in chart_data.shown(found, state).lines} == expected
+
+
 # --- charts ----------------------------------------------------------------------------------
 
 
@@ -401,3 +510,21 @@ async def test_lanes_have_every_member_and_marks_of_each_kind() -> None:
     assert [mark.say for mark in found.marks[2:]] == [
         "m1 was elected leader in term 15", "m2 was elected leader in term 14",
     ]  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("until", "shown_until"),
+    [
+        pytest.param(15, 10, id="killed within the slot of the election"),
+        pytest.param(25, 25, id="cut off, and still claims to lead"),
+    ],
+)
+async def test_two_leaders_are_shown_only_if_there_were_two(until, shown_until):
+    class Stored:
+        async def runs(self, _cluster, member, _signal, **_):
+            led = {"a1": (0, until), "b2": (10, 30)}.get(member)
+            return [Run(BEGAN + led[0], BEGAN + led[1], "leader")] if led else []
+
+    found = await roles.lanes(WELL, Stored(), ("c",), [], [], (BEGAN, BEGAN + 30))
+
+    assert [run.end - BEGAN for lane in found.lanes for run in lane.runs] == [shown_until, 30]

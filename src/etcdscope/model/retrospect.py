@@ -18,7 +18,7 @@ def lasted(incident: Incident, now: float) -> float:
 
 
 def at_its_worst(versions: Sequence[Incident]) -> Incident:
-    """Return the first report of the gravest diagnosis, with the end of the last version.
+    """Return the first, surest report of the gravest diagnosis, with the last version's end.
 
     Cause, summary, evidence, impact and steps all come from that report. Later ones describe the
     recovery, and the version that closes an incident mixes several moments. ``versions``: oldest
@@ -29,7 +29,8 @@ def at_its_worst(versions: Sequence[Incident]) -> Incident:
     gravest = max(reversed(reports), key=lambda one: one.severity)
     if gravest.severity > Severity.INFO:
         diagnosis = gravest.severity, gravest.cause
-        shown = next(one for one in reports if (one.severity, one.cause) == diagnosis)
+        alike = (one for one in reports if (one.severity, one.cause) == diagnosis)
+        shown = max(alike, key=lambda one: one.confidence)
     effects = dict.fromkeys((*shown.effects, *last.effects))
     return replace(
         shown,

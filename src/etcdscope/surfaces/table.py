@@ -40,21 +40,21 @@ def _quota(member: MemberState) -> str:
     return share(member.db_bytes, member.quota_bytes)
 
 
-COLUMNS = (  # with name and role 78 columns; the last ones need a wider screen
+COLUMNS = (  # with name and role 79 columns; the last ones need a wider screen
     Column("TERM", 4, lambda m: _number(m.term)),
     Column("INDEX", 8, lambda m: _number(m.committed_index, 8)),
     Column("LAG", 4, lambda m: _number(m.lag_entries)),
     Column("FSYNC", 7, lambda m: _known(m.fsync_p99, duration)),
     Column("COMMIT", 7, lambda m: _known(m.commit_p99, duration)),
     Column("RTT", 7, lambda m: _known(m.peer_rtt, duration)),
-    Column("DB", 7, lambda m: _known(m.db_bytes, size)),
+    Column("DB", 8, lambda m: _known(m.db_bytes, size)),
     Column("QUOTA", 5, _quota),
-    Column("RESPONSE", 8, lambda m: _known(m.answer_seconds, duration), 88),
-    Column("IN USE", 7, lambda m: _known(m.db_in_use_bytes, size), 120),
+    Column("RESPONSE", 8, lambda m: _known(m.answer_seconds, duration), 89),
+    Column("IN USE", 8, lambda m: _known(m.db_in_use_bytes, size), 120),
     Column("APPLIED", 13, lambda m: _number(m.applied_index, 13), 140),
     Column("VERSION", 8, lambda m: m.version or "–", 140),
 )
-ENDPOINT = 107  # the minimum width of the screen for the endpoints
+ENDPOINT = 108  # the minimum width of the screen for the endpoints
 
 
 def heading(width: int) -> Text:

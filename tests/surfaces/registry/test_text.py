@@ -53,18 +53,18 @@ def test_omitted_rows_are_counted() -> None:
         pytest.param((), "The key space is empty.", id="none"),
         pytest.param(
             (cell("pods", "a", 10, 9_000), cell("events", "a", 2, 600)),
-            "Largest resource: pods, 93 % of 10 kB in 12 keys.",
+            "Largest resource: pods, 93 % of 9.8 KiB in 12 keys.",
             id="one",
         ),
         pytest.param(
             (cell("pods", "a", 10, 9_000), cell("events", "a", 20, 8_600)),
-            "Largest resources: pods and events, together 100 % of 19 kB in 30 keys.",
+            "Largest resources: pods and events, together 100 % of 18 KiB in 30 keys.",
             id="two alike",
         ),
         pytest.param(
             (replace(cell("pods", "a", 1, 960), revisions=9, tombstones=0, kept_bytes=9_960),),
-            "Largest resource: pods, 100 % of 1.0 kB in 1 key. Old revisions: 9.0 kB, 100 % of them"
-            " pods.",
+            "Largest resource: pods, 100 % of 1000 B in 1 key. Old revisions: 8.8 KiB, 100 % of"
+            " them pods.",
             id="history",
         ),
     ],
@@ -79,14 +79,14 @@ def test_headline_names_the_largest_resource(cells: tuple[Cell, ...], says: str)
         pytest.param(
             LIVE,
             LATER,
-            "+6.7 MB and +8 994 keys in 2.0 h. Largest increase: events, +6.4 MB and +9 000 keys."
+            "+6.4 MiB and +8 994 keys in 2.0 h. Largest increase: events, +6.1 MiB and +9 000 keys."
             " Most of the 11 789 writes: events (18 000) and pods (25).",
             id="grew",
         ),
         pytest.param(LIVE, LIVE, "No growth.", id="the same"),
         pytest.param(
             LATER, replace(LIVE, at=LATER.at),
-            "−6.7 MB and −8 994 keys. Largest decrease: events.", id="shrank",
+            "−6.4 MiB and −8 994 keys. Largest decrease: events.", id="shrank",
         ),
     ],
 )  # fmt: skip

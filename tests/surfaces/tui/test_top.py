@@ -15,6 +15,7 @@ from tests.surfaces.tui.timelines import AT, over, run
 from textual.pilot import Pilot
 from textual.strip import Strip
 
+from etcdscope.model.incident import EventKind, Step
 from etcdscope.model.keyspace import REGISTRY_ENDPOINT, CountHistory
 from etcdscope.model.keyspace_change import difference
 from etcdscope.model.records import replace
@@ -23,7 +24,7 @@ from etcdscope.surfaces.registry.objects import diff_object, registry_object
 from etcdscope.surfaces.tui.app import Top, show
 from etcdscope.surfaces.tui.keyspace import KeyspaceQuery, KeyspaceStatus, latest_count
 from etcdscope.surfaces.tui.rows import Rows
-from etcdscope.surfaces.tui.timeline import Timeline
+from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline
 
 SMALL, LARGE = (80, 24), (200, 60)
 
@@ -155,7 +156,7 @@ async def test_in_the_past_an_incident_reads_as_it_did() -> None:
 async def test_the_past_begins_with_this_run() -> None:
     async with opened(troubled()) as (app, pilot):
         await pilot.press(*["left_square_bracket"] * 20)
-        assert "as of 06:47:59, 90 s ago" in text(app)
+        assert "as of 06:47:59 UTC, 90 s ago" in text(app)
         await pilot.press("p")
         assert "No earlier event" in text(app)
 
@@ -347,6 +348,50 @@ async def test_a_fleet_leads_into_a_cluster_and_back() -> None:
         assert "prod-eu-1 ▸ wal-fsync-slow" in text(app)
         await pilot.press("escape", "escape")
         assert "CLUSTER" in text(app)
+
+
+@pytest.mark.parametrize("gone", ["refuses connections", "sends nothing new"])
+async def test_nothing_is_healthy_without_fresh_data(gone):
+    timelines = [run(states.healthy(), name=name) for name in ("a", "b")]
+    for timeline in timelines:
+        if gone == "refuses connections":
+            timeline.trouble = "no data from the agent"
+        else:
+            timeline.clock_offset = -6.0
+    async with opened(*timelines) as (app, pilot):
+        assert "▒ 2 clusters: 2 unknown." in text(app)
+        assert "✓" not in text(app)
+        await pilot.press("enter")
+        assert "▒ No data since 06:49:29. Before: etcd is fine." in text(app)
+        assert "margin unknown" in text(app)
+        assert "✓" not in text(app)
+
+
+async def test_the_clock_of_an_agent_may_differ_from_ours():
+    timeline = Timeline()
+    timeline.add(ClusterSnapshot(AT - 600, states.healthy()))
+    timeline.clock_offset = 600.0
+    async with opened(timeline) as (app, _):
+        assert "✓ etcd is fine." in text(app)
+
+
+async def test_clusters_with_one_cause_are_named_together():
+    slow = [run(states.slow_disk(), states.SLOW_DISK, name=name) for name in ("b", "a")]
+    async with opened(*slow, run(states.healthy(), name="c")) as (app, _):
+        assert "2 with wal-fsync-slow: a, b" in text(app)
+
+
+async def test_a_resolved_incident_has_the_steps_of_its_worst_moment():
+    timeline, slow = run(states.healthy()), states.SLOW_DISK
+    closed = replace(slow, closed_at=AT - 1, runbook=(Step("Delete the data."),))
+    timeline.add_events([states.event(EventKind.OPENED, AT - 30, incident=slow)])
+    timeline.add_events([states.event(EventKind.CLOSED, AT - 1, incident=closed)])
+    async with opened(timeline) as (app, pilot):
+        await pilot.press("r")
+        await pilot.pause()
+        assert "steps at that time" in text(app)
+        assert "iotop" in text(app)
+        assert "Delete the data." not in text(app)
 
 
 # --- terminals that can do less ------------------------------------------------------------------

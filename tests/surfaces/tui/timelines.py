@@ -9,8 +9,12 @@ from etcdscope.model.finding import BlindSpot
 from etcdscope.model.incident import EventKind, Incident, MemberState, Verdict
 from etcdscope.model.records import replace
 from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline
+from etcdscope.surfaces.view.shapes import TrafficObject
 
 AT = states.AT
+TRAFFIC = TrafficObject(
+    requests_per_s=840.0, errors_per_s=0.0, writes_per_s=10.0, read_seconds=0.004, watchers=1_900
+)
 
 
 def run(
@@ -30,7 +34,7 @@ def run(
         at = AT - second
         late = second <= troubled
         shown = _moved(verdict if late else calm, second)
-        timeline.add(ClusterSnapshot(at, shown, incidents if late else (), tuple(spots)))
+        timeline.add(ClusterSnapshot(at, shown, incidents if late else (), tuple(spots), TRAFFIC))
         if second == troubled:
             timeline.add_events(
                 states.event(EventKind.OPENED, at + 1, incident=i) for i in incidents

@@ -16,7 +16,7 @@ from etcdscope.surfaces.symbols import DIM
 
 ROWS = 12
 # Longer names are cut in the middle: the end matters as much as the beginning.
-LONGEST, SHORTEST = 60, 24
+LONGEST, SHORTEST = 60, 20
 BAR = 10
 WIDE = 110  # minimum width for bars beside the columns of a file
 _Column = tuple[str, bool]  # title, left-aligned

@@ -1,5 +1,6 @@
 """The report of one incident: its timeline, evidence and runbook."""
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
@@ -97,7 +98,14 @@ def postmortem_report(postmortem: Postmortem, zone: tzinfo) -> Iterator[Block]:
         yield from incident_table(cluster, others, zone)
     if incident.runbook:
         yield HeadingBlock(2, "Steps recommended at that time")
-        yield ListBlock(incident.runbook, numbered=True)
+        yield ListBlock(_steps(incident), numbered=True)
+
+
+def _steps(incident: Incident) -> Sequence[Step]:
+    """Put quotes around a command's name, since a report has no markup within a text."""
+    if any("`" in name for name in incident.names.values()):  # names stay as they are
+        return incident.runbook
+    return [s.reworded(re.sub(r"`([^`]+)`", r"“\1”", s.say), s.run) for s in incident.runbook]
 
 
 def _facts(incident: Incident, zone: tzinfo) -> Iterator[str]:

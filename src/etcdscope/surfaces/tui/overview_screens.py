@@ -27,7 +27,7 @@ from etcdscope.surfaces.tui.views import BACK, HELP, QUIT, TimeBar, TimelineScre
 
 # Screens with this many columns show the selected incident beside the list.
 WIDE = 150
-LEAST = 4  # lines of incidents that charts must leave room for
+LEAST = 3  # lines of incidents that charts must leave room for
 TALL = 15  # with more free lines, the traffic gets charts too
 
 

@@ -37,9 +37,10 @@ class IncidentHistory:
             return event
         if latest.open:
             reports = self._reports.setdefault(latest.id, {})
-            # The first report of each diagnosis, in the order in which each was last reported.
+            # The surest report of each diagnosis, in the order in which each was last reported.
             diagnosis = latest.severity, latest.cause
-            reports[diagnosis] = reports.pop(diagnosis, latest)
+            alike = reports.pop(diagnosis, latest), latest
+            reports[diagnosis] = max(alike, key=lambda one: one.confidence)
             return event
         earlier = self._reports.pop(latest.id, {}).values()
         return replace(event, incident=at_its_worst([*earlier, latest]))

@@ -9,14 +9,13 @@ from etcdscope.model.cluster import tolerance
 from etcdscope.model.formatting import day, duration, join_with_and
 from etcdscope.model.incident import Incident, Level, Verdict
 from etcdscope.model.records import replace
-from etcdscope.model.source import FAST_POLL_SOURCES
 from etcdscope.model.window import Window
 from etcdscope.surfaces.members import down_members
 from etcdscope.surfaces.view.members import certificate_ends
 from etcdscope.surfaces.view.shapes import PromiseObject
 
 DAY = 86_400.0
-OVERDUE_SECONDS = 1.0
+OVERDUE_SECONDS = 1.1
 # Causes that break the promise of security.
 _INSECURE = frozenset({"certificate-expired", "certificate-mismatched"})
 
@@ -51,15 +50,9 @@ def promises(
 
 
 def _is_overdue(window: Window, member: str) -> bool:
-    """Return whether polls of the member time out, which shows before its incident opens."""
-    responded_at = window.last_response_at(member) or window.began
-    return (
-        any(
-            target.failure and target.at > responded_at and source in FAST_POLL_SOURCES
-            for source, target in window.targets_of(member).items()
-        )
-        and (window.seconds_since_response(member) or 0.0) > OVERDUE_SECONDS
-    )
+    """Return whether the member has missed two polls, which shows before its incident opens."""
+    seconds = window.seconds_since_response(member) or 0.0
+    return seconds > OVERDUE_SECONDS and not window.through_pod(member)
 
 
 def _simple(window: Window, verdict: Verdict, silent: Sequence[str]) -> PromiseObject:

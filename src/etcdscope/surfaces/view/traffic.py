@@ -5,6 +5,7 @@ from typing import Final
 
 from etcdscope.diagnose.step import State
 from etcdscope.model import signal as signals
+from etcdscope.model.measurements import Measurements, or_none
 from etcdscope.model.signal import Signal
 from etcdscope.model.window import Window
 from etcdscope.surfaces.members import down_members
@@ -21,7 +22,9 @@ def traffic(state: State) -> TrafficObject:
     requests = {m: _rate(window, m, signals.GRPC_STARTED) for m in members}
     counted = [member for member, rate in requests.items() if rate is not None]
     writes = (
-        window.quantile(member, signals.WRITE_SECONDS, 0.99, method, over=OVER_SECONDS)
+        Measurements(window, member).quantile(
+            signals.WRITE_SECONDS, 0.99, method, over=OVER_SECONDS
+        )
         for member in members
         for method in window.keys(member, signals.WRITE_SECONDS)
     )
@@ -32,9 +35,7 @@ def traffic(state: State) -> TrafficObject:
         errors_per_s=_of_known(
             sum, (_rate(window, m, signals.GRPC_ERRORS) or 0.0 for m in counted)
         ),
-        writes_per_s=_of_known(
-            max, (window.rate(m, signals.COMMITTED_INDEX, over=OVER_SECONDS) for m in members)
-        ),
+        writes_per_s=_of_known(max, (_rate(window, m, signals.COMMITTED_INDEX) for m in members)),
         read_seconds=_of_known(max, reads),
         write_p99=_of_known(max, (found.value for found in writes if found)),
         wal_fsync_p99=_of_known(max, (m.fsync_p99 for m in states if m.id in members)),
@@ -47,8 +48,9 @@ def traffic(state: State) -> TrafficObject:
 def _rate(window: Window, member: str, signal: Signal) -> float | None:
     if not window.fresh(member, signal):
         return None
-    keys = window.keys(member, signal)
-    return _of_known(sum, (window.rate(member, signal, key, over=OVER_SECONDS) for key in keys))
+    measured = Measurements(window, member)
+    rates = (measured.rate(signal, key, over=OVER_SECONDS) for key in window.keys(member, signal))
+    return _of_known(sum, map(or_none, rates))
 
 
 def _count(window: Window, members: Sequence[str], signal: Signal) -> int | None:

@@ -46,11 +46,13 @@ export function useStore(select, key) {
   const seen = select(state, key);
   useEffect(() => {
     let last = seen;
-    return subscribe(() => {
+    const update = () => {
       const next = select(state, key);
       if (!Object.is(next, last)) redraw((count) => count + 1);
       last = next;
-    });
+    };
+    update(); // it may have changed between the rendering and this effect
+    return subscribe(update);
   }, [select, key]);
   return seen;
 }
