@@ -11,7 +11,7 @@ from etcdscope.model import signal as s
 from etcdscope.model.reading import Failure, Histogram
 from etcdscope.sources.metrics import MetricsSource
 
-# What only appears after a first failure, loss, snapshot or transaction.
+# What only appears after a first failure, loss, snapshot or transaction, or with a flag.
 RARE = {
     s.DISCONNECTED_PEERS,
     s.PEER_SENT_FAILURES,
@@ -19,6 +19,7 @@ RARE = {
     s.SNAPSHOT_SENDS,
     s.SNAPSHOTS_SENT,
     s.TXN_APPLIES,
+    s.WRITE_SECONDS,
 }
 ALWAYS = set(s.BY_METRIC.values()) - RARE
 NOT_YET: dict[str, set[s.Signal]] = {"3.4.23": set()}

@@ -18,6 +18,8 @@ SPELLINGS: Final[Mapping[str, str]] = {
 }
 # The remark of ``errors_a_second``, which is also in stored incidents.
 FAILING_METHOD: Final = re.compile(r"(\S+) (\S+), (\d+) ?% of its calls")
+# Numbers of members whose remark names these members, and so says it all.
+NAMED_IN_REMARK: Final = frozenset({"others", "peers_that_hear_it", "peers_that_lost_it"})
 # Counters whose remark says that the value is per second.
 RATES: Final[Mapping[str, str]] = {
     "client_sent_bytes": "sends {}/s to clients",

@@ -4,7 +4,13 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime, tzinfo
 from math import isfinite
 
-from etcdscope.model.evidence_phrases import FAILING_METHOD, PHRASES, RATES, SPELLINGS
+from etcdscope.model.evidence_phrases import (
+    FAILING_METHOD,
+    NAMED_IN_REMARK,
+    PHRASES,
+    RATES,
+    SPELLINGS,
+)
 from etcdscope.model.finding import Evidence, Subject
 from etcdscope.model.incident import Step
 
@@ -131,7 +137,7 @@ def format_evidence(evidence: Evidence, names: Mapping[str, str]) -> str:
             text = text.replace("requests", "Txn requests")
     elif evidence.signal in PHRASES:
         text = PHRASES[evidence.signal].format(amount)
-    elif evidence.signal == "others" and says:  # the remark names them
+    elif evidence.signal in NAMED_IN_REMARK and says:
         text, says = says, ""
     elif evidence.unit == "ratio" and says.startswith("of the commit time"):
         text, says = f"{amount} {says}", ""

@@ -147,7 +147,10 @@ const Row = memo(({ cluster, silenced }) => {
   return html`<li class=${`row is-${cluster.level}`} data-cluster=${cluster.key}>
     <${Level} level=${cluster.level} size=${18} />
     <a class="row-link row-name" href=${link(["c", cluster.key])}>${cluster.name ?? cluster.key}</a>
-    <span class="row-say">${silenced && html`<i class="plan">silenced</i>`}${cluster.headline_incident && html`<span class="faint tnum">since ${when(cluster.headline_incident.since)} · </span>`}${prose(cluster.headline)}</span>
+    <div class="row-verdict">
+      <p class="row-say">${prose(cluster.headline)}</p>
+      ${cluster.headline_incident && html`<p class="row-since faint tnum">since ${when(cluster.headline_incident.since)}${silenced && html`<i class="plan">silenced</i>`}</p>`}
+    </div>
     <${Pips} cluster=${cluster} small />
     <span class="row-leader tnum">${leader ? html`<span title=${leader.name}>${short(leader.name, 12)}</span> <${Age} since=${cluster.leader_since} />` : html`<span class="faint">no leader</span>`}</span>
     <span class="row-quota"><${Bar} part=${cluster.db_size} inside=${cluster.db_in_use} whole=${cluster.quota} still what=${`database: ${known(cluster.db_size) ? size(cluster.db_size) : "unknown"} of its quota`} source="Status of the largest member" at=${cluster.judged_at} />${cluster.quota_full ? html`<span class="row-full tnum">${day(cluster.quota_full.early).slice(5)}</span>` : ""}</span>
