@@ -22,7 +22,7 @@ def _largest_database(snapshot: ClusterSnapshot) -> float | None:
     return max((m.db_bytes for m in snapshot.verdict.members if m.db_bytes), default=None)
 
 
-class TrafficFigure(NamedTuple):
+class _Figure(NamedTuple):
     name: str
     of: Callable[[ClusterSnapshot], float | None]
     format: Callable[[float], str]
@@ -35,23 +35,17 @@ class TrafficFigure(NamedTuple):
 
 
 FIGURES = (
-    TrafficFigure(
-        "requests", lambda s: s.traffic.requests_per_s if s.traffic else None, _rate, 10.0
-    ),
-    TrafficFigure(
-        "writes", lambda s: s.traffic.writes_per_s if s.traffic else None, _rate, 10.0, 100
-    ),
-    TrafficFigure("errors", lambda s: s.traffic.errors_per_s if s.traffic else None, _rate, 1.0),
-    TrafficFigure("read", lambda s: s.traffic.read_seconds if s.traffic else None, duration, 0.02),
-    TrafficFigure(
-        "write p99", lambda s: s.traffic.write_p99 if s.traffic else None, duration, 0.02, 120
-    ),
-    TrafficFigure("size", _largest_database, size, 2**20),
-    TrafficFigure("watchers", lambda s: s.traffic.watchers if s.traffic else None, count, 10.0),
+    _Figure("requests", lambda s: s.traffic.requests_per_s if s.traffic else None, _rate, 10.0),
+    _Figure("writes", lambda s: s.traffic.writes_per_s if s.traffic else None, _rate, 10.0, 100),
+    _Figure("errors", lambda s: s.traffic.errors_per_s if s.traffic else None, _rate, 1.0),
+    _Figure("read", lambda s: s.traffic.read_seconds if s.traffic else None, duration, 0.02),
+    _Figure("write p99", lambda s: s.traffic.write_p99 if s.traffic else None, duration, 0.02, 120),
+    _Figure("size", _largest_database, size, 2**20),
+    _Figure("watchers", lambda s: s.traffic.watchers if s.traffic else None, count, 10.0),
 )
 
 
-def _shown(snapshots: Sequence[ClusterSnapshot]) -> list[TrafficFigure]:
+def _shown(snapshots: Sequence[ClusterSnapshot]) -> list[_Figure]:
     """Leave out the latency of writes, unless etcd measures it."""
     measured = any(one.traffic and one.traffic.write_p99 is not None for one in snapshots)
     return [figure for figure in FIGURES if measured or figure.name != "write p99"]

@@ -169,7 +169,10 @@ function oneLeader(lanes, cluster) {
       if (leads) return elected - run.begin <= LANES_SECONDS ? { ...run, begin: elected } : run;
       return claims ? run : { ...run, end: elected };
     };
-    return { ...lane, runs: lane.runs.map(trimmed) };
+    const runs = lane.runs.map(trimmed);
+    // Until its election, the new leader had the role before.
+    const joined = (run, i) => (lane.runs[i + 1] && unix(lane.runs[i + 1].begin) <= unix(run.end) ? { ...run, end: runs[i + 1].begin } : run);
+    return { ...lane, runs: leads ? runs.map(joined) : runs };
   });
 }
 
