@@ -21,8 +21,8 @@ def with_progress(source: Iterator[bytes], file: str) -> Iterator[bytes]:
         done += len(chunk)
         now = time.monotonic()
         if visible and now - shown > 0.1 and done > _LONG:
-            shown, speed = now, done / 1e6 / max(now - begin, 1e-3)
-            sys.stderr.write(f"\r{_bar(done, size)} {speed:.0f} MB/s ")
+            shown, speed = now, done / 2**20 / max(now - begin, 1e-3)
+            sys.stderr.write(f"\r{_bar(done, size)} {speed:.0f} MiB/s ")
             sys.stderr.flush()
     if shown:
         sys.stderr.write("\r\x1b[K")
@@ -37,6 +37,6 @@ def _size(file: str) -> int:
 
 def _bar(done: int, size: int) -> str:
     if not size or done > size:  # a pipe, or a packed file
-        return f"{done / 1e6:.0f} MB read"
+        return f"{done / 2**20:.0f} MiB read"
     full = _BAR * done // size
     return f"[{'#' * full}{'.' * (_BAR - full)}] {done / size:.0%}"

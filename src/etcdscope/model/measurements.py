@@ -144,12 +144,11 @@ class Measurements(Struct, frozen=True, gc=False):
         batches = [step for step in steps if step.increase]
         ends = [*(batch.end for batch in batches), self.window.now]
         pauses = [after - before for before, after in pairwise(ends)]
-        regular = pauses[1:] and min(pauses[:-1]) >= _MIN_STEP_SECONDS
-        if not regular or max(pauses) > DEFAULT_SCRAPE_SECONDS + _SCRAPE_DELAY_SECONDS:
+        longest = DEFAULT_SCRAPE_SECONDS + _SCRAPE_DELAY_SECONDS
+        if len(batches) < 3 or max(pauses[:-1]) < _MIN_STEP_SECONDS or max(pauses) > longest:
             return 0.0
-        seconds = batches[-1].end - batches[0].end
-        increase = sum(batch.increase for batch in batches[1:])
-        return increase / seconds if seconds >= SUSTAINED_GROWTH_SECONDS else 0.0
+        growth = _joined(batches)
+        return growth.rate if growth.seconds >= SUSTAINED_GROWTH_SECONDS else 0.0
 
     def mean_rate(self, signal: Signal, key: str = "") -> float | Unknown:
         steps = self.recent_steps(signal, key)

@@ -6,6 +6,7 @@ from functools import lru_cache
 from msgspec import Struct
 
 from etcdscope.model.finding import Evidence
+from etcdscope.model.formatting import size
 from etcdscope.model.keyspace import REGISTRY_ENDPOINT, Cell, CountHistory, KeyspaceCount
 from etcdscope.model.keyspace_change import Difference, difference
 from etcdscope.model.signal import REGISTRY
@@ -99,15 +100,13 @@ def top_resource_evidence(window: Window) -> tuple[Evidence, ...]:
         return ()
     row = max(keys.rows.values(), key=lambda cell: cell.bytes)
     total = keys.total.bytes or 1
-    description = f"{row.bytes / total:.0%} of {total / 2**20:.0f} MiB of live data"
+    description = f"{row.bytes / total:.0%} of {size(total)} of live data"
     largest = Evidence("registry_owner", row.resource, source=REGISTRY.source, says=description)
     change = keys.growth
     fastest_growing = max(change.resources, key=lambda c: c.bytes, default=None) if change else None
     if not change or not fastest_growing or fastest_growing.bytes <= 0:
         return (largest,)
-    description = (
-        f"by {fastest_growing.bytes / 2**20:.1f} MiB in {change.seconds / HOUR_SECONDS:.0f} h"
-    )
+    description = f"by {size(fastest_growing.bytes)} in {change.seconds / HOUR_SECONDS:.0f} h"
     return largest, Evidence(
         "registry_grew", fastest_growing.name, source=REGISTRY.source, says=description
     )

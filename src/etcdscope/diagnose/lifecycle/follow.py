@@ -135,9 +135,8 @@ class _Incidents:
             )
             self._open[incident_id] = tracked
             if tracked.phase is Phase.CLOSED:
-                last_seen = before.cause_seen_at if before.cause_is_over else inputs.now
                 self._close(
-                    tracked, _RECOVERED, wording.closing_note(tracked.incident, tracks, last_seen)
+                    tracked, _RECOVERED, wording.closing_note(tracked.incident, tracks, inputs.now)
                 )
                 self._recovered.append(tracked)
 

@@ -12,6 +12,7 @@ from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.formatting import elapsed, join_with_and
 from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
+from etcdscope.model.retrospect import lasted
 
 # The impact of the cause, such as that writes fail, no longer applies.
 RECOVERING_IMPACT: Final = (
@@ -50,9 +51,10 @@ def with_extent(incident: Incident, last_seen: float) -> Incident:
 def with_worst_summary(incident: Incident, worst: Incident | None) -> Incident:
     """Restore the summary and evidence of the most severe notification.
 
-    The latest ones are less useful, because they usually describe a partly repaired fault.
+    The latest ones are less useful, because they usually describe a partly repaired fault. Receivers know
+    an incident by its last cause, so the summary of another cause is not restored.
     """
-    if worst is None or worst.severity is Severity.INFO:
+    if worst is None or worst.severity is Severity.INFO or worst.cause != incident.cause:
         return incident
     return replace(incident, summary=worst.summary, evidence=worst.evidence)
 
@@ -83,10 +85,9 @@ def with_elections(incident: Incident, count: int) -> Incident:
     return replace(incident, summary=summary)
 
 
-def closing_note(incident: Incident, tracks: Sequence[Track], last_seen: float) -> str:
+def closing_note(incident: Incident, tracks: Sequence[Track], now: float) -> str:
     """Return a sentence on how the incident ended. ``tracks`` holds its recent findings."""
     if tracks and not any(track.observed for track in tracks):
         return "Not found again since etcdscope restarted."
-    last = max((track.last for track in tracks), default=last_seen)
     episodes = f" and {incident.episodes} episodes" if incident.episodes > 1 else ""
-    return f"Over after {elapsed(max(last - incident.since, 0.0))}{episodes}."
+    return f"Over after {elapsed(lasted(incident, now))}{episodes}."

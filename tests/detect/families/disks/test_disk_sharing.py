@@ -68,7 +68,7 @@ def test_neighbour_that_is_hardly_felt_is_worth_knowing() -> None:
 def test_neighbour_is_named_with_what_it_writes() -> None:
     (finding,) = disk_shared(window({"m1": FINE, "m2": SLOW | disk(), "m3": FINE}))
 
-    assert finding.summary == "m2 waits 96 ms for sda: dd (pid 4711) writes 45.0 MB/s to it"
+    assert finding.summary == "m2 waits 96 ms for sda: dd (pid 4711) writes 43 MiB/s to it"
 
 
 def test_one_neighbour_of_several_members_is_reported_once() -> None:

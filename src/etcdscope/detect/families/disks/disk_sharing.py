@@ -17,7 +17,7 @@ from etcdscope.detect.facts.host import HOST_LOOKBACK_SECONDS, disk_evidence, ho
 from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import duration
+from etcdscope.model.formatting import duration, size
 from etcdscope.model.incident import Step
 from etcdscope.model.measurements import Unknown
 from etcdscope.model.signal import (
@@ -133,7 +133,7 @@ def _shared_disk_finding(
         limits.severity_for(worst.fsync_p50_seconds) or Severity.INFO,
         f"{members} wait{'s' if len(contentions) == 1 else ''} {duration(worst.fsync_p50_seconds)}"
         f" for {disk}:"
-        f" {name} (pid {pid}) writes {worst.bytes_per_second / BYTES_PER_MB:.1f} MB/s to it",
+        f" {name} (pid {pid}) writes {size(worst.bytes_per_second)}/s to it",
         without_none(
             window.evidence(worst.member, WRITER, worst.writer, says=f"also writes to {disk}"),
             window.evidence(

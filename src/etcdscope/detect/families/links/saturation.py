@@ -33,6 +33,7 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
+from etcdscope.model.formatting import size
 from etcdscope.model.incident import Step
 from etcdscope.model.measurements import Unknown
 from etcdscope.model.signal import (
@@ -215,7 +216,7 @@ def _low_bandwidth_finding(
     return Finding(
         Subject.link(leader_id, member),
         Severity.WARNING,
-        f"Link from {leader_name} to {member_name} is saturated at {capacity / 1000:.0f} kB/s",
+        f"Link from {leader_name} to {member_name} is saturated at {size(capacity)}/s",
         (
             window.evidence(
                 member,
@@ -247,7 +248,7 @@ def _bulk_traffic_finding(
         Subject.link(leader_id, member),
         Severity.WARNING,
         f"{traffic_kind.capitalize()} saturates the link from {window.label(leader_id)} to"
-        f" {window.label(member)} ({send_rate / 1000:.0f} kB/s)",
+        f" {window.label(member)} ({size(send_rate)}/s)",
         (
             window.evidence(
                 leader_id,
@@ -258,7 +259,7 @@ def _bulk_traffic_finding(
                 + (
                     ""
                     if isinstance(baseline_rate, Unknown)
-                    else f"; {baseline_rate / 1000:.0f} kB/s before"
+                    else f"; {size(baseline_rate)}/s before"
                 ),
             ),
             delay_evidence,

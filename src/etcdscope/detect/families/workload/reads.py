@@ -8,6 +8,7 @@ from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.observed import ObservedMember, observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
+from etcdscope.model.formatting import size
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import (
     CLIENT_SENT_BYTES,
@@ -165,7 +166,7 @@ def list_storm(window: Window, limits: Limits) -> Iterator[Finding]:
         yield Finding(
             Subject.member(member),
             Severity.WARNING if slow_applies and slow_applies >= limits["slow"] else Severity.INFO,
-            f"{window.label(member)} sends {sent / 2**20:.0f} MiB/s of lists: {ranges:.0f} range"
+            f"{window.label(member)} sends {size(sent)}/s of lists: {ranges:.0f} range"
             f" requests a second, {sent / ranges / 2**10:.0f} KiB on average",
             without_none(
                 window.evidence(

@@ -8,7 +8,7 @@ from etcdscope.detect.detector import detector
 from etcdscope.detect.facts import logs
 from etcdscope.detect.observed import observed
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
-from etcdscope.model.formatting import duration
+from etcdscope.model.formatting import duration, size
 from etcdscope.model.incident import Step
 from etcdscope.model.logs import APPLY_SLOW, REQUEST_SLOW, TRACE, LogEvent
 from etcdscope.model.records import replace
@@ -221,5 +221,5 @@ def _describe_size(reads: LargeReads) -> str:
     if reads.max_entries:
         parts.append(f"{reads.max_entries:,.0f} keys")
     if reads.max_bytes:
-        parts.append(f"{reads.max_bytes / 1e6:.1f} MB")
+        parts.append(size(reads.max_bytes))
     return ", ".join(parts)
