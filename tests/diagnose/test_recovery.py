@@ -316,7 +316,16 @@ def test_an_outage_of_all_apiservers_is_not_hidden_by_a_warning_that_is_over() -
     assert told == ["changed member-frozen m2 critical"]
 
 
-def test_a_closed_incident_has_the_summary_of_its_worst_moment_and_the_end_of_its_outage() -> None:
+def test_a_closed_incident_has_the_summary_of_its_worst_moment() -> None:
+    following = Following()
+    for summary in ("2 of 3 are gone", "1 of 3 is gone"):
+        following.see(finding("quorum-lost", severity=CRITICAL, summary=summary), seconds=10)
+
+    assert following.see(seconds=30) == ["closed quorum-lost cluster critical"]
+    assert following.told[-1].incident.summary == "2 of 3 are gone"
+
+
+def test_a_closed_incident_has_a_summary_of_its_own_cause_and_the_end_of_its_outage() -> None:
     following = Following()
     following.see(finding("member-down", "a2"), seconds=5)
     for summary in ("2 of 3 are gone", "1 of 3 is gone"):
@@ -327,7 +336,7 @@ def test_a_closed_incident_has_the_summary_of_its_worst_moment_and_the_end_of_it
 
     assert following.see(seconds=2) == ["closed member-down m2 warning"]
     closed = following.told[-1].incident
-    assert (closed.summary, closed.outage_ended_at) == ("2 of 3 are gone", T + 24.75)
+    assert (closed.summary, closed.outage_ended_at) == ("m2 is starting", T + 24.75)
 
 
 def test_only_a_brief_fault_waits_for_its_next_episode() -> None:

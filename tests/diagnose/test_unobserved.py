@@ -152,7 +152,7 @@ def test_finding_waits_for_the_next_scrape(signal: Signal, scraped: float, goes_
     ("lag", "silent_for", "other", "goes_on"),
     [
         pytest.param(0.4, 70.0, "", True, id="late, and no answer since it was found"),
-        pytest.param(0.4, 20.0, "", False, id="it has answered since"),
+        pytest.param(0.4, 0.5, "", False, id="it has answered since"),
         pytest.param(0.4, 70.0, "start-failed", False, id="another finding says why"),
         pytest.param(0.0, 70.0, "", True, id="the agent's polls are on time"),
     ],

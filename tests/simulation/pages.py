@@ -126,6 +126,8 @@ def is_planned(fault: Fault, truth: Truth) -> bool:
         during = [stop for stop in stops if stop.overlaps(fault.start, fault.start)]
         brief = truth.has_one_voter and duration < START_GRACE_SECONDS
         return brief and any(is_planned(stop, truth) for stop in during)
+    if any(pause.overlaps(fault.start, fault.start + 1) for pause in truth.of(Kind.AGENT_PAUSED)):
+        return False  # an agent that has not seen the shutdown must take it for a crash
     so_far = sum(stop.members == fault.members and stop.start <= fault.start for stop in stops)
     return fault in stops and duration < SHUTDOWN_GRACE_SECONDS and so_far < RESTART_LOOP_STOPS
 

@@ -69,7 +69,9 @@ def restart_loops_page(run: Run) -> Iterator[tuple[str, str]]:
     threads, stops = threads_of(run.notifications), run.truth.of(Kind.STOPPED)
     for members in dict.fromkeys(stop.members for stop in stops):
         loop = [stop for stop in stops if stop.members == members]
-        # The agent may miss one stop, and Prometheus all of them.
+        # The agent may miss one stop, and Prometheus all of them. A new process counts from 0.
+        restarted_at = max((process.started_at for process in run.processes), default=0.0)
+        loop = [stop for stop in loop if stop.start > restarted_at]
         if len(loop) > RESTART_LOOP_STOPS + 1 and not _is_scraped(run):
             due = loop[-1].end + HARD_PAGE_SECONDS
             if not _is_paged(threads, loop[0], loop[0].start, due):

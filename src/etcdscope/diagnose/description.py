@@ -43,6 +43,7 @@ class Context:
     wrong_data: tuple[str, ...] = ()  # the names of the members whose data is known to be wrong
     leader: str = ""  # its id, if one is known
     writes_stopped: bool = False
+    has_quorum: bool = True  # enough voters are known to be up
     # Returns a finding's impact on Kubernetes. It depends on the other fields only.
     also: Callable[[Finding], str] = field(default=lambda _: "", compare=False)
     render: RunbookRenderer = field(default=render_plain_steps, compare=False)
@@ -101,7 +102,7 @@ def _impact(detector: Detector, root: Finding, context: Context) -> str:
     if context.writes_stopped:
         if detector.id in (DISTURBING | UNREACHABLE) - STOPS_WRITES:
             parts.insert(0, "Nothing can be written at present.")
-    else:
+    elif context.has_quorum:
         parts.append(detector.impact_if.get("the cluster serves", ""))
         if context.leader:
             leads = root.subject.name == context.leader

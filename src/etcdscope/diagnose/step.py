@@ -13,6 +13,7 @@ from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.recovery import recovering_members
 from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.facts.scrapes import unscraped_members
+from etcdscope.detect.facts.voters import voters
 from etcdscope.detect.families.agent.unseen import cluster_unobserved
 from etcdscope.detect.polling import (
     TRIGGER_LIFETIME_SECONDS,
@@ -419,6 +420,7 @@ def _context(window: Window, state: State, findings: Sequence[Finding]) -> Conte
         wrong_data=members_with_wrong_data(window, state.tracking),
         leader=leader(window),
         writes_stopped=stopped,
+        has_quorum=len(voters(window).available) >= window.quorum,
         also=partial(kubernetes_impact, window, writes_stopped=stopped),
         render=partial(state.fit_to, window),
         find_test=state.find_test,

@@ -12,6 +12,7 @@ from msgspec import Struct
 from etcdscope.detect.detector import Detector
 from etcdscope.diagnose.causes import (
     ONE_INCIDENT_PER_CLUSTER,
+    SYMPTOMS,
     Explanation,
     explanations_for,
     subjects_match,
@@ -74,8 +75,16 @@ class Group(Struct, frozen=True):
     tracks: Mapping[Key, Track]
 
     def ongoing_tracks(self, catalog: Mapping[str, Detector]) -> list[Track]:
-        """Return the tracks of conditions, omitting one-off events such as a leader change."""
-        return [t for t in self.tracks.values() if not detector_of(t, catalog).momentary]
+        """Return the tracks of conditions, omitting one-off events such as a leader change.
+
+        A critical symptom, such as the failure of most requests, is always a condition.
+        """
+        return [
+            track
+            for track in self.tracks.values()
+            if not detector_of(track, catalog).momentary
+            or (track.finding.detector in SYMPTOMS and track.finding.severity is Severity.CRITICAL)
+        ]
 
     def is_due(self, catalog: Mapping[str, Detector]) -> bool:
         return any(is_due(track, catalog) for track in self.tracks.values())

@@ -140,12 +140,12 @@ class Measurements(Struct, frozen=True, gc=False):
 
         Scrapes at the default interval show such growth as sustained. Faster ones must not hide it.
         """
-        steps = self.steps(signal, key, over=3 * DEFAULT_SCRAPE_SECONDS)
+        steps = self.steps(signal, key, over=4 * DEFAULT_SCRAPE_SECONDS)
         batches = [step for step in steps if step.increase]
-        ends = [*(batch.end for batch in batches), self.window.now]
-        pauses = [after - before for before, after in pairwise(ends)]
-        longest = DEFAULT_SCRAPE_SECONDS + _SCRAPE_DELAY_SECONDS
-        if len(batches) < 3 or max(pauses[:-1]) < _MIN_STEP_SECONDS or max(pauses) > longest:
+        pauses = [after.start - before.end for before, after in pairwise(batches)]
+        if len(batches) < 3 or max(pauses) < _MIN_STEP_SECONDS:
+            return 0.0
+        if max(*pauses, self.window.now - batches[-1].end) > DEFAULT_SCRAPE_SECONDS:
             return 0.0
         growth = _joined(batches)
         return growth.rate if growth.seconds >= SUSTAINED_GROWTH_SECONDS else 0.0

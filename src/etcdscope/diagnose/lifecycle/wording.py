@@ -51,8 +51,8 @@ def with_extent(incident: Incident, last_seen: float) -> Incident:
 def with_worst_summary(incident: Incident, worst: Incident | None) -> Incident:
     """Restore the summary and evidence of the most severe notification.
 
-    The latest ones are less useful, because they usually describe a partly repaired fault. Receivers know
-    an incident by its last cause, so the summary of another cause is not restored.
+    The latest ones are less useful, because they usually describe a partly repaired fault.
+    Receivers know an incident by its last cause, so the summary of another one is not restored.
     """
     if worst is None or worst.severity is Severity.INFO or worst.cause != incident.cause:
         return incident

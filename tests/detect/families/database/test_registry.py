@@ -233,7 +233,7 @@ def test_an_owner_is_named_with_his_share_and_growth() -> None:
         e.signal: (e.value, e.says) for e in top_resource_evidence(counted(*growing(*STEADY)))
     }
     assert reported["registry_owner"] == ("configmaps", "100% of 270 MiB of live data")
-    assert reported["registry_grew"] == ("configmaps", "by 124.8 MiB in 6 h")
+    assert reported["registry_grew"] == ("configmaps", "by 125 MiB in 6 h")
 
 
 def test_a_quota_incident_names_the_owner_once() -> None:

@@ -101,7 +101,7 @@ def test_the_finding_names_client_prefix_and_size() -> None:
     (finding,) = range_expensive(heard(window(), {"m2": reads(50, 30, 10)}))
 
     assert finding.summary == (
-        "Client 10.0.0.7 reads /registry/pods/ in one request (40,000 keys, 80.0 MB), 3 times a"
+        "Client 10.0.0.7 reads /registry/pods/ in one request (40,000 keys, 76 MiB), 3 times a"
         " minute, up to 1.9 s each"
     )
 

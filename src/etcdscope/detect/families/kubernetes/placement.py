@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from etcdscope.detect.causality import UNLIMITED_SECONDS, on_same_subject
 from etcdscope.detect.detector import detector
-from etcdscope.detect.facts.member_lists import reported_member_lists, seconds_listed
+from etcdscope.detect.facts.member_lists import is_new, reported_member_lists, seconds_listed
 from etcdscope.detect.facts.nodes import (
     BY_ADDRESS,
     NodeBinding,
@@ -292,7 +292,7 @@ def etcd_pod_missing(window: Window, limits: Limits) -> Iterator[Finding]:
         if (
             placement.node is None
             or is_joining(window, placement.node)
-            or seconds_listed(window, placement.member.id) < NEW_POD_SECONDS
+            or _was_just_added(window, placement.member.id)
             or _recently_had_pod(window, placement)
         ):
             continue
@@ -312,6 +312,10 @@ def etcd_pod_missing(window: Window, limits: Limits) -> Iterator[Finding]:
             ),
             confidence=0.9,
         )
+
+
+def _was_just_added(window: Window, member: str) -> bool:
+    return is_new(window, member) and seconds_listed(window, member) < NEW_POD_SECONDS
 
 
 def _recently_had_pod(window: Window, placement: NodeBinding) -> bool:
