@@ -17,7 +17,7 @@ SPELLINGS: Final[Mapping[str, str]] = {
     "wal": "WAL",
 }
 # The remark of ``errors_a_second``, which is also in stored incidents.
-FAILING_METHOD: Final = re.compile(r"(\S+) (\S+), (\d+) ?% of its calls")
+FAILING_METHOD: Final = re.compile(r"(\S{1,64}) (\S{1,64}), (\d{1,3}) ?% of its calls")
 # Numbers of members whose remark names these members, and so says it all.
 NAMED_IN_REMARK: Final = frozenset({"others", "peers_that_hear_it", "peers_that_lost_it"})
 # Counters whose remark says that the value is per second.
