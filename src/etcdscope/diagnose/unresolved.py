@@ -22,6 +22,8 @@ from etcdscope.diagnose.lifecycle.rules import RECOVERY_SECONDS
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.unobserved import last_known_finding
 from etcdscope.model.finding import Finding
+from etcdscope.model.formatting import elapsed
+from etcdscope.model.records import replace
 from etcdscope.model.window import Window
 
 _MISSING = ABSENT | UNREACHABLE
@@ -53,7 +55,18 @@ def unresolved_findings(
     detected = {finding.key for finding in findings}
     for entry in tracking.open:
         if entry.cause not in detected and (caveat := _caveat(window, tracking, entry, findings)):
-            yield last_known_finding(entry.incident, tracking.tracks.get(entry.cause), caveat)
+            finding = last_known_finding(entry.incident, tracking.tracks.get(entry.cause), caveat)
+            yield _with_present_silence(window, finding)
+
+
+def _with_present_silence(window: Window, finding: Finding) -> Finding:
+    """Renew the summary of a frozen member, which says for how long it has been silent."""
+    member = finding.subject.name
+    responded_at = window.last_response_at(member) if finding.detector == member_frozen.id else None
+    if responded_at is None:
+        return finding
+    silence = elapsed(window.now - responded_at)
+    return replace(finding, summary=f"{window.label(member)} is frozen: no answer for {silence}")
 
 
 def _caveat(

@@ -328,11 +328,15 @@ def most_serious(incidents: Sequence[Incident]) -> str:
     serious = [incident for incident in incidents if incident.severity > Severity.INFO]
     if not serious:
         return ""
-    worst = max(
-        serious,
-        key=lambda one: (one.severity, _fails_requests(one), one.confidence, -one.opened_at),
+    others = f" (and {len(serious) - 1} more)" if len(serious) > 1 else ""
+    return headline_incident(serious).summary + others
+
+
+def headline_incident(incidents: Sequence[Incident]) -> Incident:
+    """Return the incident that the verdict names, and whose details stand beside it."""
+    return max(
+        incidents, key=lambda i: (i.severity, _fails_requests(i), i.confidence, -i.opened_at)
     )
-    return worst.summary + (f" (and {len(serious) - 1} more)" if len(serious) > 1 else "")
 
 
 def _fails_requests(incident: Incident) -> bool:

@@ -59,7 +59,7 @@ def describe_burst(burst: DeletionBurst) -> str:
     under = f" under {_short(burst.prefix)}" if burst.prefix else ""
     text = ", ".join([*named, keys]) if named else f"{keys}{under}"
     if rewritten := burst.keys - burst.missing:
-        text += f", {count(rewritten)} written again"
+        text += f" ({count(rewritten)} written again since)"
     return f"{text}; it may have begun earlier" if burst.truncated else text
 
 

@@ -5,6 +5,7 @@ from datetime import tzinfo
 
 from rich.text import Text
 
+from etcdscope.diagnose.verdict import headline_incident
 from etcdscope.model.formatting import certainty, clock, elapsed, subject_label
 from etcdscope.model.incident import Incident, Level, Verdict, warnings_and_critical
 from etcdscope.model.retrospect import lasted
@@ -53,10 +54,6 @@ def headline(verdict: Verdict, incidents: Sequence[Incident], now: float, width:
         first = headline_incident(found)
         meta = [certainty(first.confidence), duration_of(first, now), *meta]
     return [*lines, cut(Text(f"   {' · '.join(meta)}", style=DIM), width)]
-
-
-def headline_incident(incidents: Sequence[Incident]) -> Incident:
-    return max(incidents, key=lambda i: (i.severity, i.confidence, -i.opened_at))
 
 
 def duration_of(incident: Incident, now: float) -> str:

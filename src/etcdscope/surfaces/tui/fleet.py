@@ -4,9 +4,10 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from rich.text import Text
 
+from etcdscope.diagnose.verdict import headline_incident
 from etcdscope.model.formatting import join_with_and, share
 from etcdscope.model.incident import Level, Verdict, warnings_and_critical
-from etcdscope.surfaces.headline import cut, heading, headline_incident, spread
+from etcdscope.surfaces.headline import cut, heading, spread
 from etcdscope.surfaces.sparklines import Axis, SparkPoint, bars, slowest
 from etcdscope.surfaces.symbols import DIM, LEVELS, WORST_FIRST
 from etcdscope.surfaces.tui import timebar

@@ -7,6 +7,7 @@ from typing import Any
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.facts.database import size_history
 from etcdscope.diagnose.step import State
+from etcdscope.diagnose.verdict import headline_incident
 from etcdscope.model.contract import (
     BlindSpotLine,
     IncidentLine,
@@ -24,7 +25,6 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.trend import forecast_quota
 from etcdscope.model.window import Window
-from etcdscope.surfaces.headline import headline_incident
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.view.members import chips, links, members
 from etcdscope.surfaces.view.promises import promises

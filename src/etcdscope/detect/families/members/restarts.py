@@ -48,7 +48,8 @@ LOOP_END_INTERVALS = 3.0
         on_any_subject("errors-rising", within=20),
         on_any_subject(*LOSS, within=30),
         on_any_subject(*KUBERNETES, within=60),
-        on_same_subject("member-down", before=UNLIMITED_SECONDS, within=30),
+        # A member that stays down after the loop has ended is down, not recovering.
+        on_same_subject("member-down", before=UNLIMITED_SECONDS, within=5),
         on_member_or_its_links(*LINKS, within=30),
     ),
     kubernetes="one API server",
