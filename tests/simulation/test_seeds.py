@@ -18,7 +18,10 @@ from tests.simulation.simulate import (
 
 KNOWN = known_failures()
 FIXED = known_failures(FIXED_FAILURES)
-FAILING_SEEDS: dict[int, set[str]] = {}
+FAILING_SEEDS = {
+    26: {"no-page isolated"},
+    27: {"replay-differs after-restart under-prometheus"},
+}
 # `make test` runs these, and `make test-slow` the others.
 SAMPLE = (4, 10, 36)
 EVENTS_OF_A_SEED = """

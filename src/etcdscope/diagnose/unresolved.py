@@ -118,10 +118,18 @@ def _outage_continues(
     track = tracking.tracks.get(entry.cause)
     if track is None or track.last < tracking.at or leader(window) or not missing_evidence(window):
         return False
-    if any(finding.detector == cluster_unreachable.id for finding in findings):
+    if any(_succeeds_outage(finding, entry) for finding in findings):
         return False
     up = sum(is_up(window, voter.id) for voter in window.voters)
     if entry.incident.cause == cluster_unreachable.id:
         return bool(window.voters) and not up
     # If a quorum responds but elects no leader, that becomes the cause.
     return up < window.quorum or window.now - track.observed < RECOVERY_SECONDS
+
+
+def _succeeds_outage(finding: Finding, entry: OpenIncident) -> bool:
+    """Return whether a finding shows a total outage, or a restore that has ended the outage."""
+    explanations = explanations_for(finding.detector, entry.incident.cause)
+    return finding.detector == cluster_unreachable.id or any(
+        explanation.only_past_effects for explanation in explanations
+    )
