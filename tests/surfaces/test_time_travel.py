@@ -21,6 +21,7 @@ from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import LOG_EVENT, MEMBER_LIST
 from etcdscope.model.source import SourceName
+from etcdscope.model.window import Window
 from etcdscope.store.archive import Archive
 from etcdscope.store.history import History
 from etcdscope.surfaces.view import chart_data, roles, story, time_travel
@@ -138,7 +139,7 @@ async def test_samples_contain_roles_and_numbers(kept: Kept) -> None:
     """The members are those of that time, whichever the cluster has today."""
     at, start = BEGAN + 100, State(DETECTORS)
 
-    seen = await time_travel.sampled(kept.archive, (CLUSTER,), at)
+    seen = await time_travel.sampled(kept.archive, (CLUSTER,), at, start.window)
     shown = ClusterPresenter(kept.watched).whole(
         time_travel.from_samples(start, seen, (), at), as_of=at, rebuilt_from="samples"
     )
@@ -151,7 +152,7 @@ async def test_samples_contain_roles_and_numbers(kept: Kept) -> None:
 
 
 async def test_no_past_state_before_the_first_sample(kept: Kept) -> None:
-    assert await time_travel.sampled(kept.archive, (CLUSTER,), BEGAN - 900) is None
+    assert await time_travel.sampled(kept.archive, (CLUSTER,), BEGAN - 900, Window()) is None
 
 
 # --- around an incident ----------------------------------------------------------------------

@@ -16,7 +16,7 @@ from etcdscope.detect.scrape_catalog import scrape_detectors
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import verdict
-from etcdscope.model.cluster import Member
+from etcdscope.model.cluster import Member, Role
 from etcdscope.model.incident import Incident, MemberState
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.protocols import Evaluation
@@ -182,12 +182,12 @@ class Sampled(NamedTuple):
 
 
 async def sampled(
-    archive: HistoryReader, stored_as: Sequence[str], at: float, interval: float = 0.0
+    archive: HistoryReader, stored_as: Sequence[str], at: float, today: Window
 ) -> Sampled | None:
     """Return the samples of the members that the cluster had then, None if there are none."""
-    span = (at - SAMPLED - interval, at)
+    span = (at - SAMPLED - today.interval, at)
     for name in stored_as:
-        members = await _members_at(archive, name, at)
+        members = await _members_at(archive, name, at) or _persisted_members(today.persisted)
         urls = {member.id: member.endpoint for member in members}
         known = [
             one
@@ -207,6 +207,14 @@ async def sampled(
             ]
             return Sampled(readings, members)
     return None
+
+
+def _persisted_members(persisted: PersistedState) -> list[MemberState]:
+    """Return the members for a history without verdicts, such as one in a Prometheus."""
+    return [
+        MemberState(m.id, m.name, (m.client_urls or ("",))[0], Role.UNKNOWN, reachable=True)
+        for m in persisted.members
+    ]
 
 
 def _is_reachable(member: str, members: Sequence[MemberState]) -> bool:

@@ -38,6 +38,8 @@ PORT_DESCRIPTIONS = {
     "peer": "on its peer port",
     "ours": "of etcdscope",
 }
+# How the client begins its error about its own certificate.
+_OWN_FILE = "etcdscope's certificate "
 _OWN_CERTIFICATE = Advice(
     "With an expired certificate etcdscope cannot reconnect to etcd, so faults go unreported. etcd"
     " is not affected, and neither are clients that have another certificate.",
@@ -126,7 +128,8 @@ def certificate_expired(window: Window, limits: Limits) -> Iterator[Finding]:
         yield Finding(
             _owner(window, member, port),
             Severity.CRITICAL,
-            f"The certificate {_describe_owner(window, member, port)} expired"
+            _expired_file(window, member, port)
+            or f"The certificate {_describe_owner(window, member, port)} expired"
             f" {rough_duration(max(window.now - expires_at, 1.0))} ago"
             f"{_other_expiring_suffix(window, member, port, 0.0, window.now)}",
             (window.evidence(member, CERTIFICATE_END, expires_at, name=f"certificate_end_{port}"),),
@@ -137,6 +140,9 @@ def certificate_expired(window: Window, limits: Limits) -> Iterator[Finding]:
         return  # which explains every failing handshake
     for target in window.targets.values():
         expired = target.failure is Failure.TLS_EXPIRED and target.source is SourceName.STATUS
+        if expired and target.detail.startswith(_OWN_FILE):  # before the certificate was polled
+            yield Finding(SELF, Severity.CRITICAL, target.detail.removesuffix("."), confidence=1.0)
+            return
         if expired and reported.isdisjoint((target.member, target.endpoint)):
             reported.add(target.member)
             yield Finding(
@@ -172,6 +178,14 @@ def _to_report(window: Window, since: float, until: float) -> list[_Expiry]:
     """Return the expiries in the period. Those of members come first, and name etcdscope's."""
     due = sorted((e for e in _expiry_times(window) if since < e[2] <= until), key=lambda e: e[2])
     return [expiry for expiry in due if expiry[1] != "ours"] or due
+
+
+def _expired_file(window: Window, member: str, port: str) -> str:
+    """Return the client's own error for a locked-out agent, since that names the file."""
+    status = window.targets.get((SourceName.STATUS, member))
+    if port != "ours" or status is None or status.failure is not Failure.TLS_EXPIRED:
+        return ""
+    return status.detail.removesuffix(".")
 
 
 def _own_has_expired(window: Window) -> bool:
