@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
 
-from etcdscope.model.trend import SizeHistory, forecast_quota
+from etcdscope.model.timeseries.trend import SizeHistory, forecast_quota
 
 HOUR = 3600.0
 MIB = 2.0**20

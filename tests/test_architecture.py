@@ -59,7 +59,7 @@ def test_one_public_class_name_stands_for_one_thing() -> None:
 
 
 def test_no_detector_handles_the_scrape_interval_or_the_agents_lag_itself() -> None:
-    """``detect/observed.py`` and ``model/measurements.py`` do that for all of them."""
+    """``detect/observed.py`` and ``model/timeseries/measurements.py`` do that for all of them."""
     own = re.compile(r"window\.interval|(scrape|poll)_interval|agent_lag|LOOP_LAG", re.IGNORECASE)
     families = (PACKAGE / "detect/families").rglob("*.py")
 

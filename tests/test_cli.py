@@ -27,7 +27,7 @@ from etcdscope.cli.serve import Agent, Receivers, agent_settings
 from etcdscope.cli.settings import access_of, limits_of, only, settings_of
 from etcdscope.clock import SystemClock
 from etcdscope.etcd.errors import EtcdError, SettingsError
-from etcdscope.model.contract import schema
+from etcdscope.model.public.contract import schema
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.sinks.receivers.webhook import WebhookOptions

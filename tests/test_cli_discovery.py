@@ -18,7 +18,7 @@ from etcdscope.cli.renames import identify
 from etcdscope.cli.settings import settings_of
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.persisted import PersistedState
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.store.history import History
 from etcdscope.store.persisted import PersistedStates
 

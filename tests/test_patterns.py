@@ -17,7 +17,7 @@ import pytest
 from tests.growth import SQUARE, attacks, growth
 
 import etcdscope
-from etcdscope.model.regex import LazyPattern
+from etcdscope.model.text.regex import LazyPattern
 
 Pattern = re.Pattern[Any]
 INLINE = {f"re.{name}" for name in ("search", "match", "fullmatch", "findall", "finditer", "sub")}

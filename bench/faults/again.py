@@ -8,7 +8,7 @@ from bench.faults.observer import NAME, TOLD, notice
 from bench.watcher import Line
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State, step
-from etcdscope.model.contract import line
+from etcdscope.model.public.contract import line
 from etcdscope.model.records import replace
 from etcdscope.store.recording import open_recording
 

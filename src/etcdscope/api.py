@@ -12,8 +12,9 @@ import msgspec
 
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.paths import optional_path
-from etcdscope.model import contract
-from etcdscope.model.contract import (
+from etcdscope.model.incident import Event, Step
+from etcdscope.model.public import contract
+from etcdscope.model.public.contract import (
     BlindSpotLine,
     CheckObject,
     EvidenceObject,
@@ -21,7 +22,6 @@ from etcdscope.model.contract import (
     MemberObject,
     VerdictLine,
 )
-from etcdscope.model.incident import Event, Step
 from etcdscope.model.records import replace
 from etcdscope.surfaces.explain.objects import ExplainObject
 

@@ -6,7 +6,7 @@ from etcdscope.app.initial_state import initial_state
 from etcdscope.detect.detector import Detector
 from etcdscope.diagnose.step import step
 from etcdscope.model.finding import Alternative, Finding, Limits, Severity, Subject
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 
 def slow_or_lossy(window: Window, limits: Limits) -> Iterator[Finding]:

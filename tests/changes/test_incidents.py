@@ -9,14 +9,14 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.families.kubernetes.scopes import changes_unread, namespace_deleted
 from etcdscope.diagnose.load import READ_CAUSES, WRITE_CAUSES, with_load
 from etcdscope.diagnose.tracks import Track
-from etcdscope.model.changes import CHANGES_ENDPOINT
-from etcdscope.model.deletion import SCOPES_ENDPOINT, DeletedScope, DeletedScopes
+from etcdscope.model.commands.changes import CHANGES_ENDPOINT
 from etcdscope.model.finding import Severity
-from etcdscope.model.logs import REQUEST_SLOW, LogEvent
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.signal import CHANGES, DELETED_SCOPES, LOG_EVENT
 from etcdscope.model.signal_kubernetes import APISERVER_FLOW_SECONDS, APISERVER_LISTED_OBJECTS
 from etcdscope.model.source import SourceName
+from etcdscope.model.values.deletion import SCOPES_ENDPOINT, DeletedScope, DeletedScopes
+from etcdscope.model.values.logs import REQUEST_SLOW, LogEvent
 from etcdscope.store.facts import made, plain
 
 SUMMARY = summary_of(each_second(30))

@@ -17,10 +17,10 @@ from etcdscope.app.changes import stored_revisions
 from etcdscope.clock import SystemClock
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.channel import MAX_RESPONSE_BYTES
-from etcdscope.model.changes import ChangeQuery
+from etcdscope.model.commands.changes import ChangeQuery
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.net.endpoint import parse_endpoint
 from etcdscope.sources.registry.changes import cluster, scopes
 from etcdscope.sources.registry.changes.cluster import HistoryScan

@@ -13,9 +13,9 @@ from etcdscope.cli import kubectl, main
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.bolt.spooled import SpooledSnapshot
 from etcdscope.etcd.proto import message
-from etcdscope.model.change_wording import change_headline
-from etcdscope.model.changes import ChangeQuery
-from etcdscope.model.undelete import KeySelection
+from etcdscope.model.commands.change_wording import change_headline
+from etcdscope.model.commands.changes import ChangeQuery
+from etcdscope.model.commands.undelete import KeySelection
 from etcdscope.sources.registry.changes import counts, deletions
 from etcdscope.sources.registry.changes.change import KeyChange, write_of
 from etcdscope.sources.registry.changes.summarizer import ChangeSummarizer

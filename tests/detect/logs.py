@@ -2,12 +2,12 @@
 
 from tests.detect.windows import NOW, look
 
-from etcdscope.model.logs import LogEvent
 from etcdscope.model.reading import TargetHealth
 from etcdscope.model.records import replace
-from etcdscope.model.series import Columns, Point
 from etcdscope.model.signal import LOG_EVENT
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.series import Columns, Point
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.logs import LogEvent
 
 
 def said(age: float, kind: str, level: str = "warn", **fields: object) -> LogEvent:

@@ -9,7 +9,7 @@ from etcdscope.model.signal import (
     GRPC_HANDLED,
     METRICS_SECONDS,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 AGES = (21.0, 16.0, 11.0, 6.0, 1.0)
 

@@ -10,7 +10,7 @@ from etcdscope.model.signal import (
     RAFT_LEAD,
     RAFT_STATE,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 LEADS: Signals = {RAFT_LEAD: ["m1"] * 8, RAFT_STATE: ["leader"] * 8}
 FOLLOWS: Signals = {RAFT_LEAD: ["m1"] * 8, RAFT_STATE: ["follower"] * 8}

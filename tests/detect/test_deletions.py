@@ -7,9 +7,9 @@ from etcdscope.detect.facts.deletions import compacted_loss, key_drop
 from etcdscope.detect.families.database.deletions import keys_deleted
 from etcdscope.diagnose.placeholders import fill_step, placeholder_values
 from etcdscope.model import signal as signals
-from etcdscope.model.deletion import DELETIONS_ENDPOINT, KeyDeletion
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.records import replace
+from etcdscope.model.values.deletion import DELETIONS_ENDPOINT, KeyDeletion
 
 DELETION = KeyDeletion(revision=4000, lost=750, keys_before=1000, keys_after=250)
 FALLS = [1000, 250, 250]

@@ -11,12 +11,12 @@ from etcdscope.detect.families.links import peers
 from etcdscope.detect.families.workload import requests
 from etcdscope.etcd.logs.reader import Reader, with_member
 from etcdscope.model.cluster import Member, MemberList
-from etcdscope.model.logs import LogEvent
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import LOG_EVENT, MEMBER_LIST
-from etcdscope.model.sliding import slide
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.sliding import slide
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.logs import LogEvent
 
 DETECTORS = [
     value

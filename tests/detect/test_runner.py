@@ -11,7 +11,7 @@ from etcdscope.detect.runner import DETECTOR_FAILED, run_detectors
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Limits, Severity, Subject
 from etcdscope.model.records import replace
 from etcdscope.model.signal import ACTIVE_PEERS, DB_BYTES
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 
 @detector("each", needs=(DB_BYTES, ACTIVE_PEERS), limits={"warning": 5})

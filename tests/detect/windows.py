@@ -8,10 +8,10 @@ from etcdscope.detect.detector import Detector
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Finding
 from etcdscope.model.reading import Failure, Histogram, TargetHealth, Value
-from etcdscope.model.series import Columns, Point, Series
 from etcdscope.model.signal import Signal
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.series import Columns, Point, Series
+from etcdscope.model.timeseries.window import Window
 
 NOW = 1_795_330_000.0
 BOUNDS = (*(0.001 * 2**i for i in range(14)), float("inf"))

@@ -8,7 +8,7 @@ from etcdscope.diagnose.lifecycle.follow import follow
 from etcdscope.diagnose.lifecycle.state import Tracking
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Event, Incident, Step
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 T = 1_795_330_000.0
 NAMES = {"a1": "m1", "a2": "m2", "a3": "m3"}

@@ -6,7 +6,6 @@ from etcdscope.diagnose.impact import kubernetes_impact
 from etcdscope.diagnose.verdict import verdict
 from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.incident import Level
-from etcdscope.model.kubernetes import APISERVER, Health, Leases, Node, Nodes, StaticPod
 from etcdscope.model.reading import TargetHealth
 from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import (
@@ -20,7 +19,8 @@ from etcdscope.model.signal_kubernetes import (
     KUBERNETES,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import APISERVER, Health, Leases, Node, Nodes, StaticPod
 
 AT = "apiserver:n1"
 READY = Health(True)

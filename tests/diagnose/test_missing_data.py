@@ -10,7 +10,7 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State, step
 from etcdscope.model.incident import Level
 from etcdscope.model.records import replace
-from etcdscope.model.window import POD_POLL_STALE_SECONDS, UNREACHABLE_AFTER_SECONDS
+from etcdscope.model.timeseries.window import POD_POLL_STALE_SECONDS, UNREACHABLE_AFTER_SECONDS
 from etcdscope.store.recording import open_recording
 
 pytestmark = pytest.mark.replay

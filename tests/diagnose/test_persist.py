@@ -23,9 +23,9 @@ from etcdscope.model.signal import (
     REVISION,
     VERSION,
 )
-from etcdscope.model.sliding import slide
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.sliding import slide
+from etcdscope.model.timeseries.window import Window
 
 T0 = 1_795_330_000.0
 

@@ -39,7 +39,7 @@ from etcdscope.model.signal import (
     Signal,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.runbooks.incidents import fit_to
 
 Sweeps = Sequence[tuple[float, tuple[Reading, ...]]]

@@ -21,7 +21,7 @@ from etcdscope.model.signal import (
     WAL_FSYNC,
     Signal,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 M2 = Subject.member("m2")
 

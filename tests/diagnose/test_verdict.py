@@ -18,7 +18,7 @@ from etcdscope.model.signal import (
     POD_POLL_INTERVAL,
     RAFT_LEAD,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 LED = {f"m{n}": {RAFT_LEAD: "m1"} for n in range(1, 6)}
 

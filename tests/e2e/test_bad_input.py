@@ -20,7 +20,7 @@ from tests.e2e.commands import Ran, run, running
 from tests.etcd import servers
 from tests.etcd.servers import Talk, free_port, serving
 
-from etcdscope.model.contract import schema
+from etcdscope.model.public.contract import schema
 from etcdscope_lab.certificates import Authority, Certificates
 from etcdscope_lab.cluster import Lab, LabSpec
 

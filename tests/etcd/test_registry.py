@@ -25,11 +25,11 @@ from etcdscope.detect.families.database.registry import registry_growing
 from etcdscope.detect.runner import run_detectors
 from etcdscope.etcd.client import EtcdClient
 from etcdscope.model.finding import Limits
-from etcdscope.model.keyspace import REGISTRY_ENDPOINT
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.records import replace
 from etcdscope.model.signal import RAFT_LEAD, RAFT_STATE, STATUS_SECONDS
-from etcdscope.model.sliding import slide
+from etcdscope.model.timeseries.sliding import slide
+from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT
 from etcdscope.sources.registry import offline
 from etcdscope.sources.registry.least_busy import least_busy
 from etcdscope.sources.registry.live import Scan, ScanLimits

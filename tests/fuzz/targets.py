@@ -42,8 +42,8 @@ from etcdscope.inspection.member import inspect_path
 from etcdscope.inspection.recovery import conclude
 from etcdscope.kubernetes import kubeconfig as kube
 from etcdscope.kubernetes import objects
-from etcdscope.model import contract
 from etcdscope.model.protocols import Evaluation
+from etcdscope.model.public import contract
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import HASHED, MEMBER_LIST
 from etcdscope.model.source import SourceName

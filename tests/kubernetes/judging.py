@@ -37,9 +37,9 @@ from etcdscope.model.signal_kubernetes import (
     KUBERNETES,
     SECONDARY_SIGNALS,
 )
-from etcdscope.model.sliding import slide
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.sliding import slide
+from etcdscope.model.timeseries.window import Window
 from etcdscope.sources.kubernetes.apiserver import ApiserverSource
 from etcdscope.sources.kubernetes.source import KubernetesSource
 from etcdscope.sources.series import SeriesNames

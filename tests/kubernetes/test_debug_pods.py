@@ -10,7 +10,7 @@ from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.debug_pods import debug_pods
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.kubernetes.kubeconfig import Credentials
-from etcdscope.model.rbac import missing_rule
+from etcdscope.model.knowledge.rbac import missing_rule
 
 pytestmark = pytest.mark.system
 FILES = ("/pki/ca.crt", "/pki/client.crt", "/pki/client.key")

@@ -12,10 +12,10 @@ from etcdscope.clock import SystemClock
 from etcdscope.detect.facts.deletions import last_deletion
 from etcdscope.etcd.client import EtcdClient
 from etcdscope.etcd.settings import Access, Security
-from etcdscope.model.deletion import DeletedGroup
 from etcdscope.model.finding import Severity
 from etcdscope.model.signal import KEYS
 from etcdscope.model.source import SourceName
+from etcdscope.model.values.deletion import DeletedGroup
 from etcdscope.sources.registry import deleted_keys
 from etcdscope.sources.registry.deleted_keys import KeyComparison
 from etcdscope_lab.cluster import Lab, LabSpec

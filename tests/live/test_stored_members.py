@@ -18,7 +18,7 @@ from etcdscope.app.settings import Settings
 from etcdscope.app.upgrading import upgrade
 from etcdscope.etcd.settings import Access
 from etcdscope.etcd.stored_members import stored_members
-from etcdscope.model.upgrade import Check
+from etcdscope.model.commands.upgrade import Check
 from etcdscope_lab.cluster import Lab, LabError, LabSpec
 
 pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]

@@ -13,9 +13,9 @@ from tests.etcd.writer import Writer
 from etcdscope.app.settings import Settings
 from etcdscope.app.upgrading import upgrade
 from etcdscope.etcd.settings import Access
+from etcdscope.model.commands.upgrade import UpgradeReport
 from etcdscope.model.incident import Level
-from etcdscope.model.upgrade import UpgradeReport
-from etcdscope.model.version import Version
+from etcdscope.model.knowledge.version import Version
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = pytest.mark.etcd

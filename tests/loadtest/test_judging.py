@@ -13,14 +13,14 @@ from etcdscope.loadtest.bottleneck import IdleReads, StepEvidence
 from etcdscope.loadtest.histogram import LatencyHistogram
 from etcdscope.loadtest.search import next_rate
 from etcdscope.loadtest.verdict import compared, conclude, judge_step
-from etcdscope.model.bench import BenchInterval, BenchResult, BenchStep, LatencySummary
 from etcdscope.model.cluster import Member
+from etcdscope.model.commands.bench import BenchInterval, BenchResult, BenchStep, LatencySummary
 from etcdscope.model.reading import Histogram, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import RAFT_STATUS_SECONDS, WAL_FSYNC
-from etcdscope.model.sliding import slide
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.sliding import slide
+from etcdscope.model.timeseries.window import Window
 from etcdscope.surfaces.bench.page import result_page
 from etcdscope.surfaces.bench.text import result_text
 

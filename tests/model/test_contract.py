@@ -14,7 +14,6 @@ from jsonschema import Draft202012Validator
 from etcdscope.backup import results as backup
 from etcdscope.cli.config_schema import config_schema
 from etcdscope.inspection import results as inspection
-from etcdscope.model import contract
 from etcdscope.model.cluster import Role
 from etcdscope.model.finding import (
     CLUSTER,
@@ -37,9 +36,10 @@ from etcdscope.model.incident import (
     Step,
     Verdict,
 )
-from etcdscope.model.printable import json_bytes
+from etcdscope.model.public import contract
+from etcdscope.model.public.reshaping import moment, parse_iso_time
 from etcdscope.model.records import replace
-from etcdscope.model.reshaping import moment, parse_iso_time
+from etcdscope.model.text.printable import json_bytes
 from etcdscope.sinks.receivers import webhook
 from etcdscope.surfaces import audit, undelete, upgrade
 from etcdscope.surfaces.bench import sentences as bench

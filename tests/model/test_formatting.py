@@ -4,8 +4,8 @@ from datetime import UTC
 
 import pytest
 
-from etcdscope.model import formatting
 from etcdscope.model.finding import CLUSTER, SELF, Evidence, Subject
+from etcdscope.model.text import formatting
 
 
 @pytest.mark.parametrize(

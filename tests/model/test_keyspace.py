@@ -5,7 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.surfaces.registry.states import FILE, LATER, LIVE, cell
 
-from etcdscope.model.keyspace import (
+from etcdscope.model.records import replace
+from etcdscope.model.values.keyspace import (
     MAX_NEWEST_CELLS,
     MAX_SUMMARY_ROWS,
     OTHER,
@@ -13,8 +14,7 @@ from etcdscope.model.keyspace import (
     CountHistory,
     KeyspaceCount,
 )
-from etcdscope.model.keyspace_change import difference
-from etcdscope.model.records import replace
+from etcdscope.model.values.keyspace_change import difference
 
 HOUR, DAY = 3600.0, 86400.0
 AT = 1_795_330_000.0

@@ -4,12 +4,18 @@ import pytest
 from tests.detect.scrapes import scraped, seen
 from tests.detect.windows import ago, window
 
-from etcdscope.model.measurements import MISSING, STALE, TOO_FEW_SCRAPES, Measurements, or_none
 from etcdscope.model.signal import (
     GRPC_ERRORS,
     METRICS_SECONDS,
     PUTS,
     SCRAPE_INTERVAL,
+)
+from etcdscope.model.timeseries.measurements import (
+    MISSING,
+    STALE,
+    TOO_FEW_SCRAPES,
+    Measurements,
+    or_none,
 )
 
 

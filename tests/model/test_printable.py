@@ -5,7 +5,7 @@ import unicodedata
 
 import pytest
 
-from etcdscope.model.printable import (
+from etcdscope.model.text.printable import (
     MAX_LINE_CHARS,
     json_text,
     log_record,

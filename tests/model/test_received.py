@@ -3,9 +3,9 @@
 import pytest
 from tests.surfaces import states
 
-from etcdscope.model import contract, received
 from etcdscope.model.finding import SELF, BlindSpot, Subject
 from etcdscope.model.incident import Incident, Verdict
+from etcdscope.model.public import contract, received
 from etcdscope.model.records import replace
 
 CASES: list[tuple[Verdict, tuple[Incident, ...], tuple[BlindSpot, ...]]] = [

@@ -1,6 +1,6 @@
 import pytest
 
-from etcdscope.model.redact import masked_url, without_secrets
+from etcdscope.model.text.redact import masked_url, without_secrets
 
 
 @pytest.mark.parametrize(

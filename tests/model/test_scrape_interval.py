@@ -1,11 +1,11 @@
 import pytest
 
-from etcdscope.model.measurements import Measurements
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import PUTS, RAFT_LEAD, SCRAPE_INTERVAL
-from etcdscope.model.sliding import slide
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.sliding import slide
+from etcdscope.model.timeseries.window import Window
 
 
 def scrape(at):

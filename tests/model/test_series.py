@@ -5,7 +5,7 @@ from array import array
 import pytest
 
 from etcdscope.model.reading import Value
-from etcdscope.model.series import NO_POINTS, Columns, Point, SeriesCache
+from etcdscope.model.timeseries.series import NO_POINTS, Columns, Point, SeriesCache
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from statistics import median
 
 import pytest
 
-from etcdscope.model.trend import QuotaForecast, forecast_quota, minimums, slopes
+from etcdscope.model.timeseries.trend import QuotaForecast, forecast_quota, minimums, slopes
 
 MIB = 2.0**20
 HOUR = 3600.0

@@ -7,10 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from etcdscope.model.cluster import Member, MemberList
-from etcdscope.model.measurements import Measurements, Unknown, or_none
 from etcdscope.model.reading import Failure, Histogram, Observation, Reading, Value, quantile
 from etcdscope.model.records import replace
-from etcdscope.model.series import Point
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     CLUSTER_ID,
@@ -26,9 +24,11 @@ from etcdscope.model.signal import (
     WAL_FSYNC,
     Signal,
 )
-from etcdscope.model.sliding import MAX_KEYS_PER_SIGNAL, MAX_REMOVED_MEMBERS, slide
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.measurements import Measurements, Unknown, or_none
+from etcdscope.model.timeseries.series import Point
+from etcdscope.model.timeseries.sliding import MAX_KEYS_PER_SIGNAL, MAX_REMOVED_MEMBERS, slide
+from etcdscope.model.timeseries.window import Window
 
 T = 1_795_330_000.0
 URL = "http://m1:2379"

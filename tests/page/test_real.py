@@ -13,7 +13,7 @@ from tests.e2e.history import until_stored
 from tests.etcd.servers import free_port
 from tests.page.conftest import PHONE, OpenPage, Pages
 
-from etcdscope.model.reshaping import parse_iso_time
+from etcdscope.model.public.reshaping import parse_iso_time
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 
 pytestmark = [pytest.mark.etcd, pytest.mark.browser, pytest.mark.asyncio(loop_scope="session")]

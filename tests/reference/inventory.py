@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from etcdscope.etcd.logs.messages import recognise
-from etcdscope.model.logs import UNKNOWN
+from etcdscope.model.values.logs import UNKNOWN
 from etcdscope.reference import errors, messages
 
 INVENTORY = Path(__file__).parents[1] / "recorded/etcd-messages.tsv"

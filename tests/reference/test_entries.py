@@ -14,8 +14,8 @@ import re2
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.facts.refusals import ERRORS_BY_CODE_AND_METHOD, MEMBER_FAULT_ERRORS
 from etcdscope.etcd.logs.messages import expand_placeholders, matches_template
-from etcdscope.model import logs
-from etcdscope.model.grpc_codes import BY_NAME, CODES
+from etcdscope.model.knowledge.grpc_codes import BY_NAME, CODES
+from etcdscope.model.values import logs
 from etcdscope.reference import KINDS, codes, errors, messages, metrics, places, situations, steps
 from etcdscope.reference.entries import (
     AlertEntry,

@@ -10,9 +10,9 @@ from tests.surfaces.test_web import AT, OWN_HEALTH, incident, state
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import LOOP_LAG, STORE_FAILING
-from etcdscope.model.sliding import slide
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.sliding import slide
+from etcdscope.model.timeseries.window import Window
 from etcdscope.sinks.outbox import Outbox
 from etcdscope.store.codec import RETIRED_SIGNALS
 from etcdscope.surfaces.web.control import AgentControl, ReloadStatus

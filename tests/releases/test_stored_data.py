@@ -20,7 +20,7 @@ from etcdscope.fleet import ClusterWatcher, SharedParts
 from etcdscope.model.finding import Severity
 from etcdscope.model.protocols import StoreError
 from etcdscope.model.records import replace
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.sinks.queue_file import QueueFile
 from etcdscope.store import database
 from etcdscope.store.archive import Archive

@@ -7,11 +7,11 @@ from tests.detect.windows import Signals, window
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.facts.place import detect_platform
-from etcdscope.model.kubernetes import ETCD, Node, Nodes, StaticPod
-from etcdscope.model.place import KUBEADM, platform_from_node
+from etcdscope.model.knowledge.place import KUBEADM, platform_from_node
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.signal import PLACE
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBE_PODS, KUBERNETES
+from etcdscope.model.values.kubernetes import ETCD, Node, Nodes, StaticPod
 from etcdscope.reference import places
 from etcdscope.runbooks.incidents import cause_runbook
 

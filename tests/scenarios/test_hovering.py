@@ -11,7 +11,7 @@ from etcdscope.detect.detector import detector
 from etcdscope.diagnose.step import State, step
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity
 from etcdscope.model.incident import EventKind
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 pytestmark = pytest.mark.replay
 

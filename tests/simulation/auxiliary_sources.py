@@ -9,13 +9,13 @@ from tests.simulation.kubernetes_responses import KubernetesResponses
 from tests.simulation.world import World
 from tests.virtual_time import T0
 
-from etcdscope.model.deletion import DELETIONS_ENDPOINT
-from etcdscope.model.keyspace import REGISTRY_ENDPOINT, CountHistory
 from etcdscope.model.protocols import Schedule, Source
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import KEY_DELETION, LOG_EVENT, REGISTRY
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBERNETES
 from etcdscope.model.source import SourceName
+from etcdscope.model.values.deletion import DELETIONS_ENDPOINT
+from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, CountHistory
 from etcdscope.sources.backups import BackupsSource
 from etcdscope.sources.kubernetes.apiserver import ApiserverSource
 from etcdscope.sources.kubernetes.source import KubernetesSource

@@ -13,11 +13,11 @@ from itertools import accumulate, permutations
 from tests.simulation.distance import Distance
 
 from etcdscope.model.cluster import Member, MemberList, Role, quorum
-from etcdscope.model.deletion import KeyDeletion
-from etcdscope.model.keyspace import CountHistory
-from etcdscope.model.logs import LogEvent
 from etcdscope.model.reading import Histogram, Value
 from etcdscope.model.signal import Signal
+from etcdscope.model.values.deletion import KeyDeletion
+from etcdscope.model.values.keyspace import CountHistory
+from etcdscope.model.values.logs import LogEvent
 
 BOUNDS = (*(0.001 * 2**i for i in range(14)), float("inf"))
 MIB = 2.0**20

@@ -13,7 +13,10 @@ from tests.simulation.cluster import MIB, Counted, SimCluster, SimMember
 from tests.simulation.scenario import ScenarioError
 from tests.virtual_time import T0
 
-from etcdscope.model.kubernetes import (
+from etcdscope.model.reading import Value
+from etcdscope.model.records import replace
+from etcdscope.model.signal import Signal
+from etcdscope.model.values.kubernetes import (
     APISERVER,
     ETCD,
     BackupJob,
@@ -24,9 +27,6 @@ from etcdscope.model.kubernetes import (
     Node,
     StaticPod,
 )
-from etcdscope.model.reading import Value
-from etcdscope.model.records import replace
-from etcdscope.model.signal import Signal
 
 WORKERS = 20
 RENEWS, GRACE = 10.0, 50.0  # seconds between renewals of a lease, and until it counts as lost

@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from tests.simulation.kubernetes import OPERATIONS, SimKubernetes, SimNode, SimServer
 from tests.virtual_time import T0
 
-from etcdscope.model.kubernetes import Apis, Health, Leases, Namespaces, NodeLease, Nodes
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal_kubernetes import (
     APISERVER_CACHE_READS,
@@ -33,6 +32,7 @@ from etcdscope.model.signal_kubernetes import (
     KUBE_UNSEEN,
 )
 from etcdscope.model.source import SourceName
+from etcdscope.model.values.kubernetes import Apis, Health, Leases, Namespaces, NodeLease, Nodes
 
 # If no lease is renewed for this long, the agent reads one directly.
 STALL_SECONDS = 15.0

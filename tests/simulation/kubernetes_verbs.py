@@ -6,9 +6,9 @@ from tests.simulation.kubernetes import SimKubernetes, SimNode, SimServer
 from tests.simulation.scenario import ScenarioError, ScenarioEvent, amount, value
 from tests.virtual_time import T0
 
-from etcdscope.model.kubernetes import BackupJob, BackupSnapshot, Leaving
 from etcdscope.model.records import replace
 from etcdscope.model.signal import TABLE
+from etcdscope.model.values.kubernetes import BackupJob, BackupSnapshot, Leaving
 
 # What a scenario can set on an API server, in seconds, fractions and revisions.
 _CONDITIONS = {

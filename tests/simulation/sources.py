@@ -22,7 +22,7 @@ from etcdscope.model.protocols import Clock, KeepsConnections, Schedule, Source
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.source import FLEET_SCRAPE_SECONDS, SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.sources.certificates import CertificatesSource
 from etcdscope.sources.hashes import HashesSource, hash_targets
 from etcdscope.sources.host import HostSource

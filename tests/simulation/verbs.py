@@ -19,10 +19,10 @@ from tests.simulation.scenario import ScenarioError, ScenarioEvent, amount, valu
 from tests.virtual_time import T0
 
 from etcdscope.model.cluster import Role
-from etcdscope.model.deletion import DeletedGroup, KeyDeletion
-from etcdscope.model.keyspace import Cell, KeySize, KeyspaceCount, Orphan
-from etcdscope.model.logs import LogEvent
 from etcdscope.model.signal import TABLE
+from etcdscope.model.values.deletion import DeletedGroup, KeyDeletion
+from etcdscope.model.values.keyspace import Cell, KeySize, KeyspaceCount, Orphan
+from etcdscope.model.values.logs import LogEvent
 
 Settings = Mapping[str, str]
 _CONDITIONS = frozenset(f.name for f in fields(Conditions))

@@ -10,9 +10,9 @@ from tests.etcd.bolt.test_file import SMALL
 from tests.inputs.packings import PACKINGS, tarred
 from tests.sources.fakes import value
 
-from etcdscope.model.kubernetes import BackupSnapshot
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS
+from etcdscope.model.values.kubernetes import BackupSnapshot
 from etcdscope.sources.backups import BackupsSource, checksum_problem
 
 PAGES = bytes(16) + bytes.fromhex("edda0ced") + b"\x01" * (2 * 4096 - 20)

@@ -10,7 +10,7 @@ from etcdscope.model.cluster import Alarm
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.sources.status import StatusSource, parse, parse_alarms, raft_status_works
 
 STATUS = Status(

@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 from tests.store.evaluations import Cluster
 
 from etcdscope.model.cluster import Alarm, Member, MemberList, Role
-from etcdscope.model.logs import LogEvent, TraceStep
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure, Histogram, Observation, Reading
 from etcdscope.model.signal import LOG_EVENT, MEMBER_LIST, RAFT_STATE, STATUS_ERRORS, TABLE, Signal
 from etcdscope.model.source import SourceName
+from etcdscope.model.values.logs import LogEvent, TraceStep
 from etcdscope.store.codec import FrameError, FrameTally, Merger, decode, encode, frames
 
 words = st.text(max_size=8)

@@ -8,9 +8,9 @@ from etcdscope.engine import Engine
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import DB_BYTES, DB_BYTES_LONG
-from etcdscope.model.sliding import slide
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.sliding import slide
+from etcdscope.model.timeseries.window import Window
 from etcdscope.store.history import History
 from etcdscope.store.long_series import restored
 from etcdscope.store.sampler import Sampler

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from etcdscope.model.persisted import HighWaterMark, IdentityChange, PersistedState
 from etcdscope.model.records import replace
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.store.history import History
 from etcdscope.store.persisted import SAVE_EVERY, PersistedStates
 

@@ -5,7 +5,7 @@ from io import BytesIO, StringIO, TextIOWrapper
 import pytest
 from rich.text import Text
 
-from etcdscope.model.printable import MAX_LINE_CHARS
+from etcdscope.model.text.printable import MAX_LINE_CHARS
 from etcdscope.surfaces import symbols
 from etcdscope.surfaces.console import Colour, open_console, print_lines, width_of
 from etcdscope.surfaces.lines import fold, harmless, line

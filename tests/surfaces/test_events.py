@@ -12,7 +12,7 @@ from tests.surfaces.states import AT, LEADER_DOWN, event, healthy, leader_killed
 from etcdscope.diagnose.step import State
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.records import replace
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.surfaces.view.cluster import ClusterPresenter
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.web.events import RING, WAITING, Hub, Subscriber, stream

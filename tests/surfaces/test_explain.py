@@ -9,8 +9,8 @@ from tests.sources import recorded
 from tests.surfaces.conftest import Shows
 
 from etcdscope.detect.catalog import DETECTORS
-from etcdscope.model.grpc_codes import CODES, Code
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.grpc_codes import CODES, Code
 from etcdscope.model.signal import BY_METRIC, TABLE
 from etcdscope.reference import errors, messages, metrics, signals, terms
 from etcdscope.surfaces.explain import ManualPage, alike, explain, page

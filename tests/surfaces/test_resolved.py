@@ -18,7 +18,7 @@ from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import COMPACT_REVISION, DB_BYTES, PROCESS_START
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.store.history import History
 from etcdscope.store.persisted import MEMORY
 from etcdscope.surfaces.view import chart_data, ending

@@ -14,9 +14,9 @@ from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.step import State
 from etcdscope.model.incident import EventKind, Incident, Verdict
 from etcdscope.model.records import replace
-from etcdscope.model.series import Columns, Point
 from etcdscope.model.signal import RAFT_STATE, STATUS_SECONDS
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.series import Columns, Point
+from etcdscope.model.timeseries.window import Window
 from etcdscope_lab.live import View, open_live
 from etcdscope_lab.screen import Caption, Shown, screen
 

@@ -15,13 +15,13 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State, step
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.incident import Event, EventKind
-from etcdscope.model.logs import LogEvent
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import LOG_EVENT, MEMBER_LIST
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.logs import LogEvent
 from etcdscope.store.archive import Archive
 from etcdscope.store.history import History
 from etcdscope.surfaces.view import chart_data, roles, story, time_travel

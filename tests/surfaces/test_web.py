@@ -26,9 +26,9 @@ from etcdscope.model.incident import Incident, Level, Verdict
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import LOOP_LAG, SINK_DROPPED, SINK_FAILING
-from etcdscope.model.sliding import slide
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.sliding import slide
+from etcdscope.model.timeseries.window import Window
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.web import assets
 from etcdscope.surfaces.web.exposition import exposition

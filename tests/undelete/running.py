@@ -13,7 +13,7 @@ from etcdscope.app.settings import Settings
 from etcdscope.cli.undelete_dialog import KeyListDialog
 from etcdscope.etcd.mvcc import prefix_end
 from etcdscope.etcd.settings import Access
-from etcdscope.model.undelete import KeySelection, UndeleteRequest
+from etcdscope.model.commands.undelete import KeySelection, UndeleteRequest
 from etcdscope.surfaces.undelete import schema
 
 SECRET = "hunter2-do-not-print"

@@ -10,10 +10,10 @@ from datetime import tzinfo
 from rich.text import Text
 
 from etcdscope.diagnose.step import State
-from etcdscope.model.formatting import clock, duration
 from etcdscope.model.incident import Incident, Verdict
 from etcdscope.model.signal import RAFT_STATE, STATUS_SECONDS, Signal
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import clock, duration
+from etcdscope.model.timeseries.window import Window
 from etcdscope.surfaces import table
 from etcdscope.surfaces.headline import cut, heading, headline, incident_row, rule
 from etcdscope.surfaces.lines import fold, line

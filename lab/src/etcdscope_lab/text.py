@@ -5,8 +5,8 @@ from datetime import tzinfo
 
 from rich.text import Text
 
-from etcdscope.model.formatting import clock, duration, host
 from etcdscope.model.incident import Level
+from etcdscope.model.text.formatting import clock, duration, host
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, line
 from etcdscope.surfaces.symbols import CROWN, DIM, LEVELS, Sign, marks
 from etcdscope_lab.injection import FaultKind

@@ -5,8 +5,8 @@ from datetime import tzinfo
 
 from rich.text import Text
 
-from etcdscope.model.formatting import clock, duration
 from etcdscope.model.incident import Level
+from etcdscope.model.text.formatting import clock, duration
 from etcdscope.surfaces.lines import fold, line
 from etcdscope.surfaces.symbols import DIM, LEVELS, OK
 from etcdscope_lab.tour import StopResult

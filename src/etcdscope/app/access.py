@@ -17,11 +17,11 @@ from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.settings import DEFAULT_ENDPOINTS, Access, Security
 from etcdscope.etcd.tls import client_context
-from etcdscope.model.addresses import host_of, is_loopback
-from etcdscope.model.kubernetes import ETCD, StaticPod
 from etcdscope.model.persisted import EtcdLocation
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
+from etcdscope.model.text.addresses import host_of, is_loopback
+from etcdscope.model.values.kubernetes import ETCD, StaticPod
 from etcdscope.net.endpoint import parse_endpoint
 from etcdscope.sources.tcp_probe import probe_port
 from etcdscope.store.locations import EtcdLocations
@@ -52,7 +52,7 @@ class EtcdRoute(Struct, frozen=True):
     """How etcd is reached. ``found``: by Kubernetes. ``through``: by its pods only.
 
     ``logs``: returns those of the members by endpoint, where they can be read. ``place``: how etcd
-    runs on this machine, as in ``model/place.py``.
+    runs on this machine, as in ``model/knowledge/place.py``.
     """
 
     access: Access

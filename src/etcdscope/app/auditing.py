@@ -27,7 +27,7 @@ from etcdscope.etcd.errors import EtcdError
 from etcdscope.inputs.age import Identities
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.model.records import replace
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.sources.kubernetes.own_node import local_ca_certificates
 from etcdscope.threads import in_thread
 

@@ -9,10 +9,10 @@ from etcdscope.app.settings import Settings
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.clients import Clients
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.deletion import SCOPES_ENDPOINT
 from etcdscope.model.protocols import Clock, Source
 from etcdscope.model.reading import Failure
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.deletion import SCOPES_ENDPOINT
 
 if TYPE_CHECKING:
     from etcdscope.diagnose.step import State

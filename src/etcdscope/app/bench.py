@@ -13,8 +13,8 @@ from etcdscope.diagnose.step import State
 from etcdscope.loadtest.options import LoadOptions, OnProgress
 from etcdscope.loadtest.runner import LoadTest
 from etcdscope.loadtest.safety import LoadPlan, plan_load
-from etcdscope.model.bench import BenchResult
-from etcdscope.model.window import Window
+from etcdscope.model.commands.bench import BenchResult
+from etcdscope.model.timeseries.window import Window
 
 # The deadline of setup and cleanup, which have to work on a slow cluster too.
 SETUP_SECONDS: Final = 10.0

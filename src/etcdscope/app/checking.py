@@ -39,7 +39,7 @@ from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import APISERVER_START, KUBE_LEASES, KUBERNETES
 from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 # `check` polls a troubled cluster for at most so many seconds.
 TIMEOUT = 5.0

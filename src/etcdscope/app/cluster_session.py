@@ -11,11 +11,11 @@ from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.identity import MemberIdentity, WrongMemberError
-from etcdscope.model.keyspace import KeyspaceCount
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.protocols import Clock
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
+from etcdscope.model.values.keyspace import KeyspaceCount
 from etcdscope.operations.observer import ClusterObserver
 from etcdscope.sources.metrics import MAX_BYTES
 from etcdscope.sources.pages import fetch_page, page_url

@@ -13,11 +13,11 @@ from etcdscope.app.settings import Settings
 from etcdscope.etcd import history
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.changes import ChangeQuery, ChangeSummary
-from etcdscope.model.formatting import count
+from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import count
+from etcdscope.model.timeseries.window import Window
 from etcdscope.sources.registry.changes.change import KeyChange
 from etcdscope.sources.registry.changes.members import member_to_read
 from etcdscope.sources.registry.changes.summarizer import ChangeSummarizer

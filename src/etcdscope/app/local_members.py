@@ -5,8 +5,8 @@ from typing import Final
 
 from etcdscope.etcd.config_file import file_settings
 from etcdscope.kubernetes import objects
+from etcdscope.model.commands.upgrade import StartOptions
 from etcdscope.model.records import replace
-from etcdscope.model.upgrade import StartOptions
 from etcdscope.sources.procfs.files import READ_BYTES, Files
 
 # "/docker/ID" with cgroupfs, "docker-ID.scope" with systemd.

@@ -11,13 +11,13 @@ from etcdscope.app.cluster_session import ClusterSession, open_session
 from etcdscope.app.settings import Settings
 from etcdscope.clock import SystemClock
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.formatting import elapsed
-from etcdscope.model.keyspace import KeyspaceCount
-from etcdscope.model.operation import OperationRequest, OperationResult, OperationStatus
+from etcdscope.model.commands.operation import OperationRequest, OperationResult, OperationStatus
+from etcdscope.model.knowledge.rbac import with_rule
 from etcdscope.model.plan import NOSPACE, ClusterState, Plan, Precondition, SpacePolicy
 from etcdscope.model.protocols import Clock
-from etcdscope.model.rbac import with_rule
 from etcdscope.model.records import replace
+from etcdscope.model.text.formatting import elapsed
+from etcdscope.model.values.keyspace import KeyspaceCount
 from etcdscope.operations.background import Background, awaits_disk_space, background_of
 from etcdscope.operations.executor import (
     ExecutionError,

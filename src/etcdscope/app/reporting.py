@@ -3,8 +3,8 @@
 from pathlib import Path
 
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.formatting import join_with_and
 from etcdscope.model.protocols import StoreError
+from etcdscope.model.text.formatting import join_with_and
 from etcdscope.store.archive import Archive
 from etcdscope.surfaces.report.availability import Interval
 from etcdscope.surfaces.report.history import ClusterHistory, read_history, stored_clusters

@@ -11,10 +11,10 @@ from etcdscope.app.settings import PrometheusSettings, Settings
 from etcdscope.diagnose.step import State
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.etcd.settings import Access
-from etcdscope.model.addresses import split_url
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.model.signal import SERVER_ID
+from etcdscope.model.text.addresses import split_url
 from etcdscope.prometheus.client import PrometheusClient
 from etcdscope.scraped import ScrapedJudge
 from etcdscope.sources.prometheus.alerts import alerts_for_cluster, fetch_fired_alerts

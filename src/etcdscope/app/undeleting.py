@@ -11,9 +11,9 @@ from etcdscope.clock import SystemClock
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.kubernetes.errors import KubernetesError
-from etcdscope.model.operation import OperationResult, OperationStatus
+from etcdscope.model.commands.operation import OperationResult, OperationStatus
+from etcdscope.model.commands.undelete import UndeleteRequest, UndeleteResult
 from etcdscope.model.protocols import Clock
-from etcdscope.model.undelete import UndeleteRequest, UndeleteResult
 from etcdscope.sources.registry.selection import may_select_objects
 from etcdscope.undelete.guard import NO_CONNECTION, ClusterGuard
 from etcdscope.undelete.plain import PlainTarget

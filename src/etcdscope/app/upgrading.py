@@ -24,21 +24,21 @@ from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.settings import Security
 from etcdscope.etcd.stored_members import stored_members
-from etcdscope.model.incident import MemberState
-from etcdscope.model.kubernetes import ETCD, BackupJob, BackupSnapshot
-from etcdscope.model.place import BITNAMI, DOCKER, KOPS, platform_from_flags
-from etcdscope.model.records import replace
-from etcdscope.model.signal import HASHED, PROC_PID
-from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_BACKUP_JOBS
-from etcdscope.model.upgrade import (
+from etcdscope.model.commands.upgrade import (
     Deployment,
     StartOptions,
     StoredMembers,
     UpgradeFacts,
     UpgradeReport,
 )
-from etcdscope.model.version import Version
-from etcdscope.model.window import Window
+from etcdscope.model.incident import MemberState
+from etcdscope.model.knowledge.place import BITNAMI, DOCKER, KOPS, platform_from_flags
+from etcdscope.model.knowledge.version import Version
+from etcdscope.model.records import replace
+from etcdscope.model.signal import HASHED, PROC_PID
+from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_BACKUP_JOBS
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import ETCD, BackupJob, BackupSnapshot
 from etcdscope.reference import places, step
 from etcdscope.runbooks.advice import advise
 from etcdscope.sources.hashes import AUTH_FAILURES

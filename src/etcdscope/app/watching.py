@@ -19,13 +19,13 @@ from etcdscope.engine import TICK_SECONDS, Deliver, Engine
 from etcdscope.etcd.clients import POLL_DEADLINE_SECONDS, Clients
 from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.settings import Access
-from etcdscope.model.keyspace import REGISTRY_ENDPOINT
 from etcdscope.model.protocols import Clock, LoopClock, Source
 from etcdscope.model.reading import Observation
 from etcdscope.model.records import replace
 from etcdscope.model.signal import PLACE
 from etcdscope.model.source import FLEET_SCRAPE_SECONDS
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT
 from etcdscope.runbooks.connection import DiscoveredConnection
 from etcdscope.runbooks.incidents import fit_to
 from etcdscope.scheduling.process_budget import ProcessBudget

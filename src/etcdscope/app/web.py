@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from etcdscope.app.settings import Settings
 from etcdscope.clock import SystemClock
 from etcdscope.fleet import ClusterWatcher, SharedParts
-from etcdscope.model.changes import ChangeQuery, ChangeSummary
+from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
 from etcdscope.store.bench_records import BenchRecords
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.audit.report import Assessment, unknown
-from etcdscope.model.version import Version, version_of
+from etcdscope.model.knowledge.version import Version, version_of
 
 LIST_DATE: Final = "2026-08-20"
 NEWEST_SERIES: Final = (3, 7)

@@ -14,8 +14,8 @@ from etcdscope.audit.policy import AuditPolicy
 from etcdscope.audit.probes import PortFacts, PortProber
 from etcdscope.audit.report import Assessment, AuditCheck, check_of, unknown
 from etcdscope.audit.targets import AuditTarget
-from etcdscope.model.addresses import host_of, is_loopback
 from etcdscope.model.records import replace
+from etcdscope.model.text.addresses import host_of, is_loopback
 from etcdscope.net.endpoint import Endpoint
 from etcdscope.sources.ports import MAX_URLS
 from etcdscope.sources.tcp_probe import advertised_port

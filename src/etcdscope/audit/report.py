@@ -7,7 +7,7 @@ from typing import Final, Literal, NamedTuple
 from msgspec import Struct
 
 from etcdscope.audit.rules import CIS_EDITION, RULES
-from etcdscope.model.reshaping import Moment, moment
+from etcdscope.model.public.reshaping import Moment, moment
 
 AuditStatus = Literal["fail", "unknown", "pass"]
 WORST_FIRST: Final[tuple[AuditStatus, ...]] = ("fail", "unknown", "pass")

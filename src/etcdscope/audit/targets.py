@@ -10,10 +10,10 @@ from msgspec import Struct
 
 from etcdscope.detect.facts.nodes import pods
 from etcdscope.model.cluster import Member
-from etcdscope.model.kubernetes import ETCD
 from etcdscope.model.records import replace
 from etcdscope.model.signal import VERSION
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import ETCD
 from etcdscope.sources.procfs.files import Files
 from etcdscope.sources.procfs.matches import ProcessMatcher
 from etcdscope.sources.procfs.sockets import unmap_ipv4

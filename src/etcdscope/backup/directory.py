@@ -15,7 +15,7 @@ from etcdscope.etcd.snapshot_summary import SnapshotSummary, sha256_of, summary_
 from etcdscope.inputs.age import Identities
 from etcdscope.inputs.packed import CHUNK_BYTES
 from etcdscope.inputs.paths import usable_bytes
-from etcdscope.model import formatting
+from etcdscope.model.text import formatting
 from etcdscope.sources.backups import backup_files
 
 

@@ -8,7 +8,7 @@ from msgspec import Struct
 from etcdscope.backup.contents import SnapshotContents
 from etcdscope.etcd.snapshot_marks import Mark
 from etcdscope.etcd.snapshot_summary import SnapshotSummary
-from etcdscope.model.formatting import count
+from etcdscope.model.text.formatting import count
 
 MAX_LOST_SHARE: Final = 0.5
 SAMPLED_KEYS: Final = 4096  # the standard error of the lost share is then below 0.8 %

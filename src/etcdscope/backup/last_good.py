@@ -5,8 +5,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from etcdscope.backup.naming import cluster_of, is_cluster_id
 from etcdscope.backup.results import SnapshotReport
 from etcdscope.etcd.snapshot_marks import Mark, mark_of, suspicion_of
-from etcdscope.model.formatting import count
 from etcdscope.model.records import replace
+from etcdscope.model.text.formatting import count
 
 Verify = Callable[[str], Awaitable[SnapshotReport]]
 

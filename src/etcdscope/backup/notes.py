@@ -8,7 +8,7 @@ from etcdscope.backup.results import ComparedMember
 from etcdscope.backup.rotation import Rotation, RotationPolicy
 from etcdscope.backup.source_member import SnapshotSource
 from etcdscope.etcd.snapshot_marks import Mark, mark_of
-from etcdscope.model.formatting import join_with_and
+from etcdscope.model.text.formatting import join_with_and
 
 _STALE: Final = (
     "No quorum confirmed this snapshot, so it may lack recent writes. Nothing was pruned."

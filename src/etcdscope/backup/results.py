@@ -6,7 +6,7 @@ from typing import Any, Literal
 
 from msgspec import Struct
 
-from etcdscope.model.json_schemas import schema_of
+from etcdscope.model.public.json_schemas import schema_of
 
 BackupStatus = Literal["sound", "damaged", "unknown", "no-checksum", "suspect"]
 HashResult = Literal["confirmed", "differs", "not-compared"]

@@ -30,7 +30,7 @@ from etcdscope.etcd.snapshot_summary import (
 from etcdscope.inputs.age import Identities
 from etcdscope.inputs.packed import CHUNK_BYTES, temporary_copy
 from etcdscope.inputs.text import read_text
-from etcdscope.model.redact import without_secrets
+from etcdscope.model.text.redact import without_secrets
 
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer

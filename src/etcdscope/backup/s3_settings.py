@@ -7,7 +7,7 @@ from typing import Final
 
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.urls import without_invisible
-from etcdscope.model.addresses import split_url
+from etcdscope.model.text.addresses import split_url
 
 _URL: Final = re.compile(r"s3://([A-Za-z0-9._-]+)(?:/(.*))?", re.IGNORECASE)
 # Each of these sets of variables provides credentials.

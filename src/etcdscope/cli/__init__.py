@@ -192,13 +192,13 @@ def _print_bug(
     """Print a traceback; the error's message may hold text of others."""
     import traceback
 
-    from etcdscope.model.printable import log_record
+    from etcdscope.model.text.printable import log_record
 
     sys.stderr.write(log_record("".join(traceback.format_exception(kind, error, trace))) + "\n")
 
 
 def report(sentence: str) -> None:
     """Write a sentence to standard error, which scripts that read the output do not see."""
-    from etcdscope.model.printable import one_line
+    from etcdscope.model.text.printable import one_line
 
     sys.stderr.write(f"etcdscope: {one_line(sentence)}\n")

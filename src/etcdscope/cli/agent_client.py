@@ -10,7 +10,7 @@ from cyclopts import Group, Parameter
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.text import read_secret
 from etcdscope.inputs.urls import without_invisible
-from etcdscope.model.addresses import split_url
+from etcdscope.model.text.addresses import split_url
 
 Response = TypeVar("Response")
 DEFAULT_AGENT: Final = "http://127.0.0.1:2390"

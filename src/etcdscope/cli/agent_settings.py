@@ -26,8 +26,8 @@ from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.paths import optional_path
 from etcdscope.inputs.text import read_secret
 from etcdscope.inputs.urls import without_invisible
-from etcdscope.model.addresses import split_url
 from etcdscope.model.records import replace
+from etcdscope.model.text.addresses import split_url
 
 if TYPE_CHECKING:
     from etcdscope.app.settings import Settings

@@ -10,7 +10,7 @@ from etcdscope.cli.access import Output
 from etcdscope.cli.running import run, use_all_descriptors
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.urls import base_url
-from etcdscope.model.addresses import split_url
+from etcdscope.model.text.addresses import split_url
 
 if TYPE_CHECKING:
     from etcdscope.app.settings import Workers

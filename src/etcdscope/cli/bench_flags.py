@@ -11,7 +11,7 @@ from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.numbers import parse_rate
 from etcdscope.inputs.sizes import parse_size
 from etcdscope.loadtest.options import LoadOptions
-from etcdscope.model.bench import WorkloadName
+from etcdscope.model.commands.bench import WorkloadName
 
 DEFAULT_RATE: Final = 100.0
 HIGHEST_RATE: Final = 10_000_000

@@ -54,7 +54,7 @@ def print_verdict(
     """Print the result, and return the exit code."""
     found = (checked.verdict, checked.incidents, checked.blind_spots)
     if json:
-        from etcdscope.model.contract import check_object
+        from etcdscope.model.public.contract import check_object
 
         write_json(check_object(*found, checked.at))
     else:

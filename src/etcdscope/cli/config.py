@@ -18,7 +18,7 @@ from etcdscope.cli.configuration import AGENT, parse, read
 from etcdscope.cli.output import notice, write_json
 from etcdscope.cli.receiver_settings import NONE_GIVEN, receivers_of
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.printable import one_line
+from etcdscope.model.text.printable import one_line
 
 config = App(
     name="config", help="Checks a configuration file, tests its routes, or prints its schema."

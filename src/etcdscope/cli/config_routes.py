@@ -21,7 +21,7 @@ from etcdscope.clock import SystemClock
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident
-from etcdscope.model.printable import one_line
+from etcdscope.model.text.printable import one_line
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.matchers import BUILT_IN_LABELS, CAUSE_LABELS, parse_matchers
 from etcdscope.sinks.notification import UNNAMED

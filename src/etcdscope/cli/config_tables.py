@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar, get_args, get_origin
 
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.paths import expand_path
-from etcdscope.model.printable import truncate_middle
 from etcdscope.model.records import replace
+from etcdscope.model.text.printable import truncate_middle
 
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance

@@ -12,7 +12,7 @@ from etcdscope.cli.file_sd import FILE_SD
 from etcdscope.cli.matcher_warnings import KnownCluster, matcher_warnings
 from etcdscope.clock import SystemClock
 from etcdscope.model.finding import Severity
-from etcdscope.model.reshaping import moment
+from etcdscope.model.public.reshaping import moment
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.matchers import BUILT_IN_LABELS, selects_cluster
 from etcdscope.sinks.named import NamedReceiver

@@ -25,8 +25,8 @@ from etcdscope.cli.config_thresholds import Thresholds, overridden, read_thresho
 from etcdscope.cli.discovery import Discovery, discover
 from etcdscope.cli.file_sd import FILE_SD, FileSource, read_source
 from etcdscope.inputs.errors import SettingsError, reason_of
-from etcdscope.model.printable import truncate_middle
 from etcdscope.model.records import replace
+from etcdscope.model.text.printable import truncate_middle
 
 SECTIONS: Final = ("agent", "defaults", "clusters", FILE_SD, "receivers", "limits")
 AGENT: Final = ("agent",)

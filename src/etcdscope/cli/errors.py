@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from etcdscope.etcd.errors import EtcdError, SettingsError
-from etcdscope.model.rbac import with_rule
+from etcdscope.model.knowledge.rbac import with_rule
 
 
 @dataclass(frozen=True, slots=True)

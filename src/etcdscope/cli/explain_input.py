@@ -16,7 +16,7 @@ from etcdscope.cli import MISUSED, report
 from etcdscope.cli.output import Colour, write, write_spans
 from etcdscope.cli.read_progress import with_progress
 from etcdscope.etcd.logs.files import chunks
-from etcdscope.model.printable import json_text
+from etcdscope.model.text.printable import json_text
 
 if TYPE_CHECKING:
     from etcdscope.surfaces.explain.page import ManualPage

@@ -14,7 +14,7 @@ from etcdscope.cli.config_tables import NAME, NAME_RULE, Table, WrongKeyError, k
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import FileContentError, SettingsError
 from etcdscope.inputs.urls import base_url
-from etcdscope.model.printable import one_line
+from etcdscope.model.text.printable import one_line
 
 if TYPE_CHECKING:
     from etcdscope.sinks.matchers import LabelMatcher

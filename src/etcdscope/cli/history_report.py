@@ -68,7 +68,7 @@ def report(
     import msgspec
 
     from etcdscope.app.reporting import read_report
-    from etcdscope.model.printable import json_text
+    from etcdscope.model.text.printable import json_text
     from etcdscope.surfaces.report.markdown import markdown
     from etcdscope.surfaces.report.objects import report_object
     from etcdscope.surfaces.report.page import page

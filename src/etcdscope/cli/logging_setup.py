@@ -4,7 +4,7 @@ import logging
 import sys
 
 from etcdscope.cli.repeated_errors import CountRepeated
-from etcdscope.model.printable import json_text, log_record
+from etcdscope.model.text.printable import json_text, log_record
 
 
 def open_log(level: str = "warning", *, json: bool = False) -> None:
@@ -31,7 +31,7 @@ class _Json(logging.Formatter):
     def format(self, record: logging.LogRecord) -> str:
         import msgspec
 
-        from etcdscope.model.reshaping import moment
+        from etcdscope.model.public.reshaping import moment
 
         values = {
             "at": moment(record.created),

@@ -62,7 +62,7 @@ async def _of_pods(cluster: Cluster, folder: Path) -> tuple[tuple[str, ...], str
     from etcdscope.cli.settings import settings_of
     from etcdscope.clock import SystemClock
     from etcdscope.etcd.errors import SettingsError
-    from etcdscope.model.place import platform_from_flags
+    from etcdscope.model.knowledge.place import platform_from_flags
     from etcdscope.sources.kubernetes.pod_logs import save_logs
 
     settings, notices = settings_of(cluster)

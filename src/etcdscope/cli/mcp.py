@@ -15,7 +15,7 @@ from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.extras import missing_extra
 from etcdscope.inputs.text import read_secret
 from etcdscope.inputs.urls import base_url
-from etcdscope.model.addresses import split_url
+from etcdscope.model.text.addresses import split_url
 
 _ENDS_WITHIN: Final = 1.0  # seconds after a signal; the thread that reads standard input blocks
 

@@ -5,9 +5,9 @@ from collections.abc import Callable
 
 from etcdscope.cli.confirmation import confirmed
 from etcdscope.cli.output import Colour, write_spans
-from etcdscope.model.formatting import duration
-from etcdscope.model.operation import CompletedAction, OperationResult
+from etcdscope.model.commands.operation import CompletedAction, OperationResult
 from etcdscope.model.plan import Action, ClusterState
+from etcdscope.model.text.formatting import duration
 from etcdscope.runbooks.caveats import write_outage
 from etcdscope.surfaces.operation.text import Lines, paragraph, plan_lines, title
 from etcdscope.surfaces.spans import unstyled

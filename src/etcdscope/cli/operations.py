@@ -14,7 +14,7 @@ from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.sizes import parse_size
 from etcdscope.inputs.urls import base_url
-from etcdscope.model.operation import OperationRequest
+from etcdscope.model.commands.operation import OperationRequest
 from etcdscope.model.plan import Precondition, SpacePolicy
 from etcdscope.model.records import replace
 

@@ -5,7 +5,7 @@ import sys
 from typing import TYPE_CHECKING, Literal
 
 from etcdscope.cli import report
-from etcdscope.model.printable import json_text
+from etcdscope.model.text.printable import json_text
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

@@ -153,7 +153,7 @@ def progress() -> "Iterator[Progress]":
     from rich.console import Console
     from rich.progress import BarColumn, Progress, TextColumn
 
-    from etcdscope.model.printable import one_line
+    from etcdscope.model.text.printable import one_line
 
     columns = (TextColumn("{task.description}", markup=False), BarColumn())
     with Progress(*columns, console=Console(stderr=True), transient=True) as bar:

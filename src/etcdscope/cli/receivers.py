@@ -18,7 +18,7 @@ from etcdscope.cli.running import run
 from etcdscope.clock import SystemClock
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.printable import one_line
+from etcdscope.model.text.printable import one_line
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.trial import ReceiverReply, try_receiver
 

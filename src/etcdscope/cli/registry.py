@@ -29,7 +29,7 @@ from etcdscope.inputs.text import encoding_of, read_text
 if TYPE_CHECKING:
     from etcdscope.app.access import EtcdRoute
     from etcdscope.etcd.client import EtcdClient
-    from etcdscope.model.keyspace import KeyspaceCount
+    from etcdscope.model.values.keyspace import KeyspaceCount
     from etcdscope.sources.registry.live import ScanLimits
 
 LIVE = "live"
@@ -297,7 +297,7 @@ class RegistryOutput:
             self.output.write(lambda width: lines(keyspace, rows=self.rows, width=width))
 
     def diff(self, before: "KeyspaceCount", after: "KeyspaceCount") -> None:
-        from etcdscope.model.keyspace_change import difference
+        from etcdscope.model.values.keyspace_change import difference
 
         found = difference(before, after)
         if self.json:

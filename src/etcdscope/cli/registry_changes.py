@@ -23,7 +23,7 @@ from etcdscope.inputs.age import read_identities
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.moments import parse_moment
 from etcdscope.inputs.paths import expand_path
-from etcdscope.model.changes import ChangeQuery, ChangeSummary
+from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
 from etcdscope.model.records import replace
 
 if TYPE_CHECKING:

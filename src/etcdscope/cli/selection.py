@@ -8,7 +8,7 @@ from cyclopts import Group, Parameter
 
 from etcdscope.cli.access import CLUSTER, KUBERNETES, Cluster
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.undelete import KeySelection
+from etcdscope.model.commands.undelete import KeySelection
 
 
 @Parameter(name="*", group=Group("Selection", sort_key=5), negative=())

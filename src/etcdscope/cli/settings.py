@@ -15,9 +15,9 @@ from etcdscope.cli.configuration import Configuration, read
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.urls import base_url, without_invisible
-from etcdscope.model.addresses import split_url
 from etcdscope.model.records import replace
-from etcdscope.model.redact import masked_url
+from etcdscope.model.text.addresses import split_url
+from etcdscope.model.text.redact import masked_url
 
 if TYPE_CHECKING:
     from etcdscope.app.settings import PrometheusSettings, Settings

@@ -23,8 +23,8 @@ from etcdscope.cli.running import run
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.moments import is_time_of_day, parse_moment
-from etcdscope.model.printable import one_line
 from etcdscope.model.records import replace
+from etcdscope.model.text.printable import one_line
 from etcdscope.sinks.matchers import parse_matchers
 from etcdscope.surfaces.view.shapes import ClustersObject
 from etcdscope.surfaces.web.answers import Refusal

@@ -20,9 +20,9 @@ from etcdscope.inputs.errors import SettingsError, reason_of
 from etcdscope.inputs.moments import parse_moment
 from etcdscope.inputs.paths import expand_path
 from etcdscope.inputs.sizes import parse_size
+from etcdscope.model.commands.undelete import KeySelection, UndeleteRequest
 from etcdscope.model.records import replace
-from etcdscope.model.redact import masked_url
-from etcdscope.model.undelete import KeySelection, UndeleteRequest
+from etcdscope.model.text.redact import masked_url
 
 if TYPE_CHECKING:
     from etcdscope.etcd.bolt.file import BoltFile

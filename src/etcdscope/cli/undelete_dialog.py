@@ -5,8 +5,8 @@ from contextlib import AbstractContextManager
 
 from etcdscope.cli.operation_dialog import TerminalDialog
 from etcdscope.cli.progress_bar import bar
-from etcdscope.model.operation import OperationStatus
-from etcdscope.model.undelete import KeyOutcome, KeyState, UndeleteResult
+from etcdscope.model.commands.operation import OperationStatus
+from etcdscope.model.commands.undelete import KeyOutcome, KeyState, UndeleteResult
 from etcdscope.surfaces.operation.text import Lines, paragraph, result_lines
 from etcdscope.surfaces.undelete import candidate_lines, key_lines, next_step_lines, other_key_lines
 

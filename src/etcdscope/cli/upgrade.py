@@ -16,7 +16,7 @@ from etcdscope.inputs.age import read_identities
 from etcdscope.model.records import replace
 
 if TYPE_CHECKING:
-    from etcdscope.model.version import Version
+    from etcdscope.model.knowledge.version import Version
 
 
 def upgrade(

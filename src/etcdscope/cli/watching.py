@@ -101,7 +101,7 @@ def watch(
     """Report incidents as they open, change and close."""
     from etcdscope.app.live import watch as watch_clusters
     from etcdscope.app.sharding import sharded
-    from etcdscope.model.formatting import host
+    from etcdscope.model.text.formatting import host
 
     if live:
         notice("watch --live is deprecated; use etcdscope top.")
@@ -267,7 +267,7 @@ def printers(*, json: bool, output: Output, several: bool = False) -> "Named":
 
 
 def _json_printer() -> "Write":
-    from etcdscope.model.contract import line
+    from etcdscope.model.public.contract import line
 
     return lambda events, name: write_json(b"\n".join(line(event, name) for event in events))
 

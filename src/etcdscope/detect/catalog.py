@@ -12,7 +12,7 @@ from etcdscope.detect.unknown_inputs import missing_series, needed_by, rare_scra
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 
 def _discover_detectors() -> Iterator[Detector]:

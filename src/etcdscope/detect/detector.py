@@ -11,7 +11,7 @@ from etcdscope.model.finding import BlindSpot, Finding, Limits, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.records import replace
 from etcdscope.model.signal import Signal
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 T = TypeVar("T")
 DetectorFunction = Callable[[Window, Limits], Iterator[Finding | BlindSpot]]

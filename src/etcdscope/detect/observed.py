@@ -21,9 +21,9 @@ from etcdscope.detect.facts.liveness import (
 )
 from etcdscope.detect.facts.recovery import is_catching_up
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age
-from etcdscope.model.measurements import Measurements
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import STALE_AFTER_SCRAPES, Window, cached_per_window
+from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.window import STALE_AFTER_SCRAPES, Window, cached_per_window
 
 
 class MemberPhase(Enum):

@@ -40,7 +40,7 @@ from etcdscope.model.signal import (
     Signal,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 # A trigger expires after ten minutes. A certificate that expires next month, or a member that is
 # down overnight, needs no fast polling.

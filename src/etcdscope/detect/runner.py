@@ -7,7 +7,7 @@ from etcdscope.detect.detector import Detector
 from etcdscope.model.finding import SELF, BlindSpot, Finding, Limits, Severity
 from etcdscope.model.incident import DetectionResult
 from etcdscope.model.records import replace
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 DETECTOR_FAILED = "detector-failed"
 

@@ -33,7 +33,7 @@ from etcdscope.model import signal as signals
 from etcdscope.model.finding import BlindSpot, Limits
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 _REIMPLEMENTED: Final[tuple[tuple[Detector, DetectorFunction], ...]] = (
     (member.member_down, members.member_down),

@@ -3,12 +3,12 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from etcdscope.model.finding import CLUSTER, BlindSpot
-from etcdscope.model.formatting import elapsed, join_with_and
-from etcdscope.model.measurements import MISSING, Measurements
+from etcdscope.model.knowledge.version import version_of
 from etcdscope.model.signal import HAS_LEADER, SERVER_VERSION, VERSION, Signal
 from etcdscope.model.source import FLEET_SCRAPE_SECONDS
-from etcdscope.model.version import version_of
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import elapsed, join_with_and
+from etcdscope.model.timeseries.measurements import MISSING, Measurements
+from etcdscope.model.timeseries.window import Window
 
 # A rate needs three scrapes.
 _SCRAPES_PER_RATE = 3

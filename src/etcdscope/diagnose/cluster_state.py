@@ -18,7 +18,7 @@ from etcdscope.model.signal import (
     DATA_DIR,
     REVISION,
 )
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # Paginated lists and reconnecting watches need revisions that are minutes old. The API server
 # itself compacts revisions after five minutes.

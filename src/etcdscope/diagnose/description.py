@@ -16,10 +16,10 @@ from etcdscope.diagnose.placeholders import (
 from etcdscope.diagnose.ranking import FindTest, no_test, rank_alternatives
 from etcdscope.diagnose.tracks import Group, detector_of
 from etcdscope.model.finding import BlindSpot, Finding
-from etcdscope.model.formatting import join_with_and
 from etcdscope.model.incident import Incident, Step
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Remedy
+from etcdscope.model.text.formatting import join_with_and
 
 # Renders a detector's runbook, given the values of its placeholders.
 RunbookRenderer = Callable[[tuple[Step, ...], Values], tuple[Step, ...]]

@@ -20,12 +20,12 @@ from etcdscope.detect.families.consensus.leadership import leader_missing
 from etcdscope.diagnose.causes import STOPS_WRITES
 from etcdscope.diagnose.lifecycle.state import Tracking
 from etcdscope.model.finding import CLUSTER, Finding, Severity
-from etcdscope.model.formatting import join_with_and
-from etcdscope.model.kubernetes import Leases
-from etcdscope.model.measurements import Measurements
 from etcdscope.model.signal_kubernetes import APISERVER_SECONDS, KUBE_LEASES, KUBERNETES
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import Leases
 
 _SENTENCES: dict[KubernetesImpact, str] = {
     "writes stop": (

@@ -8,16 +8,21 @@ from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.apiservers import APISERVER_LOOKBACK_SECONDS, request_rate
 from etcdscope.detect.facts.nodes import apiservers
 from etcdscope.diagnose.tracks import Key, Track
-from etcdscope.model.change_wording import UNKNOWN_WRITER, change_headline, describe_keys, plural
-from etcdscope.model.changes import CHANGES_ENDPOINT, ChangeSummary
+from etcdscope.model.commands.change_wording import (
+    UNKNOWN_WRITER,
+    change_headline,
+    describe_keys,
+    plural,
+)
+from etcdscope.model.commands.changes import CHANGES_ENDPOINT, ChangeSummary
 from etcdscope.model.finding import Evidence, Finding
-from etcdscope.model.formatting import count, share, size
-from etcdscope.model.logs import REQUEST_SLOW
-from etcdscope.model.printable import one_line
 from etcdscope.model.records import replace
 from etcdscope.model.signal import CHANGES, LOG_EVENT, Signal
 from etcdscope.model.signal_kubernetes import APISERVER_FLOW_SECONDS, APISERVER_LISTED_OBJECTS
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import count, share, size
+from etcdscope.model.text.printable import one_line
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.logs import REQUEST_SLOW
 
 WRITE_CAUSES: Final = frozenset(
     {

@@ -11,11 +11,11 @@ from etcdscope.detect.facts.member_lists import reported_member_lists, was_liste
 from etcdscope.detect.facts.place import current_platform
 from etcdscope.model import signal as signals
 from etcdscope.model.cluster import Certificate, Member
-from etcdscope.model.formatting import join_with_and
 from etcdscope.model.persisted import HighWaterMark, IdentityChange, KnownMember, PersistedState
 from etcdscope.model.records import replace
 from etcdscope.model.signal import Signal
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.timeseries.window import Window
 
 # The timeout of linearizable reads. A read that ends more than this after an observation must have
 # started after it.

@@ -5,15 +5,15 @@ from collections.abc import Iterable, Mapping
 from etcdscope.detect.facts.deletions import last_deletion
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.nodes import bindings, kubernetes_fact
-from etcdscope.model.addresses import split_url
 from etcdscope.model.cluster import Member
-from etcdscope.model.deletion import LAST_REVISION
 from etcdscope.model.finding import Evidence, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.kubernetes import Leases
-from etcdscope.model.printable import shell_word
 from etcdscope.model.signal_kubernetes import KUBE_LEASES
-from etcdscope.model.window import Window
+from etcdscope.model.text.addresses import split_url
+from etcdscope.model.text.printable import shell_word
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.deletion import LAST_REVISION
+from etcdscope.model.values.kubernetes import Leases
 
 Values = Mapping[str, str]
 

@@ -62,9 +62,9 @@ from etcdscope.model.persisted import PersistedState
 from etcdscope.model.reading import Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import PERSISTED
-from etcdscope.model.sliding import slide
 from etcdscope.model.source import FLEET_SCRAPE_SECONDS
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.sliding import slide
+from etcdscope.model.timeseries.window import Window
 
 # Once members respond, the detectors find an ongoing fault again within this time.
 REDETECT_SECONDS = 5.0

@@ -14,7 +14,7 @@ from etcdscope.diagnose.lifecycle.state import Tracking
 from etcdscope.model.finding import SELF, Finding, Limits, Severity
 from etcdscope.model.incident import DetectionResult
 from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 # Detectors with these traits report liveness and quorum, and always run.
 AVAILABILITY_TRAITS: Final = (

@@ -7,7 +7,7 @@ from etcdscope.diagnose.step import State
 from etcdscope.model.incident import Incident
 from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 
 def unavailable_state(last: State, incidents: Sequence[Incident], now: float) -> State:

@@ -16,12 +16,12 @@ from etcdscope.diagnose.lifecycle.phases import Phase
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.tracks import Track
 from etcdscope.model.finding import CLUSTER, SELF, Finding, Severity, Subject
-from etcdscope.model.formatting import clock
 from etcdscope.model.incident import Incident
 from etcdscope.model.reading import TargetHealth
 from etcdscope.model.signal import HOST_VIEW, TABLE
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import clock
+from etcdscope.model.timeseries.window import Window
 
 # Sources that may fail while the fault continues. Failing status polls and probes are not listed,
 # because they are a fault in themselves.

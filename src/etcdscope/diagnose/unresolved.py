@@ -22,9 +22,9 @@ from etcdscope.diagnose.lifecycle.rules import RECOVERY_SECONDS
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.unobserved import last_known_finding
 from etcdscope.model.finding import Finding
-from etcdscope.model.formatting import elapsed
 from etcdscope.model.records import replace
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import elapsed
+from etcdscope.model.timeseries.window import Window
 
 _MISSING = ABSENT | UNREACHABLE
 _STILL_SILENT = "it has not responded since"

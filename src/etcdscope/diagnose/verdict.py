@@ -39,9 +39,7 @@ from etcdscope.diagnose.causes import (
 )
 from etcdscope.model.cluster import Member, Role, tolerance
 from etcdscope.model.finding import Severity
-from etcdscope.model.formatting import duration, join_with_and
 from etcdscope.model.incident import Incident, Level, MemberState, Verdict, warnings_and_critical
-from etcdscope.model.measurements import Measurements
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     APPLIED_TERM,
@@ -64,7 +62,9 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.signal_kubernetes import APISERVER_ETCD_SECONDS
 from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
-from etcdscope.model.window import POD_POLL_STALE_SECONDS, Window
+from etcdscope.model.text.formatting import duration, join_with_and
+from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.window import POD_POLL_STALE_SECONDS, Window
 
 _LEVELS = {
     Severity.INFO: Level.OK,

@@ -15,7 +15,7 @@ from etcdscope.diagnose.unobserved import last_known_finding
 from etcdscope.model.finding import CLUSTER, Finding
 from etcdscope.model.incident import Incident
 from etcdscope.model.signal import APPLIED_INDEX, HASHED
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 # Detectors need several scrapes or hashes of a member that has returned to confirm a difference.
 RECOMPARE_SECONDS: Final = 45.0

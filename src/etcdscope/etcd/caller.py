@@ -28,7 +28,7 @@ from etcdscope.etcd.streams import MessageStream
 from etcdscope.etcd.triage import diagnose_connection
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
-from etcdscope.model.redact import without_secrets
+from etcdscope.model.text.redact import without_secrets
 from etcdscope.net.endpoint import Endpoint, is_endpoint, parse_endpoint
 from etcdscope.net.http2 import Http2Connection
 

@@ -12,8 +12,8 @@ from etcdscope.etcd import tls
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.failures import etcd_error, to_etcd_error
 from etcdscope.etcd.settings import Security
-from etcdscope.model.addresses import host_port
 from etcdscope.model.reading import Failure
+from etcdscope.model.text.addresses import host_port
 
 if TYPE_CHECKING:
     from cryptography import x509

@@ -19,8 +19,8 @@ from etcdscope.etcd import tls
 from etcdscope.etcd.failures import error_from_status, etcd_error, status_name, to_etcd_error
 from etcdscope.etcd.proto import Message, Method
 from etcdscope.etcd.settings import Security
-from etcdscope.model.numbers import parse_uint
 from etcdscope.model.reading import Failure
+from etcdscope.model.text.numbers import parse_uint
 from etcdscope.net import http2
 from etcdscope.net.endpoint import Endpoint
 from etcdscope.net.http_connection import FragmentedAnswerError, LongAnswerError

@@ -9,7 +9,7 @@ import socket
 import ssl
 
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.grpc_codes import CODES
+from etcdscope.model.knowledge.grpc_codes import CODES
 from etcdscope.model.reading import Failure
 
 _F = Failure

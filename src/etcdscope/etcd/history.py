@@ -11,8 +11,8 @@ from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.mvcc import prefix_end
 from etcdscope.etcd.proto import Message
 from etcdscope.etcd.streams import MessageStream
+from etcdscope.model.knowledge.version import version_of
 from etcdscope.model.reading import Failure
-from etcdscope.model.version import version_of
 
 # For a watch from an old revision, etcd loads all later revisions of all keys into memory.
 MAX_REVISIONS: Final = 100_000

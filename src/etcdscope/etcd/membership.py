@@ -18,8 +18,8 @@ from etcdscope.etcd.disk_messages import parse
 from etcdscope.etcd.proto import Message
 from etcdscope.etcd.raft_snapshot import V2Node, v2_directories
 from etcdscope.etcd.stored_members import StoredMember
+from etcdscope.model.knowledge.version import Version, version_of
 from etcdscope.model.records import replace
-from etcdscope.model.version import Version, version_of
 
 _ENTRY_CONF_CHANGE: Final = 1
 _ATTRIBUTES: Final = re.compile(rb"/0/members/([0-9a-f]{1,16})/attributes")

@@ -11,8 +11,8 @@ from etcdscope.etcd import tls
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.failures import etcd_error, to_etcd_error
 from etcdscope.etcd.settings import Security
-from etcdscope.model.addresses import without_userinfo
 from etcdscope.model.reading import Failure
+from etcdscope.model.text.addresses import without_userinfo
 from etcdscope.net.endpoint import Endpoint
 from etcdscope.net.http_connection import FragmentedAnswerError, LongAnswerError
 from etcdscope.net.http_pool import DEFAULT_PORTS, HttpAnswer, InvalidUrlError, server_of

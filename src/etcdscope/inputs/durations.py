@@ -3,7 +3,7 @@
 from typing import Final
 
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 _DAY: Final = 86_400.0
 _UNITS: Final = {

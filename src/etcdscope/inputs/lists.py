@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from etcdscope.inputs.urls import without_invisible
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 # Without a space before it, # belongs to the value: it may name a channel or a fragment.
 _COMMENT: Final = regex(r"(?:^|\s)#.*")

@@ -5,7 +5,7 @@ from typing import Final
 
 from etcdscope.inputs.durations import duration_or_none
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 _LATEST: Final = 7_258_118_400  # the year 2200
 _MAX_CHARACTERS: Final = 100

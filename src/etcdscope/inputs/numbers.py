@@ -3,7 +3,7 @@
 from typing import Final
 
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 # A separator counts only between groups of three digits, so that 1,5 and 0,500 are not numbers.
 _QUANTITY: Final = regex(

@@ -12,7 +12,7 @@ import msgspec
 import yaml
 
 from etcdscope.inputs.errors import FileContentError
-from etcdscope.model.printable import one_line
+from etcdscope.model.text.printable import one_line
 
 MAX_BYTES: Final = 4 * 2**20
 # The limits of YAML, with its aliases expanded. Its parser recurses, and is slower than JSON's.

@@ -2,7 +2,7 @@
 
 import unicodedata
 
-from etcdscope.model.printable import replace_unprintable
+from etcdscope.model.text.printable import replace_unprintable
 
 
 def without_invisible(text: str) -> str:

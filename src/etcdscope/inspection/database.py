@@ -16,7 +16,7 @@ from etcdscope.etcd.stored_members import StoredMember
 from etcdscope.inputs.errors import FileContentError
 from etcdscope.inspection.contents import Contents
 from etcdscope.inspection.results import BytesRead, DataProblem
-from etcdscope.model.version import Version, version_of
+from etcdscope.model.knowledge.version import Version, version_of
 
 _MESSAGE_OF_BUCKET: Final = {b"lease": "Lease", b"authUsers": "User", b"authRoles": "Role"}
 _CLUSTER_BUCKETS: Final = (b"members", b"members_removed", b"cluster")

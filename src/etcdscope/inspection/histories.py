@@ -16,8 +16,8 @@ from etcdscope.inspection.raft_log import BOOTSTRAP_TERM
 from etcdscope.inspection.ranking import has_data, is_complete
 from etcdscope.inspection.results import DataProblem, Part
 from etcdscope.model.cluster import quorum
-from etcdscope.model.formatting import join_with_and
 from etcdscope.model.records import replace
+from etcdscope.model.text.formatting import join_with_and
 
 _Differences = Callable[[int, int], ContentDifference | None]
 

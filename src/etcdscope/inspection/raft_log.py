@@ -35,7 +35,7 @@ from etcdscope.etcd.wal import (
 )
 from etcdscope.inspection.files import MemberFiles
 from etcdscope.inspection.results import BytesRead, DataProblem, Part
-from etcdscope.model.version import Version
+from etcdscope.model.knowledge.version import Version
 
 # etcd 3.4 refuses a longer record outright (maxWALEntrySizeLimit); later releases repair it.
 _LONGEST_RECORD_BYTES_IN_3_4: Final = 10 * 2**20

@@ -13,11 +13,11 @@ from etcdscope.inspection.ranking import best_of, can_lead, is_complete, recover
 from etcdscope.inspection.results import DirectoryStatus, InspectionReport, RecoveryOption
 from etcdscope.inspection.roster import Roster
 from etcdscope.model.cluster import quorum
-from etcdscope.model.formatting import join_with_and
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import CORRUPT, MemberFacts
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Procedure, remedy
+from etcdscope.model.text.formatting import join_with_and
 from etcdscope.runbooks import stopped
 from etcdscope.runbooks.advice import advise
 

@@ -6,7 +6,7 @@ from typing import Any, Literal
 from msgspec import Struct
 
 from etcdscope.model.incident import Step
-from etcdscope.model.json_schemas import schema_of
+from etcdscope.model.public.json_schemas import schema_of
 
 DirectoryStatus = Literal["intact", "damaged", "unknown"]
 PartStatus = Literal["intact", "damaged", "missing", "unknown"]

@@ -14,10 +14,10 @@ from etcdscope.kubernetes.bodies import body_of, pieces
 from etcdscope.kubernetes.errors import KubernetesError, of_library, of_status
 from etcdscope.kubernetes.identity import Identity
 from etcdscope.kubernetes.kubeconfig import Credentials
-from etcdscope.model.addresses import split_url
-from etcdscope.model.numbers import parse_uint
 from etcdscope.model.reading import Failure
-from etcdscope.model.redact import without_secrets
+from etcdscope.model.text.addresses import split_url
+from etcdscope.model.text.numbers import parse_uint
+from etcdscope.model.text.redact import without_secrets
 from etcdscope.net.proxies import proxy_for
 from etcdscope.net.sessions import new_session, proxy_errors, proxy_failure
 

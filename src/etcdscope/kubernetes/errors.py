@@ -3,8 +3,8 @@
 import msgspec
 
 from etcdscope.etcd.failures import to_etcd_error
-from etcdscope.model.numbers import parse_uint
 from etcdscope.model.reading import Failure
+from etcdscope.model.text.numbers import parse_uint
 
 _F = Failure
 # A refusal names user, resource and API group; some users are called like a long path.

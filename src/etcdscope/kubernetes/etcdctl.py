@@ -12,10 +12,10 @@ from etcdscope.etcd.proto import Message, method
 from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.kubernetes.pods import CommandResult, Pod, execute
-from etcdscope.model.addresses import host_of, is_loopback
-from etcdscope.model.kubernetes import StaticPod
-from etcdscope.model.place import OPENSHIFT, platform_from_flags
+from etcdscope.model.knowledge.place import OPENSHIFT, platform_from_flags
 from etcdscope.model.reading import Failure
+from etcdscope.model.text.addresses import host_of, is_loopback
+from etcdscope.model.values.kubernetes import StaticPod
 
 Fields = Mapping[str, Any]
 # etcdctl's own deadlines; the API server, the kubelet and the start of the process come on top.

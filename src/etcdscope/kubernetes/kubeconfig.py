@@ -21,9 +21,9 @@ from etcdscope.kubernetes.kubeconfig_files import (
     unhidden,
     without_nulls,
 )
-from etcdscope.model.addresses import host_port, split_url
 from etcdscope.model.records import replace
-from etcdscope.model.redact import masked_url
+from etcdscope.model.text.addresses import host_port, split_url
+from etcdscope.model.text.redact import masked_url
 from etcdscope.net.sessions import PROXY_SCHEMES
 
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")

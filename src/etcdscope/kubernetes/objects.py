@@ -9,8 +9,9 @@ from msgspec import Struct, field
 
 from etcdscope.kubernetes.backup_jobs import saves_etcd
 from etcdscope.kubernetes.distributions import completed, words
-from etcdscope.model.addresses import without_userinfo
-from etcdscope.model.kubernetes import (
+from etcdscope.model.knowledge.place import platform_from_node
+from etcdscope.model.text.addresses import without_userinfo
+from etcdscope.model.values.kubernetes import (
     APISERVER,
     ETCD,
     KUBE_SYSTEM,
@@ -21,7 +22,6 @@ from etcdscope.model.kubernetes import (
     Node,
     StaticPod,
 )
-from etcdscope.model.place import platform_from_node
 
 Texts = dict[str, str]
 _ROLE = "node-role.kubernetes.io/"

@@ -16,9 +16,9 @@ from weakref import WeakKeyDictionary
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.kubernetes.kubeconfig import Credentials, Exec, KubernetesSettings, credentials
-from etcdscope.model.printable import one_line
 from etcdscope.model.reading import Failure
-from etcdscope.model.redact import without_passwords, without_secrets
+from etcdscope.model.text.printable import one_line
+from etcdscope.model.text.redact import without_passwords, without_secrets
 
 # Without a terminal nobody sees a prompt, so a plugin that waits for a login would never end.
 PLUGIN_SECONDS = 15.0

@@ -14,9 +14,9 @@ from msgspec import Struct
 
 from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.errors import KubernetesError, of_library
-from etcdscope.model.kubernetes import KUBE_SYSTEM, StaticPod
-from etcdscope.model.rbac import forbidden_message
+from etcdscope.model.knowledge.rbac import forbidden_message
 from etcdscope.model.reading import Failure
+from etcdscope.model.values.kubernetes import KUBE_SYSTEM, StaticPod
 
 if TYPE_CHECKING:
     import aiohttp

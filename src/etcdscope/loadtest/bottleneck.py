@@ -12,10 +12,8 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.detect.facts.cpu import MOSTLY_THROTTLED_RATIO
-from etcdscope.model.bench import BenchStep, Bottleneck, BottleneckKind
+from etcdscope.model.commands.bench import BenchStep, Bottleneck, BottleneckKind
 from etcdscope.model.finding import Finding
-from etcdscope.model.formatting import duration, share
-from etcdscope.model.measurements import Measurements, Unknown
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     BACKEND_COMMIT,
@@ -25,7 +23,9 @@ from etcdscope.model.signal import (
     RAFT_STATUS_SECONDS,
     WAL_FSYNC,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import duration, share
+from etcdscope.model.timeseries.measurements import Measurements, Unknown
+from etcdscope.model.timeseries.window import Window
 
 KIND_OF_CAUSE: Final[Mapping[str, BottleneckKind]] = {
     "wal-fsync-slow": "disk",

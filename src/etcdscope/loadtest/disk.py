@@ -15,9 +15,9 @@ from etcdscope.inputs.errors import SettingsError, reason_of
 from etcdscope.loadtest.histogram import LatencyTimeline
 from etcdscope.loadtest.options import OnProgress
 from etcdscope.loadtest.safety import WAL_SEGMENT
-from etcdscope.model.bench import BenchResult, Bottleneck
-from etcdscope.model.formatting import count, duration, size
+from etcdscope.model.commands.bench import BenchResult, Bottleneck
 from etcdscope.model.records import replace
+from etcdscope.model.text.formatting import count, duration, size
 
 # The block size of the fio job that is customary for etcd.
 BLOCK_BYTES: Final = 2_300

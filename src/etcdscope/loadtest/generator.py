@@ -16,7 +16,7 @@ from msgspec import Struct, field
 
 from etcdscope.loadtest.histogram import LatencyHistogram, LatencyTimeline
 from etcdscope.loadtest.workloads import EVENT, RequestKind, Workload
-from etcdscope.model.bench import BenchStep
+from etcdscope.model.commands.bench import BenchStep
 from etcdscope.net.http2 import BULK_WINDOW, Http2Connection, Http2Stream
 from etcdscope.net.http_connection import LongAnswerError
 

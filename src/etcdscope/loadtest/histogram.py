@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from math import ceil, exp, log
 from typing import Final
 
-from etcdscope.model.bench import BenchInterval, LatencySummary
+from etcdscope.model.commands.bench import BenchInterval, LatencySummary
 
 # Each bucket is 1 % wider than the one before.
 _RESOLUTION: Final = 100

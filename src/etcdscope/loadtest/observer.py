@@ -14,9 +14,9 @@ from etcdscope.loadtest.bottleneck import KIND_OF_CAUSE
 from etcdscope.model.finding import Finding
 from etcdscope.model.protocols import Source
 from etcdscope.model.reading import Failure, Reading
-from etcdscope.model.sliding import slide
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.sliding import slide
+from etcdscope.model.timeseries.window import Window
 
 _INTERVALS: Final = {
     SourceName.STATUS: 0.5,

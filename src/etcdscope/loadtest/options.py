@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
-from etcdscope.model.bench import WorkloadName
+from etcdscope.model.commands.bench import WorkloadName
 
 # Receives the share of the current step that is done, and a line of text.
 OnProgress = Callable[[float, str], None]

@@ -19,12 +19,12 @@ from etcdscope.loadtest.search import next_rate
 from etcdscope.loadtest.tokens import keep_token, request_heads
 from etcdscope.loadtest.verdict import conclude, judge_step
 from etcdscope.loadtest.workloads import STAMP, workload_of
-from etcdscope.model.bench import BenchResult, BenchStep, unit_of
-from etcdscope.model.formatting import count, size
+from etcdscope.model.commands.bench import BenchResult, BenchStep, unit_of
 from etcdscope.model.protocols import Source
 from etcdscope.model.records import replace
 from etcdscope.model.signal import AUTH_REVISION
 from etcdscope.model.source import SourceName
+from etcdscope.model.text.formatting import count, size
 
 IDLE_READS: Final = 5
 PROGRESS_SECONDS: Final = 0.25

@@ -10,12 +10,12 @@ from etcdscope.loadtest.options import LoadOptions
 from etcdscope.loadtest.search import FIRST_RATE
 from etcdscope.loadtest.workloads import workload_of
 from etcdscope.model.cluster import Alarm
-from etcdscope.model.formatting import join_with_and, size
 from etcdscope.model.incident import MemberState, Verdict
 from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.signal import ALARMS, APPLIED_TERM, DB_BYTES, FS_FREE, LEADER, RAFT_TERM
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import join_with_and, size
+from etcdscope.model.timeseries.window import Window
 
 QUOTA_SHARE: Final = 0.8
 # What --find-max may add without --max-bytes: about a million writes of the default size.

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from math import sqrt
 from typing import Final
 
-from etcdscope.model.bench import ADVERTISED_WRITES_PER_SECOND, BenchStep
+from etcdscope.model.commands.bench import ADVERTISED_WRITES_PER_SECOND, BenchStep
 
 FIRST_RATE: Final = 100.0
 LOWEST_RATE: Final = 10.0

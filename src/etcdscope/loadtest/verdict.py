@@ -9,7 +9,7 @@ from msgspec.structs import asdict
 from etcdscope.loadtest.bottleneck import StepEvidence, bottleneck_of
 from etcdscope.loadtest.generator import MOST_IN_FLIGHT
 from etcdscope.loadtest.search import best_step, limiting_step
-from etcdscope.model.bench import (
+from etcdscope.model.commands.bench import (
     ADVERTISED_WRITES_PER_SECOND,
     BenchBaseline,
     BenchResult,
@@ -17,8 +17,8 @@ from etcdscope.model.bench import (
     Bottleneck,
     unit_of,
 )
-from etcdscope.model.formatting import count, duration, share
 from etcdscope.model.records import replace
+from etcdscope.model.text.formatting import count, duration, share
 
 # The generator has one thread.
 SATURATED_CPU: Final = 0.9

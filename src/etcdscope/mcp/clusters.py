@@ -13,7 +13,7 @@ from msgspec import Struct
 from etcdscope.api import check_settings
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.errors import EtcdError, SettingsError
-from etcdscope.model.contract import CheckObject, IncidentLine, VerdictWord
+from etcdscope.model.public.contract import CheckObject, IncidentLine, VerdictWord
 from etcdscope.surfaces.tui.attached import AgentClient, AgentError
 from etcdscope.surfaces.view.handle import ONLY
 from etcdscope.surfaces.view.shapes import IncidentsObject, StoryObject

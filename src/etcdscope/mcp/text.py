@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 from etcdscope.mcp.clusters import ClusterListing
-from etcdscope.model.contract import CheckObject, EvidenceObject, IncidentLine, MemberObject
-from etcdscope.model.formatting import certainty, numbered_steps, signal_label, size, value
-from etcdscope.model.reshaping import moment
+from etcdscope.model.public.contract import CheckObject, EvidenceObject, IncidentLine, MemberObject
+from etcdscope.model.public.reshaping import moment
+from etcdscope.model.text.formatting import certainty, numbered_steps, signal_label, size, value
 from etcdscope.surfaces.view.shapes import StoryObject
 
 

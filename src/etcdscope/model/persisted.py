@@ -50,7 +50,7 @@ class PersistedState(Struct, frozen=True):
     """The saved state of one cluster. ``home``: its id at first contact; ``cluster``: its id now.
 
     ``endpoints``: the polled URLs. ``term``: the highest of all members. ``platform``: the last one
-    that was recognized, as in ``model/place.py``.
+    that was recognized, as in ``model/knowledge/place.py``.
     """
 
     home: str = ""

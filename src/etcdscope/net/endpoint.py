@@ -6,7 +6,7 @@ import re
 from msgspec import Struct
 
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.addresses import host_port
+from etcdscope.model.text.addresses import host_port
 
 _NAME = re.compile(r"(?!-)[A-Za-z0-9_-]{1,63}(?<!-)")
 _ZONE = re.compile(r"[A-Za-z0-9_.-]{1,17}")  # an interface, in a URL behind 25

@@ -9,7 +9,7 @@ from typing import Final, TypeVar, cast
 import httptools
 from msgspec import Struct, field
 
-from etcdscope.model.addresses import is_address
+from etcdscope.model.text.addresses import is_address
 from etcdscope.net.endpoint import Endpoint
 
 Speaker = TypeVar("Speaker", bound=asyncio.Protocol)

@@ -12,7 +12,7 @@ from urllib.parse import quote, unquote_to_bytes
 
 from msgspec import Struct
 
-from etcdscope.model.addresses import split_url
+from etcdscope.model.text.addresses import split_url
 from etcdscope.net.endpoint import Endpoint
 from etcdscope.net.gzip_reader import GZIP, PIECE_BYTES, GzipReader
 from etcdscope.net.http_connection import (

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from ipaddress import ip_address, ip_network
 
 from etcdscope.inputs.urls import without_invisible
-from etcdscope.model.addresses import host_of, is_loopback, split_url
+from etcdscope.model.text.addresses import host_of, is_loopback, split_url
 
 _DEFAULT_PORTS = {"http": "80", "https": "443"}
 

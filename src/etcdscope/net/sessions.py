@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from etcdscope.model.addresses import split_url
+from etcdscope.model.text.addresses import split_url
 
 if TYPE_CHECKING:
     import aiohttp

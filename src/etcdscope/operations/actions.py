@@ -5,7 +5,6 @@ from typing import Final
 
 from etcdscope.etcd.admin import Admin
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.formatting import mib
 from etcdscope.model.plan import (
     NOSPACE,
     ClusterState,
@@ -19,6 +18,7 @@ from etcdscope.model.plan import (
     member_of,
 )
 from etcdscope.model.reading import Failure
+from etcdscope.model.text.formatting import mib
 
 ApiAction = Compact | Defragment | Disarm | MoveLeader | Promote | RemoveMember
 Admins = Callable[[MemberFacts], Admin]

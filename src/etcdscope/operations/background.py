@@ -6,16 +6,16 @@ from msgspec import Struct
 
 from etcdscope.detect.facts.place import detect_platform
 from etcdscope.diagnose.step import State
-from etcdscope.model.defrag_defects import crashes_on_full_disk
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Incident, Level, warnings_and_critical
-from etcdscope.model.keyspace import KeyspaceCount
+from etcdscope.model.knowledge.defrag_defects import crashes_on_full_disk
 from etcdscope.model.plan import ClusterState, Defragment, Disarm, MemberFacts, Plan, Precondition
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.signal import FS_FREE, VERSION
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.keyspace import KeyspaceCount
 from etcdscope.runbooks.fix import FRAGMENTED, QUOTA_EXHAUSTED, SLOW_DISK, live_bytes
 from etcdscope.runbooks.preconditions import evaluate
 

@@ -11,8 +11,7 @@ from typing import Final, Protocol
 from etcdscope.etcd.caller import OutcomeUnknownError
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.identity import WrongMemberError
-from etcdscope.model.formatting import elapsed
-from etcdscope.model.operation import CompletedAction
+from etcdscope.model.commands.operation import CompletedAction
 from etcdscope.model.plan import (
     NOSPACE,
     Action,
@@ -28,6 +27,7 @@ from etcdscope.model.plan import (
 )
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
+from etcdscope.model.text.formatting import elapsed
 from etcdscope.operations import actions, lock
 from etcdscope.operations.actions import Admins, ApiAction
 from etcdscope.runbooks.preconditions import Readiness, assess, evaluate

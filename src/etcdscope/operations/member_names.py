@@ -1,9 +1,9 @@
 """Finds the member that a user names."""
 
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.addresses import host_of
-from etcdscope.model.formatting import host, join_with_and
 from etcdscope.model.plan import ClusterState, MemberFacts
+from etcdscope.model.text.addresses import host_of
+from etcdscope.model.text.formatting import host, join_with_and
 
 
 def find_member(cluster: ClusterState, name: str) -> MemberFacts:

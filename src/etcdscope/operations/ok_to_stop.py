@@ -5,10 +5,10 @@ from typing import Final
 
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.cluster import quorum
-from etcdscope.model.formatting import join_with_and
-from etcdscope.model.operation import OperationResult, OperationStatus
+from etcdscope.model.commands.operation import OperationResult, OperationStatus
 from etcdscope.model.plan import ClusterState, MemberFacts, Precondition
 from etcdscope.model.protocols import Clock
+from etcdscope.model.text.formatting import join_with_and
 from etcdscope.operations.member_names import find_member
 from etcdscope.runbooks.preconditions import all_of, evaluate
 

@@ -12,12 +12,12 @@ from typing import Final, Literal, NamedTuple
 from msgspec import Struct, field
 
 from etcdscope.etcd.logs.wrappings import CLIENT_PROGRAM, LEADING_TEXT_FIELD, parse
-from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
-from etcdscope.model.logs import FATAL_LEVELS
 from etcdscope.model.plan import ClusterState
 from etcdscope.model.records import replace
-from etcdscope.model.regex import regex
+from etcdscope.model.text.formatting import duration
+from etcdscope.model.text.regex import regex
+from etcdscope.model.values.logs import FATAL_LEVELS
 from etcdscope.paste.cleanup.markup import strip_markup
 from etcdscope.paste.cleanup.query_results import convert_query_results
 from etcdscope.paste.cleanup.wrapped_lines import unwrap_candidates

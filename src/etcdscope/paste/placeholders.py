@@ -7,10 +7,10 @@ stays: a member that runs on a copied data directory logs the ID of a healthy on
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from etcdscope.model.addresses import hosts, is_loopback
 from etcdscope.model.incident import Step
-from etcdscope.model.logs import FATAL_LEVELS
-from etcdscope.model.regex import regex
+from etcdscope.model.text.addresses import hosts, is_loopback
+from etcdscope.model.text.regex import regex
+from etcdscope.model.values.logs import FATAL_LEVELS
 from etcdscope.paste.outputs.rows import EtcdctlOutput, healthy_rows, rows_of
 from etcdscope.paste.ranking.ranks import RankedProblem
 from etcdscope.paste.reading.evidence import PastedText

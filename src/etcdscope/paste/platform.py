@@ -11,7 +11,7 @@ from functools import cache, partial
 from typing import Final
 
 from etcdscope.model.incident import Step
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.reading.evidence import PastedText
 from etcdscope.reference import places
 from etcdscope.reference.entries import PlaceEntry

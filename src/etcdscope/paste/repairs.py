@@ -3,7 +3,7 @@
 from typing import Final
 
 from etcdscope.model.incident import Step
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.outputs.cross_checks import CrossCheck
 from etcdscope.paste.ranking.ranks import RankedProblem
 from etcdscope.paste.reading.evidence import PastedText

@@ -18,9 +18,9 @@ from etcdscope.etcd.tls import ReloadingContext
 from etcdscope.etcd.triage import await_with_diagnosis
 from etcdscope.inputs.errors import reason_of
 from etcdscope.inputs.text import read_secret
-from etcdscope.model.addresses import split_url
 from etcdscope.model.reading import Failure
-from etcdscope.model.redact import masked_url, without_secrets
+from etcdscope.model.text.addresses import split_url
+from etcdscope.model.text.redact import masked_url, without_secrets
 from etcdscope.net.http_pool import HttpPool
 from etcdscope.net.proxies import proxy_for
 from etcdscope.prometheus.errors import PrometheusError, of_status, of_transport

@@ -9,8 +9,8 @@ import aiohttp
 from etcdscope.etcd import tls
 from etcdscope.etcd.failures import etcd_error, to_etcd_error
 from etcdscope.etcd.settings import Security
-from etcdscope.model.addresses import split_url
 from etcdscope.model.reading import Failure
+from etcdscope.model.text.addresses import split_url
 from etcdscope.net.gzip_reader import GZIP, GzipReader
 from etcdscope.net.http_pool import HttpAnswer
 from etcdscope.net.sessions import new_session, proxy_errors, proxy_failure

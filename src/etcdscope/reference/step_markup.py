@@ -3,7 +3,7 @@
 from typing import Final
 
 from etcdscope.model.incident import Step, StepRemark
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 _ONLY: Final = regex(r"^<only ([a-z\d ]++)> ")
 _REMARK_START, _REMARK_END = "<remark", "</remark>"

@@ -5,9 +5,9 @@ from typing import Final
 
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import ClusterState, Manual, MemberFacts, Plan, Promote, RemoveMember
-from etcdscope.model.printable import shell_word
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Remedy
+from etcdscope.model.text.printable import shell_word
 from etcdscope.runbooks.platforms import DEFAULT, PlatformAdapter, platform_entry
 from etcdscope.runbooks.values import fill
 

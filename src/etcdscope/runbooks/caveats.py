@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from typing import Final
 
-from etcdscope.model.formatting import join_with_and, mib
 from etcdscope.model.plan import CORRUPT, NOSPACE, ClusterState, Defragment, Plan
+from etcdscope.model.text.formatting import join_with_and, mib
 from etcdscope.runbooks.preconditions import defragmentation_bytes
 
 _ALARM_REASONS: Final = {

@@ -6,7 +6,7 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.model.incident import Step
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 _CONNECTS: Final = regex(r"^etcdscope (fix|defrag|registry(?! diff)|undelete(?=.* --kubernetes))\b")
 _ADDRESS: Final = regex(r" --endpoints \S+| --kubernetes\b")

@@ -4,9 +4,9 @@ from collections.abc import Collection
 from math import ceil
 from typing import Final
 
-from etcdscope.model.keyspace import Cell, KeyspaceCount
 from etcdscope.model.plan import NOSPACE, ClusterState, Plan, Promote, RemoveMember, SpacePolicy
 from etcdscope.model.records import replace
+from etcdscope.model.values.keyspace import Cell, KeyspaceCount
 from etcdscope.runbooks.leadership import move_to_successor
 from etcdscope.runbooks.preconditions import with_refusal
 from etcdscope.runbooks.space import plan_defragmentation, plan_reclaim

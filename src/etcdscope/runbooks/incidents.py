@@ -10,7 +10,7 @@ from etcdscope.model.incident import Step
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Remedy
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 _DATA_DIR: Final = (
     "DATA_DIR is etcd's data directory: see --data-dir in `ps -o args -C etcd`, or data-dir in the"

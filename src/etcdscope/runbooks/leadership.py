@@ -2,8 +2,8 @@
 
 from math import inf
 
-from etcdscope.model.formatting import duration, join_with_and
 from etcdscope.model.plan import ClusterState, MemberFacts, MoveLeader, Plan
+from etcdscope.model.text.formatting import duration, join_with_and
 from etcdscope.runbooks.preconditions import with_refusal
 
 

@@ -6,7 +6,7 @@ from functools import cache, lru_cache
 from typing import Final
 
 from etcdscope.model.incident import Step, StepRemark
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.reference import places
 from etcdscope.reference import step as as_step
 from etcdscope.reference.entries import PlaceEntry

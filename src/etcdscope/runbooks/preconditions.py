@@ -6,8 +6,8 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.model.cluster import quorum
-from etcdscope.model.defrag_defects import crashes_on_full_disk, defrag_defects
-from etcdscope.model.formatting import join_with_and, mib
+from etcdscope.model.knowledge.defrag_defects import crashes_on_full_disk, defrag_defects
+from etcdscope.model.knowledge.version import version_of
 from etcdscope.model.plan import (
     CORRUPT,
     NOSPACE,
@@ -19,7 +19,7 @@ from etcdscope.model.plan import (
     member_of,
 )
 from etcdscope.model.records import replace
-from etcdscope.model.version import version_of
+from etcdscope.model.text.formatting import join_with_and, mib
 
 # Above this share of its quota, a database would raise NOSPACE again soon after a disarm.
 FULL_SHARE: Final = 0.9

@@ -5,7 +5,6 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import Final
 
-from etcdscope.model.formatting import join_with_and
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import (
     Action,
@@ -19,7 +18,8 @@ from etcdscope.model.plan import (
     SaveSnapshot,
     member_of,
 )
-from etcdscope.model.printable import shell_word
+from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.text.printable import shell_word
 from etcdscope.runbooks.commands import ANY_ENDPOINT, command_of
 from etcdscope.runbooks.platforms import COMMENT, PlatformAdapter, platform_entry
 from etcdscope.runbooks.values import command_values, fill, healthy_voter

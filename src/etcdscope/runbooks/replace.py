@@ -6,7 +6,6 @@ The member's files are always kept, and it always returns as a learner.
 from collections.abc import Iterator
 from typing import Final
 
-from etcdscope.model.formatting import join_with_and
 from etcdscope.model.plan import (
     CORRUPT,
     Action,
@@ -21,6 +20,7 @@ from etcdscope.model.plan import (
     RemoveMember,
 )
 from etcdscope.model.records import replace
+from etcdscope.model.text.formatting import join_with_and
 from etcdscope.runbooks.commands import CHECK_HEALTH, COMPARE_HASHES, DISARM_ALL
 from etcdscope.runbooks.hosts import host_actions
 from etcdscope.runbooks.preconditions import evaluate

@@ -3,10 +3,10 @@
 import shlex
 from typing import Final
 
-from etcdscope.model.formatting import join_with_and
+from etcdscope.model.knowledge.version import Version, version_of
 from etcdscope.model.plan import ClusterState, HostEffect, Manual, MemberFacts, Plan
 from etcdscope.model.records import replace
-from etcdscope.model.version import Version, version_of
+from etcdscope.model.text.formatting import join_with_and
 from etcdscope.reference.entries import ProcedurePart
 from etcdscope.runbooks.hosts import host_actions
 from etcdscope.runbooks.platforms import platform_entry

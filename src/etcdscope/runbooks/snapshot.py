@@ -1,7 +1,7 @@
 """Taking snapshots. Every file name has the time in it, so that none overwrites an earlier one."""
 
 from etcdscope.model.plan import ClusterState, MemberFacts, Plan, SaveSnapshot
-from etcdscope.model.printable import shell_word
+from etcdscope.model.text.printable import shell_word
 from etcdscope.runbooks.platforms import platform_entry
 from etcdscope.runbooks.values import healthy_voter
 

@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from etcdscope.model.defrag_defects import defrag_defects
-from etcdscope.model.formatting import join_with_and, mib, share
+from etcdscope.model.knowledge.defrag_defects import defrag_defects
+from etcdscope.model.knowledge.version import DEFAULT_QUOTA_BYTES
 from etcdscope.model.plan import (
     CORRUPT,
     NOSPACE,
@@ -20,7 +20,7 @@ from etcdscope.model.plan import (
     SpacePolicy,
 )
 from etcdscope.model.records import replace
-from etcdscope.model.version import DEFAULT_QUOTA_BYTES
+from etcdscope.model.text.formatting import join_with_and, mib, share
 from etcdscope.runbooks.leadership import move_to_successor
 from etcdscope.runbooks.preconditions import evaluate, fills_quota, required_voters, with_refusal
 

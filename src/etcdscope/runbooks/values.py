@@ -3,10 +3,10 @@
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from etcdscope.model.addresses import split_url
 from etcdscope.model.plan import ClusterState, MemberFacts
-from etcdscope.model.printable import shell_word
-from etcdscope.model.regex import regex
+from etcdscope.model.text.addresses import split_url
+from etcdscope.model.text.printable import shell_word
+from etcdscope.model.text.regex import regex
 
 _BLANK: Final = regex(r"\{([a-z_]+)\}")
 

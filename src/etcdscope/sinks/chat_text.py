@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from etcdscope.model.finding import Severity
-from etcdscope.model.printable import one_line
+from etcdscope.model.text.printable import one_line
 from etcdscope.sinks import summary_wording, wording
 from etcdscope.sinks.notification import Message, Summary
 

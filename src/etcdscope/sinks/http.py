@@ -19,11 +19,11 @@ from etcdscope.etcd.tls import client_context
 from etcdscope.inputs.errors import reason_of
 from etcdscope.inputs.lists import lines_without_comments, split_urls
 from etcdscope.inputs.text import read_secret
-from etcdscope.model.addresses import split_url
-from etcdscope.model.numbers import parse_uint
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.model.records import replace
-from etcdscope.model.redact import without_secrets
+from etcdscope.model.text.addresses import split_url
+from etcdscope.model.text.numbers import parse_uint
+from etcdscope.model.text.redact import without_secrets
 from etcdscope.net.proxies import proxy_for
 
 if TYPE_CHECKING:

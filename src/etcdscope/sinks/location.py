@@ -3,8 +3,8 @@
 import ipaddress
 from collections.abc import Sequence
 
-from etcdscope.model.addresses import host_of, is_address
 from etcdscope.model.incident import Incident, MemberState
+from etcdscope.model.text.addresses import host_of, is_address
 
 
 def location_of(incident: Incident, members: Sequence[MemberState]) -> dict[str, str]:

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.finding import Severity
-from etcdscope.model.printable import one_line
+from etcdscope.model.text.printable import one_line
 
 # ``alertname`` is the label under which Alertmanager gets the cause.
 CAUSE_LABELS: Final = ("cause", "alertname")

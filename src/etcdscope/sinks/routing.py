@@ -12,8 +12,8 @@ from msgspec.structs import asdict
 
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident, MemberState
-from etcdscope.model.printable import truncate_middle
 from etcdscope.model.records import replace
+from etcdscope.model.text.printable import truncate_middle
 from etcdscope.sinks.agent_routes import agent_routes
 from etcdscope.sinks.deliver import ReceiverQueue, encoded
 from etcdscope.sinks.location import location_of

@@ -8,9 +8,9 @@ from typing import Final, Literal
 from msgspec import Struct
 
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.printable import one_line
+from etcdscope.model.public.reshaping import moment
 from etcdscope.model.records import replace
-from etcdscope.model.reshaping import moment
+from etcdscope.model.text.printable import one_line
 from etcdscope.sinks.matchers import CAUSE_LABELS, LabelMatcher, all_match
 from etcdscope.sinks.queue import Queue
 

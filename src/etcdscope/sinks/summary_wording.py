@@ -8,7 +8,7 @@ from typing import Final
 
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import EventKind
-from etcdscope.model.printable import one_line
+from etcdscope.model.text.printable import one_line
 from etcdscope.sinks import wording
 from etcdscope.sinks.notification import Notification, Summary
 

@@ -5,9 +5,9 @@ from datetime import UTC
 from itertools import islice
 from typing import Final
 
-from etcdscope.model.formatting import format_evidence, moment, numbered_steps
 from etcdscope.model.incident import EventKind, Incident, Step
-from etcdscope.model.printable import one_line
+from etcdscope.model.text.formatting import format_evidence, moment, numbered_steps
+from etcdscope.model.text.printable import one_line
 from etcdscope.sinks.notification import Notification
 
 MAX_BRIEF_REASONS: Final = 3

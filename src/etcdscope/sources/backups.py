@@ -24,12 +24,12 @@ from etcdscope.etcd.snapshot_summary import CHANGED, sha256_of, summary_beside
 from etcdscope.inputs.age import Identities, decrypted
 from etcdscope.inputs.errors import FileContentError, UnsupportedPackingError, reason_of
 from etcdscope.inputs.packed import CHUNK_BYTES, HEAD_BYTES, packing_of
-from etcdscope.model.kubernetes import BackupSnapshot
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import BACKUP
 from etcdscope.model.source import SourceName
+from etcdscope.model.values.kubernetes import BackupSnapshot
 from etcdscope.sources.poll import Poll
 from etcdscope.threads import in_thread
 

@@ -16,7 +16,15 @@ from etcdscope.detect.facts.deletions import (
 )
 from etcdscope.etcd.client import EtcdClient
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.deletion import (
+from etcdscope.model.finding import Limits
+from etcdscope.model.incident import Incident
+from etcdscope.model.knowledge.version import version_of
+from etcdscope.model.protocols import Clock, Schedule
+from etcdscope.model.reading import Observation, Reading
+from etcdscope.model.signal import KEY_DELETION, KEYS, VERSION
+from etcdscope.model.source import SourceName
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.deletion import (
     COMMON_PREFIX,
     DELETIONS_ENDPOINT,
     KEYS_AFTER,
@@ -26,14 +34,6 @@ from etcdscope.model.deletion import (
     DeletedGroup,
     KeyDeletion,
 )
-from etcdscope.model.finding import Limits
-from etcdscope.model.incident import Incident
-from etcdscope.model.protocols import Clock, Schedule
-from etcdscope.model.reading import Observation, Reading
-from etcdscope.model.signal import KEY_DELETION, KEYS, VERSION
-from etcdscope.model.source import SourceName
-from etcdscope.model.version import version_of
-from etcdscope.model.window import Window
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.registry.places import is_kubernetes_key
 

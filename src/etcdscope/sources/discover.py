@@ -7,11 +7,11 @@ from functools import lru_cache
 from msgspec import Struct
 
 from etcdscope.etcd.errors import SettingsError
-from etcdscope.model.addresses import host_of, is_loopback, is_unspecified
 from etcdscope.model.cluster import Member
 from etcdscope.model.reading import Failure
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.text.addresses import host_of, is_loopback, is_unspecified
+from etcdscope.model.timeseries.window import Window
 from etcdscope.net.endpoint import parse_endpoint
 
 

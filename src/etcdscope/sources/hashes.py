@@ -23,7 +23,7 @@ from etcdscope.model.signal import (
     REVISION,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.sources.poll import Poll
 
 # While etcd computes a hash, it holds the lock of its read transaction and commits nothing

@@ -5,8 +5,8 @@ from functools import lru_cache
 from typing import Protocol
 
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.addresses import split_url, without_userinfo
 from etcdscope.model.reading import Failure
+from etcdscope.model.text.addresses import split_url, without_userinfo
 from etcdscope.net.http_pool import HttpAnswer
 
 _ERRORS = {

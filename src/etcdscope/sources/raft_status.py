@@ -11,7 +11,7 @@ from msgspec import Meta
 
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.cluster import Role
-from etcdscope.model.place import platform_from_flags
+from etcdscope.model.knowledge.place import platform_from_flags
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import (

@@ -6,7 +6,6 @@ from typing import Protocol
 from etcdscope.etcd.answers import Status, hex_id
 from etcdscope.etcd.errors import EtcdError, PasswordWithheldError
 from etcdscope.model.cluster import Alarm
-from etcdscope.model.numbers import parse_uint
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import CONNECTION_FAILURES, Observation, Reading, TargetHealth
 from etcdscope.model.signal import (
@@ -28,7 +27,8 @@ from etcdscope.model.signal import (
     VERSION,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.text.numbers import parse_uint
+from etcdscope.model.timeseries.window import Window
 from etcdscope.sources.poll import Poll
 
 

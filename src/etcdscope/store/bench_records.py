@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from etcdscope.model.bench import BenchRecord
+from etcdscope.model.commands.bench import BenchRecord
 from etcdscope.model.protocols import StoreError
 
 if TYPE_CHECKING:

@@ -3,16 +3,16 @@
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from etcdscope.model.keyspace import (
+from etcdscope.model.protocols import StoreError
+from etcdscope.model.signal import REGISTRY
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.keyspace import (
     REGISTRY_ENDPOINT,
     CountHistory,
     KeyspaceCount,
     NotCounted,
     last_count,
 )
-from etcdscope.model.protocols import StoreError
-from etcdscope.model.signal import REGISTRY
-from etcdscope.model.window import Window
 from etcdscope.store.persisted import NAME
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ import apsw
 import msgspec
 
 from etcdscope.model.incident import Event, Incident
-from etcdscope.model.retrospect import at_its_worst
+from etcdscope.model.public.retrospect import at_its_worst
 from etcdscope.store.database import rows, transaction
 from etcdscope.store.facts import Made, UnknownFact, made, plain
 from etcdscope.store.unreadable import report_unreadable

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
 from etcdscope.model.persisted import PersistedState
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 if TYPE_CHECKING:
     from etcdscope.store.history import History

@@ -16,9 +16,9 @@ from typing import Any, Final
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
 from etcdscope.model.incident import Incident
-from etcdscope.model.labels import prometheus_labels
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.records import replace
+from etcdscope.model.text.labels import prometheus_labels
 from etcdscope.store.sampler import SLOT, Sampler, SampleStep, SeriesKey
 from etcdscope.store.staleness import StalenessTracker
 

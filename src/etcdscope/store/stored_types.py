@@ -8,7 +8,8 @@ be stored, and a file cannot make etcdscope create one. A new field needs a defa
 from collections.abc import Mapping
 from typing import Any, Final
 
-from etcdscope.model.changes import (
+from etcdscope.model.cluster import Alarm, Certificate, Hashed, Member, MemberList, Role
+from etcdscope.model.commands.changes import (
     ChangedKey,
     ChangeMinute,
     ChangeRow,
@@ -16,8 +17,6 @@ from etcdscope.model.changes import (
     ChangeTotal,
     DeletionBurst,
 )
-from etcdscope.model.cluster import Alarm, Certificate, Hashed, Member, MemberList, Role
-from etcdscope.model.deletion import DeletedGroup, DeletedScope, DeletedScopes, KeyDeletion
 from etcdscope.model.finding import (
     Alternative,
     BlindSpot,
@@ -39,8 +38,27 @@ from etcdscope.model.incident import (
     StepRemark,
     Verdict,
 )
-from etcdscope.model.keyspace import Cell, CountHistory, File, Helm, KeySize, KeyspaceCount, Orphan
-from etcdscope.model.kubernetes import (
+from etcdscope.model.persisted import (
+    EtcdLocation,
+    HighWaterMark,
+    IdentityChange,
+    KnownMember,
+    PersistedState,
+)
+from etcdscope.model.reading import Failure, Histogram
+from etcdscope.model.remedy import Procedure, Remedy
+from etcdscope.model.source import SourceName
+from etcdscope.model.values.deletion import DeletedGroup, DeletedScope, DeletedScopes, KeyDeletion
+from etcdscope.model.values.keyspace import (
+    Cell,
+    CountHistory,
+    File,
+    Helm,
+    KeySize,
+    KeyspaceCount,
+    Orphan,
+)
+from etcdscope.model.values.kubernetes import (
     Apis,
     BackupJob,
     BackupSnapshot,
@@ -55,17 +73,7 @@ from etcdscope.model.kubernetes import (
     Nodes,
     StaticPod,
 )
-from etcdscope.model.logs import LogEvent, TraceStep
-from etcdscope.model.persisted import (
-    EtcdLocation,
-    HighWaterMark,
-    IdentityChange,
-    KnownMember,
-    PersistedState,
-)
-from etcdscope.model.reading import Failure, Histogram
-from etcdscope.model.remedy import Procedure, Remedy
-from etcdscope.model.source import SourceName
+from etcdscope.model.values.logs import LogEvent, TraceStep
 
 STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "census.Cell": Cell,

@@ -11,7 +11,7 @@ from etcdscope import __version__
 from etcdscope.audit.report import AuditCheck, AuditReport, worst
 from etcdscope.audit.rules import RULES, AuditRule
 from etcdscope.model.incident import Level
-from etcdscope.model.json_schemas import schema_of
+from etcdscope.model.public.json_schemas import schema_of
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, line
 from etcdscope.surfaces.symbols import DIM, LEVELS
 from etcdscope.surfaces.text import verdict_line

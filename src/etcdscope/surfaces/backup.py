@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterator
 
 from etcdscope.backup.results import SaveReport, SnapshotReport, VerifyReport
-from etcdscope.model.formatting import count, duration, size
+from etcdscope.model.text.formatting import count, duration, size
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, line
 
 _STATUS = {

@@ -6,9 +6,9 @@ from datetime import tzinfo
 from rich.text import Text
 
 from etcdscope.diagnose.verdict import headline_incident
-from etcdscope.model.formatting import certainty, clock, elapsed, subject_label
 from etcdscope.model.incident import Incident, Level, Verdict, warnings_and_critical
-from etcdscope.model.retrospect import lasted
+from etcdscope.model.public.retrospect import lasted
+from etcdscope.model.text.formatting import certainty, clock, elapsed, subject_label
 from etcdscope.surfaces.lines import fold, line
 from etcdscope.surfaces.members import margin_and_quorum
 from etcdscope.surfaces.symbols import DIM, LEVELS, OK, SEVERITIES

@@ -4,7 +4,7 @@ import html
 import re
 from importlib.resources import files
 
-from etcdscope.model.printable import replace_unprintable
+from etcdscope.model.text.printable import replace_unprintable
 
 
 class Html(str):

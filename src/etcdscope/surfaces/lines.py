@@ -11,7 +11,7 @@ from msgspec import Struct, field
 from rich.text import Text
 
 from etcdscope.model.incident import Step
-from etcdscope.model.printable import MAX_LINE_CHARS, replace_unprintable
+from etcdscope.model.text.printable import MAX_LINE_CHARS, replace_unprintable
 from etcdscope.surfaces.spans import NARROWEST, wrap_points
 
 

@@ -6,9 +6,9 @@ from rich.text import Text
 
 from etcdscope.diagnose.causes import ABSENT, ISOLATED
 from etcdscope.model.cluster import Role
-from etcdscope.model.formatting import duration, host, share, size
 from etcdscope.model.incident import Incident, Level, MemberState, Verdict, warnings_and_critical
-from etcdscope.model.printable import truncate_middle
+from etcdscope.model.text.formatting import duration, host, share, size
+from etcdscope.model.text.printable import truncate_middle
 from etcdscope.surfaces.lines import WrappedLine, line
 from etcdscope.surfaces.symbols import CROWN, DIM, Sign, marks
 

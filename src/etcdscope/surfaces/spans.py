@@ -6,7 +6,7 @@ from typing import Final
 
 from rich.cells import cell_len
 
-from etcdscope.model.printable import one_line
+from etcdscope.model.text.printable import one_line
 
 # A text and its style, as rich's ``Text.assemble`` takes them.
 Span = tuple[str, str]

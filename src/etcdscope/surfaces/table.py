@@ -6,8 +6,8 @@ from typing import NamedTuple
 from rich.text import Text
 
 from etcdscope.model.cluster import Role
-from etcdscope.model.formatting import count, duration, host, share, size
 from etcdscope.model.incident import Incident, MemberState, Verdict
+from etcdscope.model.text.formatting import count, duration, host, share, size
 from etcdscope.surfaces.headline import cut
 from etcdscope.surfaces.members import down_members, role
 from etcdscope.surfaces.symbols import DIM, Sign, marks

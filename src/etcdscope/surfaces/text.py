@@ -10,7 +10,16 @@ from math import ceil
 from rich.text import Text
 
 from etcdscope.model.finding import Alternative, BlindSpot, Evidence, Severity
-from etcdscope.model.formatting import (
+from etcdscope.model.incident import (
+    Event,
+    EventKind,
+    Incident,
+    Level,
+    Verdict,
+    warnings_and_critical,
+)
+from etcdscope.model.public.retrospect import lasted
+from etcdscope.model.text.formatting import (
     certainty,
     clock,
     day,
@@ -22,15 +31,6 @@ from etcdscope.model.formatting import (
     subject_label,
     zone_name,
 )
-from etcdscope.model.incident import (
-    Event,
-    EventKind,
-    Incident,
-    Level,
-    Verdict,
-    warnings_and_critical,
-)
-from etcdscope.model.retrospect import lasted
 from etcdscope.surfaces.lines import (
     EMPTY,
     WrappedLine,

@@ -8,10 +8,15 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import asdict
 
-from etcdscope.model.formatting import clock, count, day
+from etcdscope.model.commands.undelete import (
+    DeletionCandidate,
+    KeyOutcome,
+    KeyState,
+    UndeleteResult,
+)
 from etcdscope.model.incident import Step
-from etcdscope.model.json_schemas import schema_of
-from etcdscope.model.undelete import DeletionCandidate, KeyOutcome, KeyState, UndeleteResult
+from etcdscope.model.public.json_schemas import schema_of
+from etcdscope.model.text.formatting import clock, count, day
 from etcdscope.sources.registry.places import key_text
 from etcdscope.surfaces.operation.objects import OperationObject, operation_object
 from etcdscope.surfaces.operation.text import Lines, paragraph, step_lines

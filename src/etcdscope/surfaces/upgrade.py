@@ -6,11 +6,11 @@ from typing import Any
 from msgspec import Struct
 from rich.text import Text
 
-from etcdscope.model.contract import BlindSpotLine, VerdictWord, blind_spot_line
+from etcdscope.model.commands.upgrade import Check, UpgradeReport
 from etcdscope.model.incident import Level, Step
-from etcdscope.model.json_schemas import schema_of
-from etcdscope.model.reshaping import Moment, moment, reshape
-from etcdscope.model.upgrade import Check, UpgradeReport
+from etcdscope.model.public.contract import BlindSpotLine, VerdictWord, blind_spot_line
+from etcdscope.model.public.json_schemas import schema_of
+from etcdscope.model.public.reshaping import Moment, moment, reshape
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, line, runbook_lines
 from etcdscope.surfaces.symbols import DIM, LEVELS
 from etcdscope.surfaces.text import blind_spot_lines, verdict_line

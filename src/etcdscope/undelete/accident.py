@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Final, Self
 
-from etcdscope.model.formatting import count
-from etcdscope.model.undelete import DeletionCandidate
+from etcdscope.model.commands.undelete import DeletionCandidate
+from etcdscope.model.text.formatting import count
 from etcdscope.sources.registry.bursts import Burst, find_bursts, is_routine, last_large
 from etcdscope.sources.registry.deletion_history import Deletion, DeletionHistory
 from etcdscope.sources.registry.places import key_text

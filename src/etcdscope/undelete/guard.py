@@ -6,10 +6,10 @@ from typing import Final
 
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.formatting import mib
 from etcdscope.model.plan import NOSPACE, ClusterState, CreateMissing, MemberFacts, Precondition
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
+from etcdscope.model.text.formatting import mib
 from etcdscope.operations.executor import POLL_SECONDS
 from etcdscope.runbooks.preconditions import (
     HOLDS,

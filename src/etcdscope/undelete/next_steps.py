@@ -4,8 +4,8 @@ import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
+from etcdscope.model.commands.undelete import KeySelection, KeyState, UndeleteRequest
 from etcdscope.model.incident import Step
-from etcdscope.model.undelete import KeySelection, KeyState, UndeleteRequest
 from etcdscope.sources.registry.places import is_kubernetes_key
 from etcdscope.undelete.old_keys import outermost
 from etcdscope.undelete.target import Ledger

@@ -11,10 +11,10 @@ from etcdscope.etcd.caller import OutcomeUnknownError
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.history import pairs_of
 from etcdscope.etcd.identity import MemberIdentity
-from etcdscope.model.formatting import count, size
+from etcdscope.model.commands.undelete import KeyState, UndeleteRequest
 from etcdscope.model.plan import CreateMissing
 from etcdscope.model.reading import CONNECTION_FAILURES, Failure
-from etcdscope.model.undelete import KeyState, UndeleteRequest
+from etcdscope.model.text.formatting import count, size
 from etcdscope.operations.executor import POLL_SECONDS
 from etcdscope.undelete.guard import ClusterGuard, stored_bytes
 from etcdscope.undelete.history import current_versions

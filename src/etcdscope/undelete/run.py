@@ -13,12 +13,12 @@ from typing import Final, Protocol
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.kubernetes.errors import KubernetesError
-from etcdscope.model.formatting import count
-from etcdscope.model.operation import CompletedAction, OperationResult, OperationStatus
+from etcdscope.model.commands.operation import CompletedAction, OperationResult, OperationStatus
+from etcdscope.model.commands.undelete import KeyState, UndeleteRequest, UndeleteResult
 from etcdscope.model.plan import ClusterState, Plan
 from etcdscope.model.protocols import Clock
 from etcdscope.model.reading import Failure
-from etcdscope.model.undelete import KeyState, UndeleteRequest, UndeleteResult
+from etcdscope.model.text.formatting import count
 from etcdscope.operations.executor import GRACE_SECONDS, ExecutionListener
 from etcdscope.undelete.errors import KeyRejectedError, UndeleteError, UnknownStateError
 from etcdscope.undelete.export import prepare_directory, write_file

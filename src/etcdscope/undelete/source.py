@@ -11,8 +11,8 @@ from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.history import MAX_REVISIONS, pairs_of
 from etcdscope.etcd.proto import Message
-from etcdscope.model.formatting import clock, count, day
-from etcdscope.model.undelete import DeletionCandidate, KeyState, UndeleteRequest
+from etcdscope.model.commands.undelete import DeletionCandidate, KeyState, UndeleteRequest
+from etcdscope.model.text.formatting import clock, count, day
 from etcdscope.sources.registry.bursts import last_large
 from etcdscope.sources.registry.deletion_history import (
     Deletion,

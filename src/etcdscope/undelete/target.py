@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple, Protocol
 
+from etcdscope.model.commands.undelete import KeyOutcome, KeyState
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import CreateMissing
-from etcdscope.model.undelete import KeyOutcome, KeyState
 from etcdscope.undelete.old_keys import KeyFilter, OldKey, OldKeys, Progress
 
 HAD_LEASE: Final = "It had a lease, and would never expire without it."

@@ -5,7 +5,7 @@ from tests.detect.windows import NOW, Seen, ago, refused, window
 
 from etcdscope.detect.facts.liveness import still_listed
 from etcdscope.model.signal import PROGRESS_MATCH, RAFT_LEAD
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 
 def progress(own: Seen, its: Seen) -> Window:

@@ -4,10 +4,10 @@ import pytest
 from tests.detect.windows import look, window
 
 from etcdscope.detect.facts.unreadable import missing_from_etcd
-from etcdscope.model.kubernetes import APISERVER, ETCD, Node, Nodes, StaticPod
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBE_PODS, KUBERNETES
+from etcdscope.model.values.kubernetes import APISERVER, ETCD, Node, Nodes, StaticPod
 
 
 def kubernetes(*pods, roles=(), polls=()):

@@ -3,7 +3,7 @@
 import pytest
 
 from etcdscope.etcd.logs.messages import Matcher, kind_of, recognise
-from etcdscope.model.logs import UNKNOWN
+from etcdscope.model.values.logs import UNKNOWN
 from etcdscope.reference.entries import MessageEntry
 
 ENTRIES = {

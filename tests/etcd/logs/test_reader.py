@@ -10,8 +10,8 @@ from tests.growth import SQUARE, growth
 
 from etcdscope.etcd.logs.messages import recognise
 from etcdscope.etcd.logs.reader import MAX_LINE_LENGTH, MAX_UNKNOWN_MESSAGES, OVERFLOW_LABEL, Reader
-from etcdscope.model import logs
-from etcdscope.model.logs import LogEvent
+from etcdscope.model.values import logs
+from etcdscope.model.values.logs import LogEvent
 
 
 def read(*raw: str | bytes) -> list[LogEvent]:

@@ -26,7 +26,7 @@ from etcdscope.model.finding import (
 )
 from etcdscope.model.incident import Event, Step
 from etcdscope.model.protocols import DeliveryError
-from etcdscope.model.reshaping import moment
+from etcdscope.model.public.reshaping import moment
 from etcdscope.sinks.http import Receiver, RefusedError
 from etcdscope.sinks.receivers.alertmanager import (
     AlertmanagerSettings,

@@ -8,8 +8,8 @@ from tests.deadline import until
 from tests.sinks.fakes import FakeClock, closed, incident, opened
 
 from etcdscope.etcd.errors import SettingsError
-from etcdscope.model.contract import line
 from etcdscope.model.protocols import DeliveryError
+from etcdscope.model.public.contract import line
 from etcdscope.sinks.http import RefusedError
 from etcdscope.sinks.receivers.command import CommandOptions, CommandSink
 

@@ -15,7 +15,7 @@ from tests.deadline import HANG_S, until
 from tests.sinks.fakes import RealClock, changed, closed, incident, opened
 
 from etcdscope.model.finding import Severity
-from etcdscope.model.reshaping import parse_iso_time
+from etcdscope.model.public.reshaping import parse_iso_time
 from etcdscope.sinks.http import Receiver
 from etcdscope.sinks.outbox import Outbox
 from etcdscope.sinks.receivers.alertmanager import AlertmanagerSettings, queues_for

@@ -8,10 +8,10 @@ import pytest
 from jsonschema import Draft202012Validator
 from tests.sinks.fakes import AT, FakeClock, closed, incident, opened, receiving
 
-from etcdscope.model.contract import IncidentLine, line
 from etcdscope.model.finding import CLUSTER, BlindSpot
 from etcdscope.model.incident import Event, EventKind, Level, Verdict
 from etcdscope.model.protocols import DeliveryError
+from etcdscope.model.public.contract import IncidentLine, line
 from etcdscope.model.records import replace
 from etcdscope.sinks.deliver import Delivery, encoded
 from etcdscope.sinks.http import Receiver, Secret

@@ -6,7 +6,6 @@ from tests.sources.fakes import value, values
 
 from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.kubeconfig import Credentials
-from etcdscope.model.kubernetes import Health
 from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.signal_kubernetes import (
     APISERVER_CACHE_REVISION,
@@ -14,6 +13,7 @@ from etcdscope.model.signal_kubernetes import (
     APISERVER_NODE,
     APISERVER_OBJECTS,
 )
+from etcdscope.model.values.kubernetes import Health
 from etcdscope.sources.kubernetes import apiserver
 from etcdscope.sources.kubernetes.apiserver import ApiserverSource, parse_readyz
 

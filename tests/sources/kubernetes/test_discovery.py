@@ -9,9 +9,9 @@ from tests.kubernetes.stacked import kubeconfig
 
 from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.kubeconfig import Credentials, KubernetesSettings
-from etcdscope.model.formatting import host
-from etcdscope.model.kubernetes import APISERVER, ETCD, Node, StaticPod
 from etcdscope.model.signal_kubernetes import APISERVER_PREFIX, KUBERNETES
+from etcdscope.model.text.formatting import host
+from etcdscope.model.values.kubernetes import APISERVER, ETCD, Node, StaticPod
 from etcdscope.sources.kubernetes.discovery import KINE_NOTICE, MANAGED_NOTICE, discover_etcd
 from etcdscope.sources.kubernetes.opened import Kubernetes
 from etcdscope.sources.kubernetes.source import KubernetesSource

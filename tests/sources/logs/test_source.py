@@ -9,12 +9,19 @@ import pytest
 from tests.deadline import HANG_S
 
 from etcdscope.etcd.errors import SettingsError
-from etcdscope.model.logs import FSYNC_SLOW, REQUEST_SLOW, SKIPPED, UNKNOWN, WAL_CORRUPT, LogEvent
 from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.signal import LOG_EVENT
-from etcdscope.model.sliding import slide
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.sliding import slide
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.logs import (
+    FSYNC_SLOW,
+    REQUEST_SLOW,
+    SKIPPED,
+    UNKNOWN,
+    WAL_CORRUPT,
+    LogEvent,
+)
 from etcdscope.sources.logs.condense import (
     BURST_EVENTS,
     FLUSH_INTERVAL_SECONDS,

@@ -8,7 +8,7 @@ from typing import Any
 
 import zstandard
 
-from etcdscope.model.keyspace import Cell, KeySize, KeyspaceCount
+from etcdscope.model.values.keyspace import Cell, KeySize, KeyspaceCount
 
 HERE = Path(__file__).parents[2] / "recorded" / "registry"
 

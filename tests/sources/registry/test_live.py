@@ -8,8 +8,8 @@ from tests.sources.registry.test_tally import CRD, stored
 
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.mvcc import KeyMetadata
-from etcdscope.model.keyspace import OTHER, KeyspaceCount
 from etcdscope.model.reading import Failure
+from etcdscope.model.values.keyspace import OTHER, KeyspaceCount
 from etcdscope.sources.registry.live import (
     FIRST_PAGE_KEYS,
     MAX_OTHER_RANGES,

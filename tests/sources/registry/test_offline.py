@@ -10,7 +10,7 @@ from tests.etcd.bolt.written import Put, Written, history
 from tests.sources.registry.recorded import agrees, expected, history_agrees, snapshot
 
 from etcdscope.etcd.bolt.file import MAX_PAGE_READ_BYTES, FileError
-from etcdscope.model.keyspace import KeyspaceCount
+from etcdscope.model.values.keyspace import KeyspaceCount
 from etcdscope.sources.registry import offline
 from etcdscope.sources.registry.offline import count_file
 

@@ -13,7 +13,6 @@ from tests.sources.registry.test_tally import stored
 from tests.virtual_time import VirtualClock, VirtualLoop
 
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.keyspace import REGISTRY_ENDPOINT, CountHistory
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import (
     RAFT_LEAD,
@@ -23,7 +22,8 @@ from etcdscope.model.signal import (
     REGISTRY_KEYS,
     STATUS_SECONDS,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, CountHistory
 from etcdscope.sources.registry.source import (
     FIRST_SCAN_DELAY_SECONDS,
     RETRY_SECONDS,

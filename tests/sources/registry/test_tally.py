@@ -3,7 +3,7 @@
 import pytest
 
 from etcdscope.etcd.mvcc import KeyMetadata
-from etcdscope.model.keyspace import OTHER, Orphan
+from etcdscope.model.values.keyspace import OTHER, Orphan
 from etcdscope.sources.registry import tally as room
 from etcdscope.sources.registry.tally import TOP_KEYS, KeyspaceTally
 

@@ -15,7 +15,7 @@ from tests.surfaces.states import AT, LEADER_DOWN, event, healthy
 
 from etcdscope.diagnose.step import State
 from etcdscope.model.incident import EventKind
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
 from etcdscope.surfaces.federation.server import serving_agents
 from etcdscope.surfaces.view.handle import ClusterHandle

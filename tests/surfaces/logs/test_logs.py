@@ -15,7 +15,7 @@ from tests.surfaces.conftest import Shows
 from etcdscope.app.saved_logs import add_file
 from etcdscope.cli import main
 from etcdscope.etcd.logs.reader import LineTally
-from etcdscope.model.logs import WAL_CORRUPT, LogEvent
+from etcdscope.model.values.logs import WAL_CORRUPT, LogEvent
 from etcdscope.sources.logs import offline
 from etcdscope.surfaces.logs.digest import GAP, MOST_CLIENTS, MOST_EPISODES, LogDigest
 from etcdscope.surfaces.logs.objects import UnknownObject, objects, schema

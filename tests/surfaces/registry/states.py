@@ -1,7 +1,15 @@
 """Censuses to show."""
 
-from etcdscope.model.keyspace import NO_HELM, Cell, File, Helm, KeySize, KeyspaceCount, Orphan
 from etcdscope.model.records import replace
+from etcdscope.model.values.keyspace import (
+    NO_HELM,
+    Cell,
+    File,
+    Helm,
+    KeySize,
+    KeyspaceCount,
+    Orphan,
+)
 
 AT = 1795330152.25
 PODS = "/registry/pods"

@@ -13,8 +13,8 @@ from jsonschema import Draft202012Validator
 from tests.sources.registry.recorded import expected, snapshot
 from tests.surfaces.registry.states import COUNTED, EMPTY, FILE, LATER, LIVE, PARTIAL, cell
 
-from etcdscope.model.keyspace import Cell, KeyspaceCount
-from etcdscope.model.keyspace_change import difference
+from etcdscope.model.values.keyspace import Cell, KeyspaceCount
+from etcdscope.model.values.keyspace_change import difference
 from etcdscope.sources.registry.offline import count_file
 from etcdscope.surfaces.registry.objects import (
     count_of,

@@ -15,9 +15,9 @@ from tests.surfaces.registry.states import (
     cell,
 )
 
-from etcdscope.model.keyspace import Cell, KeyspaceCount
-from etcdscope.model.keyspace_change import difference
 from etcdscope.model.records import replace
+from etcdscope.model.values.keyspace import Cell, KeyspaceCount
+from etcdscope.model.values.keyspace_change import difference
 from etcdscope.surfaces.registry.sentences import growth, headline
 from etcdscope.surfaces.registry.text import diff, registry
 

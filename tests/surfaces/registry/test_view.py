@@ -8,12 +8,12 @@ from jsonschema import Draft202012Validator
 from tests.detect.windows import NOW, ago, window
 from tests.surfaces.registry.states import LIVE
 
-from etcdscope.model.keyspace import REGISTRY_ENDPOINT, CountHistory
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.records import replace
 from etcdscope.model.signal import REGISTRY
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, CountHistory
 from etcdscope.surfaces.registry.objects import schema
 from etcdscope.surfaces.registry.view import NotCounted, compared, latest, tree
 

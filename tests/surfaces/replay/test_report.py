@@ -3,9 +3,9 @@
 import pytest
 from rich.text import Text
 
-from etcdscope.model.alert import FiredAlert
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident
+from etcdscope.model.values.alert import FiredAlert
 from etcdscope.surfaces.replay.page import page
 from etcdscope.surfaces.replay.report import ClusterReport
 from etcdscope.surfaces.replay.text import text

@@ -16,10 +16,10 @@ from textual.pilot import Pilot
 from textual.strip import Strip
 
 from etcdscope.model.incident import EventKind, Step
-from etcdscope.model.keyspace import REGISTRY_ENDPOINT, CountHistory
-from etcdscope.model.keyspace_change import difference
 from etcdscope.model.records import replace
 from etcdscope.model.signal import REGISTRY
+from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, CountHistory
+from etcdscope.model.values.keyspace_change import difference
 from etcdscope.surfaces.registry.objects import diff_object, registry_object
 from etcdscope.surfaces.tui.app import Top, show
 from etcdscope.surfaces.tui.keyspace import KeyspaceQuery, KeyspaceStatus, latest_count

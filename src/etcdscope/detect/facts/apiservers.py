@@ -4,8 +4,6 @@ from msgspec import Struct
 
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, nodes, pods
 from etcdscope.model.finding import Subject
-from etcdscope.model.kubernetes import APISERVER, Health
-from etcdscope.model.measurements import Measurements
 from etcdscope.model.reading import TargetHealth
 from etcdscope.model.signal import Signal
 from etcdscope.model.signal_kubernetes import (
@@ -16,7 +14,9 @@ from etcdscope.model.signal_kubernetes import (
     APISERVER_START,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.window import Window, cached_per_window
+from etcdscope.model.values.kubernetes import APISERVER, Health
 
 APISERVER_SCRAPE_INTERVAL_SECONDS = 15.0
 # An election causes slow and failed requests in one scrape. A persistent fault shows in two.

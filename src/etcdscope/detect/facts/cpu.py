@@ -7,7 +7,7 @@ from msgspec import Struct
 from etcdscope.detect.facts.distance import connect_times, latency
 from etcdscope.detect.facts.host import throttled_ratio
 from etcdscope.detect.facts.liveness import agent_lag
-from etcdscope.model.measurements import Measurements, Unknown
+from etcdscope.model.knowledge.thresholds import FSYNC_SLOW_SECONDS
 from etcdscope.model.signal import (
     BACKEND_COMMIT,
     CLIENT_SENT_BYTES,
@@ -15,8 +15,8 @@ from etcdscope.model.signal import (
     STATUS_SECONDS,
     WAL_FSYNC,
 )
-from etcdscope.model.thresholds import FSYNC_SLOW_SECONDS
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.measurements import Measurements, Unknown
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # etcd serves Status and /debug/vars from memory in 1 to 3 ms, and occasionally in 50 ms on a busy
 # machine. A throttled process takes tens of milliseconds for most responses, because it runs for

@@ -12,8 +12,13 @@ from etcdscope.model.signal import (
     QUOTA_BYTES,
     Signal,
 )
-from etcdscope.model.trend import LOOKBACKS_SECONDS, QuotaForecast, forecast_quota, horizon_seconds
-from etcdscope.model.window import Sample, Window, cached_per_window
+from etcdscope.model.timeseries.trend import (
+    LOOKBACKS_SECONDS,
+    QuotaForecast,
+    forecast_quota,
+    horizon_seconds,
+)
+from etcdscope.model.timeseries.window import Sample, Window, cached_per_window
 
 # Recent samples are thinned to this interval for the forecast.
 FORECAST_STEP_SECONDS = 3.0

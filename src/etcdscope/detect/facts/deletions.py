@@ -9,8 +9,8 @@ from itertools import pairwise
 from math import inf
 from typing import Final, NamedTuple
 
-from etcdscope.model.deletion import DELETIONS_ENDPOINT, KeyDeletion
 from etcdscope.model.finding import Limits
+from etcdscope.model.knowledge.thresholds import QUOTA_NEAR_SHARE
 from etcdscope.model.signal import (
     COMPACT_REVISION,
     CURRENT_REVISION,
@@ -21,8 +21,8 @@ from etcdscope.model.signal import (
     PROCESS_START,
     QUOTA_BYTES,
 )
-from etcdscope.model.thresholds import QUOTA_NEAR_SHARE
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.deletion import DELETIONS_ENDPOINT, KeyDeletion
 
 # One minute, plus the scrapes before and after it.
 _LOOKBACK_SECONDS: Final = 70.0

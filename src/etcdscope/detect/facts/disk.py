@@ -7,12 +7,12 @@ from etcdscope.detect.facts.cpu import (
     cpu_shortage_confirmed,
     debug_vars_times,
 )
-from etcdscope.model import thresholds
 from etcdscope.model.finding import RuledOut
-from etcdscope.model.measurements import Measurements, Quantile, Unknown
+from etcdscope.model.knowledge import thresholds
 from etcdscope.model.signal import WAL_FSYNC, Signal
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.measurements import Measurements, Quantile, Unknown
+from etcdscope.model.timeseries.window import Window
 
 # Fewer fsyncs than this are too small a sample.
 MIN_FSYNC_SAMPLES = 3

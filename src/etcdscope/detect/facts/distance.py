@@ -14,7 +14,7 @@ from statistics import fmean, median
 from msgspec import Struct
 
 from etcdscope.model.signal import CONNECT_SECONDS, RAFT_STATUS_SECONDS, STATUS_SECONDS
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # This is 20 s of probes. They remain in the window while the member is down.
 MAX_PROBE_SAMPLES = 40

@@ -2,11 +2,11 @@
 
 from etcdscope.detect.facts.nodes import pods
 from etcdscope.detect.facts.place import detect_platform
-from etcdscope.model.kubernetes import ETCD
-from etcdscope.model.numbers import parse_uint
-from etcdscope.model.place import K3S, KUBEADM, RKE2
+from etcdscope.model.knowledge.place import K3S, KUBEADM, RKE2
 from etcdscope.model.signal import FLAGS
-from etcdscope.model.window import Window
+from etcdscope.model.text.numbers import parse_uint
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import ETCD
 
 # etcd's tuning guide: the election timeout is at least ten round trips. Its default is 1 s.
 ROUND_TRIPS_PER_ELECTION = 10.0

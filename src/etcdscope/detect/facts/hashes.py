@@ -5,10 +5,10 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from etcdscope.model.cluster import Alarm, Hashed
-from etcdscope.model.series import Point
 from etcdscope.model.signal import ALARMS, HASHED, VERSION
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.series import Point
+from etcdscope.model.timeseries.window import Window
 
 # The polls of one round are closer together than this. Scheduled rounds are further apart.
 HASH_ROUND_SECONDS = 45.0

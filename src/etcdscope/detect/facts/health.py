@@ -17,7 +17,7 @@ from etcdscope.detect.facts.storage_writes import (
 from etcdscope.detect.facts.unreadable import missing_from_etcd
 from etcdscope.model.signal import HAS_LEADER, LEADER, LINEARIZABLE_OK, LOOP_LAG
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import UNREACHABLE_AFTER_SECONDS, Window, cached_per_window
+from etcdscope.model.timeseries.window import UNREACHABLE_AFTER_SECONDS, Window, cached_per_window
 
 # Every member gets a linearizable read once a second, and every 6 s from an overloaded agent.
 OVERLOADED_READ_MAX_AGE_SECONDS = 8.0

@@ -1,7 +1,6 @@
 """Evidence from a member's host: CPU, memory, disk and process."""
 
 from etcdscope.model.finding import Evidence
-from etcdscope.model.measurements import NO_SAMPLES, Measurements, Unknown
 from etcdscope.model.signal import (
     CGROUP_PRESSURE,
     CPU_LIMIT,
@@ -19,7 +18,8 @@ from etcdscope.model.signal import (
     THREADS_BLOCKED,
     Signal,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.measurements import NO_SAMPLES, Measurements, Unknown
+from etcdscope.model.timeseries.window import Window
 
 # This covers two polls at the normal interval.
 HOST_LOOKBACK_SECONDS = 6.0

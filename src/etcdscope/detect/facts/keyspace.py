@@ -6,11 +6,11 @@ from functools import lru_cache
 from msgspec import Struct
 
 from etcdscope.model.finding import Evidence
-from etcdscope.model.formatting import size
-from etcdscope.model.keyspace import REGISTRY_ENDPOINT, Cell, CountHistory, KeyspaceCount
-from etcdscope.model.keyspace_change import Difference, difference
 from etcdscope.model.signal import REGISTRY
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.text.formatting import size
+from etcdscope.model.timeseries.window import Window, cached_per_window
+from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, Cell, CountHistory, KeyspaceCount
+from etcdscope.model.values.keyspace_change import Difference, difference
 
 HOUR_SECONDS = 3600.0
 # Growth is measured over the longest of these spans that the history covers.

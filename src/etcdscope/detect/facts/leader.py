@@ -13,7 +13,7 @@ from etcdscope.model.signal import (
     Signal,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # A read that succeeds this long after a leader change was sent after it.
 READ_IN_FLIGHT_SECONDS = 1.0

@@ -24,8 +24,6 @@ from etcdscope.detect.facts.replication import (
 )
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age
 from etcdscope.model.incident import Step
-from etcdscope.model.measurements import Measurements, Quantile, Unknown
-from etcdscope.model.series import Series
 from etcdscope.model.signal import (
     PEER_RECEIVED_BYTES,
     PROGRESS_MATCH,
@@ -35,7 +33,9 @@ from etcdscope.model.signal import (
     TCP_SENT,
     WAL_FSYNC,
 )
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.measurements import Measurements, Quantile, Unknown
+from etcdscope.model.timeseries.series import Series
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # A reply may be in flight, so one unacknowledged entry does not indicate loss. Two may.
 MIN_UNACKNOWLEDGED_ENTRIES = 2.0

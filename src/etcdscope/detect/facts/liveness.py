@@ -13,7 +13,7 @@ from etcdscope.model.finding import Evidence, Severity
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import LOOP_LAG, MEMBER_LIST, PORT_STATE, PROGRESS_MATCH
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import UNREACHABLE_AFTER_SECONDS, Window, cached_per_window
+from etcdscope.model.timeseries.window import UNREACHABLE_AFTER_SECONDS, Window, cached_per_window
 
 # Three sources together get a response about every 150 ms, and election timeouts start at 1 s. A
 # member that is silent for this long while others respond is not just busy.

@@ -10,10 +10,10 @@ while that id is unknown.
 from collections.abc import Iterator
 
 from etcdscope.model.finding import Evidence, Subject
-from etcdscope.model.logs import SERVER_READY, SERVER_STARTING, LogEvent
 from etcdscope.model.signal import LOG_EVENT
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.window import Window, cached_per_window
+from etcdscope.model.values.logs import SERVER_READY, SERVER_STARTING, LogEvent
 
 _LOG_PREFIX = "log:"
 # A process exits this soon after a fatal log line. A later response comes from the next process.

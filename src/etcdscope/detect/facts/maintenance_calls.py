@@ -1,8 +1,8 @@
 """Maintenance requests, from etcd's gRPC counters. The work often ends between two polls."""
 
-from etcdscope.model.measurements import Measurements
 from etcdscope.model.signal import GRPC_STARTED
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.window import Window
 
 # The longest delay between a request and the poll that shows its effect.
 EFFECT_DELAY_SECONDS = 3.0

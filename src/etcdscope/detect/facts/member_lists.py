@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.persisted import IdentityChange
 from etcdscope.model.signal import MEMBER_LIST
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 # Member lists are read every 5 s: three in a row must agree.
 STABLE_LIST_SECONDS = 11.0

@@ -9,11 +9,9 @@ from typing import TypeVar
 
 from msgspec import Struct
 
-from etcdscope.model.addresses import hosts, is_loopback
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Evidence
-from etcdscope.model.kubernetes import APISERVER, ETCD, Node, Nodes, StaticPod
-from etcdscope.model.place import K3S
+from etcdscope.model.knowledge.place import K3S
 from etcdscope.model.signal import Signal
 from etcdscope.model.signal_kubernetes import (
     APISERVER_NODE,
@@ -23,7 +21,9 @@ from etcdscope.model.signal_kubernetes import (
     KUBERNETES,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.text.addresses import hosts, is_loopback
+from etcdscope.model.timeseries.window import Window, cached_per_window
+from etcdscope.model.values.kubernetes import APISERVER, ETCD, Node, Nodes, StaticPod
 
 T = TypeVar("T")
 BY_ADDRESS, BY_POD, BY_NAME = "address", "pod", "name"

@@ -1,14 +1,14 @@
 """How the members run: as static pods, inside k3s, or as a service."""
 
 from etcdscope.detect.facts.nodes import is_stacked, nodes, pods
-from etcdscope.model.kubernetes import ETCD
-from etcdscope.model.place import KUBEADM, platform_from_flags
+from etcdscope.model.knowledge.place import KUBEADM, platform_from_flags
 from etcdscope.model.signal import FLAGS, PLACE, RETENTION_15M_SECONDS
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.window import Window, cached_per_window
+from etcdscope.model.values.kubernetes import ETCD
 
 
 def detect_platform(window: Window) -> str:
-    """Return the platform's name from ``model/place.py``, or an empty string if it is unknown."""
+    """Return the platform's name from ``model/knowledge/place.py``, or an empty string if it is unknown."""
     return current_platform(window, window.persisted.platform)
 
 

@@ -15,7 +15,6 @@ from etcdscope.detect.facts.liveness import agent_lag, is_up
 from etcdscope.detect.facts.member_lists import recently_removed
 from etcdscope.detect.facts.replication import MIN_LAG_SECONDS, was_behind
 from etcdscope.detect.facts.streams import KEEPALIVE_SENDER_ID
-from etcdscope.model.measurements import Measurements
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
@@ -30,7 +29,8 @@ from etcdscope.model.signal import (
     RAFT_TERM,
     WAL_FSYNC,
 )
-from etcdscope.model.window import Sample, Window, cached_per_window
+from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.window import Sample, Window, cached_per_window
 
 # With slow fsyncs of 1.2 s, raft still advances every 1.2 s. If it stalls for longer while entries
 # are pending, the disk is hung.

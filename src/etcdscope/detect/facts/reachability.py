@@ -19,8 +19,6 @@ from etcdscope.detect.facts.flags import election_timeout
 from etcdscope.detect.facts.leader import leader_signal
 from etcdscope.detect.facts.liveness import MAX_RESPONSE_GAP_SECONDS, agent_lag, others_up
 from etcdscope.model.finding import Evidence
-from etcdscope.model.measurements import Measurements
-from etcdscope.model.series import Point, Series
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     LINEARIZABLE_OK,
@@ -30,7 +28,9 @@ from etcdscope.model.signal import (
     RAFT_STATE,
     RAFT_TERM,
 )
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.series import Point, Series
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # Two scrapes closer together than this cannot show that heartbeats stopped.
 MIN_HEARTBEAT_GAP_SECONDS = 0.8

@@ -12,7 +12,6 @@ from etcdscope.detect.facts.reachability import LINK_CUT_SECONDS
 from etcdscope.detect.facts.replication import replication_lag
 from etcdscope.detect.facts.shutdown import disconnects
 from etcdscope.model.cluster import MemberList
-from etcdscope.model.measurements import Measurements
 from etcdscope.model.signal import (
     LOOP_LAG,
     MEMBER_LIST,
@@ -21,7 +20,8 @@ from etcdscope.model.signal import (
     PROPOSALS_FAILED,
     RAFT_LEAD,
 )
-from etcdscope.model.window import STALE_AFTER_SCRAPES, Window, cached_per_window
+from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.window import STALE_AFTER_SCRAPES, Window, cached_per_window
 
 # Recovery is complete once every member has followed a leader for this long. A leader that freezes,
 # or a link that breaks, every ten seconds never counts as recovered in between.

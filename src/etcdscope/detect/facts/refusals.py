@@ -9,15 +9,14 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from etcdscope.detect.facts.liveness import is_up
-from etcdscope.model import thresholds
 from etcdscope.model.finding import Evidence, Limits, Severity
-from etcdscope.model.grpc_codes import (
+from etcdscope.model.knowledge import thresholds
+from etcdscope.model.knowledge.grpc_codes import (
     BY_METRIC_NAME,
     ERRORS_BY_CODE_AND_METHOD,
     MEMBER_FAULT_ERRORS,
     Code,
 )
-from etcdscope.model.measurements import SUSTAINED_GROWTH_SECONDS, Measurements, Unknown
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import (
     APPLIED_INDEX,
@@ -28,7 +27,8 @@ from etcdscope.model.signal import (
     STATUS_ERRORS,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.measurements import SUSTAINED_GROWTH_SECONDS, Measurements, Unknown
+from etcdscope.model.timeseries.window import Window
 
 REFUSAL_GAP_ENTRIES = thresholds.APPLY_REFUSAL_ENTRIES
 # The agent's own calls can fail too, and always do on a learner. It calls these methods at no more

@@ -8,7 +8,7 @@ from msgspec import Struct
 from etcdscope.detect.facts.round_trips import ROUND_TRIP_LOOKBACK_SECONDS
 from etcdscope.model.finding import Evidence
 from etcdscope.model.signal import APPLIED_INDEX, COMMITTED_INDEX, PROGRESS_MATCH, RAFT_COMMIT, Unit
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # Over a lossy link a follower falls behind and catches up, again and again.
 LAG_EPISODE_LOOKBACK_SECONDS = 20.0

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from etcdscope.detect.facts.leader import leader_signal
 from etcdscope.detect.facts.shutdown import disconnects, graceful_shutdowns
 from etcdscope.model.signal import LIVENESS, PORT_STATE
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # A process that serves for less time than this is short-lived.
 SHORT_LIFE_SECONDS = 120.0

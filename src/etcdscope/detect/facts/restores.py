@@ -1,7 +1,7 @@
 """Recent restores, as the persisted state records them."""
 
 from etcdscope.model.persisted import IdentityChange
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 # etcdscope reports a restore for an hour: it cannot see whether clients were restarted since.
 RESTORE_REPORTED_SECONDS = 3600.0

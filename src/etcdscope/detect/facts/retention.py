@@ -4,7 +4,7 @@ from itertools import pairwise
 from statistics import median
 
 from etcdscope.model.signal import COMPACT_REVISION_LONG, CURRENT_REVISION_LONG
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 
 def observed_retention(window: Window) -> tuple[float, float] | None:

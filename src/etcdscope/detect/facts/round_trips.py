@@ -16,7 +16,6 @@ from etcdscope.detect.facts.distance import latency
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age
 from etcdscope.model.finding import Evidence
-from etcdscope.model.measurements import Measurements
 from etcdscope.model.signal import (
     LINEARIZABLE_SECONDS,
     PEER_RTT,
@@ -24,7 +23,8 @@ from etcdscope.model.signal import (
     SERIALIZABLE_SECONDS,
     WAL_FSYNC,
 )
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # Probes run once a second. Taking the minimum of four excludes outliers.
 MIN_READ_SAMPLES = 4

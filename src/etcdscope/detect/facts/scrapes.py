@@ -8,7 +8,6 @@ because the kernel still accepts connections, but no more bytes arrive.
 from enum import Enum
 
 from etcdscope.detect.facts.leader import leader
-from etcdscope.model.measurements import Growth, Measurements, Unknown
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
@@ -26,7 +25,8 @@ from etcdscope.model.signal import (
     Signal,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import STALE_AFTER_SCRAPES, Window, cached_per_window
+from etcdscope.model.timeseries.measurements import Growth, Measurements, Unknown
+from etcdscope.model.timeseries.window import STALE_AFTER_SCRAPES, Window, cached_per_window
 
 # etcd restarts within seconds. One failed scrape is therefore not a fault, nor are two in a row if
 # the scrape interval is short.

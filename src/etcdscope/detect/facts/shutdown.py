@@ -18,11 +18,11 @@ from etcdscope.detect.facts.liveness import (
     silence_duration,
 )
 from etcdscope.detect.facts.place import detect_platform
-from etcdscope.model.logs import SERVER_STARTING, SERVER_STOPPING
-from etcdscope.model.place import STATIC_POD_PLATFORMS
+from etcdscope.model.knowledge.place import STATIC_POD_PLATFORMS
 from etcdscope.model.signal import DISCONNECT, LIVENESS, PORT_STATE, PROCESS_START
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.window import Window, cached_per_window
+from etcdscope.model.values.logs import SERVER_STARTING, SERVER_STOPPING
 
 # A restart or a package upgrade takes less time than this.
 EXPECTED_RESTART_SECONDS = 60.0

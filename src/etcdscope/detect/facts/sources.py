@@ -2,7 +2,7 @@
 
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 DENIED = frozenset({Failure.PERMISSION_DENIED, Failure.UNAUTHENTICATED})
 # A single failure is retried at once, so it takes this many in a row.

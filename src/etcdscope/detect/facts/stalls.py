@@ -5,10 +5,10 @@ from msgspec import Struct
 from etcdscope.detect.facts.cpu import is_cpu_starved
 from etcdscope.detect.facts.disk import DISK_LOOKBACK_SECONDS, MIN_FSYNC_SAMPLES, SLOW_FSYNC_SECONDS
 from etcdscope.detect.facts.recovery import was_unresponsive
-from etcdscope.model.measurements import Measurements
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import WAL_FSYNC
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.window import Window
 
 LOOKBACK_SECONDS = 90.0
 # A lagging agent evaluates the scrapes of this period in one batch.

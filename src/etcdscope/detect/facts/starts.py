@@ -14,12 +14,12 @@ from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.liveness import PortState, port_state
 from etcdscope.detect.facts.nodes import bindings, kubernetes_evidence, pods
 from etcdscope.model.finding import Evidence
-from etcdscope.model.formatting import duration, elapsed
-from etcdscope.model.kubernetes import ETCD, StaticPod
-from etcdscope.model.logs import SERVER_STARTING
 from etcdscope.model.signal import LIVENESS, PORT_STATE
 from etcdscope.model.signal_kubernetes import KUBE_PODS, KUBERNETES
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.text.formatting import duration, elapsed
+from etcdscope.model.timeseries.window import Window, cached_per_window
+from etcdscope.model.values.kubernetes import ETCD, StaticPod
+from etcdscope.model.values.logs import SERVER_STARTING
 
 # A process that ran for longer than this started successfully.
 MAX_STARTUP_SECONDS = 60.0

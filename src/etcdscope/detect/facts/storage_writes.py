@@ -16,7 +16,7 @@ from etcdscope.model.signal_kubernetes import (
     KUBE_RENEWALS,
     KUBERNETES,
 )
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # A write is evidence for this long, which allows for one lost scrape. No cluster is idle for so
 # long: every kubelet and every API server renews a lease every 10 s.

@@ -6,9 +6,9 @@ them as received bytes with From="0", summed over all peers, which send at the s
 cut, their rates fall at once by one peer's share, while active_peers stays 1 for over a minute.
 """
 
-from etcdscope.model.measurements import Measurements, Unknown
 from etcdscope.model.signal import PEER_RECEIVED_BYTES
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.measurements import Measurements, Unknown
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 KEEPALIVE_SENDER_ID = "0"
 # This span has three or four heartbeats of each peer, so that one more or less does not matter.

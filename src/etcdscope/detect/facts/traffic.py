@@ -1,8 +1,8 @@
 """Throughput from the leader to its followers."""
 
-from etcdscope.model.measurements import Measurements
 from etcdscope.model.signal import PEER_RECEIVED_BYTES
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # A limited link delivers less than this share of another link's rate, but more than heartbeats.
 LOW_THROUGHPUT_RATIO = 0.75

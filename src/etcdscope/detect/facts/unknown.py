@@ -3,7 +3,7 @@
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 # Receivers get one notification for all clusters with the same reason, so these name no address.
 _REASONS = {

@@ -2,8 +2,8 @@
 
 from etcdscope.detect.facts.apiservers import kubernetes_only_reasons
 from etcdscope.detect.facts.nodes import nodes, pods
-from etcdscope.model.kubernetes import APISERVER, ETCD
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import APISERVER, ETCD
 
 
 def why_unreadable(window: Window) -> str:

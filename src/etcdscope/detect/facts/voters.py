@@ -37,7 +37,7 @@ from etcdscope.model.signal import (
     RAFT_LEAD,
 )
 from etcdscope.model.source import FAST_POLL_SOURCES
-from etcdscope.model.window import Window, cached_per_window
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # etcd keeps 5,000 entries for members that fall behind (SnapshotCatchUpEntries). A member further
 # behind needs a snapshot first.

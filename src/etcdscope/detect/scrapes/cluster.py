@@ -34,8 +34,6 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
-from etcdscope.model.formatting import clock, duration
-from etcdscope.model.measurements import Measurements
 from etcdscope.model.signal import (
     HAS_LEADER,
     IS_LEADER,
@@ -44,7 +42,9 @@ from etcdscope.model.signal import (
     WAL_FSYNC,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import clock, duration
+from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.window import Window
 
 # The period over which leader changes are counted. A rolling restart causes three of them.
 FLAP_LOOKBACK_SECONDS = 300.0

@@ -9,7 +9,7 @@ from etcdscope.model.finding import (
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 
 def failed_scrape(window: Window, member_id: str) -> Evidence:

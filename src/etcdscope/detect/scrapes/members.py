@@ -29,7 +29,6 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
-from etcdscope.model.formatting import duration
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import (
     DISCONNECTED_PEERS,
@@ -38,7 +37,8 @@ from etcdscope.model.signal import (
     RAFT_LEAD,
     Unit,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import duration
+from etcdscope.model.timeseries.window import Window
 
 # A restart and its effects count as planned work for this long.
 PLANNED_RESTART_SECONDS = 90.0

@@ -18,8 +18,6 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
-from etcdscope.model.formatting import mib
-from etcdscope.model.measurements import Measurements
 from etcdscope.model.reading import quantile
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
@@ -29,7 +27,9 @@ from etcdscope.model.signal import (
     WAL_FSYNC,
     Signal,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import mib
+from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.window import Window
 
 # etcd compares the size with the quota before a write, so a full database may be a little smaller.
 QUOTA_FULL_RATIO = 0.95

@@ -12,9 +12,9 @@ from etcdscope.detect.families.members.planned import member_stopped
 from etcdscope.diagnose.causes import INDEPENDENT_FAULTS, STORAGE, SYMPTOMS, explanations_for
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.model.finding import SELF, Limits, Severity
-from etcdscope.model.grace import Grace
 from etcdscope.model.incident import Incident
-from etcdscope.model.window import Window
+from etcdscope.model.knowledge.grace import Grace
+from etcdscope.model.timeseries.window import Window
 
 
 def updated_grace(window: Window, tracking: Tracking, limits: Mapping[str, Limits]) -> Grace:

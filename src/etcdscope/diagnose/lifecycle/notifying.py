@@ -14,8 +14,8 @@ from etcdscope.diagnose.lifecycle.state import OpenIncident
 from etcdscope.diagnose.load import names_new_writer
 from etcdscope.diagnose.tracks import Track
 from etcdscope.model.decision import Action, Decision
-from etcdscope.model.deletion import COMMON_PREFIX
 from etcdscope.model.incident import Incident
+from etcdscope.model.values.deletion import COMMON_PREFIX
 
 # A fault that moves from member to member has settled on one after this long.
 SETTLED_SECONDS: Final = 10.0

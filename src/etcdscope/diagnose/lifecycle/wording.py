@@ -9,10 +9,10 @@ from etcdscope.diagnose.causes import STOPS_WRITES
 from etcdscope.diagnose.lifecycle.flapping import FLAP_SECONDS
 from etcdscope.diagnose.tracks import Group, Track
 from etcdscope.model.finding import CLUSTER, Severity
-from etcdscope.model.formatting import elapsed, join_with_and
 from etcdscope.model.incident import Incident
+from etcdscope.model.public.retrospect import lasted
 from etcdscope.model.records import replace
-from etcdscope.model.retrospect import lasted
+from etcdscope.model.text.formatting import elapsed, join_with_and
 
 # The impact of the cause, such as that writes fail, no longer applies.
 RECOVERING_IMPACT: Final = (

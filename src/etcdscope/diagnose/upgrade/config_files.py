@@ -10,9 +10,9 @@ from etcdscope.diagnose.upgrade.flags import FEATURE_GATES_FLAG, removed_setting
 from etcdscope.diagnose.upgrade.releases import Minor, format_version, minors_between
 from etcdscope.diagnose.upgrade.seen import labels, oldest
 from etcdscope.diagnose.upgrade.steps import set_flags
-from etcdscope.model.formatting import join_with_and
+from etcdscope.model.commands.upgrade import Check, UpgradeFacts
 from etcdscope.model.incident import Level, Step
-from etcdscope.model.upgrade import Check, UpgradeFacts
+from etcdscope.model.text.formatting import join_with_and
 
 # Of the refused values, only the logger is also tested when it comes from the file.
 _ZAP_ONLY_SINCE: Minor = (3, 5)

@@ -6,11 +6,11 @@ from etcdscope.diagnose.causes import ABSENT, ISOLATED, UNREACHABLE
 from etcdscope.diagnose.upgrade.releases import REQUIRED, format_version
 from etcdscope.diagnose.upgrade.seen import endpoints, labels, oldest, responding_members
 from etcdscope.diagnose.upgrade.steps import snapshot_step
+from etcdscope.model.commands.upgrade import Check, UpgradeFacts
 from etcdscope.model.finding import Severity
-from etcdscope.model.formatting import format_evidence, rough_duration
 from etcdscope.model.incident import Incident, Level, Step
 from etcdscope.model.remedy import Procedure, remedy
-from etcdscope.model.upgrade import Check, UpgradeFacts
+from etcdscope.model.text.formatting import format_evidence, rough_duration
 
 # Causes that block an upgrade even as warnings, because a member is missing or data may differ.
 BLOCKING_CAUSES = frozenset(

@@ -7,10 +7,10 @@ from etcdscope.diagnose.upgrade.releases import REQUIRED, format_version, upgrad
 from etcdscope.diagnose.upgrade.seen import newest, oldest, responding_members
 from etcdscope.diagnose.upgrade.seen import versions as versions_of
 from etcdscope.diagnose.upgrade.steps import install, snapshot_step
-from etcdscope.model.formatting import join_with_and
+from etcdscope.model.commands.upgrade import Check, UpgradeFacts, UpgradeReport
 from etcdscope.model.incident import Level
 from etcdscope.model.records import replace
-from etcdscope.model.upgrade import Check, UpgradeFacts, UpgradeReport
+from etcdscope.model.text.formatting import join_with_and
 
 CHECKS: tuple[Callable[[UpgradeFacts], Iterator[Check]], ...] = (
     health.check_incidents,

@@ -1,6 +1,6 @@
 """The upgrade path to a target release, according to etcd's upgrade guides."""
 
-from etcdscope.model.version import Version
+from etcdscope.model.knowledge.version import Version
 
 Minor = tuple[int, int]
 # The newest patch of each minor version when this was written.

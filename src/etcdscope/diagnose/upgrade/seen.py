@@ -2,12 +2,12 @@
 
 from collections.abc import Collection, Iterable
 
-from etcdscope.model.formatting import join_with_and, member_name
+from etcdscope.model.commands.upgrade import UpgradeFacts
 from etcdscope.model.incident import MemberState
+from etcdscope.model.knowledge.version import Version, version_of
 from etcdscope.model.plan import ClusterState, MemberFacts
-from etcdscope.model.printable import shell_word
-from etcdscope.model.upgrade import UpgradeFacts
-from etcdscope.model.version import Version, version_of
+from etcdscope.model.text.formatting import join_with_and, member_name
+from etcdscope.model.text.printable import shell_word
 
 
 def responding_members(facts: UpgradeFacts) -> tuple[MemberState, ...]:

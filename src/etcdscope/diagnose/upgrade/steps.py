@@ -3,10 +3,10 @@
 from etcdscope.diagnose.upgrade.releases import format_version
 from etcdscope.diagnose.upgrade.seen import endpoints, versions
 from etcdscope.model.cluster import Role
+from etcdscope.model.commands.upgrade import UpgradeFacts
 from etcdscope.model.incident import MemberState, Step
+from etcdscope.model.knowledge.version import Version
 from etcdscope.model.remedy import Procedure, remedy
-from etcdscope.model.upgrade import UpgradeFacts
-from etcdscope.model.version import Version
 
 
 def snapshot_step(before: str) -> Step:

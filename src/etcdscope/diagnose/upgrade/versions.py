@@ -13,10 +13,10 @@ from etcdscope.diagnose.upgrade.releases import (
 )
 from etcdscope.diagnose.upgrade.seen import endpoints, labels, leader_url, newest, oldest, versions
 from etcdscope.diagnose.upgrade.steps import install, snapshot_step
+from etcdscope.model.commands.upgrade import Check, UpgradeFacts
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Level, Step
-from etcdscope.model.upgrade import Check, UpgradeFacts
-from etcdscope.model.version import Version
+from etcdscope.model.knowledge.version import Version
 
 AUTH_ENTRIES = (
     "3.4 cannot read the passwords that 3.5 writes to the log: users that change during the upgrade"

@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.ciphers import Cipher, CipherContext, algori
 
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.inputs.errors import reason_of
-from etcdscope.model.formatting import size
+from etcdscope.model.text.formatting import size
 
 _BLOCK_BYTES: Final = 16
 # The temporary directory may be on etcd's own disk, which must not fill up.

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from functools import cache, cached_property, lru_cache
 from typing import Final
 
-from etcdscope.model import logs
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
+from etcdscope.model.values import logs
 from etcdscope.reference import brief, messages
 from etcdscope.reference.entries import MessageEntry
 from etcdscope.reference.patterns import Patterns

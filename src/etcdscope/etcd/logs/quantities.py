@@ -3,8 +3,8 @@
 import re
 from datetime import UTC, datetime
 
-from etcdscope.model.numbers import parse_uint
-from etcdscope.model.regex import regex
+from etcdscope.model.text.numbers import parse_uint
+from etcdscope.model.text.regex import regex
 
 _SECONDS_PER_UNIT = {
     "ns": 1e-9,

@@ -16,11 +16,11 @@ from etcdscope.etcd.logs.quantities import (
 from etcdscope.etcd.logs.times import parse_klog_time, parse_timestamp, time_without_year, with_year
 from etcdscope.etcd.logs.traces import parse_steps
 from etcdscope.etcd.logs.wrappings import UnwrappedLine, fields_of, unwrap
-from etcdscope.model import logs
-from etcdscope.model.logs import LogEvent
 from etcdscope.model.records import replace
-from etcdscope.model.redact import without_passwords
-from etcdscope.model.regex import regex
+from etcdscope.model.text.redact import without_passwords
+from etcdscope.model.text.regex import regex
+from etcdscope.model.values import logs
+from etcdscope.model.values.logs import LogEvent
 
 # Longer lines are cut. etcd's own are under 4 KiB; a transaction of many keys may be long.
 MAX_LINE_LENGTH: Final = 64 * 1024

@@ -21,8 +21,8 @@ from typing import Final, NamedTuple, TypeVar
 
 from etcdscope.etcd.logs.quantities import parse_go_duration
 from etcdscope.etcd.logs.reader import Reader
-from etcdscope.model.logs import APPLY_SLOW, REQUEST_SLOW, TRACE, LogEvent, TraceStep
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
+from etcdscope.model.values.logs import APPLY_SLOW, REQUEST_SLOW, TRACE, LogEvent, TraceStep
 from etcdscope.reference import messages
 
 _MIN_GROUP_LINES: Final = 8  # smaller groups are parsed in full

@@ -7,7 +7,7 @@ recognized on its own: one of its first cells contains only a timestamp.
 import re
 from typing import Final
 
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 # Atomic groups, because Python before 3.11.5 mismatches possessive ones such as (?:…)?+.
 _QUOTED: Final = r'"(?>(?:[^"]++|"")*)"'

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from functools import lru_cache
 
 from etcdscope.etcd.logs.quantities import parse_time
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 _KLOG = regex(r"[IWEF](\d{4} \d\d:\d\d:\d\d\.\d{6}) ")
 _UNIX = regex(r"([0-9]{10})\.?([0-9]{0,9})")  # seconds, milliseconds, microseconds, nanoseconds

@@ -9,7 +9,7 @@ A stage is the category of a step, under which steps with different wordings are
 from collections.abc import Iterable
 
 from etcdscope.etcd.logs.quantities import parse_go_duration
-from etcdscope.model.logs import TraceStep
+from etcdscope.model.values.logs import TraceStep
 
 # Maps a substring of a step's text to its stage. The first match wins.
 _STAGES = (

@@ -12,7 +12,7 @@ import msgspec
 
 from etcdscope.etcd.logs.rows import split_csv_row
 from etcdscope.etcd.logs.times import iso_time
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 _COLOUR: Final = regex(r"\x1b\[[0-9;]*[A-Za-z]")
 # Prefixes that tools add to a line. A line may have several.

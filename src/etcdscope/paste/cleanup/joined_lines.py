@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 # The start of a log line or of an etcdctl line. The group ``end`` can also match inside a message.
 _LINE_START: Final = regex(

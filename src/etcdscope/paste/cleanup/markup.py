@@ -4,7 +4,7 @@ import re
 from typing import Final
 
 from etcdscope.etcd.logs.wrappings import unquote_json, unwrap_csv_row
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.cleanup.joined_lines import split_joined_lines
 
 # Editors replace the quotes in JSON with typographic ones, and insert non-breaking spaces.

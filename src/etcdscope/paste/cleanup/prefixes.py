@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from etcdscope.etcd.logs.wrappings import strip_prefixes
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 _MAX_PREFIX_WORDS: Final = 8
 _WORD: Final = regex(r"\s*+\S++\s?")

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 # The group is the host: "root@cp-1:~# " or "[root@cp-1 ~]# ".
 HOST_PROMPT: Final = regex(r"(?m)^\[?[\w.\-]{1,40}+@([\w.\-]{1,80}+)[: ][^\s#$]{0,200}+ ?[#$] ")

@@ -3,7 +3,7 @@
 import json
 from typing import Final
 
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 _ENVELOPE: Final = regex(r'\{\s*+"status":[^\[]{0,100}+\[')
 _SERIES: Final = regex(

@@ -14,8 +14,8 @@ from typing import Final
 
 from etcdscope.etcd.logs.messages import literal_parts, recognise
 from etcdscope.etcd.logs.wrappings import ParsedLine
-from etcdscope.model.logs import UNKNOWN
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
+from etcdscope.model.values.logs import UNKNOWN
 from etcdscope.reference import errors, messages, situations
 
 # The minimum length of a fragment, without its values. A shorter one could start any other text.

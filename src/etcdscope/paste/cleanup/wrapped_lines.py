@@ -10,7 +10,7 @@ from typing import Final
 
 from etcdscope.etcd.logs.messages import recognise
 from etcdscope.etcd.logs.wrappings import has_unclosed_json, parse, strip_prefixes
-from etcdscope.model.logs import UNKNOWN
+from etcdscope.model.values.logs import UNKNOWN
 from etcdscope.paste.cleanup.prompts import PROMPT
 
 _MAX_LINE_CHARS: Final = 16 * 1024

@@ -8,7 +8,7 @@ problem, which may be an empty mapping.
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.reading.evidence import HEAD_BYTES, PastedText
 
 _KUBEADM: Final = regex(r"k8s\.io/kubernetes/cmd/kubeadm|kubeadm (?:init|join|reset|upgrade)")

@@ -12,10 +12,10 @@ from typing import Final
 
 from etcdscope.etcd.logs.messages import recognise
 from etcdscope.etcd.logs.quantities import parse_go_duration
-from etcdscope.model.formatting import count, etcdctl_size, join_with_and, share
-from etcdscope.model.logs import ERROR_LEVELS, FATAL_LEVELS
-from etcdscope.model.regex import regex
-from etcdscope.model.version import DEFAULT_QUOTA_BYTES
+from etcdscope.model.knowledge.version import DEFAULT_QUOTA_BYTES
+from etcdscope.model.text.formatting import count, etcdctl_size, join_with_and, share
+from etcdscope.model.text.regex import regex
+from etcdscope.model.values.logs import ERROR_LEVELS, FATAL_LEVELS
 from etcdscope.paste.matching import attribution, metrics, peers, settings, starts
 from etcdscope.paste.reading.evidence import PastedText
 from etcdscope.reference import flags

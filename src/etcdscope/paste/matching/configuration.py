@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from etcdscope.model.numbers import parse_uint
-from etcdscope.model.regex import regex
+from etcdscope.model.text.numbers import parse_uint
+from etcdscope.model.text.regex import regex
 from etcdscope.reference import flags
 
 _MIN_SETTINGS: Final = 3

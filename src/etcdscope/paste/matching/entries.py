@@ -19,8 +19,8 @@ from typing import Final, Literal, NamedTuple
 
 from etcdscope.etcd.logs.messages import find_quoted_entry, is_foreign, kind_of, recognise
 from etcdscope.etcd.logs.wrappings import CLIENT_PROGRAM, ParsedLine
-from etcdscope.model.logs import ERROR_LEVELS, FATAL_LEVELS, UNKNOWN
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
+from etcdscope.model.values.logs import ERROR_LEVELS, FATAL_LEVELS, UNKNOWN
 from etcdscope.reference import errors, messages
 from etcdscope.reference.entries import ErrorEntry, MessageEntry
 

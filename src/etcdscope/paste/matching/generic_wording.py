@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 # The sentence is complete without a value in parentheses, after a colon or after its own noun.
 _OPTIONAL_VALUE: Final = regex(

@@ -16,10 +16,10 @@ from functools import lru_cache
 from math import inf
 from typing import Final, NamedTuple
 
-from etcdscope.model import thresholds
-from etcdscope.model.formatting import count, duration, share
+from etcdscope.model.knowledge import thresholds
 from etcdscope.model.reading import Histogram, quantile
-from etcdscope.model.regex import regex
+from etcdscope.model.text.formatting import count, duration, share
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.reading.evidence import PastedText
 from etcdscope.sources.samples import (
     MalformedError,

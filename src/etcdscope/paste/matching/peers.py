@@ -12,8 +12,8 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from etcdscope.etcd.logs.quantities import parse_go_duration
-from etcdscope.model.formatting import join_with_and
-from etcdscope.model.regex import regex
+from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.matching.transients import PROBER, drop_recovered_peers, matches_redial_rate
 from etcdscope.paste.reading.evidence import VOTERS, PastedText
 

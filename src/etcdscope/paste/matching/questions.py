@@ -10,7 +10,7 @@ Within a term, "|" separates alternatives and "_" stands for a space.
 import re
 from typing import Final
 
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.reading.evidence import PastedText
 from etcdscope.paste.reading.narration import strip_negations
 from etcdscope.reference import situations

@@ -13,8 +13,8 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
-from etcdscope.model.addresses import host_of, is_address, is_local, is_loopback, split_url
-from etcdscope.model.regex import regex
+from etcdscope.model.text.addresses import host_of, is_address, is_local, is_loopback, split_url
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.reading.evidence import PastedText
 
 Settings = Mapping[str, str]

@@ -25,10 +25,10 @@ from typing import Final
 from msgspec import Struct, field
 
 from etcdscope.etcd.logs.quantities import number, parse_go_duration
-from etcdscope.model.formatting import count, etcdctl_size
-from etcdscope.model.formatting import duration as spoken_duration
-from etcdscope.model.numbers import parse_uint
-from etcdscope.model.regex import regex
+from etcdscope.model.text.formatting import count, etcdctl_size
+from etcdscope.model.text.formatting import duration as spoken_duration
+from etcdscope.model.text.numbers import parse_uint
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.matching.generic_wording import without_values
 from etcdscope.paste.reading.evidence import PastedText, SeenLine
 from etcdscope.reference import situations

@@ -14,9 +14,9 @@ from collections.abc import Callable, Mapping
 from itertools import takewhile
 from typing import Final
 
-from etcdscope.model.addresses import host_of, is_local, is_loopback
-from etcdscope.model.logs import FATAL_LEVELS
-from etcdscope.model.regex import regex
+from etcdscope.model.text.addresses import host_of, is_local, is_loopback
+from etcdscope.model.text.regex import regex
+from etcdscope.model.values.logs import FATAL_LEVELS
 from etcdscope.paste.matching.settings import Values, has_remote_ip
 from etcdscope.paste.reading.evidence import MEMBER_PUBLISHED, VOTERS, PastedText
 

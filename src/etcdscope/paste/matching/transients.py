@@ -13,7 +13,7 @@ from itertools import pairwise
 from typing import Final
 
 from etcdscope.model.records import replace
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.reading.chronology import parse_timestamp, timestamp_format
 from etcdscope.paste.reading.evidence import PastedText, SeenLine
 

@@ -4,9 +4,9 @@ from collections.abc import Iterator, Sequence
 from itertools import combinations
 from typing import Final
 
-from etcdscope.model.formatting import join_with_and
-from etcdscope.model.numbers import parse_uint
-from etcdscope.model.regex import regex
+from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.text.numbers import parse_uint
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.outputs.rows import EtcdctlOutput, Kind
 from etcdscope.paste.outputs.transcripts import outputs_in, split_by_host
 from etcdscope.paste.outputs.verdicts import OutputFinding

@@ -4,11 +4,11 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, Literal, NamedTuple
 
-from etcdscope.model.formatting import etcdctl_size, join_with_and
 from etcdscope.model.incident import Step
-from etcdscope.model.regex import regex
+from etcdscope.model.knowledge.version import DEFAULT_QUOTA_BYTES
 from etcdscope.model.remedy import Procedure, remedy
-from etcdscope.model.version import DEFAULT_QUOTA_BYTES
+from etcdscope.model.text.formatting import etcdctl_size, join_with_and
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.outputs.rows import (
     EtcdctlOutput,
     Row,

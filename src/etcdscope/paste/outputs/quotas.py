@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 from typing import Final
 
-from etcdscope.model.addresses import host_of
-from etcdscope.model.formatting import etcdctl_size, join_with_and
 from etcdscope.model.incident import Step
-from etcdscope.model.regex import regex
 from etcdscope.model.remedy import Procedure, remedy
+from etcdscope.model.text.addresses import host_of
+from etcdscope.model.text.formatting import etcdctl_size, join_with_and
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.outputs.cross_checks import CrossCheck
 from etcdscope.paste.outputs.rows import EtcdctlOutput, bytes_in, raised_alarm, rows_of
 

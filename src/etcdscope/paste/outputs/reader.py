@@ -5,7 +5,7 @@ from functools import cache
 from itertools import pairwise
 from typing import Final
 
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.cleanup.prefixes import without_prefixes
 from etcdscope.paste.outputs.responses import read_fields, read_json
 from etcdscope.paste.outputs.rows import EtcdctlOutput, Kind, Row, SparseRow

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import msgspec
 
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.cleanup.truncation import close_json
 from etcdscope.paste.outputs.rows import EtcdctlOutput, Kind, Row, as_cell, member_status
 

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Final, Literal, NamedTuple
 
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 Kind = Literal["status", "health", "hashkv", "members", "alarms", "revisions"]
 Row = Mapping[str, str]

@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.cleanup.truncation import drop_truncated_index
 from etcdscope.paste.outputs.rows import HEX, EtcdctlOutput, Kind, Row, as_cell, member_status
 

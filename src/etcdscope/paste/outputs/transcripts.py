@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Final
 
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.cleanup.prompts import HOST_PROMPT
 from etcdscope.paste.outputs.reader import find_unreachable, parse_output
 from etcdscope.paste.outputs.rows import EtcdctlOutput, Row

@@ -11,12 +11,16 @@ from itertools import combinations
 from typing import Final, NamedTuple
 
 from etcdscope.etcd.logs.quantities import parse_go_duration
-from etcdscope.model import thresholds
-from etcdscope.model.addresses import hosts, is_loopback
-from etcdscope.model.formatting import join_with_and, share
-from etcdscope.model.numbers import parse_uint
-from etcdscope.model.regex import regex
-from etcdscope.model.version import DEFAULT_QUOTA_BYTES, WRITE_LOSS_VERSION_RANGE, version_of
+from etcdscope.model.knowledge import thresholds
+from etcdscope.model.knowledge.version import (
+    DEFAULT_QUOTA_BYTES,
+    WRITE_LOSS_VERSION_RANGE,
+    version_of,
+)
+from etcdscope.model.text.addresses import hosts, is_loopback
+from etcdscope.model.text.formatting import join_with_and, share
+from etcdscope.model.text.numbers import parse_uint
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.outputs.rows import EtcdctlOutput, Kind, Row, SparseRow, bytes_in
 from etcdscope.reference import situations
 

@@ -19,8 +19,8 @@ from operator import attrgetter
 from typing import Final, cast
 
 from etcdscope.etcd.logs.messages import FILE_ACCESS_ERROR, kind_of, recognise
-from etcdscope.model.logs import ERROR_LEVELS, START_FAILED
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
+from etcdscope.model.values.logs import ERROR_LEVELS, START_FAILED
 from etcdscope.paste.matching.entries import (
     EntryMatch,
     is_connection_cause,

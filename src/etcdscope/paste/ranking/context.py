@@ -7,9 +7,16 @@ The typed commands, their order, and the members' addresses each can select a si
 from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 
-from etcdscope.model.addresses import host_of, host_port, hosts, is_address, is_local, split_url
 from etcdscope.model.incident import Step
-from etcdscope.model.regex import regex
+from etcdscope.model.text.addresses import (
+    host_of,
+    host_port,
+    hosts,
+    is_address,
+    is_local,
+    split_url,
+)
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.matching.situations import Match
 from etcdscope.paste.outputs.rows import EtcdctlOutput, Row, rows_of
 from etcdscope.paste.outputs.transcripts import outputs_in

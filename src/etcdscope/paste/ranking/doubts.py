@@ -9,8 +9,8 @@ from functools import cache
 from typing import Final, NamedTuple
 
 from etcdscope.etcd.logs.messages import recognise
-from etcdscope.model.logs import UNKNOWN
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
+from etcdscope.model.values.logs import UNKNOWN
 from etcdscope.paste.ranking.ranks import RankedProblem
 from etcdscope.paste.reading.evidence import PastedText, SeenLine
 from etcdscope.paste.reading.unrelated_lines import foreign_program, writer_of

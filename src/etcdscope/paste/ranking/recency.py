@@ -13,9 +13,9 @@ together. This module reads these fields of an entry:
 from operator import attrgetter
 from typing import Final
 
-from etcdscope.model.logs import FATAL_LEVELS
 from etcdscope.model.records import replace
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
+from etcdscope.model.values.logs import FATAL_LEVELS
 from etcdscope.paste.matching.situations import match_in
 from etcdscope.paste.matching.transients import (
     PROBER,

@@ -7,8 +7,8 @@ is named after a situation, which is a known problem in ``reference/situations/`
 from collections.abc import Collection, Iterator
 from typing import Final
 
-from etcdscope.model.formatting import join_with_and
-from etcdscope.model.regex import regex
+from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.matching.situations import Match
 from etcdscope.paste.outputs.comparisons import contradictions
 from etcdscope.paste.outputs.rows import EtcdctlOutput

@@ -18,9 +18,9 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.etcd.logs.wrappings import ParsedLine, parse
-from etcdscope.model.logs import FATAL_LEVELS
-from etcdscope.model.redact import without_passwords
-from etcdscope.model.regex import regex
+from etcdscope.model.text.redact import without_passwords
+from etcdscope.model.text.regex import regex
+from etcdscope.model.values.logs import FATAL_LEVELS
 from etcdscope.paste.cleanup.socket_errors import normalize_socket_errors
 from etcdscope.paste.cleanup.truncation import complete_line
 from etcdscope.paste.reading.chronology import LINE_HEAD_BYTES, parse_timestamp, timestamp_format

@@ -2,7 +2,7 @@
 
 from typing import Final, NamedTuple
 
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 # The patterns match both the raw JSON line and its parsed name=value form.
 _SEPARATOR: Final = r'(?:=|":\[?")'

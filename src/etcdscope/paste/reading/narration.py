@@ -3,7 +3,7 @@
 import re
 from typing import Final
 
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.reading.evidence import PastedText
 
 # An error that the user searched for with grep is ignored, unless a nonzero match count follows.

@@ -15,7 +15,7 @@ from typing import Final
 
 from etcdscope.etcd.logs.exports import normalize_export
 from etcdscope.etcd.logs.wrappings import parse
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.reading.chronology import oldest_first
 from etcdscope.paste.reading.evidence import MAX_LINE_BYTES, PastedText
 from etcdscope.paste.reading.identities import PastedIdentity, identity_in

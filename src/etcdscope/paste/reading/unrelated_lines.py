@@ -9,8 +9,8 @@ A line's tag is the program name that the journal puts before it, as in ``sshd[8
 from typing import Final, NamedTuple
 
 from etcdscope.etcd.logs.wrappings import CLIENT_PROGRAM
-from etcdscope.model.logs import FATAL_LEVELS
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
+from etcdscope.model.values.logs import FATAL_LEVELS
 from etcdscope.paste.reading.evidence import PastedText, SeenLine
 
 _TAG: Final = regex(

@@ -18,15 +18,15 @@ from typing import Final
 
 import msgspec
 
-from etcdscope.model.contract import subject_object
 from etcdscope.model.finding import Severity
-from etcdscope.model.formatting import format_evidence, numbered_steps, share
 from etcdscope.model.incident import EventKind, Incident
-from etcdscope.model.labels import prometheus_labels
-from etcdscope.model.printable import one_line
 from etcdscope.model.protocols import Clock
+from etcdscope.model.public.contract import subject_object
+from etcdscope.model.public.reshaping import moment
 from etcdscope.model.records import replace
-from etcdscope.model.reshaping import moment
+from etcdscope.model.text.formatting import format_evidence, numbered_steps, share
+from etcdscope.model.text.labels import prometheus_labels
+from etcdscope.model.text.printable import one_line
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import Post, Receiver, RefusedError, named_by_host, receivers_at
 from etcdscope.sinks.notification import Notification, NotificationThread

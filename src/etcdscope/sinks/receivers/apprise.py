@@ -13,9 +13,9 @@ from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.extras import missing_extra
 from etcdscope.inputs.urls import without_invisible
 from etcdscope.model.finding import Severity
-from etcdscope.model.printable import MAX_LINE_CHARS, one_line
 from etcdscope.model.protocols import Clock
-from etcdscope.model.redact import without_secrets
+from etcdscope.model.text.printable import MAX_LINE_CHARS, one_line
+from etcdscope.model.text.redact import without_secrets
 from etcdscope.sinks.chat_text import fitting_lines, heading_of
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import (

@@ -12,9 +12,9 @@ from typing import Final
 import msgspec
 
 from etcdscope.etcd.errors import SettingsError
-from etcdscope.model import contract
-from etcdscope.model.printable import json_bytes
 from etcdscope.model.protocols import Clock, DeliveryError
+from etcdscope.model.public import contract
+from etcdscope.model.text.printable import json_bytes
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import RefusedError
 from etcdscope.sinks.notification import Notification

@@ -11,9 +11,9 @@ from typing import Final
 
 import msgspec
 
-from etcdscope.model.addresses import split_url
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
+from etcdscope.model.text.addresses import split_url
 from etcdscope.sinks.chat_text import fitting_lines, heading_of, is_note
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import Post, Receiver, numbered, receivers_at

@@ -16,11 +16,11 @@ import msgspec
 
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.urls import without_invisible
-from etcdscope.model.addresses import split_url
 from etcdscope.model.incident import EventKind
-from etcdscope.model.printable import one_line
 from etcdscope.model.protocols import Clock, DeliveryError
-from etcdscope.model.redact import without_secrets
+from etcdscope.model.text.addresses import split_url
+from etcdscope.model.text.printable import one_line
+from etcdscope.model.text.redact import without_secrets
 from etcdscope.sinks import summary_wording
 from etcdscope.sinks.chat_text import heading_of
 from etcdscope.sinks.deliver import ReceiverQueue

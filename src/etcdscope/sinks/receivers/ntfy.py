@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Final
 
 from etcdscope.etcd.errors import SettingsError
-from etcdscope.model.addresses import split_url
 from etcdscope.model.finding import Severity
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
+from etcdscope.model.text.addresses import split_url
 from etcdscope.sinks.chat_text import fitting_lines, heading_of, is_note
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import Post, Receiver, checked_secret, numbered, receivers_at

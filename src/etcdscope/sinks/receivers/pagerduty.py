@@ -12,11 +12,11 @@ from typing import Any, Final
 import msgspec
 
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.formatting import numbered_steps
 from etcdscope.model.incident import EventKind
-from etcdscope.model.printable import one_line
 from etcdscope.model.protocols import Clock, DeliveryError
-from etcdscope.model.reshaping import moment
+from etcdscope.model.public.reshaping import moment
+from etcdscope.model.text.formatting import numbered_steps
+from etcdscope.model.text.printable import one_line
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import (
     Post,

@@ -11,11 +11,11 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from etcdscope.model import contract
 from etcdscope.model.incident import Event, EventKind
-from etcdscope.model.json_schemas import schema_of
 from etcdscope.model.protocols import Clock
-from etcdscope.model.reshaping import Moment, moment
+from etcdscope.model.public import contract
+from etcdscope.model.public.json_schemas import schema_of
+from etcdscope.model.public.reshaping import Moment, moment
 from etcdscope.sinks.deliver import INCIDENTS, ReceiverQueue
 from etcdscope.sinks.http import (
     NO_SECRET,

@@ -8,7 +8,6 @@ from contextlib import aclosing
 from etcdscope.kubernetes.bodies import pieces
 from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.errors import KubernetesError
-from etcdscope.model.kubernetes import Health
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal_kubernetes import (
@@ -21,6 +20,7 @@ from etcdscope.model.signal_kubernetes import (
     SECONDARY_SIGNALS,
 )
 from etcdscope.model.source import SourceName
+from etcdscope.model.values.kubernetes import Health
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.samples import MalformedError
 from etcdscope.sources.series import SeriesNames

@@ -10,10 +10,10 @@ from etcdscope.kubernetes.debug_pods import debug_pods
 from etcdscope.kubernetes.distributions import k3s_flags
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.kubernetes.pods import DEBUG
-from etcdscope.model.addresses import host_of
-from etcdscope.model.kubernetes import APISERVER, ETCD, KUBE_SYSTEM, Node, StaticPod
-from etcdscope.model.place import K3S
+from etcdscope.model.knowledge.place import K3S
 from etcdscope.model.reading import Failure
+from etcdscope.model.text.addresses import host_of
+from etcdscope.model.values.kubernetes import APISERVER, ETCD, KUBE_SYSTEM, Node, StaticPod
 from etcdscope.sources.kubernetes.through_pods import PodAccess
 
 _ETCD_TLS_FLAGS = ("trusted-ca-file", "cert-file", "key-file")

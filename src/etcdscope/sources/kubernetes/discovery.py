@@ -5,10 +5,16 @@ from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 
 from etcdscope.etcd.settings import Security
-from etcdscope.model.addresses import host_of, host_port, is_loopback, is_unspecified, split_url
-from etcdscope.model.kubernetes import APISERVER, ETCD, Node, StaticPod
-from etcdscope.model.place import K3S
+from etcdscope.model.knowledge.place import K3S
 from etcdscope.model.records import replace
+from etcdscope.model.text.addresses import (
+    host_of,
+    host_port,
+    is_loopback,
+    is_unspecified,
+    split_url,
+)
+from etcdscope.model.values.kubernetes import APISERVER, ETCD, Node, StaticPod
 from etcdscope.net.endpoint import is_endpoint
 from etcdscope.sources.discover import normalise_url
 from etcdscope.sources.logs.stopped import MemberLog

@@ -7,10 +7,10 @@ from typing import Final
 from etcdscope.kubernetes.bodies import pieces
 from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.errors import KubernetesError
-from etcdscope.model.formatting import join_with_and
-from etcdscope.model.keyspace import Cell, KeyspaceCount
 from etcdscope.model.protocols import Clock
 from etcdscope.model.reading import Failure
+from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.values.keyspace import Cell, KeyspaceCount
 from etcdscope.sources.kubernetes.apiserver import split_lines
 
 # The metric's names since Kubernetes 1.34, since 1.21, and before. The first one present is used.

@@ -13,12 +13,12 @@ from etcdscope.kubernetes import objects
 from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.kubernetes.kubeconfig import KubernetesSettings, credentials
-from etcdscope.model.addresses import host_port, split_url
-from etcdscope.model.kubernetes import APISERVER, Health, StaticPod
-from etcdscope.model.place import OPENSHIFT
+from etcdscope.model.knowledge.place import OPENSHIFT
 from etcdscope.model.protocols import Source
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal_kubernetes import APISERVER_PREFIX, KUBERNETES
+from etcdscope.model.text.addresses import host_port, split_url
+from etcdscope.model.values.kubernetes import APISERVER, Health, StaticPod
 from etcdscope.sources.kubernetes.apiserver import ApiserverSource, read_health
 from etcdscope.sources.kubernetes.beside_etcd import place_debug_pods, through_debug_pods
 from etcdscope.sources.kubernetes.discovery import DiscoveredEtcd, discover_etcd, pods_by_endpoint

@@ -9,10 +9,10 @@ from typing import Any, Final
 import msgspec
 
 from etcdscope.kubernetes import objects
-from etcdscope.model.addresses import host_of, host_port, is_loopback, split_url
-from etcdscope.model.kubernetes import ETCD, StaticPod
-from etcdscope.model.place import KUBEADM, platform_from_flags
+from etcdscope.model.knowledge.place import KUBEADM, platform_from_flags
 from etcdscope.model.records import replace
+from etcdscope.model.text.addresses import host_of, host_port, is_loopback, split_url
+from etcdscope.model.values.kubernetes import ETCD, StaticPod
 from etcdscope.sources.kubernetes.discovery import KINE_NOTICE, DiscoveredEtcd, discover_etcd
 from etcdscope.sources.logs.files import FileLines, newest_match
 from etcdscope.sources.logs.stopped import MemberLog

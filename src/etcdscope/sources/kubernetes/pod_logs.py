@@ -10,9 +10,9 @@ from etcdscope.kubernetes.bodies import pieces
 from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.kubernetes.pods import Pod
-from etcdscope.model.kubernetes import StaticPod
-from etcdscope.model.rbac import with_rule
+from etcdscope.model.knowledge.rbac import with_rule
 from etcdscope.model.reading import Failure
+from etcdscope.model.values.kubernetes import StaticPod
 from etcdscope.sources.logs.lines import LineQueue, Splitter
 
 # The pause after a container exits. The kubelet restarts it after 10 s at first, then backs off.

@@ -9,17 +9,6 @@ from etcdscope.kubernetes import objects
 from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.kubernetes.reflector import Reflector
-from etcdscope.model.addresses import host_port
-from etcdscope.model.kubernetes import (
-    APISERVER,
-    KUBE_SYSTEM,
-    Apis,
-    Leases,
-    Namespaces,
-    NodeLease,
-    Nodes,
-    StaticPod,
-)
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal_kubernetes import (
@@ -35,6 +24,17 @@ from etcdscope.model.signal_kubernetes import (
     KUBE_UNSEEN,
 )
 from etcdscope.model.source import SourceName
+from etcdscope.model.text.addresses import host_port
+from etcdscope.model.values.kubernetes import (
+    APISERVER,
+    KUBE_SYSTEM,
+    Apis,
+    Leases,
+    Namespaces,
+    NodeLease,
+    Nodes,
+    StaticPod,
+)
 from etcdscope.sources.poll import Poll
 
 if TYPE_CHECKING:

@@ -18,13 +18,13 @@ from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.kubernetes.etcdctl import EtcdctlCaller
 from etcdscope.kubernetes.pods import Forwarder, Pod, execute, port_refuses
-from etcdscope.model.addresses import split_url
-from etcdscope.model.kubernetes import ETCD, StaticPod
 from etcdscope.model.protocols import KeepsConnections, Schedule, Source
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import POD_POLL_INTERVAL, PORT_STATE
 from etcdscope.model.source import SourceName
+from etcdscope.model.text.addresses import split_url
+from etcdscope.model.values.kubernetes import ETCD, StaticPod
 from etcdscope.sources.members import MembersSource
 from etcdscope.sources.metrics import MetricsSource
 from etcdscope.sources.poll import Poll

@@ -4,8 +4,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
-from etcdscope.model.logs import UNKNOWN, LogEvent
 from etcdscope.model.records import replace
+from etcdscope.model.values.logs import UNKNOWN, LogEvent
 from etcdscope.reference import messages
 
 # The burst size for each kind of event, which is also its rate per minute. Kinds that are not on

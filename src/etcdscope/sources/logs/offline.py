@@ -10,8 +10,8 @@ from etcdscope.etcd.logs.files import chunks
 from etcdscope.etcd.logs.reader import Reader
 from etcdscope.etcd.logs.repeats import LineBatch, Repeats
 from etcdscope.etcd.logs.times import with_year
-from etcdscope.model.logs import LogEvent
 from etcdscope.model.records import replace
+from etcdscope.model.values.logs import LogEvent
 from etcdscope.sources.logs.lines import Splitter
 
 _MAX_UNDATED_EVENTS = 100

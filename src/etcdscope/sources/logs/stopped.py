@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from etcdscope.model.reading import Failure
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.sources.logs.lines import Lines
 from etcdscope.sources.logs.source import LogSource
 

@@ -5,7 +5,7 @@ from itertools import pairwise
 from statistics import median
 from typing import Final
 
-from etcdscope.model.alert import FiredAlert
+from etcdscope.model.values.alert import FiredAlert
 from etcdscope.prometheus.client import PrometheusClient, Series
 from etcdscope.sources.prometheus.clusters import ScrapedCluster
 

@@ -10,9 +10,9 @@ from dataclasses import dataclass, field
 from itertools import chain
 from typing import Final
 
-from etcdscope.model.addresses import split_url
-from etcdscope.model.formatting import join_with_and
 from etcdscope.model.records import replace
+from etcdscope.model.text.addresses import split_url
+from etcdscope.model.text.formatting import join_with_and
 
 # Labels that conventionally hold a cluster's name, the most common first.
 CLUSTER_LABELS: Final = ("cluster", "cluster_name", "k8s_cluster", "kubernetes_cluster")

@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from etcdscope.model.grpc_codes import BY_METRIC_NAME
+from etcdscope.model.knowledge.grpc_codes import BY_METRIC_NAME
 from etcdscope.model.reading import Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (

@@ -7,8 +7,8 @@ from typing import Final
 
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.mvcc import KeyMetadata, prefix_end
-from etcdscope.model.deletion import DeletedGroup, KeyDeletion
 from etcdscope.model.protocols import Clock
+from etcdscope.model.values.deletion import DeletedGroup, KeyDeletion
 from etcdscope.sources.registry.bursts import find_bursts, is_routine
 from etcdscope.sources.registry.deletion_history import read_deletions, read_last_writes
 from etcdscope.sources.registry.live import PageReader

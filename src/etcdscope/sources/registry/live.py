@@ -24,10 +24,10 @@ from msgspec import Struct
 
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.mvcc import RangePage, prefix_end
-from etcdscope.model.keyspace import OTHER, KeyspaceCount
 from etcdscope.model.protocols import Clock
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
+from etcdscope.model.values.keyspace import OTHER, KeyspaceCount
 from etcdscope.sources.registry.places import ROOTS, KeyLocation, is_kubernetes_key, locate_key
 from etcdscope.sources.registry.tally import KeyspaceTally
 

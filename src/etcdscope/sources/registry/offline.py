@@ -10,7 +10,7 @@ from etcdscope.etcd import mvcc
 from etcdscope.etcd.bolt.file import BoltFile, LeafEntry
 from etcdscope.etcd.mvcc import KeyMetadata, MalformedMessageError
 from etcdscope.inputs.age import Identities
-from etcdscope.model.keyspace import File, KeyspaceCount
+from etcdscope.model.values.keyspace import File, KeyspaceCount
 from etcdscope.sources.registry.key_set import KeySet
 from etcdscope.sources.registry.tally import KeyspaceTally
 

@@ -8,12 +8,12 @@ from statistics import median
 from etcdscope.detect.facts.leader import leader
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.mvcc import prefix_end
-from etcdscope.model.keyspace import REGISTRY_ENDPOINT, CountHistory, KeyspaceCount
 from etcdscope.model.protocols import Clock, Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import REGISTRY, REGISTRY_BYTES, REGISTRY_KEYS, STATUS_SECONDS
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, CountHistory, KeyspaceCount
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.registry.live import PageReader, Scan, ScanLimits
 

@@ -9,7 +9,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 
 from etcdscope.etcd.mvcc import KeyMetadata
-from etcdscope.model.keyspace import OTHER, Cell, Helm, KeySize, Orphan
+from etcdscope.model.values.keyspace import OTHER, Cell, Helm, KeySize, Orphan
 from etcdscope.sources.registry.envelopes import detect_encoding
 from etcdscope.sources.registry.places import (
     KeyLocation,

@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterator, Sequence
 from math import ceil, floor, log10
 from typing import Final
 
-from etcdscope.model.bench import BenchResult, BenchStep, LatencySummary, unit_of
-from etcdscope.model.formatting import count, duration, join_with_and, moment, size
+from etcdscope.model.commands.bench import BenchResult, BenchStep, LatencySummary, unit_of
+from etcdscope.model.text.formatting import count, duration, join_with_and, moment, size
 from etcdscope.surfaces.bench.sentences import Rows, remarks, tables
 from etcdscope.surfaces.html_file import Html, html_file, tag
 

@@ -3,10 +3,15 @@
 from collections.abc import Iterator
 from typing import Any, Final
 
-from etcdscope.model.bench import ADVERTISED_WRITES_PER_SECOND, BenchResult, LatencySummary, unit_of
-from etcdscope.model.formatting import count, day, duration, join_with_and
+from etcdscope.model.commands.bench import (
+    ADVERTISED_WRITES_PER_SECOND,
+    BenchResult,
+    LatencySummary,
+    unit_of,
+)
 from etcdscope.model.incident import Level
-from etcdscope.model.json_schemas import schema_of
+from etcdscope.model.public.json_schemas import schema_of
+from etcdscope.model.text.formatting import count, day, duration, join_with_and
 
 LEVEL_OF: Final = {"pass": Level.OK, "fail": Level.CRITICAL, "inconclusive": Level.UNKNOWN}
 _ADVICE: Final = {

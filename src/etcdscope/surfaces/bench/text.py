@@ -6,8 +6,8 @@ from typing import Final
 
 from rich.text import Text
 
-from etcdscope.model.bench import BenchResult
-from etcdscope.model.formatting import duration
+from etcdscope.model.commands.bench import BenchResult
+from etcdscope.model.text.formatting import duration
 from etcdscope.surfaces.bench.sentences import LEVEL_OF, Rows, remarks, tables
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, line
 from etcdscope.surfaces.symbols import BARS, DIM, LEVELS

@@ -3,7 +3,7 @@
 Imports are lazy: the detectors take 200 ms.
 """
 
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.surfaces.explain.page import ManualPage
 from etcdscope.surfaces.explain.rendering import page
 

@@ -4,7 +4,7 @@ import re
 from functools import cache
 
 from etcdscope.model.records import replace
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.reference import alerts, brief
 from etcdscope.surfaces.explain.page import ManualPage, entry_page
 

@@ -13,12 +13,12 @@ from etcdscope.detect.detector import Detector
 from etcdscope.detect.scrape_catalog import AGENT_FAMILIES, required_flags
 from etcdscope.diagnose.causes import TABLE as CAUSES
 from etcdscope.diagnose.placeholders import fill_step
-from etcdscope.model.formatting import count
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import ClusterState
-from etcdscope.model.regex import regex
 from etcdscope.model.remedy import Remedy
 from etcdscope.model.signal import Signal
+from etcdscope.model.text.formatting import count
+from etcdscope.model.text.regex import regex
 from etcdscope.reference.lookalikes import look_alikes
 from etcdscope.runbooks.incidents import cause_runbook
 from etcdscope.surfaces.explain.page import ManualPage

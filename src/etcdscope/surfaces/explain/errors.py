@@ -4,9 +4,9 @@ import re
 from functools import cache
 from typing import Final, NamedTuple
 
-from etcdscope.model.grpc_codes import CODES, Code
-from etcdscope.model.numbers import parse_uint
-from etcdscope.model.regex import regex
+from etcdscope.model.knowledge.grpc_codes import CODES, Code
+from etcdscope.model.text.numbers import parse_uint
+from etcdscope.model.text.regex import regex
 from etcdscope.reference import errors
 
 # Shorter errors are too common to identify within a longer line.

@@ -1,8 +1,8 @@
 """Pages of errors and gRPC codes."""
 
-from etcdscope.model.grpc_codes import BY_NAME, Code
-from etcdscope.model.numbers import parse_uint
-from etcdscope.model.regex import regex
+from etcdscope.model.knowledge.grpc_codes import BY_NAME, Code
+from etcdscope.model.text.numbers import parse_uint
+from etcdscope.model.text.regex import regex
 from etcdscope.reference import codes, errors
 from etcdscope.surfaces.explain.errors import code_called, error_in, error_of, errors_with
 from etcdscope.surfaces.explain.page import ManualPage, entry_page

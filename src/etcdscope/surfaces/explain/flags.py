@@ -4,7 +4,7 @@ from functools import cache
 
 from etcdscope.model.incident import Step
 from etcdscope.model.records import replace
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.reference import flags, messages, situations, terms
 from etcdscope.reference.entries import FlagEntry
 from etcdscope.runbooks.advice import advise

@@ -4,7 +4,7 @@ import difflib
 from collections.abc import Callable
 from itertools import chain
 
-from etcdscope.model.grpc_codes import CODES
+from etcdscope.model.knowledge.grpc_codes import CODES
 from etcdscope.model.records import replace
 from etcdscope.model.signal import BY_METRIC, TABLE
 from etcdscope.reference import alerts, errors, metrics, situations, terms

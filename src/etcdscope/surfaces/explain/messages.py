@@ -4,7 +4,7 @@ from functools import cache
 
 from etcdscope.etcd.logs.messages import is_foreign, kind_of, recognise
 from etcdscope.model.incident import Step
-from etcdscope.model.logs import UNKNOWN
+from etcdscope.model.values.logs import UNKNOWN
 from etcdscope.reference import messages, steps
 from etcdscope.reference.entries import MessageEntry
 from etcdscope.surfaces.explain.page import ManualPage, entry_page, releases

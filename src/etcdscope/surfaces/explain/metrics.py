@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 
 from etcdscope.model.incident import Step
-from etcdscope.model.regex import regex
 from etcdscope.model.signal import BY_METRIC
+from etcdscope.model.text.regex import regex
 from etcdscope.reference import brief, metrics, steps
 from etcdscope.surfaces.explain.page import ManualPage, entry_page, releases
 

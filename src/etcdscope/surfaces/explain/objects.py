@@ -5,7 +5,7 @@ from typing import Any, Literal
 from msgspec import Struct
 
 from etcdscope.model.incident import Step
-from etcdscope.model.json_schemas import schema_of
+from etcdscope.model.public.json_schemas import schema_of
 
 Kind = Literal[
     "alert", "cause", "code", "error", "flag", "message", "metric", "signal", "trouble", "word"

@@ -2,10 +2,10 @@
 
 from typing import Final
 
-from etcdscope.model.formatting import count
 from etcdscope.model.incident import Step
 from etcdscope.model.records import replace
-from etcdscope.model.regex import regex
+from etcdscope.model.text.formatting import count
+from etcdscope.model.text.regex import regex
 from etcdscope.paste.diagnosis import Diagnosis, ShownLine, describe_situation, diagnose
 from etcdscope.paste.matching.questions import (
     extract_inline_question,

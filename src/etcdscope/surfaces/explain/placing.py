@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Final
 
 from etcdscope.model.records import replace
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 from etcdscope.reference import places, steps
 from etcdscope.surfaces.explain.page import COMMANDS, RUNS_IN, ManualPage
 

@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from etcdscope.model.incident import Step
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 KUBERNETES: Final = "kubernetes"
 _SIGNS: Final[Mapping[str, tuple[str, ...]]] = {

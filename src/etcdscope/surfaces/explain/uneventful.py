@@ -5,11 +5,11 @@ from typing import Final
 
 from etcdscope.etcd.logs.messages import recognise
 from etcdscope.etcd.logs.wrappings import ParsedLine
-from etcdscope.model.formatting import count
 from etcdscope.model.incident import Step
-from etcdscope.model.logs import UNKNOWN
 from etcdscope.model.records import replace
-from etcdscope.model.regex import regex
+from etcdscope.model.text.formatting import count
+from etcdscope.model.text.regex import regex
+from etcdscope.model.values.logs import UNKNOWN
 from etcdscope.paste.reading.evidence import PastedText
 from etcdscope.paste.reading.narration import reports_outage
 from etcdscope.surfaces.explain.page import NOT_KNOWN, NOT_UNDERSTOOD, TROUBLE, ManualPage

@@ -12,7 +12,7 @@ import msgspec
 from yarl import URL
 
 from etcdscope.etcd.failures import to_etcd_error
-from etcdscope.model.formatting import size
+from etcdscope.model.text.formatting import size
 from etcdscope.surfaces.federation.parsing import MeteredConnector
 from etcdscope.surfaces.web.answers import Refusal
 

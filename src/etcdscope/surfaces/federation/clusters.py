@@ -7,8 +7,8 @@ from typing import Final
 import msgspec
 
 from etcdscope.diagnose.step import State
+from etcdscope.model.public.reshaping import reshape
 from etcdscope.model.records import replace
-from etcdscope.model.reshaping import reshape
 from etcdscope.surfaces.federation.agent import CLUSTERS, LOST, RemoteAgent
 from etcdscope.surfaces.view.cluster import ClusterPresenter
 from etcdscope.surfaces.view.handle import ONLY, ClusterHandle

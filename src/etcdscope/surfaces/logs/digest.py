@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from etcdscope.etcd.logs.reader import LineTally
-from etcdscope.model.logs import APPLY_SLOW, REQUEST_SLOW, SKIPPED, TRACE, LogEvent
+from etcdscope.model.values.logs import APPLY_SLOW, REQUEST_SLOW, SKIPPED, TRACE, LogEvent
 from etcdscope.reference import messages
 from etcdscope.surfaces.explain.page import ManualPage
 

@@ -5,8 +5,8 @@ from typing import Any
 
 from msgspec import Struct
 
-from etcdscope.model.json_schemas import schema_of
-from etcdscope.model.reshaping import reshape
+from etcdscope.model.public.json_schemas import schema_of
+from etcdscope.model.public.reshaping import reshape
 from etcdscope.surfaces.logs.digest import Episode, LogDigest
 from etcdscope.surfaces.logs.text import sentence
 from etcdscope.surfaces.logs.troubles import troubles

@@ -7,9 +7,18 @@ from itertools import chain, repeat
 from rich.text import Text
 
 from etcdscope.etcd.logs.traces import STAGE_EXPLANATIONS
-from etcdscope.model.formatting import clock, count, day, duration, host, member_name, share, size
 from etcdscope.model.incident import Level
-from etcdscope.model.logs import (
+from etcdscope.model.text.formatting import (
+    clock,
+    count,
+    day,
+    duration,
+    host,
+    member_name,
+    share,
+    size,
+)
+from etcdscope.model.values.logs import (
     BACKEND_CORRUPT,
     CLOCK_DRIFT,
     DISK_FULL,

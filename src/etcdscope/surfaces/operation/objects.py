@@ -6,11 +6,11 @@ from typing import Any
 from msgspec import Struct
 
 from etcdscope.model.cluster import quorum
-from etcdscope.model.contract import IncidentLine, latest_line
+from etcdscope.model.commands.operation import OperationResult, OperationStatus
 from etcdscope.model.incident import Step
-from etcdscope.model.json_schemas import schema_of
-from etcdscope.model.operation import OperationResult, OperationStatus
 from etcdscope.model.plan import Action, MemberFacts, member_of
+from etcdscope.model.public.contract import IncidentLine, latest_line
+from etcdscope.model.public.json_schemas import schema_of
 from etcdscope.model.records import replace
 from etcdscope.runbooks.render import render
 from etcdscope.surfaces.operation.text import LARGEST, describe

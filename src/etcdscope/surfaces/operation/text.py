@@ -4,10 +4,8 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from etcdscope.model.cluster import quorum
-from etcdscope.model.formatting import count, size
+from etcdscope.model.commands.operation import OperationResult, OperationStatus
 from etcdscope.model.incident import Step
-from etcdscope.model.keyspace import KeyspaceCount
-from etcdscope.model.operation import OperationResult, OperationStatus
 from etcdscope.model.plan import (
     Action,
     ClusterState,
@@ -23,7 +21,9 @@ from etcdscope.model.plan import (
     RemoveMember,
     member_of,
 )
-from etcdscope.model.printable import replace_unprintable
+from etcdscope.model.text.formatting import count, size
+from etcdscope.model.text.printable import replace_unprintable
+from etcdscope.model.values.keyspace import KeyspaceCount
 from etcdscope.runbooks.render import render
 from etcdscope.runbooks.space import DELETE_OR_RAISE
 from etcdscope.surfaces.spans import Span, wrapped

@@ -8,10 +8,10 @@ from typing import Any
 
 from msgspec import Struct
 
-from etcdscope.model.change_wording import change_headline, describe_burst, describe_keys
-from etcdscope.model.changes import ChangeRow, ChangeSummary, ChangeTotal
-from etcdscope.model.json_schemas import schema_of
-from etcdscope.model.reshaping import Moment, moment, reshape
+from etcdscope.model.commands.change_wording import change_headline, describe_burst, describe_keys
+from etcdscope.model.commands.changes import ChangeRow, ChangeSummary, ChangeTotal
+from etcdscope.model.public.json_schemas import schema_of
+from etcdscope.model.public.reshaping import Moment, moment, reshape
 
 
 class WriterRowObject(Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -5,15 +5,15 @@ from datetime import tzinfo
 
 from rich.text import Text
 
-from etcdscope.model.change_wording import (
+from etcdscope.model.commands.change_wording import (
     UNKNOWN_WRITER,
     change_headline,
     describe_burst,
     describe_keys,
     plural,
 )
-from etcdscope.model.changes import ChangeSummary, ChangeTotal
-from etcdscope.model.formatting import clock, count, moment, share, size
+from etcdscope.model.commands.changes import ChangeSummary, ChangeTotal
+from etcdscope.model.text.formatting import clock, count, moment, share, size
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, command_line, fold, line
 from etcdscope.surfaces.registry.text import ROWS, shortened, table_lines
 from etcdscope.surfaces.symbols import DIM

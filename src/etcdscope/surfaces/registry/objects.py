@@ -9,10 +9,10 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec import Struct, field
 
-from etcdscope.model.json_schemas import schema_of
-from etcdscope.model.keyspace import Cell, File, Helm, KeySize, KeyspaceCount, Orphan
-from etcdscope.model.keyspace_change import Difference, KeyspaceChange
-from etcdscope.model.reshaping import Moment, moment, parse_iso_time, reshape
+from etcdscope.model.public.json_schemas import schema_of
+from etcdscope.model.public.reshaping import Moment, moment, parse_iso_time, reshape
+from etcdscope.model.values.keyspace import Cell, File, Helm, KeySize, KeyspaceCount, Orphan
+from etcdscope.model.values.keyspace_change import Difference, KeyspaceChange
 from etcdscope.surfaces.registry.sentences import NEAR, growth, headline, remarks
 
 T = TypeVar("T")

@@ -2,9 +2,9 @@
 
 from collections.abc import Callable, Iterator
 
-from etcdscope.model.formatting import count, duration, join_with_and, share, size
-from etcdscope.model.keyspace import EVENTS, MAX_REQUEST_BYTES, KeyspaceCount
-from etcdscope.model.keyspace_change import Difference, KeyspaceChange
+from etcdscope.model.text.formatting import count, duration, join_with_and, share, size
+from etcdscope.model.values.keyspace import EVENTS, MAX_REQUEST_BYTES, KeyspaceCount
+from etcdscope.model.values.keyspace_change import Difference, KeyspaceChange
 
 # Larger objects are close to etcd's request limit.
 NEAR = 0.8 * MAX_REQUEST_BYTES

@@ -3,8 +3,8 @@
 import csv
 import io
 
-from etcdscope.model.keyspace import KeyspaceCount
-from etcdscope.model.printable import one_line
+from etcdscope.model.text.printable import one_line
+from etcdscope.model.values.keyspace import KeyspaceCount
 
 COLUMNS = (
     "prefix", "resource", "namespace", "keys", "key_bytes", "value_bytes", "largest_value_bytes",

@@ -6,10 +6,10 @@ from datetime import tzinfo
 from rich.cells import cell_len
 from rich.text import Text
 
-from etcdscope.model.formatting import count, duration, moment, share, size
-from etcdscope.model.keyspace import Cell, KeySize, KeyspaceCount
-from etcdscope.model.keyspace_change import Difference, KeyspaceChange
-from etcdscope.model.printable import one_line
+from etcdscope.model.text.formatting import count, duration, moment, share, size
+from etcdscope.model.text.printable import one_line
+from etcdscope.model.values.keyspace import Cell, KeySize, KeyspaceCount
+from etcdscope.model.values.keyspace_change import Difference, KeyspaceChange
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, indented, line
 from etcdscope.surfaces.registry.sentences import growth, headline, remarks, signed
 from etcdscope.surfaces.symbols import DIM

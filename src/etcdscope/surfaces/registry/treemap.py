@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import TypedDict
 
-from etcdscope.model.keyspace import Cell, KeyspaceCount
+from etcdscope.model.values.keyspace import Cell, KeyspaceCount
 
 # More than a few hundred rectangles are unreadable and slow.
 MOST_RESOURCES, MOST_NAMESPACES = 40, 25

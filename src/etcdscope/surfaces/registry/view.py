@@ -1,16 +1,16 @@
 """Key-space counts for the agent's API."""
 
 from etcdscope.detect.facts.keyspace import count_history
-from etcdscope.model.keyspace import (
+from etcdscope.model.source import SourceName
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.keyspace import (
     REGISTRY_ENDPOINT,
     CountHistory,
     KeyspaceCount,
     NotCounted,
     last_count,
 )
-from etcdscope.model.keyspace_change import difference
-from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.values.keyspace_change import difference
 from etcdscope.surfaces.registry.objects import (
     DiffObject,
     RegistryObject,

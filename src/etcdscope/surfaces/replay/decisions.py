@@ -6,8 +6,8 @@ from datetime import tzinfo
 from etcdscope.diagnose.step import State
 from etcdscope.model.decision import Decision
 from etcdscope.model.finding import Subject
-from etcdscope.model.formatting import clock, subject_label
-from etcdscope.model.printable import one_line
+from etcdscope.model.text.formatting import clock, subject_label
+from etcdscope.model.text.printable import one_line
 
 
 class DecisionLog:

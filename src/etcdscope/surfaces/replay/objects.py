@@ -9,14 +9,14 @@ from typing import Any
 
 from msgspec import Struct
 
-from etcdscope.model.contract import (
+from etcdscope.model.public.contract import (
     BlindSpotLine,
     IncidentLine,
     blind_spot_line,
     latest_line,
 )
-from etcdscope.model.json_schemas import schema_of
-from etcdscope.model.reshaping import Moment, moment
+from etcdscope.model.public.json_schemas import schema_of
+from etcdscope.model.public.reshaping import Moment, moment
 from etcdscope.surfaces.replay.report import ClusterReport, MatchedAlert
 
 

@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import tzinfo
 
-from etcdscope.model.formatting import clock, format_evidence, moment
 from etcdscope.model.incident import Incident
+from etcdscope.model.text.formatting import clock, format_evidence, moment
 from etcdscope.surfaces.html_file import Html, html_file, tag
 from etcdscope.surfaces.replay.report import ClusterReport, MatchedAlert
 from etcdscope.surfaces.replay.text import (

@@ -5,10 +5,10 @@ from dataclasses import dataclass, field
 from functools import cache
 from typing import Final
 
-from etcdscope.model.alert import FiredAlert
 from etcdscope.model.finding import BlindSpot, Severity
 from etcdscope.model.incident import Event, EventKind, Incident, Verdict, warnings_and_critical
 from etcdscope.model.records import replace
+from etcdscope.model.values.alert import FiredAlert
 from etcdscope.reference import alerts as known_alerts
 from etcdscope.reference import rules
 from etcdscope.surfaces.rules.alerting import alert_name

@@ -6,9 +6,9 @@ from datetime import tzinfo
 from rich.text import Text
 
 from etcdscope.model.finding import BlindSpot, Severity
-from etcdscope.model.formatting import clock, day, duration, elapsed
 from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
+from etcdscope.model.text.formatting import clock, day, duration, elapsed
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, indented, line
 from etcdscope.surfaces.replay.report import ClusterReport, MatchedAlert
 from etcdscope.surfaces.symbols import DIM, SEVERITIES, Sign

@@ -7,7 +7,7 @@ from typing import Final
 
 import numpy as np
 
-from etcdscope.model.formatting import elapsed, member_name, moment, size, value
+from etcdscope.model.text.formatting import elapsed, member_name, moment, size, value
 from etcdscope.store.chunks import Floats
 from etcdscope.surfaces.html_file import Html, tag
 from etcdscope.surfaces.report.availability import Availability, Interval, ServiceState

@@ -8,7 +8,7 @@ import numpy as np
 
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.persisted import PersistedState
-from etcdscope.model.retrospect import at_its_worst
+from etcdscope.model.public.retrospect import at_its_worst
 from etcdscope.store.archive import Archive
 from etcdscope.store.persisted import MEMORY, NAME
 from etcdscope.surfaces.report.availability import (

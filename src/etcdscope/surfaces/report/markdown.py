@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from etcdscope.model.printable import replace_unprintable
+from etcdscope.model.text.printable import replace_unprintable
 from etcdscope.surfaces.report.blocks import Block, HeadingBlock, ListBlock, TableBlock
 
 # Inline markup, automatic links, and what starts a list or a heading.

@@ -5,9 +5,9 @@ from typing import Any
 
 from msgspec import Struct
 
-from etcdscope.model.contract import IncidentLine, latest_line
-from etcdscope.model.json_schemas import schema_of
-from etcdscope.model.reshaping import Moment, moment
+from etcdscope.model.public.contract import IncidentLine, latest_line
+from etcdscope.model.public.json_schemas import schema_of
+from etcdscope.model.public.reshaping import Moment, moment
 from etcdscope.surfaces.report.availability import ServiceState
 from etcdscope.surfaces.report.history import ClusterHistory
 from etcdscope.surfaces.report.postmortem import Postmortem

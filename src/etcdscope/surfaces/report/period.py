@@ -7,8 +7,8 @@ from math import floor
 from typing import Final
 
 from etcdscope.model.finding import Severity
-from etcdscope.model.formatting import elapsed, moment, share, size
 from etcdscope.model.incident import Incident, Step, warnings_and_critical
+from etcdscope.model.text.formatting import elapsed, moment, share, size
 from etcdscope.surfaces.report.availability import Availability, ServiceState
 from etcdscope.surfaces.report.blocks import Block, ChartBlock, HeadingBlock, ListBlock, TableBlock
 from etcdscope.surfaces.report.history import ClusterHistory, DatabaseGrowth

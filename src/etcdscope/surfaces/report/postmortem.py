@@ -7,8 +7,14 @@ from datetime import tzinfo
 from typing import Final
 
 from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.formatting import certainty, duration, elapsed, format_evidence, subject_label
 from etcdscope.model.incident import Incident, Step, warnings_and_critical
+from etcdscope.model.text.formatting import (
+    certainty,
+    duration,
+    elapsed,
+    format_evidence,
+    subject_label,
+)
 from etcdscope.store.archive import Archive
 from etcdscope.surfaces.report.availability import ServiceState
 from etcdscope.surfaces.report.blocks import Block, ChartBlock, HeadingBlock, ListBlock, TableBlock

@@ -8,7 +8,7 @@ from types import MappingProxyType
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector
 from etcdscope.diagnose.causes import TABLE
-from etcdscope.model.formatting import numbered_steps
+from etcdscope.model.text.formatting import numbered_steps
 from etcdscope.reference import rules
 from etcdscope.reference.entries import RuleEntry
 from etcdscope.surfaces.explain.causes import runbook

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from msgspec import Struct
 from rich.text import Text
 
-from etcdscope.model.formatting import join_with_and
+from etcdscope.model.text.formatting import join_with_and
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, line
 from etcdscope.surfaces.rules.audit import Audit
 

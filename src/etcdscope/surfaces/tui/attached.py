@@ -16,11 +16,11 @@ import msgspec
 
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.http import HttpClient
-from etcdscope.model import contract, received
-from etcdscope.model.formatting import elapsed
 from etcdscope.model.incident import Event, EventKind, Incident
+from etcdscope.model.public import contract, received
+from etcdscope.model.public.reshaping import parse_iso_time
 from etcdscope.model.records import replace
-from etcdscope.model.reshaping import parse_iso_time
+from etcdscope.model.text.formatting import elapsed
 from etcdscope.net.http_pool import HttpAnswer
 from etcdscope.surfaces.registry.objects import DiffObject, RegistryObject
 from etcdscope.surfaces.tui.keyspace import KeyspaceStatus

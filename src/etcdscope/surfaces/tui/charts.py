@@ -6,8 +6,8 @@ from typing import NamedTuple
 from rich.text import Text
 
 from etcdscope.detect.catalog import DETECTORS
-from etcdscope.model.formatting import count, duration
 from etcdscope.model.incident import MemberState, Verdict
+from etcdscope.model.text.formatting import count, duration
 from etcdscope.surfaces import table
 from etcdscope.surfaces.headline import cut
 from etcdscope.surfaces.sparklines import Axis, SparkPoint, bars, latest, role_chart, slowest

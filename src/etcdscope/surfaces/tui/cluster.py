@@ -5,9 +5,9 @@ from datetime import tzinfo
 
 from rich.text import Text
 
-from etcdscope.model.formatting import clock, subject_label
 from etcdscope.model.incident import Incident, Level
 from etcdscope.model.records import replace
+from etcdscope.model.text.formatting import clock, subject_label
 from etcdscope.surfaces import table
 from etcdscope.surfaces.headline import cut, heading, headline, incident_row
 from etcdscope.surfaces.symbols import BLIND, DIM

@@ -5,8 +5,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from rich.text import Text
 
 from etcdscope.diagnose.verdict import headline_incident
-from etcdscope.model.formatting import join_with_and, share
 from etcdscope.model.incident import Level, Verdict, warnings_and_critical
+from etcdscope.model.text.formatting import join_with_and, share
 from etcdscope.surfaces.headline import cut, heading, spread
 from etcdscope.surfaces.sparklines import Axis, SparkPoint, bars, slowest
 from etcdscope.surfaces.symbols import DIM, LEVELS, WORST_FIRST

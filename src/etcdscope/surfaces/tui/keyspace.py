@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.surfaces.registry import view
 from etcdscope.surfaces.registry.objects import DiffObject, RegistryObject
 

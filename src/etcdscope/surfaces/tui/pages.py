@@ -4,8 +4,8 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from rich.text import Text
 
-from etcdscope.model.formatting import clock, count, duration, host, share, size
 from etcdscope.model.incident import EventKind, Incident, MemberState
+from etcdscope.model.text.formatting import clock, count, duration, host, share, size
 from etcdscope.surfaces import table
 from etcdscope.surfaces.headline import cut, incident_row
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, indented, line

@@ -8,9 +8,9 @@ from typing import TypeVar
 from rich.cells import cell_len
 from rich.text import Text
 
-from etcdscope.model.formatting import count, duration, moment, share, size
-from etcdscope.model.keyspace import KeySize
-from etcdscope.model.reshaping import parse_iso_time
+from etcdscope.model.public.reshaping import parse_iso_time
+from etcdscope.model.text.formatting import count, duration, moment, share, size
+from etcdscope.model.values.keyspace import KeySize
 from etcdscope.surfaces.headline import cut
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, command_line, fold, indented, line
 from etcdscope.surfaces.registry.objects import DiffObject, RegistryObject, RowObject

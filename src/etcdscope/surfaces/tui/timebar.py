@@ -6,8 +6,8 @@ from datetime import tzinfo
 
 from rich.text import Text
 
-from etcdscope.model.formatting import clock, duration, zone_name
 from etcdscope.model.incident import EventKind
+from etcdscope.model.text.formatting import clock, duration, zone_name
 from etcdscope.surfaces.symbols import DIM, OK, SEVERITIES
 from etcdscope.surfaces.tui.timeline import IncidentEvent, Timeline
 

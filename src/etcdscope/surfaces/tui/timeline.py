@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING
 from etcdscope.diagnose.step import State
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.incident import Event, EventKind, Incident, Verdict
-from etcdscope.model.retrospect import at_its_worst
+from etcdscope.model.public.retrospect import at_its_worst
 from etcdscope.surfaces.tui.keyspace import KeyspaceQuery, KeyspaceStatus, latest_count
 from etcdscope.surfaces.view.shapes import TrafficObject
 from etcdscope.surfaces.view.traffic import traffic
 
 if TYPE_CHECKING:
-    from etcdscope.model.window import Window
+    from etcdscope.model.timeseries.window import Window
 
 # One hour; a snapshot of three members takes 2 kB.
 KEPT = 3600

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from rich.text import Text
 
-from etcdscope.model.formatting import count, duration, size
+from etcdscope.model.text.formatting import count, duration, size
 from etcdscope.surfaces.headline import cut
 from etcdscope.surfaces.sparklines import Axis, SparkPoint, bars, slowest
 from etcdscope.surfaces.symbols import DIM

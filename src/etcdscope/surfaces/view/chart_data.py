@@ -9,7 +9,7 @@ import numpy as np
 from etcdscope.diagnose.step import State
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import TABLE
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.store.charts import Wanted
 from etcdscope.store.chunks import Floats
 from etcdscope.store.reader import HistoryReader

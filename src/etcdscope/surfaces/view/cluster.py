@@ -8,23 +8,23 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.facts.database import size_history
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import headline_incident
-from etcdscope.model.contract import (
+from etcdscope.model.finding import BlindSpot
+from etcdscope.model.incident import Incident, MemberState, Verdict, warnings_and_critical
+from etcdscope.model.public.contract import (
     BlindSpotLine,
     IncidentLine,
     blind_spot_line,
     latest_line,
 )
-from etcdscope.model.finding import BlindSpot
-from etcdscope.model.incident import Incident, MemberState, Verdict, warnings_and_critical
-from etcdscope.model.reshaping import reshape
+from etcdscope.model.public.reshaping import reshape
 from etcdscope.model.signal import (
     DB_BYTES,
     DB_IN_USE_BYTES,
     LINEARIZABLE_SECONDS,
     RAFT_LEAD,
 )
-from etcdscope.model.trend import forecast_quota
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.trend import forecast_quota
+from etcdscope.model.timeseries.window import Window
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.view.members import chips, links, members
 from etcdscope.surfaces.view.promises import promises

@@ -8,9 +8,9 @@ import numpy as np
 
 from etcdscope.model import signal as signals
 from etcdscope.model.finding import Severity
-from etcdscope.model.formatting import join_with_and, member_name, size
 from etcdscope.model.incident import Event, Incident, Verdict
-from etcdscope.model.trend import DEFRAG_DROP_RATIO
+from etcdscope.model.text.formatting import join_with_and, member_name, size
+from etcdscope.model.timeseries.trend import DEFRAG_DROP_RATIO
 from etcdscope.surfaces.view.chart_data import Drawn, TimeSpan
 from etcdscope.surfaces.view.charts import BY_ID, Chart
 

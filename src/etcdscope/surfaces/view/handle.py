@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from etcdscope.diagnose.step import State
-from etcdscope.model.changes import ChangeQuery, ChangeSummary
+from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
 from etcdscope.store.bench_records import BenchRecords
 from etcdscope.store.reader import HistoryReader
 

@@ -6,8 +6,8 @@ from typing import Final
 
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident
+from etcdscope.model.public.retrospect import at_its_worst
 from etcdscope.model.records import replace
-from etcdscope.model.retrospect import at_its_worst
 from etcdscope.surfaces.view.handle import ClusterHandle
 
 # Events in memory without a data directory: some hundred incidents.

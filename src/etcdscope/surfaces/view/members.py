@@ -11,9 +11,9 @@ from etcdscope.diagnose.step import State
 from etcdscope.model import signal as signals
 from etcdscope.model.cluster import Member
 from etcdscope.model.incident import Incident, MemberState, Verdict
-from etcdscope.model.measurements import Measurements, or_none
 from etcdscope.model.signal import Signal
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.measurements import Measurements, or_none
+from etcdscope.model.timeseries.window import Window
 from etcdscope.surfaces.view.shapes import (
     ChipObject,
     LinkView,

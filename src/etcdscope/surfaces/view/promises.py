@@ -3,13 +3,13 @@
 from collections.abc import Sequence
 
 from etcdscope.diagnose.step import State
-from etcdscope.model.addresses import host_of, is_loopback
-from etcdscope.model.bench import BenchRecord
 from etcdscope.model.cluster import tolerance
-from etcdscope.model.formatting import day, duration, join_with_and
+from etcdscope.model.commands.bench import BenchRecord
 from etcdscope.model.incident import Incident, Level, Verdict
 from etcdscope.model.records import replace
-from etcdscope.model.window import Window
+from etcdscope.model.text.addresses import host_of, is_loopback
+from etcdscope.model.text.formatting import day, duration, join_with_and
+from etcdscope.model.timeseries.window import Window
 from etcdscope.surfaces.members import down_members
 from etcdscope.surfaces.view.members import certificate_ends
 from etcdscope.surfaces.view.shapes import PromiseObject

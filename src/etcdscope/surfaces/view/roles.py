@@ -6,8 +6,8 @@ from etcdscope.diagnose.step import State
 from etcdscope.model.cluster import Role
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.records import replace
-from etcdscope.model.series import Series
 from etcdscope.model.signal import RAFT_STATE
+from etcdscope.model.timeseries.series import Series
 from etcdscope.store.reader import HistoryReader
 from etcdscope.store.sampler import SLOT
 from etcdscope.store.series import Run

@@ -9,7 +9,7 @@ from typing import Literal
 import msgspec
 from msgspec import Struct
 
-from etcdscope.model.contract import (
+from etcdscope.model.public.contract import (
     BlindSpotLine,
     EvidenceObject,
     IncidentLine,

@@ -3,15 +3,15 @@
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 
-from etcdscope.model.contract import evidence_object, subject_object
 from etcdscope.model.finding import Evidence
-from etcdscope.model.formatting import certainty, elapsed, subject_label
 from etcdscope.model.incident import Event, EventKind, Incident
-from etcdscope.model.logs import LogEvent
 from etcdscope.model.protocols import Evaluation
+from etcdscope.model.public.contract import evidence_object, subject_object
+from etcdscope.model.public.reshaping import reshape
 from etcdscope.model.records import replace
-from etcdscope.model.reshaping import reshape
 from etcdscope.model.signal import LOG_EVENT
+from etcdscope.model.text.formatting import certainty, elapsed, subject_label
+from etcdscope.model.values.logs import LogEvent
 from etcdscope.surfaces.view.shapes import LogObject, MomentObject, SimilarObject
 
 MOST_LINES = 200

@@ -23,9 +23,9 @@ from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import MEMBER_LIST, PERSISTED, TABLE, Kind, Signal
-from etcdscope.model.sliding import slide
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.sliding import slide
+from etcdscope.model.timeseries.window import Window
 from etcdscope.store.charts import Wanted
 from etcdscope.store.reader import HistoryReader
 from etcdscope.surfaces.view.incident_history import IncidentHistory

@@ -5,9 +5,9 @@ from typing import Final
 
 from etcdscope.diagnose.step import State
 from etcdscope.model import signal as signals
-from etcdscope.model.measurements import Measurements, or_none
 from etcdscope.model.signal import Signal
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.measurements import Measurements, or_none
+from etcdscope.model.timeseries.window import Window
 from etcdscope.surfaces.members import down_members
 from etcdscope.surfaces.view.shapes import TrafficObject
 

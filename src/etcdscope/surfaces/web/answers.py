@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 from aiohttp import web
 
-from etcdscope.model.printable import json_bytes
+from etcdscope.model.text.printable import json_bytes
 
 # Smaller bodies fit into one packet.
 WORTH_COMPRESSING: Final = 1_024

@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from etcdscope.model.contract import CheckObject
+from etcdscope.model.public.contract import CheckObject
 from etcdscope.surfaces.view.incident_history import IncidentHistory
 from etcdscope.surfaces.web import (
     audit,

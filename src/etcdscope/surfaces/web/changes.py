@@ -7,8 +7,8 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.changes import ChangeQuery
-from etcdscope.model.undelete import KeySelection
+from etcdscope.model.commands.changes import ChangeQuery
+from etcdscope.model.commands.undelete import KeySelection
 from etcdscope.surfaces.registry.change_objects import ChangesObject, changes_object
 from etcdscope.surfaces.web.answers import Refusal
 from etcdscope.surfaces.web.routes import Call, Moment, Presenters, Route, one_of

@@ -7,8 +7,8 @@ from typing import Annotated, Any
 from aiohttp import ClientConnectionResetError, web
 from msgspec import Meta, Struct
 
-from etcdscope.model.contract import BlindSpotLine, CheckObject, check_object
 from etcdscope.model.incident import Level
+from etcdscope.model.public.contract import BlindSpotLine, CheckObject, check_object
 from etcdscope.model.records import replace
 from etcdscope.surfaces.symbols import WORST_FIRST
 from etcdscope.surfaces.view.cluster import ClusterPresenter, blind_spot_lines

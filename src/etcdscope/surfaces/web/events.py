@@ -15,10 +15,10 @@ from typing import Final, Protocol
 import msgspec
 
 from etcdscope import __version__
-from etcdscope.model.contract import line
 from etcdscope.model.incident import Event, EventKind
-from etcdscope.model.printable import json_bytes
+from etcdscope.model.public.contract import line
 from etcdscope.model.records import replace
+from etcdscope.model.text.printable import json_bytes
 from etcdscope.surfaces.view.shapes import HelloObject, LiveObject, ResetObject, SummaryObject
 
 RING: Final = 1_000

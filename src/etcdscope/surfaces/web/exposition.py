@@ -17,8 +17,8 @@ from prometheus_client.registry import Collector
 from etcdscope import __version__
 from etcdscope.diagnose.step import State
 from etcdscope.model.incident import Incident, Level, Verdict
-from etcdscope.model.printable import replace_unprintable
 from etcdscope.model.signal import LOOP_LAG, SINK_DROPPED, SINK_FAILING, STORE_FAILING, Signal
+from etcdscope.model.text.printable import replace_unprintable
 
 Rows = Iterable[tuple[tuple[str, ...], float]]
 

@@ -11,12 +11,12 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec import Meta, Struct, field
 
-from etcdscope.model.contract import evidence_object, latest_line, subject_object
-from etcdscope.model.formatting import format_evidence
 from etcdscope.model.incident import Event, Incident
+from etcdscope.model.public.contract import evidence_object, latest_line, subject_object
+from etcdscope.model.public.reshaping import reshape
 from etcdscope.model.records import replace
-from etcdscope.model.reshaping import reshape
 from etcdscope.model.source import SourceName
+from etcdscope.model.text.formatting import format_evidence
 from etcdscope.surfaces.view import chart_data, ending, roles, story, time_travel
 from etcdscope.surfaces.view.charts import BY_ID, CHARTS, Chart, limit, of_incident
 from etcdscope.surfaces.view.cluster import ClusterPresenter, incident_lines

@@ -9,7 +9,7 @@ from msgspec import Meta, Struct
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector
 from etcdscope.model.incident import Step
-from etcdscope.model.reshaping import reshape
+from etcdscope.model.public.reshaping import reshape
 from etcdscope.reference import places
 from etcdscope.surfaces.explain import alike
 from etcdscope.surfaces.explain.answers import answer_text

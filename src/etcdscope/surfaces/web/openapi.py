@@ -9,7 +9,7 @@ import msgspec
 from msgspec import Struct
 
 from etcdscope import __version__
-from etcdscope.model.json_schemas import components
+from etcdscope.model.public.json_schemas import components
 from etcdscope.surfaces.view.shapes import HelloObject, LiveObject, ResetObject, SummaryObject
 from etcdscope.surfaces.web.routes import BASE, UNKNOWN_CLUSTER, Route
 

@@ -6,7 +6,7 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.surfaces.registry import view
 from etcdscope.surfaces.web.answers import Refusal
 from etcdscope.surfaces.web.routes import Call, Moment, NoQuery, Presenters, Route, one_of

@@ -12,8 +12,8 @@ from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 from aiohttp.typedefs import Handler, Middleware
 
-from etcdscope.model.addresses import host_port, is_loopback
 from etcdscope.model.incident import Event
+from etcdscope.model.text.addresses import host_port, is_loopback
 from etcdscope.surfaces.view.cluster import ClusterPresenter
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.view.incident_history import IncidentHistory

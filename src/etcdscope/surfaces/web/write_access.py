@@ -6,7 +6,7 @@ from typing import Final
 
 from aiohttp import web
 
-from etcdscope.model.addresses import split_url
+from etcdscope.model.text.addresses import split_url
 from etcdscope.surfaces.web.answers import Refusal
 
 _PROXY_HEADERS: Final = ("Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-IP")

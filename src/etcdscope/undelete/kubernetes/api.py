@@ -13,9 +13,9 @@ import msgspec
 from etcdscope.kubernetes.bodies import body_of
 from etcdscope.kubernetes.client import LINE_BYTES, KubernetesClient
 from etcdscope.kubernetes.errors import KubernetesError
-from etcdscope.model.numbers import parse_uint
 from etcdscope.model.reading import Failure
-from etcdscope.model.redact import masked_url
+from etcdscope.model.text.numbers import parse_uint
+from etcdscope.model.text.redact import masked_url
 from etcdscope.undelete.errors import KeyRejectedError
 from etcdscope.undelete.kubernetes.protobuf import Fields
 from etcdscope.undelete.kubernetes.rejections import Rejection, rejection_of

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
-from etcdscope.model.undelete import KeySelection, KeyState
+from etcdscope.model.commands.undelete import KeySelection, KeyState
 from etcdscope.sources.registry.selection import CLAIMS, name_of
 from etcdscope.undelete.errors import KeyRejectedError
 from etcdscope.undelete.kubernetes import related

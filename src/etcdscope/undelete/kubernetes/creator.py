@@ -3,8 +3,8 @@
 from dataclasses import dataclass, field
 from typing import Final
 
+from etcdscope.model.commands.undelete import KeyState
 from etcdscope.model.protocols import Clock
-from etcdscope.model.undelete import KeyState
 from etcdscope.operations.executor import POLL_SECONDS
 from etcdscope.undelete.errors import KeyRejectedError
 from etcdscope.undelete.kubernetes import edits

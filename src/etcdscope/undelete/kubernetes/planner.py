@@ -6,9 +6,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
-from etcdscope.model.formatting import count
+from etcdscope.model.commands.undelete import KeySelection, KeyState
 from etcdscope.model.plan import CreateMissing
-from etcdscope.model.undelete import KeySelection, KeyState
+from etcdscope.model.text.formatting import count
 from etcdscope.sources.registry import places
 from etcdscope.sources.registry.selection import CLAIMS, means_resource, name_of, selects
 from etcdscope.undelete.errors import KeyRejectedError

@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.history import pairs_of
-from etcdscope.model.formatting import join_with_and
-from etcdscope.model.undelete import KeyState
+from etcdscope.model.commands.undelete import KeyState
+from etcdscope.model.text.formatting import join_with_and
 from etcdscope.sources.registry.object_marks import marks_of
 from etcdscope.undelete.errors import KeyRejectedError
 from etcdscope.undelete.kubernetes.api import ObjectApi, for_each

@@ -9,9 +9,9 @@ from typing import Final
 
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.history import current_revision
-from etcdscope.model.formatting import join_with_and
+from etcdscope.model.commands.undelete import KeyState, UndeleteRequest
 from etcdscope.model.protocols import Clock
-from etcdscope.model.undelete import KeyState, UndeleteRequest
+from etcdscope.model.text.formatting import join_with_and
 from etcdscope.operations.executor import POLL_SECONDS
 from etcdscope.sources.registry.bursts import is_routine
 from etcdscope.sources.registry.key_set import KeySet

@@ -7,8 +7,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
+from etcdscope.model.commands.undelete import KeyState
 from etcdscope.model.incident import Step
-from etcdscope.model.undelete import KeyState
 from etcdscope.sources.registry.selection import CLAIMS, ObjectName, name_of
 from etcdscope.undelete.errors import KeyRejectedError
 from etcdscope.undelete.kubernetes.api import ObjectApi, for_each

@@ -27,7 +27,7 @@ from etcdscope.model.signal import (
     SINK_FAILING,
     STORE_FAILING,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 
 def blind(detector: Detector, seen: Window) -> list[tuple[str, str]]:

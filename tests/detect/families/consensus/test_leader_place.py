@@ -4,10 +4,10 @@ import pytest
 from tests.detect.windows import Signals, ago, counted, found, window
 
 from etcdscope.detect.families.consensus.leader_place import leader_misplaced
-from etcdscope.model.kubernetes import Node, Nodes
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import LEADER, RAFT_LEAD, RAFT_STATE, WAL_FSYNC
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBERNETES
+from etcdscope.model.values.kubernetes import Node, Nodes
 
 
 def fsyncs(ms: float, count: int = 500) -> object:

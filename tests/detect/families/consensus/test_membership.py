@@ -28,7 +28,7 @@ from etcdscope.model.signal import (
     RAFT_LEAD,
     RAFT_STATE,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 
 def listed_since(seconds: float, name: str = "m4") -> Ago:

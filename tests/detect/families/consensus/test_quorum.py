@@ -27,7 +27,7 @@ from etcdscope.model.signal import (
     RAFT_STATE,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 LEADS: Signals = {RAFT_LEAD: ["m1"] * 4, RAFT_STATE: ["leader"] * 4}
 FOLLOWS: Signals = {RAFT_LEAD: ["m1"] * 4, RAFT_STATE: ["follower"] * 4}

@@ -22,7 +22,7 @@ from etcdscope.model.signal import (
     STATUS_ERRORS,
     VERSION,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 
 def hashed(

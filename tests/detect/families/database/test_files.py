@@ -12,7 +12,7 @@ from etcdscope.detect.families.database.files import (
     wal_corrupt,
 )
 from etcdscope.detect.families.disks.disk_space import disk_full
-from etcdscope.model.logs import (
+from etcdscope.model.values.logs import (
     BACKEND_CORRUPT,
     DISK_FULL,
     PANIC,

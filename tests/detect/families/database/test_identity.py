@@ -13,7 +13,7 @@ from etcdscope.detect.families.database.identity import (
 from etcdscope.model.persisted import HighWaterMark, IdentityChange, KnownMember, PersistedState
 from etcdscope.model.records import replace
 from etcdscope.model.signal import CLUSTER_ID, COMMITTED_INDEX, PROCESS_AT
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 
 def remembering(*changes: IdentityChange) -> Window:

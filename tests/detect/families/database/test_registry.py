@@ -14,7 +14,12 @@ from etcdscope.detect.families.database.registry import (
 )
 from etcdscope.detect.families.database.space import quota_near
 from etcdscope.model.finding import BlindSpot, Finding, Severity, Subject
-from etcdscope.model.keyspace import (
+from etcdscope.model.reading import Failure, TargetHealth
+from etcdscope.model.records import replace
+from etcdscope.model.signal import DB_BYTES, QUOTA_BYTES, REGISTRY
+from etcdscope.model.source import SourceName
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.keyspace import (
     MAX_REQUEST_BYTES,
     REGISTRY_ENDPOINT,
     Cell,
@@ -23,11 +28,6 @@ from etcdscope.model.keyspace import (
     KeyspaceCount,
     Orphan,
 )
-from etcdscope.model.reading import Failure, TargetHealth
-from etcdscope.model.records import replace
-from etcdscope.model.signal import DB_BYTES, QUOTA_BYTES, REGISTRY
-from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
 
 HOUR, MIB = 3600.0, 2**20
 NAMESPACES = cell("namespaces", "", 30, 12_000)

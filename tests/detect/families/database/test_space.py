@@ -10,7 +10,6 @@ from etcdscope.detect.families.database.space import (
     quota_near,
 )
 from etcdscope.model.cluster import Alarm
-from etcdscope.model.formatting import mib
 from etcdscope.model.signal import (
     ALARMS,
     DB_BYTES,
@@ -21,6 +20,7 @@ from etcdscope.model.signal import (
     QUOTA_BYTES,
     STATUS_ERRORS,
 )
+from etcdscope.model.text.formatting import mib
 
 MIB = 2.0**20
 NOSPACE = f"memberID:{0x10E5:d} alarm:NOSPACE "

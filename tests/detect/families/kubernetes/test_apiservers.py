@@ -13,7 +13,6 @@ from etcdscope.detect.families.kubernetes.apiservers import (
     apiserver_writes_failing,
 )
 from etcdscope.model.finding import BlindSpot
-from etcdscope.model.kubernetes import APISERVER, Health, Node, Nodes, StaticPod
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.records import replace
 from etcdscope.model.signal import REVISION
@@ -28,7 +27,8 @@ from etcdscope.model.signal_kubernetes import (
     KUBERNETES,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import APISERVER, Health, Node, Nodes, StaticPod
 
 READY, DOWN = Health(True), "down"
 BY_ETCD, OTHER = Health(False, ("etcd",)), Health(False, ("informer-sync",))

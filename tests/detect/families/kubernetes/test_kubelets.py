@@ -7,7 +7,6 @@ from tests.detect.families.kubernetes.test_apiservers import at, writes
 from tests.detect.windows import NOW, ago, found, look, window
 
 from etcdscope.detect.families.kubernetes.kubelets import node_leases_stale, node_not_ready
-from etcdscope.model.kubernetes import Health, Leases, Node, NodeLease, Nodes
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import (
@@ -17,7 +16,8 @@ from etcdscope.model.signal_kubernetes import (
     KUBE_NODES,
     KUBERNETES,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import Health, Leases, Node, NodeLease, Nodes
 
 
 @dataclass(frozen=True)

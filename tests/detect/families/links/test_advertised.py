@@ -8,7 +8,7 @@ from tests.detect.windows import Away, Signals, ago, found, look, refused, windo
 from etcdscope.detect.families.links.advertised import advertised_url_unreachable, urls_to_probe
 from etcdscope.model.records import replace
 from etcdscope.model.signal import ADVERTISED_STATE, PORT_STATE
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 OWN = "http://m3:2379"
 OTHER = "http://10.0.0.9:2379"

@@ -23,7 +23,7 @@ from etcdscope.model.signal import (
     STATUS_SECONDS,
     WAL_FSYNC,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 LOOKS = 16  # half a second apart
 PROBES = (4.1, 3.1, 2.1, 1.1, 0.1)

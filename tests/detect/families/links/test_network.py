@@ -17,7 +17,7 @@ from etcdscope.model.signal import (
     TCP_SENT,
     WAL_FSYNC,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 LOOKS = 26  # half a second apart
 AGES = [0.1 + 0.5 * i for i in reversed(range(LOOKS))]

@@ -5,7 +5,12 @@ from tests.detect.logs import heard, said
 from tests.detect.windows import found, window
 
 from etcdscope.detect.families.links.peers import member_removed_running, peer_name_unresolvable
-from etcdscope.model.logs import PEER_NAME_UNRESOLVED, PEER_WAS_REMOVED, SELF_REMOVED, LogEvent
+from etcdscope.model.values.logs import (
+    PEER_NAME_UNRESOLVED,
+    PEER_WAS_REMOVED,
+    SELF_REMOVED,
+    LogEvent,
+)
 
 
 def unresolved(*ages: float, peer: str = "m3") -> list[LogEvent]:

@@ -14,7 +14,7 @@ from etcdscope.model.signal import (
     RAFT_LEAD,
     RAFT_STATE,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 CUT: Signals = {RAFT_LEAD: ["m1"] * 2 + [""] * 6, RAFT_STATE: ["pre-candidate"] * 8}
 OLD_LEADER: Signals = {RAFT_LEAD: ["m3"] * 8, RAFT_STATE: ["leader"] * 8}

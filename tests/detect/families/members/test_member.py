@@ -26,7 +26,7 @@ from etcdscope.model.signal import (
     PORT_STATE,
     STATUS_SECONDS,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 LOST_PACKET: Signals = {
     PORT_STATE: {"client": ago((0.8, "open"), (0.1, "silent")), "peer": ago((0.1, "silent"))}

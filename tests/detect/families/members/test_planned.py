@@ -11,7 +11,6 @@ from etcdscope.detect.families.members.planned import (
     membership_changing,
 )
 from etcdscope.model.cluster import Member, MemberList
-from etcdscope.model.logs import SERVER_STARTING, SERVER_STOPPING, LogEvent
 from etcdscope.model.signal import (
     DISCONNECT,
     FLAGS,
@@ -22,6 +21,7 @@ from etcdscope.model.signal import (
     PROCESS_START,
     RAFT_LEAD,
 )
+from etcdscope.model.values.logs import SERVER_STARTING, SERVER_STOPPING, LogEvent
 
 
 def listed(names: str) -> MemberList:

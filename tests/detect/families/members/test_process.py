@@ -16,7 +16,7 @@ from etcdscope.model.signal import (
     RAFT_STATUS_SECONDS,
     STATUS_SECONDS,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 
 def answers(seconds: float, count: int = 6) -> Signals:

@@ -7,8 +7,6 @@ from tests.detect.logs import heard, said
 from tests.detect.windows import NOW, Signals, ago, found, refused, window
 
 from etcdscope.detect.families.members.restarts import member_restarting
-from etcdscope.model.kubernetes import ETCD, Ending, Node, Nodes, StaticPod
-from etcdscope.model.logs import SERVER_STARTING, START_FAILED, LogEvent
 from etcdscope.model.signal import (
     DATA_MISSING,
     DISCONNECT,
@@ -17,6 +15,8 @@ from etcdscope.model.signal import (
     PROCESS_START,
 )
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBE_PODS, KUBERNETES
+from etcdscope.model.values.kubernetes import ETCD, Ending, Node, Nodes, StaticPod
+from etcdscope.model.values.logs import SERVER_STARTING, START_FAILED, LogEvent
 
 
 def crashed(*ages: float, orderly: tuple[float, ...] = ()) -> Signals:

@@ -23,7 +23,7 @@ from etcdscope.model.signal import (
     MEMBER_LIST,
     Signal,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 
 def ends_in(days: float, port: str = "client") -> Signals:

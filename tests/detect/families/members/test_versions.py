@@ -11,14 +11,14 @@ from etcdscope.detect.families.members.versions import (
     version_skew,
 )
 from etcdscope.model.cluster import Member, MemberList
+from etcdscope.model.knowledge.version import version_of
 from etcdscope.model.persisted import KnownMember, PersistedState
 from etcdscope.model.reading import Observation, Reading, Value
 from etcdscope.model.records import replace
 from etcdscope.model.signal import AUTH_ON, MEMBER_LIST, PROGRESS_MATCH, RAFT_LEAD, VERSION, Signal
-from etcdscope.model.sliding import slide
 from etcdscope.model.source import SourceName
-from etcdscope.model.version import version_of
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.sliding import slide
+from etcdscope.model.timeseries.window import Window
 
 DAY = 86_400.0
 OWN = Observation(PROGRESS_MATCH, 5, "a1")

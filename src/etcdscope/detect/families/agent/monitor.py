@@ -13,10 +13,8 @@ from etcdscope.detect.facts.sources import (
     responding_since,
 )
 from etcdscope.model.finding import CLUSTER, SELF, BlindSpot, Finding, Limits, Severity, Subject
-from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
-from etcdscope.model.keyspace import REGISTRY_ENDPOINT
-from etcdscope.model.rbac import missing_rule
+from etcdscope.model.knowledge.rbac import missing_rule
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
@@ -29,7 +27,9 @@ from etcdscope.model.signal import (
     STORE_FAILING,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import duration
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT
 
 # The period over which the agent's lag is evaluated, and for which a pause stays reported.
 LAG_WINDOW_SECONDS = 10.0

@@ -14,11 +14,11 @@ from etcdscope.detect.facts.unknown import why_unknown
 from etcdscope.detect.facts.unreadable import why_unreadable
 from etcdscope.model.finding import CLUSTER, SELF, BlindSpot, Evidence, Finding, Limits
 from etcdscope.model.incident import Step
-from etcdscope.model.rbac import missing_rule
+from etcdscope.model.knowledge.rbac import missing_rule
 from etcdscope.model.reading import TargetHealth
 from etcdscope.model.signal_kubernetes import APISERVER_HEALTH, KUBE_DENIED, KUBE_UNSEEN, KUBERNETES
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 
 @detector("kubernetes-unseen", impact="Problems that only Kubernetes shows are not reported.")

@@ -14,10 +14,10 @@ from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.flags import election_timeout, flags
 from etcdscope.detect.facts.leader import leader, leader_changes
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import FLAGS, PROCESS_START, RAFT_LEAD, RAFT_STATE, RAFT_TERM, VERSION
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import duration
+from etcdscope.model.timeseries.window import Window
 
 # etcd's defaults, from embed/config.go.
 DEFAULT_TIMEOUTS_MS = {"heartbeat-interval": "100", "election-timeout": "1000"}

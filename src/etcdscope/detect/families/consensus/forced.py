@@ -10,7 +10,7 @@ from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity
 from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import MEMBER_LIST
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 # Symptoms that start later than this were not caused by the restart, so this warning must not
 # suppress them.

@@ -8,12 +8,12 @@ from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.nodes import bindings, kubernetes_evidence, nodes
 from etcdscope.detect.observed import observed
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
-from etcdscope.model.formatting import duration
-from etcdscope.model.measurements import Quantile
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import LEADER, WAL_FSYNC
 from etcdscope.model.signal_kubernetes import KUBE_NODES
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import duration
+from etcdscope.model.timeseries.measurements import Quantile
+from etcdscope.model.timeseries.window import Window
 
 # A leader that was elected more recently may be replaced before an operator can act.
 MIN_LEADERSHIP_SECONDS = 60.0

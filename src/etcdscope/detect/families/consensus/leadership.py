@@ -24,7 +24,7 @@ from etcdscope.model.signal import (
     RAFT_STATE,
     RAFT_TERM,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 # A leader change is reported for this long.
 REPORT_DURATION_SECONDS = 20.0

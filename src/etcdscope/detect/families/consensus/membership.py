@@ -32,7 +32,7 @@ from etcdscope.model.signal import (
     PROGRESS_STATE,
     RAFT_COMMIT,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 # A member that is added by a tool starts within seconds.
 JOIN_GRACE_SECONDS = 6.0

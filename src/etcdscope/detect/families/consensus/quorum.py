@@ -29,12 +29,10 @@ from etcdscope.detect.facts.voters import (
 )
 from etcdscope.detect.observed import MemberPhase, observed
 from etcdscope.detect.traits import Trait
-from etcdscope.model import thresholds
 from etcdscope.model.cluster import tolerance
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity
-from etcdscope.model.formatting import host, join_with_and
 from etcdscope.model.incident import Step
-from etcdscope.model.kubernetes import ETCD
+from etcdscope.model.knowledge import thresholds
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
@@ -45,7 +43,9 @@ from etcdscope.model.signal import (
     STATUS_SECONDS,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import host, join_with_and
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import ETCD
 
 # Connected voters elect a leader within this many election timeouts, even after a split vote.
 MAX_ELECTION_TIMEOUTS = 5.0

@@ -18,10 +18,9 @@ from etcdscope.detect.facts.replication import THROUGHPUT_SETTLE_SECONDS, replic
 from etcdscope.detect.facts.round_trips import exceeds_cpu_delay, quorum_wait_seconds
 from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
-from etcdscope.model import thresholds
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.measurements import Unknown
+from etcdscope.model.knowledge import thresholds
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     COMMITTED_INDEX,
@@ -38,7 +37,8 @@ from etcdscope.model.signal import (
     SNAPSHOT_SENDS,
     SNAPSHOTS_SENT,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.measurements import Unknown
+from etcdscope.model.timeseries.window import Window
 
 # The lookback is short, so that the finding ends soon after the failures stop.
 FAILURE_LOOKBACK_SECONDS = 3.0

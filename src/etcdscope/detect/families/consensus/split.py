@@ -21,11 +21,11 @@ from etcdscope.detect.facts.leader import READ_IN_FLIGHT_SECONDS, has_quorum, le
 from etcdscope.detect.traits import Trait
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import join_with_and
 from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import CLUSTER_ID, LINEARIZABLE_OK, MEMBER_LIST, RAFT_STATE, RAFT_TERM
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.timeseries.window import Window
 
 
 @detector(

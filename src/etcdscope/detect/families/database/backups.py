@@ -5,14 +5,14 @@ from collections.abc import Iterator
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.nodes import kubernetes_fact
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity
-from etcdscope.model.formatting import rough_duration
 from etcdscope.model.incident import Step
-from etcdscope.model.kubernetes import BackupJob, BackupSnapshot
-from etcdscope.model.numbers import parse_uint
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import DB_IN_USE_BYTES
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_BACKUP_JOBS
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import rough_duration
+from etcdscope.model.text.numbers import parse_uint
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import BackupJob, BackupSnapshot
 
 HOUR_SECONDS, DAY_SECONDS = 3600.0, 86_400.0
 # A backup smaller than a tenth of the data in use is truncated, or comes from another cluster.

@@ -36,7 +36,7 @@ from etcdscope.model.signal import (
     VERSION,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 # A member is idle if its applied index is unchanged for this many polls and seconds.
 IDLE_POLLS, IDLE_SECONDS = 4, 2.0

@@ -14,7 +14,14 @@ from etcdscope.detect.facts.deletions import (
 )
 from etcdscope.detect.facts.flags import flags
 from etcdscope.detect.facts.retention import observed_retention
-from etcdscope.model.deletion import (
+from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Limits, RuledOut, Severity
+from etcdscope.model.incident import Step
+from etcdscope.model.remedy import Procedure, remedy
+from etcdscope.model.signal import CURRENT_REVISION, KEY_DELETION, KEYS, Unit
+from etcdscope.model.source import SourceName
+from etcdscope.model.text.formatting import count, elapsed, join_with_and
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.deletion import (
     COMMON_PREFIX,
     KEYS_AFTER,
     KEYS_BEFORE,
@@ -23,13 +30,6 @@ from etcdscope.model.deletion import (
     DeletedGroup,
     KeyDeletion,
 )
-from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Limits, RuledOut, Severity
-from etcdscope.model.formatting import count, elapsed, join_with_and
-from etcdscope.model.incident import Step
-from etcdscope.model.remedy import Procedure, remedy
-from etcdscope.model.signal import CURRENT_REVISION, KEY_DELETION, KEYS, Unit
-from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
 
 # A rollout replaces keys without changing their number. The minimum count keeps a few deletions in
 # a small store from exceeding the ratio.

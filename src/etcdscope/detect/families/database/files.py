@@ -16,7 +16,10 @@ from etcdscope.detect.facts.liveness import still_listed
 from etcdscope.detect.facts.starts import failed_starts
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity
 from etcdscope.model.incident import Step
-from etcdscope.model.logs import (
+from etcdscope.model.remedy import Procedure, remedy
+from etcdscope.model.signal import LOG_EVENT
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.logs import (
     BACKEND_CORRUPT,
     PANIC,
     RAFT_STATE_LOST,
@@ -24,9 +27,6 @@ from etcdscope.model.logs import (
     WAL_CORRUPT,
     LogEvent,
 )
-from etcdscope.model.remedy import Procedure, remedy
-from etcdscope.model.signal import LOG_EVENT
-from etcdscope.model.window import Window
 
 _REPLACE_STEPS = (
     remedy(Procedure.REPLACE_MEMBER),

@@ -7,7 +7,6 @@ from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.database import member_quota_forecast, merge_findings
 from etcdscope.detect.facts.keyspace import top_resource_evidence
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import mib, rough_duration
 from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
@@ -18,8 +17,9 @@ from etcdscope.model.signal import (
     KEYS,
     QUOTA_BYTES,
 )
-from etcdscope.model.trend import QuotaForecast
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import mib, rough_duration
+from etcdscope.model.timeseries.trend import QuotaForecast
+from etcdscope.model.timeseries.window import Window
 
 HOUR_SECONDS = 3600.0
 # Above this many revisions per live key, the database consists mostly of history.

@@ -8,7 +8,6 @@ from statistics import median
 from etcdscope.detect.causality import UNLIMITED_SECONDS, on_any_subject
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity
-from etcdscope.model.formatting import elapsed
 from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
@@ -21,7 +20,8 @@ from etcdscope.model.signal import (
     Signal,
     Unit,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import elapsed
+from etcdscope.model.timeseries.window import Window
 
 # Estimating the compaction interval takes at least two intervals, and so three compactions.
 MIN_COMPACTIONS = 3

@@ -16,9 +16,7 @@ from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.restores import emptied, recent_change, wipe
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import ago
 from etcdscope.model.incident import Step
-from etcdscope.model.logs import CLUSTER_ID_MISMATCH, SERVER_READY, SERVER_STARTING
 from etcdscope.model.persisted import IdentityChange
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
@@ -30,7 +28,9 @@ from etcdscope.model.signal import (
     REVISION,
     Unit,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import ago
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.logs import CLUSTER_ID_MISMATCH, SERVER_READY, SERVER_STARTING
 
 REPORT_CHANGE_SECONDS = 60.0
 # A member that returns with an empty database shows less than this share of its former raft index.

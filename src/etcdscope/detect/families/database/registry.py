@@ -8,12 +8,12 @@ from etcdscope.detect.causality import UNLIMITED_SECONDS, on_same_subject
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.keyspace import HOUR_SECONDS, MIN_SPAN_RATIO, Digest, keyspace_digest
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import mib, rough_duration
 from etcdscope.model.incident import Step
-from etcdscope.model.keyspace import EVENTS, MAX_REQUEST_BYTES, Cell, KeyspaceCount
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import DB_BYTES, QUOTA_BYTES, REGISTRY
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import mib, rough_duration
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.keyspace import EVENTS, MAX_REQUEST_BYTES, Cell, KeyspaceCount
 
 MIB = 2.0**20
 # Keys are counted once an hour, so a finding cannot flap and may close at once.

@@ -13,12 +13,10 @@ from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.database import member_quota_forecast, merge_findings
 from etcdscope.detect.facts.keyspace import top_resource_evidence
 from etcdscope.detect.traits import Trait
-from etcdscope.model import thresholds
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import mib, rough_duration
 from etcdscope.model.incident import Step
-from etcdscope.model.numbers import parse_uint
+from etcdscope.model.knowledge import thresholds
 from etcdscope.model.remedy import Procedure, offer_fix, remedy
 from etcdscope.model.signal import (
     ALARMS,
@@ -30,7 +28,9 @@ from etcdscope.model.signal import (
     QUOTA_BYTES,
     STATUS_ERRORS,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import mib, rough_duration
+from etcdscope.model.text.numbers import parse_uint
+from etcdscope.model.timeseries.window import Window
 
 _WRITES_REFUSED = "The whole cluster refuses writes; only reads and deletes work."
 # A large write raises NOSPACE somewhat below the quota. A database below this fraction has been

@@ -18,11 +18,9 @@ from etcdscope.detect.facts.disk import (
 )
 from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
-from etcdscope.model import thresholds
 from etcdscope.model.finding import Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
-from etcdscope.model.measurements import Quantile
+from etcdscope.model.knowledge import thresholds
 from etcdscope.model.remedy import Procedure, offer_fix, remedy
 from etcdscope.model.signal import (
     BACKEND_COMMIT,
@@ -35,7 +33,9 @@ from etcdscope.model.signal import (
     Signal,
     Unit,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import duration
+from etcdscope.model.timeseries.measurements import Quantile
+from etcdscope.model.timeseries.window import Window
 
 # A slow disk delays commits and WAL fsyncs alike. Above this ratio, the backend itself is slow.
 MIN_COMMIT_TO_FSYNC_RATIO = 3.0

@@ -48,13 +48,13 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
-from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
-from etcdscope.model.measurements import Quantile
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Procedure, offer_fix, remedy
 from etcdscope.model.signal import HOST_VIEW, RAFT_APPLIED, WAL_FSYNC, Unit
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import duration
+from etcdscope.model.timeseries.measurements import Quantile
+from etcdscope.model.timeseries.window import Window
 
 # CPU throttling delays a request that is served from memory once, but an fsync several times
 # (measured: 50 ms, compared with 100 to 300 ms). Above this ratio, the disk is slow as well.

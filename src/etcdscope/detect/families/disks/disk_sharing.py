@@ -17,9 +17,7 @@ from etcdscope.detect.facts.host import HOST_LOOKBACK_SECONDS, disk_evidence, ho
 from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import duration, size
 from etcdscope.model.incident import Step
-from etcdscope.model.measurements import Unknown
 from etcdscope.model.signal import (
     DISK_BUSY,
     DISK_NAME,
@@ -31,7 +29,9 @@ from etcdscope.model.signal import (
     WRITER,
     WRITER_RATE,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import duration, size
+from etcdscope.model.timeseries.measurements import Unknown
+from etcdscope.model.timeseries.window import Window
 
 BYTES_PER_MB = 1e6
 # The median of fewer fsyncs is not meaningful.

@@ -17,9 +17,7 @@ from etcdscope.detect.causality import (
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts import logs
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import mib
 from etcdscope.model.incident import Step
-from etcdscope.model.logs import DISK_FULL, SERVER_READY
 from etcdscope.model.signal import (
     DB_BYTES,
     DB_IN_USE_BYTES,
@@ -32,7 +30,9 @@ from etcdscope.model.signal import (
     LEFTOVER_FILES,
     QUOTA_BYTES,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import mib
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.logs import DISK_FULL, SERVER_READY
 
 BYTES_PER_MIB = 1 << 20
 BYTES_PER_GIB = 1 << 30

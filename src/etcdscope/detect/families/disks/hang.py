@@ -19,10 +19,10 @@ from etcdscope.detect.facts.raft_loop import RAFT_HANG_SECONDS, BlockedRaftLoop,
 from etcdscope.detect.facts.stalls import Stall, repeated_stalls
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import elapsed
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import LEADER, RAFT_APPLIED, RAFT_COMMIT, WAL_FSYNC, Unit
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import elapsed
+from etcdscope.model.timeseries.window import Window
 
 # Followers replace an unresponsive leader within 1 to 2 s. A hung member that is still the leader
 # after this time blocks all writes.

@@ -18,8 +18,8 @@ from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.maintenance_calls import recently_requested
 from etcdscope.detect.observed import observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import duration, elapsed, mib
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.version import DEFAULT_QUOTA_BYTES
 from etcdscope.model.signal import (
     COMPACT_REVISION,
     COMPACTION_MS,
@@ -33,8 +33,8 @@ from etcdscope.model.signal import (
     QUOTA_BYTES,
     Unit,
 )
-from etcdscope.model.version import DEFAULT_QUOTA_BYTES
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import duration, elapsed, mib
+from etcdscope.model.timeseries.window import Window
 
 # A defragmentation takes some seconds per GB in use. On the leader it blocks all writes.
 MAX_LEADER_BLOCKED_SECONDS = 5.0

@@ -13,11 +13,7 @@ from etcdscope.detect.facts.apiservers import (
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, pods
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import join_with_and, mib
 from etcdscope.model.incident import Step
-from etcdscope.model.kubernetes import APISERVER
-from etcdscope.model.measurements import Measurements, Quantile
-from etcdscope.model.series import Point
 from etcdscope.model.signal import DB_BYTES, REVISION
 from etcdscope.model.signal_kubernetes import (
     APISERVER_CACHE_CHECKS,
@@ -27,7 +23,11 @@ from etcdscope.model.signal_kubernetes import (
     APISERVER_DB_BYTES,
     APISERVER_OBJECTS,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import join_with_and, mib
+from etcdscope.model.timeseries.measurements import Measurements, Quantile
+from etcdscope.model.timeseries.series import Point
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import APISERVER
 
 # API servers refresh the size every 30 s; a defragmentation can halve it in between.
 MAX_SIZE_RATIO = 2.0

@@ -27,10 +27,7 @@ from etcdscope.detect.facts.sources import DENIED
 from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import duration, join_with_and
 from etcdscope.model.incident import Step
-from etcdscope.model.kubernetes import APISERVER, Health
-from etcdscope.model.measurements import NO_SAMPLES, Measurements, Quantile
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import BACKEND_COMMIT, LINEARIZABLE_SECONDS, WAL_FSYNC
 from etcdscope.model.signal_kubernetes import (
@@ -46,7 +43,10 @@ from etcdscope.model.signal_kubernetes import (
     APISERVER_REQUESTS,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import duration, join_with_and
+from etcdscope.model.timeseries.measurements import NO_SAMPLES, Measurements, Quantile
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import APISERVER, Health
 
 RESTART_GRACE_SECONDS = 120.0
 # An API server that has restarted has several containers. crictl lists the newest first.

@@ -20,9 +20,7 @@ from etcdscope.detect.facts.nodes import (
 )
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import elapsed
 from etcdscope.model.incident import Step
-from etcdscope.model.kubernetes import Health, Leases, Node, NodeLease
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal_kubernetes import (
     APISERVER_HEALTH,
@@ -31,7 +29,9 @@ from etcdscope.model.signal_kubernetes import (
     KUBE_NODES,
     KUBERNETES,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import elapsed
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import Health, Leases, Node, NodeLease
 
 # How long etcdscope must watch the leases before it relies on the renewals that it has observed. A
 # kubelet renews its lease every 10 s, so this covers two renewals.

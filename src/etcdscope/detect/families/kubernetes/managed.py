@@ -9,7 +9,7 @@ from etcdscope.detect.facts.storage_writes import any_apiserver_writes, writes_s
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity
 from etcdscope.model.incident import Step
 from etcdscope.model.signal_kubernetes import APISERVER_ETCD_ERRORS
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 
 @detector(

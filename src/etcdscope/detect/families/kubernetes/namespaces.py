@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.nodes import kubernetes_evidence, kubernetes_fact
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
-from etcdscope.model.formatting import rough_duration
 from etcdscope.model.incident import Step
-from etcdscope.model.kubernetes import Apis, Leaving, Namespaces
 from etcdscope.model.signal_kubernetes import KUBE_APIS, KUBE_NAMESPACES
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import rough_duration
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import Apis, Leaving, Namespaces
 
 _MAX_FINDINGS = 10
 _DISCOVERY_FAILURE_CONDITION = "NamespaceDeletionDiscoveryFailure"

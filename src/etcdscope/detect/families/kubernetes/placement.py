@@ -18,16 +18,16 @@ from etcdscope.detect.facts.nodes import (
     pods,
     pods_visible,
 )
-from etcdscope.model.addresses import hosts, is_address
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import join_with_and
 from etcdscope.model.incident import Step
-from etcdscope.model.kubernetes import ETCD, Node, Nodes, StaticPod
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import MEMBER_LIST
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBE_PODS, KUBERNETES
-from etcdscope.model.window import Window
+from etcdscope.model.text.addresses import hosts, is_address
+from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import ETCD, Node, Nodes, StaticPod
 
 # The mirror pod of a new member may show this much later than the member.
 NEW_POD_SECONDS = 120.0

@@ -6,13 +6,13 @@ from typing import Final
 
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.deletions import compacted_revision
-from etcdscope.model.deletion import LAST_REVISION, SCOPES_ENDPOINT, DeletedScopes
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Limits, Severity, Subject
-from etcdscope.model.formatting import clock
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import DELETED_SCOPES, Unit
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import clock
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.deletion import LAST_REVISION, SCOPES_ENDPOINT, DeletedScopes
 
 _IMPACT: Final = (
     "Kubernetes deletes all its objects. etcd keeps them until a compaction, by default for 5 to 10"

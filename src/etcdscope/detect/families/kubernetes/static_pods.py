@@ -5,14 +5,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from etcdscope.detect.causality import ELECTIONS, UNLIMITED_SECONDS, on_any_subject, on_same_subject
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.nodes import binding_of, kubernetes_evidence, members_used_by, pods
-from etcdscope.model.addresses import hosts, is_loopback
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import elapsed, join_with_and, mib
 from etcdscope.model.incident import Step
-from etcdscope.model.kubernetes import APISERVER, ETCD, Ending, StaticPod
 from etcdscope.model.signal import PROCESS_START, QUOTA_BYTES
 from etcdscope.model.signal_kubernetes import KUBE_PODS, KUBERNETES
-from etcdscope.model.window import Window
+from etcdscope.model.text.addresses import hosts, is_loopback
+from etcdscope.model.text.formatting import elapsed, join_with_and, mib
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import APISERVER, ETCD, Ending, StaticPod
 
 # These flags must differ from node to node, or matter only when the member is created.
 PER_NODE_FLAGS = {

@@ -4,13 +4,13 @@ from collections.abc import Iterator, Mapping
 
 from etcdscope.detect.causality import LINKS, on_member_or_its_links
 from etcdscope.detect.detector import detector
-from etcdscope.model.addresses import is_local
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.printable import shell_word
 from etcdscope.model.signal import ADVERTISED_STATE, MEMBER_LIST, PORT_STATE, Signal
-from etcdscope.model.window import Window
+from etcdscope.model.text.addresses import is_local
+from etcdscope.model.text.printable import shell_word
+from etcdscope.model.timeseries.window import Window
 
 # Advertised URLs are probed every ten seconds, peer ports twice a second.
 MAX_URL_PROBE_AGE_SECONDS = 25.0

@@ -49,7 +49,7 @@ from etcdscope.model.signal import (
     WAL_FSYNC,
     Unit,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 # rafthttp marks a peer as inactive 5 s after its last message. A restarted peer reconnects
 # immediately.

@@ -48,7 +48,7 @@ from etcdscope.model.signal import (
     RAFT_LEAD,
     WAL_FSYNC,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 # A poll may find this many committed but unapplied entries on a healthy member.
 MAX_UNAPPLIED_ENTRIES = 3.0

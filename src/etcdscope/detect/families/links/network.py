@@ -52,7 +52,6 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
-from etcdscope.model.formatting import duration
 from etcdscope.model.signal import (
     LINEARIZABLE_SECONDS,
     LIVENESS,
@@ -64,7 +63,8 @@ from etcdscope.model.signal import (
     WAL_FSYNC,
     Unit,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import duration
+from etcdscope.model.timeseries.window import Window
 
 _RULED_OUT_CAUSES = (
     RuledOut("wal-fsync-slow", "its fsyncs are fast"),

@@ -8,11 +8,16 @@ from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.member_lists import reported_member_lists, was_listed
 from etcdscope.detect.facts.starts import failed_starts
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
-from etcdscope.model.formatting import join_with_and
 from etcdscope.model.incident import Step
-from etcdscope.model.logs import PEER_NAME_UNRESOLVED, PEER_WAS_REMOVED, SELF_REMOVED, LogEvent
 from etcdscope.model.signal import LOG_EVENT
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.logs import (
+    PEER_NAME_UNRESOLVED,
+    PEER_WAS_REMOVED,
+    SELF_REMOVED,
+    LogEvent,
+)
 
 # rafthttp's prober logs a failure every 5 s (statusErrorInterval in rafthttp/probing_status.go),
 # and etcdscope aggregates repeated lines every 10 s.

@@ -33,9 +33,7 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
-from etcdscope.model.formatting import size
 from etcdscope.model.incident import Step
-from etcdscope.model.measurements import Unknown
 from etcdscope.model.signal import (
     PEER_RECEIVED_BYTES,
     PEER_SENT_BYTES,
@@ -43,7 +41,9 @@ from etcdscope.model.signal import (
     RAFT_LEAD,
     SNAPSHOT_SENDS,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import size
+from etcdscope.model.timeseries.measurements import Unknown
+from etcdscope.model.timeseries.window import Window
 
 # A saturated link has about the same throughput in both halves of this many one-second samples.
 # Single samples vary too much: TCP may halve its rate in one second and double it in the next.

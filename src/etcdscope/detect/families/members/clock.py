@@ -13,10 +13,10 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
-from etcdscope.model.formatting import join_with_and
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import CLOCK_OFFSET, CLOCK_SYNCED, HOST_VIEW
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.timeseries.window import Window
 
 # The key of etcdscope's own clock in mappings that are keyed by member id.
 AGENT_CLOCK = ""

@@ -7,11 +7,11 @@ from msgspec import Struct
 from etcdscope.detect.causality import LOSS, on_any_subject, on_same_subject
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts import logs
-from etcdscope.model import thresholds
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge import thresholds
 from etcdscope.model.signal import FDS_LIMIT, FDS_USED, PROC_FDS, PROC_FDS_LIMIT, Signal
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 # etcd limits client connections to the descriptor limit minus this reserve for peers and files
 # (reservedInternalFDNum in server/embed/etcd.go). It uses a few dozen of the reserved descriptors.

@@ -45,7 +45,6 @@ from etcdscope.detect.observed import FAILING, MemberPhase, observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.logs import SELF_REMOVED
 from etcdscope.model.reading import CONNECTION_FAILURES, Failure, TargetHealth
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
@@ -56,7 +55,8 @@ from etcdscope.model.signal import (
     STATUS_SECONDS,
 )
 from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
-from etcdscope.model.window import POD_POLL_STALE_SECONDS, Window
+from etcdscope.model.timeseries.window import POD_POLL_STALE_SECONDS, Window
+from etcdscope.model.values.logs import SELF_REMOVED
 
 # raft.status and both ports are polled twice a second, member lists once a second during a fault.
 NEXT_POLL_SECONDS = 0.8

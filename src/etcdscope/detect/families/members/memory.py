@@ -17,7 +17,6 @@ from etcdscope.detect.facts.host import host_rate
 from etcdscope.detect.facts.shutdown import graceful_shutdowns, max_shutdown_seconds
 from etcdscope.detect.observed import observed
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
-from etcdscope.model.formatting import mib
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import (
     CGROUP_PRESSURE,
@@ -30,7 +29,8 @@ from etcdscope.model.signal import (
     PROCESS_START,
     RESIDENT_BYTES,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import mib
+from etcdscope.model.timeseries.window import Window
 
 CGROUP, HOST = "cgroup", "host"
 # A kill is reported until the member has run again for this long.

@@ -20,10 +20,10 @@ from etcdscope.detect.facts.restart_loops import restart_loop
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age, max_shutdown_seconds
 from etcdscope.detect.observed import MemberPhase, observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity, Subject
-from etcdscope.model.grace import DEFAULT_GRACE_SECONDS
+from etcdscope.model.knowledge.grace import DEFAULT_GRACE_SECONDS
 from etcdscope.model.signal import DISCONNECT, GRPC_STARTED, LEAD_TRANSFEREE, LEADER, MEMBER_LIST
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 # The time allowed to remove a member, prepare a host, and add and start the replacement.
 REPLACEMENT_SECONDS = 600.0

@@ -46,9 +46,7 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
-from etcdscope.model.formatting import duration, share
 from etcdscope.model.incident import Step
-from etcdscope.model.measurements import Unknown
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     HEARTBEAT_SEND_FAILURES,
@@ -61,7 +59,9 @@ from etcdscope.model.signal import (
     WAL_FSYNC,
     Unit,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import duration, share
+from etcdscope.model.timeseries.measurements import Unknown
+from etcdscope.model.timeseries.window import Window
 
 EVIDENCE_SECONDS = 8.0
 # The share of the lowest network latency to a member that is assumed to be constant.

@@ -20,10 +20,10 @@ from etcdscope.detect.facts.shutdown import disconnects, graceful_shutdowns, pro
 from etcdscope.detect.facts.starts import FailedStarts, failed_starts
 from etcdscope.detect.observed import observed
 from etcdscope.model.finding import Alternative, Finding, Limits, Severity, Subject
-from etcdscope.model.formatting import elapsed
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import DATA_MISSING, LIVENESS, PORT_STATE, PROCESS_START, Unit
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import elapsed
+from etcdscope.model.timeseries.window import Window
 
 # systemd restarts a process within seconds, while Kubernetes backs off to minutes. Restarts are
 # therefore counted both over this period and over ten minutes.

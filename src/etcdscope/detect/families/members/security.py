@@ -14,15 +14,15 @@ from etcdscope.detect.causality import (
     on_same_subject,
 )
 from etcdscope.detect.detector import Advice, detector
-from etcdscope.model.addresses import host_of, is_loopback
 from etcdscope.model.cluster import Certificate, Member
 from etcdscope.model.finding import CLUSTER, SELF, Evidence, Finding, Limits, Severity, Subject
-from etcdscope.model.formatting import join_with_and, rough_duration
 from etcdscope.model.incident import Step
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import ACTIVE_PEERS, AUTH_ON, CERTIFICATE, CERTIFICATE_END, MEMBER_LIST
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.text.addresses import host_of, is_loopback
+from etcdscope.model.text.formatting import join_with_and, rough_duration
+from etcdscope.model.timeseries.window import Window
 
 DAY_SECONDS = 86_400.0
 # Handshake failures in which one side does not accept the other's certificate.

@@ -7,14 +7,14 @@ from msgspec import Struct
 
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.maintenance_calls import ever_requested
-from etcdscope.model.defrag_defects import DEFRAG_DEFECTS, DefragDefect
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity, Subject
-from etcdscope.model.formatting import join_with_and
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.defrag_defects import DEFRAG_DEFECTS, DefragDefect
+from etcdscope.model.knowledge.version import WRITE_LOSS_VERSION_RANGE, Version, version_of
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import AUTH_ON, DOWNGRADE_TARGET, MEMBER_LIST, VERSION
-from etcdscope.model.version import WRITE_LOSS_VERSION_RANGE, Version, version_of
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.timeseries.window import Window
 
 # A rolling upgrade takes minutes. After a day without progress it counts as stalled.
 STALLED_UPGRADE_SECONDS = 86_400.0

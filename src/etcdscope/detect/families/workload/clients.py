@@ -27,7 +27,7 @@ from etcdscope.model.signal import (
     GRPC_HANDLED,
     PUT_BYTES,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 _KV_SERVICE = "etcdserverpb.KV"
 # The default of --max-request-bytes (DefaultMaxRequestBytes in server/embed/config.go).

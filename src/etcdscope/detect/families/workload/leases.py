@@ -12,7 +12,7 @@ from etcdscope.model.signal import (
     LEASES_GRANTED,
     LEASES_REVOKED,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 
 @detector(

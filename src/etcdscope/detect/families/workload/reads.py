@@ -8,7 +8,6 @@ from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.observed import ObservedMember, observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
-from etcdscope.model.formatting import size
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import (
     CLIENT_SENT_BYTES,
@@ -21,7 +20,8 @@ from etcdscope.model.signal import (
     SLOW_WATCHERS,
     SNAPSHOT_MESSAGES,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import size
+from etcdscope.model.timeseries.window import Window
 
 _KV_SERVICE = "etcdserverpb.KV"
 # etcd sends snapshots in chunks of this size: snapshotSendBufferSize in v3rpc/maintenance.go.

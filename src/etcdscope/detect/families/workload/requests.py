@@ -8,12 +8,12 @@ from etcdscope.detect.detector import detector
 from etcdscope.detect.facts import logs
 from etcdscope.detect.observed import observed
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
-from etcdscope.model.formatting import duration, size
 from etcdscope.model.incident import Step
-from etcdscope.model.logs import APPLY_SLOW, REQUEST_SLOW, TRACE, LogEvent
 from etcdscope.model.records import replace
 from etcdscope.model.signal import GRPC_HANDLED, LOG_EVENT
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import duration, size
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.logs import APPLY_SLOW, REQUEST_SLOW, TRACE, LogEvent
 
 LOOKBACK_SECONDS = 60.0
 # In these trace stages a read waits for other requests, so its own size is not the cause.

@@ -7,9 +7,7 @@ from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.observed import MemberPhase, observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity
-from etcdscope.model.formatting import duration
 from etcdscope.model.incident import Step
-from etcdscope.model.measurements import SUSTAINED_GROWTH_SECONDS, Unknown
 from etcdscope.model.signal import (
     ALARMS,
     APPLIED_INDEX,
@@ -21,7 +19,9 @@ from etcdscope.model.signal import (
     REVISION,
     TXN_APPLIES,
 )
-from etcdscope.model.window import Window
+from etcdscope.model.text.formatting import duration
+from etcdscope.model.timeseries.measurements import SUSTAINED_GROWTH_SECONDS, Unknown
+from etcdscope.model.timeseries.window import Window
 
 _KV_SERVICE = "etcdserverpb.KV"
 # The default of --max-txn-ops (DefaultMaxTxnOps in server/embed/config.go).

@@ -13,11 +13,11 @@ from etcdscope.etcd import history
 from etcdscope.etcd.bolt.spooled import SpooledSnapshot, SpoolError
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.changes import ChangeQuery, ChangeSummary
-from etcdscope.model.formatting import count
+from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
 from etcdscope.model.protocols import Clock
 from etcdscope.model.reading import CONNECTION_FAILURES
 from etcdscope.model.records import replace
+from etcdscope.model.text.formatting import count
 from etcdscope.sources.registry.changes.files import FileReader
 from etcdscope.sources.registry.changes.summarizer import ChangeSummarizer
 from etcdscope.sources.registry.changes.times import RevisionTimes

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from etcdscope.model.changes import (
+from etcdscope.model.commands.changes import (
     ChangedKey,
     ChangeMinute,
     ChangeRow,

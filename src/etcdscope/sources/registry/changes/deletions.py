@@ -6,8 +6,8 @@ from itertools import takewhile
 from os.path import commonprefix
 from typing import Final
 
-from etcdscope.model.changes import DeletionBurst
-from etcdscope.model.printable import shell_word
+from etcdscope.model.commands.changes import DeletionBurst
+from etcdscope.model.text.printable import shell_word
 from etcdscope.sources.registry import places
 from etcdscope.sources.registry.bursts import Burst, find_bursts
 from etcdscope.sources.registry.changes.change import KeyChange

@@ -9,7 +9,7 @@ from google.protobuf.message import DecodeError
 from etcdscope.etcd import mvcc
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.proto import message
-from etcdscope.model.changes import ChangeQuery, ChangeSummary
+from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
 from etcdscope.model.records import replace
 from etcdscope.sources.registry.changes.change import KeyChange, write_of
 from etcdscope.sources.registry.changes.summarizer import ChangeSummarizer

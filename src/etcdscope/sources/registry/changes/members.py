@@ -1,6 +1,6 @@
 """Chooses the member from which the agent reads changes."""
 
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.sources.registry.source import least_busy
 
 

@@ -12,14 +12,14 @@ from etcdscope.etcd.history import watch_error
 from etcdscope.etcd.mvcc import prefix_end
 from etcdscope.etcd.proto import Message
 from etcdscope.etcd.streams import MessageStream
-from etcdscope.model.deletion import DeletedScope, DeletedScopes
-from etcdscope.model.printable import one_line
 from etcdscope.model.protocols import Clock, Schedule
 from etcdscope.model.reading import CONNECTION_FAILURES, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import CURRENT_REVISION, DELETED_SCOPES
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.text.printable import one_line
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.deletion import DeletedScope, DeletedScopes
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.registry.changes.members import member_to_read
 from etcdscope.sources.registry.envelopes import ENCRYPTED_PREFIX

@@ -9,14 +9,14 @@ from etcdscope.diagnose.load import WRITE_CAUSES
 from etcdscope.etcd import history
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.changes import CHANGES_ENDPOINT, ChangeQuery, ChangeSummary
+from etcdscope.model.commands.changes import CHANGES_ENDPOINT, ChangeQuery, ChangeSummary
 from etcdscope.model.finding import Finding
 from etcdscope.model.protocols import Clock, Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import CHANGES, CURRENT_REVISION, DB_IN_USE_BYTES, PUT_BYTES
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.registry.changes.members import member_to_read
 from etcdscope.sources.registry.changes.times import RevisionTimes

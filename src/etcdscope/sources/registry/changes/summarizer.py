@@ -3,10 +3,10 @@
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from etcdscope.model.changes import ChangeQuery, ChangeSummary
-from etcdscope.model.formatting import count
+from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
+from etcdscope.model.commands.undelete import KeySelection
 from etcdscope.model.records import replace
-from etcdscope.model.undelete import KeySelection
+from etcdscope.model.text.formatting import count
 from etcdscope.sources.registry import places
 from etcdscope.sources.registry.bursts import is_routine
 from etcdscope.sources.registry.changes.change import KeyChange, writer_of

@@ -5,7 +5,7 @@ from bisect import bisect_left, bisect_right
 from typing import Final
 
 from etcdscope.model.signal import CURRENT_REVISION, REVISION
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.window import Window
 
 _SAMPLE_SECONDS: Final = 2.0
 _MAX_OBSERVED: Final = 3600  # two hours or more

@@ -5,8 +5,8 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from etcdscope.model.commands.operation import OperationResult
 from etcdscope.model.incident import Step
-from etcdscope.model.operation import OperationResult
 
 
 class KeySelection(Struct, frozen=True, kw_only=True):

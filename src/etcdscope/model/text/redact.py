@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
-from etcdscope.model.regex import regex
+from etcdscope.model.text.regex import regex
 
 MASK: Final = "***"
 # A shorter secret may be part of an ordinary word, where a mask would give it away: "***server".

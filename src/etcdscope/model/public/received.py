@@ -1,10 +1,10 @@
 """Converts the public JSON of another etcdscope back to values of the model."""
 
 from etcdscope.model.cluster import Role
-from etcdscope.model.contract import CheckObject, IncidentLine, SubjectObject
 from etcdscope.model.finding import SELF, BlindSpot, Evidence, Severity, Subject
 from etcdscope.model.incident import Incident, Level, MemberState, Verdict
-from etcdscope.model.reshaping import parse_iso_time, reshape
+from etcdscope.model.public.contract import CheckObject, IncidentLine, SubjectObject
+from etcdscope.model.public.reshaping import parse_iso_time, reshape
 
 
 def verdict(data: CheckObject) -> Verdict:

@@ -24,10 +24,10 @@ from etcdscope.model.finding import (
     Subject,
 )
 from etcdscope.model.incident import Event, EventKind, Incident, MemberState, Step, Verdict
-from etcdscope.model.json_schemas import schema_of
-from etcdscope.model.printable import json_bytes
+from etcdscope.model.public.json_schemas import schema_of
+from etcdscope.model.public.reshaping import Moment, moment, reshape
 from etcdscope.model.records import replace
-from etcdscope.model.reshaping import Moment, moment, reshape
+from etcdscope.model.text.printable import json_bytes
 
 SeverityWord = Literal["info", "warning", "critical"]
 VerdictWord = Literal["ok", "warning", "critical", "unknown"]

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
-from etcdscope.model.keyspace import Cell, KeyspaceCount
+from etcdscope.model.values.keyspace import Cell, KeyspaceCount
 
 
 class KeyspaceChange(Struct, frozen=True):

@@ -19,7 +19,7 @@ from etcdscope.model.reading import Histogram, Value, quantile
 from etcdscope.model.signal import HAS_LEADER, METRICS_SECONDS, Kind, Signal
 from etcdscope.model.signal_kubernetes import APISERVER_START
 from etcdscope.model.source import DEFAULT_SCRAPE_SECONDS, SourceName
-from etcdscope.model.window import STALE_AFTER_SCRAPES, Sample, Window, cached_per_window
+from etcdscope.model.timeseries.window import STALE_AFTER_SCRAPES, Sample, Window, cached_per_window
 
 # Growth must last this long, over at least two scrapes. Shorter bursts end before anybody can act.
 SUSTAINED_GROWTH_SECONDS: Final = 7.0

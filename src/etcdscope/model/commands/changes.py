@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from etcdscope.model.undelete import KeySelection
+from etcdscope.model.commands.undelete import KeySelection
 
 CHANGES_ENDPOINT: Final = "changes"  # the endpoint of the readings
 

@@ -18,11 +18,9 @@ from msgspec import Struct, field
 
 from etcdscope.model.cluster import Member, quorum
 from etcdscope.model.finding import Evidence
-from etcdscope.model.formatting import join_with_and
-from etcdscope.model.grace import Grace
+from etcdscope.model.knowledge.grace import Grace
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.reading import TargetHealth, Value
-from etcdscope.model.series import NO_POINTS, Columns, Point, Series
 from etcdscope.model.signal import (
     LOOP_LAG,
     POD_POLL_INTERVAL,
@@ -36,6 +34,8 @@ from etcdscope.model.source import (
     RAFT_POLL_SECONDS,
     SourceName,
 )
+from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.timeseries.series import NO_POINTS, Columns, Point, Series
 
 P = ParamSpec("P")
 R = TypeVar("R")

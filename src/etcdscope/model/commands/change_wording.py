@@ -2,9 +2,9 @@
 
 from typing import Final
 
-from etcdscope.model.changes import ChangeRow, ChangeSummary, DeletionBurst
-from etcdscope.model.formatting import count, join_with_and, share
-from etcdscope.model.printable import one_line
+from etcdscope.model.commands.changes import ChangeRow, ChangeSummary, DeletionBurst
+from etcdscope.model.text.formatting import count, join_with_and, share
+from etcdscope.model.text.printable import one_line
 
 UNKNOWN_WRITER: Final = "unknown"
 # A writer that has been idle for longer has stopped. Node leases are renewed every 10 s.

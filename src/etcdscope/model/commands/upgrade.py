@@ -6,8 +6,8 @@ from msgspec import Struct, field
 
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.incident import Incident, Level, Step, Verdict
-from etcdscope.model.kubernetes import BackupSnapshot
-from etcdscope.model.place import K3S, platform_from_flags
+from etcdscope.model.knowledge.place import K3S, platform_from_flags
+from etcdscope.model.values.kubernetes import BackupSnapshot
 
 # k3s rewrites this file for its embedded etcd at every start (pkg/etcd in k3s).
 _K3S_CONFIG_FILE = "/var/lib/rancher/k3s/server/db/etcd/config"

@@ -4,7 +4,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from etcdscope.model.version import Version, version_of
+from etcdscope.model.knowledge.version import Version, version_of
 
 
 class DefragDefect(Struct, frozen=True):

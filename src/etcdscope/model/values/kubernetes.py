@@ -18,7 +18,7 @@ class Node(Struct, frozen=True):
     ``ready``: the status of the Ready condition, "True", "False" or "Unknown".
     ``reason``, ``message``, ``ready_since``: the details of that condition.
     ``etcd_name``: the member name in the k3s or RKE2 annotation.
-    ``place``: the Kubernetes distribution, such as k3s, as named in ``model/place.py``.
+    ``place``: the Kubernetes distribution, such as k3s, as named in ``model/knowledge/place.py``.
     """
 
     name: str

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from etcdscope.model.finding import Severity
-from etcdscope.model.formatting import elapsed
 from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
+from etcdscope.model.text.formatting import elapsed
 
 _DURATION_IN_NOTE: Final = re.compile(r"^Over after [\d.]+ \w+")
 

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from etcdscope.model.cluster import MemberList, quorum
 from etcdscope.model.reading import Failure, Reading, TargetHealth, Value
 from etcdscope.model.records import replace
-from etcdscope.model.series import NO_POINTS, Columns, Point, SeriesCache
 from etcdscope.model.signal import (
     CLUSTER_ID,
     LONG_TERM_SIGNALS,
@@ -17,7 +16,8 @@ from etcdscope.model.signal import (
     Signal,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.window import Window
+from etcdscope.model.timeseries.series import NO_POINTS, Columns, Point, SeriesCache
+from etcdscope.model.timeseries.window import Window
 
 # Seconds until a member list, and the cluster id of the member that returned it, are stale.
 MEMBER_LIST_STALE_SECONDS = 15.0

@@ -6,8 +6,8 @@ from typing import Literal
 from msgspec import Struct
 
 from etcdscope.model.incident import Incident
-from etcdscope.model.keyspace import KeyspaceCount
 from etcdscope.model.plan import Action, ClusterState, Plan, SpacePolicy
+from etcdscope.model.values.keyspace import KeyspaceCount
 
 
 class OperationRequest(Struct, frozen=True):

@@ -4,15 +4,15 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime, tzinfo
 from math import isfinite
 
-from etcdscope.model.evidence_phrases import (
+from etcdscope.model.finding import Evidence, Subject
+from etcdscope.model.incident import Step
+from etcdscope.model.text.evidence_phrases import (
     FAILING_METHOD,
     NAMED_IN_REMARK,
     PHRASES,
     RATES,
     SPELLINGS,
 )
-from etcdscope.model.finding import Evidence, Subject
-from etcdscope.model.incident import Step
 
 # Upper bound in seconds, seconds per unit, decimals, unit.
 _DURATION_UNITS: tuple[tuple[float, float, int, str], ...] = (

@@ -1,0 +1,1 @@
+"""The requests and the results of commands."""

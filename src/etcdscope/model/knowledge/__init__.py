@@ -1,0 +1,1 @@
+"""Facts about etcd, gRPC and Kubernetes that several packages need."""

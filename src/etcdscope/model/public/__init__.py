@@ -1,0 +1,1 @@
+"""The public JSON, and its conversion from and to the model."""

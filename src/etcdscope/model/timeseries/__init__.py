@@ -1,0 +1,1 @@
+"""The window of recent observations, and the arithmetic on it."""

@@ -1,0 +1,1 @@
+"""Observations that are records instead of numbers."""
