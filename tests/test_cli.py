@@ -21,10 +21,10 @@ from etcdscope import __version__
 from etcdscope.app.settings import Settings
 from etcdscope.cli import main
 from etcdscope.cli.access import Cluster
-from etcdscope.cli.configuration import read
+from etcdscope.cli.configuration.file import read
+from etcdscope.cli.configuration.settings import access_of, limits_of, only, settings_of
 from etcdscope.cli.errors import complaint
 from etcdscope.cli.serve import Agent, Receivers, agent_settings
-from etcdscope.cli.settings import access_of, limits_of, only, settings_of
 from etcdscope.clock import SystemClock
 from etcdscope.etcd.errors import EtcdError, SettingsError
 from etcdscope.model.public.contract import schema

@@ -6,7 +6,7 @@ import pytest
 
 from etcdscope.cli.access import Cluster, Output
 from etcdscope.cli.agents import workers_for
-from etcdscope.cli.config_tables import variables_of
+from etcdscope.cli.configuration.tables import variables_of
 from etcdscope.cli.serve import Agent, agent_settings
 from etcdscope.etcd.errors import SettingsError
 

@@ -18,9 +18,9 @@ from etcdscope.app.web import control_of
 from etcdscope.cli.access import Cluster
 from etcdscope.cli.agent_settings import NO_FLAGS, agent_settings
 from etcdscope.cli.config import check
-from etcdscope.cli.configuration import read
+from etcdscope.cli.configuration.file import read
+from etcdscope.cli.configuration.receiver_settings import NONE_GIVEN
 from etcdscope.cli.prometheus import Prometheus
-from etcdscope.cli.receiver_settings import NONE_GIVEN
 from etcdscope.cli.reloading import SettingsLoader
 from etcdscope.etcd.settings import Security
 from etcdscope.inputs.errors import SettingsError

@@ -9,13 +9,13 @@ import yaml
 from etcdscope.cli.access import Cluster
 from etcdscope.cli.agent_settings import NO_FLAGS, agent_settings
 from etcdscope.cli.config import check
-from etcdscope.cli.configuration import parse, read
-from etcdscope.cli.discovery import Discovery, discover
-from etcdscope.cli.inventory import Inventory, load_inventory
-from etcdscope.cli.receiver_settings import NONE_GIVEN
+from etcdscope.cli.configuration.discovery import Discovery, discover
+from etcdscope.cli.configuration.file import parse, read
+from etcdscope.cli.configuration.inventory import Inventory, load_inventory
+from etcdscope.cli.configuration.receiver_settings import NONE_GIVEN
+from etcdscope.cli.configuration.renames import identify
+from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.reloading import SettingsLoader
-from etcdscope.cli.renames import identify
-from etcdscope.cli.settings import settings_of
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.timeseries.window import Window

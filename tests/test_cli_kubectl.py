@@ -9,7 +9,7 @@ from etcdscope import cli
 from etcdscope.app.access import _on_another_loopback
 from etcdscope.cli.access import Cluster
 from etcdscope.cli.commands import COMMANDS, app
-from etcdscope.cli.settings import settings_of
+from etcdscope.cli.configuration.settings import settings_of
 
 
 def cluster_commands():

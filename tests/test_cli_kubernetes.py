@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from etcdscope.cli.access import Cluster
-from etcdscope.cli.settings import settings_of
+from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.etcd.errors import SettingsError
 
 

@@ -9,10 +9,10 @@ from pathlib import Path
 from etcdscope.cli.access import Cluster
 from etcdscope.cli.agent_settings import Agent
 from etcdscope.cli.config_schema import Schema, config_schema, properties_of
-from etcdscope.cli.config_tables import key_of
-from etcdscope.cli.config_thresholds import unit_of
-from etcdscope.cli.file_sd import FileSdOptions
-from etcdscope.cli.receiver_settings import KINDS, ROUTED_KINDS
+from etcdscope.cli.configuration.file_sd import FileSdOptions
+from etcdscope.cli.configuration.receiver_settings import KINDS, ROUTED_KINDS
+from etcdscope.cli.configuration.tables import key_of
+from etcdscope.cli.configuration.thresholds import unit_of
 from etcdscope.cli.reloading import NEED_RESTART
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector

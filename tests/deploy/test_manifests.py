@@ -10,8 +10,8 @@ import yaml
 from tests.deploy.objects import CHART, DEPLOY, KUSTOMIZE, ROOT, objects_in
 
 from etcdscope import __version__
-from etcdscope.cli.config_tables import known
-from etcdscope.cli.configuration import read
+from etcdscope.cli.configuration.file import read
+from etcdscope.cli.configuration.tables import known
 from etcdscope.cli.serve import Agent
 from etcdscope.sinks.receivers import receivers
 

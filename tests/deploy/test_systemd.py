@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from tests.deploy.objects import DEPLOY, ROOT
 
-from etcdscope.cli.configuration import read
+from etcdscope.cli.configuration.file import read
 
 UNIT = DEPLOY / "systemd" / "etcdscope.service"
 BESIDE = DEPLOY / "systemd" / "beside-a-member.conf"

@@ -21,7 +21,7 @@ from tests.fuzz.repaired import database, recording, wal
 from tests.sources.fakes import ENDPOINT, FakeClient, FakePages
 
 from etcdscope.app.saved_logs import add_file
-from etcdscope.cli import configuration
+from etcdscope.cli.configuration import file as configuration
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.runner import DETECTOR_FAILED
 from etcdscope.diagnose.step import State, step

@@ -8,10 +8,10 @@ from etcdscope.cli.access import Cluster
 from etcdscope.cli.agent_client import AgentFlags
 from etcdscope.cli.agent_settings import Agent, external_url
 from etcdscope.cli.agents import addresses
-from etcdscope.cli.configuration import Configuration
-from etcdscope.cli.file_sd import read_source
+from etcdscope.cli.configuration.file import Configuration
+from etcdscope.cli.configuration.file_sd import read_source
+from etcdscope.cli.configuration.settings import access_of, settings_of
 from etcdscope.cli.prometheus import Prometheus
-from etcdscope.cli.settings import access_of, settings_of
 from etcdscope.etcd.settings import Security
 from etcdscope.inputs.lists import lines_without_comments
 from etcdscope.inputs.urls import without_invisible

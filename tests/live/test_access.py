@@ -13,7 +13,7 @@ from tests.live.watched import watching
 
 from etcdscope.app.checking import check
 from etcdscope.cli.access import Cluster
-from etcdscope.cli.settings import settings_of
+from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.model.source import SourceName
 from etcdscope_lab.children import end, spawn
 from etcdscope_lab.cluster import Lab, LabError, LabSpec

@@ -11,16 +11,16 @@ from cyclopts import Parameter
 
 from etcdscope.cli.access import Cluster
 from etcdscope.cli.agents import addresses
-from etcdscope.cli.config_tables import FLAGS_ONLY, completed, known, options, variables_of
-from etcdscope.cli.config_warnings import discovery_warnings, file_warnings, routing_warnings
-from etcdscope.cli.configuration import AGENT, DEFAULTS, Configuration, read
-from etcdscope.cli.receiver_settings import (
+from etcdscope.cli.configuration.file import AGENT, DEFAULTS, Configuration, read
+from etcdscope.cli.configuration.receiver_settings import (
     KINDS,
     NONE_GIVEN,
     receivers_of,
     verify_receivers,
 )
-from etcdscope.cli.settings import Notices, settings_of
+from etcdscope.cli.configuration.settings import Notices, settings_of
+from etcdscope.cli.configuration.tables import FLAGS_ONLY, completed, known, options, variables_of
+from etcdscope.cli.configuration.warnings import discovery_warnings, file_warnings, routing_warnings
 from etcdscope.cli.watching import Data, Shard
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.paths import optional_path

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Annotated, Literal
 from cyclopts import Parameter
 
 from etcdscope.cli.access import Cluster, Json, Output
+from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.identity import IdentityFiles
 from etcdscope.cli.output import notice, write_json
 from etcdscope.cli.running import run
-from etcdscope.cli.settings import settings_of
 from etcdscope.inputs.errors import SettingsError, reason_of
 from etcdscope.inputs.paths import expand_path
 from etcdscope.inputs.text import read_text

@@ -177,7 +177,7 @@ def save(
     from etcdscope.backup.packing import Packing
     from etcdscope.backup.results import BackupError
     from etcdscope.backup.rotation import RotationPolicy
-    from etcdscope.cli.settings import settings_of
+    from etcdscope.cli.configuration.settings import settings_of
     from etcdscope.etcd.errors import EtcdError
     from etcdscope.inputs.age import read_recipients
     from etcdscope.surfaces.backup import saved_lines

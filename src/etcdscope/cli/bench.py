@@ -14,10 +14,10 @@ from cyclopts import App, Parameter
 from etcdscope.cli.access import OUTPUT, Cluster, Json, Output
 from etcdscope.cli.agent_client import AgentFlags
 from etcdscope.cli.bench_flags import LoadFlags, checked_duration
+from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.confirmation import DryRun, Yes, confirmed
 from etcdscope.cli.output import notice, write_json
 from etcdscope.cli.running import run
-from etcdscope.cli.settings import settings_of
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.paths import expand_path

@@ -13,10 +13,10 @@ from etcdscope.cli.access import Cluster, Output
 from etcdscope.cli.agent_settings import NO_FLAGS, agent_options, agent_settings
 from etcdscope.cli.agents import workers_for
 from etcdscope.cli.config_routes import routes
-from etcdscope.cli.config_warnings import file_warnings, routing_warnings
-from etcdscope.cli.configuration import AGENT, parse, read
+from etcdscope.cli.configuration.file import AGENT, parse, read
+from etcdscope.cli.configuration.receiver_settings import NONE_GIVEN, receivers_of
+from etcdscope.cli.configuration.warnings import file_warnings, routing_warnings
 from etcdscope.cli.output import notice, write_json
-from etcdscope.cli.receiver_settings import NONE_GIVEN, receivers_of
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.text.printable import one_line
 

@@ -12,11 +12,11 @@ from msgspec import Struct
 
 from etcdscope.cli import FAILED
 from etcdscope.cli.columns import aligned
-from etcdscope.cli.config_thresholds import default_thresholds
-from etcdscope.cli.configuration import Configuration, read
-from etcdscope.cli.matcher_warnings import KnownCluster, matcher_warnings
+from etcdscope.cli.configuration.file import Configuration, read
+from etcdscope.cli.configuration.matcher_warnings import KnownCluster, matcher_warnings
+from etcdscope.cli.configuration.receiver_settings import NONE_GIVEN, receivers_of, verify_receivers
+from etcdscope.cli.configuration.thresholds import default_thresholds
 from etcdscope.cli.output import notice, write_json
-from etcdscope.cli.receiver_settings import NONE_GIVEN, receivers_of, verify_receivers
 from etcdscope.clock import SystemClock
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.finding import Severity, Subject

@@ -8,10 +8,10 @@ from cyclopts import Parameter
 
 from etcdscope.cli.access import Cluster
 from etcdscope.cli.agent_settings import Agent
-from etcdscope.cli.config_clusters import BY_MEMBER
-from etcdscope.cli.config_tables import FLAGS_ONLY, NAME, key_of
-from etcdscope.cli.file_sd import FILE_SD, FileSdOptions
-from etcdscope.cli.receiver_settings import KINDS, ROUTED_KINDS
+from etcdscope.cli.configuration.clusters import BY_MEMBER
+from etcdscope.cli.configuration.file_sd import FILE_SD, FileSdOptions
+from etcdscope.cli.configuration.receiver_settings import KINDS, ROUTED_KINDS
+from etcdscope.cli.configuration.tables import FLAGS_ONLY, NAME, key_of
 from etcdscope.detect.catalog import DETECTORS
 
 Schema = dict[str, Any]

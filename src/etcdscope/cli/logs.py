@@ -59,7 +59,7 @@ async def _of_pods(cluster: Cluster, folder: Path) -> tuple[tuple[str, ...], str
     Errors: SettingsError, if there are none.
     """
     from etcdscope.app.access import route_to
-    from etcdscope.cli.settings import settings_of
+    from etcdscope.cli.configuration.settings import settings_of
     from etcdscope.clock import SystemClock
     from etcdscope.etcd.errors import SettingsError
     from etcdscope.model.knowledge.place import platform_from_flags

@@ -8,9 +8,9 @@ from typing import Annotated, Final
 from cyclopts import Parameter
 
 from etcdscope.cli.access import Cluster, Output
+from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.output import notice
 from etcdscope.cli.running import run
-from etcdscope.cli.settings import settings_of
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.extras import missing_extra
 from etcdscope.inputs.text import read_secret

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Annotated
 from cyclopts import Parameter
 
 from etcdscope.cli.access import Cluster, Json, Output
+from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.confirmation import DryRun, Yes
 from etcdscope.cli.output import notice, write_json
 from etcdscope.cli.running import run
-from etcdscope.cli.settings import settings_of
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.sizes import parse_size

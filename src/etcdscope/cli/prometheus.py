@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Annotated
 from cyclopts import Group, Parameter
 
 from etcdscope.cli.access import CaCert, Cert, Cluster, Insecure, Key
-from etcdscope.cli.configuration import Configuration, read
+from etcdscope.cli.configuration.file import Configuration, read
+from etcdscope.cli.configuration.settings import configured, with_file
 from etcdscope.cli.output import notice
 from etcdscope.cli.periods import period_end
 from etcdscope.cli.running import run
-from etcdscope.cli.settings import configured, with_file
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.moments import parse_moment

@@ -11,9 +11,14 @@ from cyclopts import App, Parameter
 
 from etcdscope.cli import FAILED
 from etcdscope.cli.agent_settings import Agent, ExternalUrl, agent_options, external_url
-from etcdscope.cli.configuration import read
+from etcdscope.cli.configuration.file import read
+from etcdscope.cli.configuration.receiver_settings import (
+    NONE_GIVEN,
+    Receivers,
+    receivers_of,
+    verify_receivers,
+)
 from etcdscope.cli.output import write_json
-from etcdscope.cli.receiver_settings import NONE_GIVEN, Receivers, receivers_of, verify_receivers
 from etcdscope.cli.running import run
 from etcdscope.clock import SystemClock
 from etcdscope.inputs.durations import parse_duration

@@ -201,7 +201,7 @@ class RegistryQuery:
 
     async def _live(self, since: int) -> "KeyspaceCount":
         from etcdscope.app.access import route_to
-        from etcdscope.cli.settings import settings_of
+        from etcdscope.cli.configuration.settings import settings_of
         from etcdscope.clock import SystemClock
         from etcdscope.etcd.errors import EtcdError
 

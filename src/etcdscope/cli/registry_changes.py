@@ -198,7 +198,7 @@ class _LiveChanges:
     async def read(self, printer: _Printer, *, follow: bool) -> ChangeSummary:
         """Print the summaries, and return the last one."""
         from etcdscope.app.changes import connect_to_follower
-        from etcdscope.cli.settings import settings_of
+        from etcdscope.cli.configuration.settings import settings_of
         from etcdscope.clock import SystemClock
         from etcdscope.sources.registry.changes.cluster import HistoryScan
 

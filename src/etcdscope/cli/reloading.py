@@ -10,11 +10,11 @@ from etcdscope.app.scraped import settings_of
 from etcdscope.app.settings import Settings
 from etcdscope.cli.access import Cluster
 from etcdscope.cli.agent_settings import Agent, agent_options, agent_settings
-from etcdscope.cli.config_tables import WrongKeyError, key_of
-from etcdscope.cli.configuration import Configuration, parse
-from etcdscope.cli.discovery import fingerprint
-from etcdscope.cli.inventory import Inventory, save_inventory
-from etcdscope.cli.settings import configured, with_file
+from etcdscope.cli.configuration.discovery import fingerprint
+from etcdscope.cli.configuration.file import Configuration, parse
+from etcdscope.cli.configuration.inventory import Inventory, save_inventory
+from etcdscope.cli.configuration.settings import configured, with_file
+from etcdscope.cli.configuration.tables import WrongKeyError, key_of
 from etcdscope.cli.watching import several
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.records import replace

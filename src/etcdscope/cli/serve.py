@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING
 from etcdscope.cli.access import Cluster, Json, Output
 from etcdscope.cli.agent_settings import NO_FLAGS, Agent, agent_options, agent_settings, data_dir_of
 from etcdscope.cli.agents import workers_for
-from etcdscope.cli.configuration import (
+from etcdscope.cli.configuration.discovery import fingerprint
+from etcdscope.cli.configuration.file import (
     parse,
 )
-from etcdscope.cli.discovery import fingerprint
-from etcdscope.cli.output import notice
-from etcdscope.cli.prometheus import Prometheus, through
-from etcdscope.cli.receiver_settings import (
+from etcdscope.cli.configuration.receiver_settings import (
     NONE_GIVEN,
     Receivers,
 )
+from etcdscope.cli.output import notice
+from etcdscope.cli.prometheus import Prometheus, through
 from etcdscope.cli.running import run, use_all_descriptors
 from etcdscope.cli.watching import Record, printers, several
 from etcdscope.inputs.paths import expand_path
@@ -46,7 +46,7 @@ def serve(
     from etcdscope.app.live import serve as run_agent
     from etcdscope.app.reloading import ConfigReloader
     from etcdscope.app.sharding import sharded
-    from etcdscope.cli.inventory import load_inventory
+    from etcdscope.cli.configuration.inventory import load_inventory
     from etcdscope.cli.reloading import SettingsLoader
     from etcdscope.surfaces.outlet import nonblocking_output
 

@@ -17,7 +17,7 @@ from cyclopts import App, Parameter
 from etcdscope.cli import FAILED
 from etcdscope.cli.agent_client import AgentFlags
 from etcdscope.cli.columns import aligned
-from etcdscope.cli.matcher_warnings import KnownCluster, matcher_warnings
+from etcdscope.cli.configuration.matcher_warnings import KnownCluster, matcher_warnings
 from etcdscope.cli.output import notice, write_json
 from etcdscope.cli.running import run
 from etcdscope.inputs.durations import parse_duration

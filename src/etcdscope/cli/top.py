@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Annotated
 from cyclopts import Parameter
 
 from etcdscope.cli.access import Cluster, Output
+from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.debug_pod import DebugPod
 from etcdscope.cli.output import notice
 from etcdscope.cli.prometheus import Prometheus, through
 from etcdscope.cli.running import run
-from etcdscope.cli.settings import settings_of
 from etcdscope.cli.storage_flags import Data, Record
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.text import read_secret

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Annotated, Final
 from cyclopts import Parameter
 
 from etcdscope.cli.access import Output
+from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.identity import IdentityFiles
 from etcdscope.cli.operations import ExecutionFlags
 from etcdscope.cli.output import notice, write_json
 from etcdscope.cli.running import run
 from etcdscope.cli.selection import SelectionFlags, TargetCluster
-from etcdscope.cli.settings import settings_of
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError, reason_of
 from etcdscope.inputs.moments import parse_moment

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Annotated
 from cyclopts import Parameter
 
 from etcdscope.cli.access import Cluster, Json, Output
+from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.identity import IdentityFiles
 from etcdscope.cli.output import write_json
 from etcdscope.cli.running import run
-from etcdscope.cli.settings import settings_of
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.age import read_identities
 from etcdscope.model.records import replace

@@ -9,7 +9,8 @@ from cyclopts import Parameter
 from etcdscope.cli import FAILED
 from etcdscope.cli.access import Cluster, Json, Output
 from etcdscope.cli.checking import print_verdict
-from etcdscope.cli.configuration import read
+from etcdscope.cli.configuration.file import read
+from etcdscope.cli.configuration.settings import limits_of, settings_of
 from etcdscope.cli.debug_pod import DebugPod
 from etcdscope.cli.identity import IdentityFiles
 from etcdscope.cli.output import notice, write_json
@@ -23,7 +24,6 @@ from etcdscope.cli.prometheus import (
     through,
 )
 from etcdscope.cli.running import run
-from etcdscope.cli.settings import limits_of, settings_of
 from etcdscope.cli.storage_flags import Data as Data  # noqa: PLC0414
 from etcdscope.cli.storage_flags import Record as Record  # noqa: PLC0414
 from etcdscope.cli.top import top

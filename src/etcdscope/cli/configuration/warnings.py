@@ -5,11 +5,11 @@ import tomllib
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from etcdscope.cli.config_tables import Keys
-from etcdscope.cli.config_thresholds import threshold_warnings
-from etcdscope.cli.configuration import Configuration
-from etcdscope.cli.file_sd import FILE_SD
-from etcdscope.cli.matcher_warnings import KnownCluster, matcher_warnings
+from etcdscope.cli.configuration.file import Configuration
+from etcdscope.cli.configuration.file_sd import FILE_SD
+from etcdscope.cli.configuration.matcher_warnings import KnownCluster, matcher_warnings
+from etcdscope.cli.configuration.tables import Keys
+from etcdscope.cli.configuration.thresholds import threshold_warnings
 from etcdscope.clock import SystemClock
 from etcdscope.model.finding import Severity
 from etcdscope.model.public.reshaping import moment

@@ -9,8 +9,15 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 from msgspec import Meta, Struct
 
-from etcdscope.cli.config_clusters import ClusterTable, read_cluster_table
-from etcdscope.cli.config_tables import NAME, NAME_RULE, Table, WrongKeyError, key_of, options
+from etcdscope.cli.configuration.clusters import ClusterTable, read_cluster_table
+from etcdscope.cli.configuration.tables import (
+    NAME,
+    NAME_RULE,
+    Table,
+    WrongKeyError,
+    key_of,
+    options,
+)
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import FileContentError, SettingsError
 from etcdscope.inputs.urls import base_url

@@ -11,8 +11,10 @@ from pathlib import Path
 from typing import Any, Final
 
 from etcdscope.cli.access import Cluster
-from etcdscope.cli.config_clusters import ClusterTable, has_address, read_cluster_table
-from etcdscope.cli.config_tables import (
+from etcdscope.cli.configuration.clusters import ClusterTable, has_address, read_cluster_table
+from etcdscope.cli.configuration.discovery import Discovery, discover
+from etcdscope.cli.configuration.file_sd import FILE_SD, FileSource, read_source
+from etcdscope.cli.configuration.tables import (
     NAME,
     Keys,
     Table,
@@ -21,9 +23,7 @@ from etcdscope.cli.config_tables import (
     known,
     named_tables,
 )
-from etcdscope.cli.config_thresholds import Thresholds, overridden, read_thresholds
-from etcdscope.cli.discovery import Discovery, discover
-from etcdscope.cli.file_sd import FILE_SD, FileSource, read_source
+from etcdscope.cli.configuration.thresholds import Thresholds, overridden, read_thresholds
 from etcdscope.inputs.errors import SettingsError, reason_of
 from etcdscope.model.records import replace
 from etcdscope.model.text.printable import truncate_middle
@@ -108,7 +108,7 @@ class Configuration:
 
     def _attributed(self, message: str, tables: tuple[Keys, ...]) -> SettingsError:
         """Find the key of a message that names a flag or quotes a value."""
-        from etcdscope.cli.toml_lines import value_at
+        from etcdscope.cli.configuration.toml_lines import value_at
 
         if named := re.match(rf"--config: clusters\.({NAME}): ", message):
             tables, message = (("clusters", named[1]), DEFAULTS), message[named.end() :]
@@ -124,7 +124,7 @@ class Configuration:
         return SettingsError(message)  # it is about a flag or a variable
 
     def _at(self, keys: Keys, message: str) -> SettingsError:
-        from etcdscope.cli.toml_lines import line_of
+        from etcdscope.cli.configuration.toml_lines import line_of
 
         line = line_of(self.text, keys) or line_of(self.text, keys[:-1])
         return ConfigFileError(f"{self.path}, line {line}: {message}" if line else message)
@@ -151,7 +151,7 @@ def parse(path: Path | None) -> Configuration:
     """Read the file; an empty configuration without one. Errors: SettingsError, with the line."""
     if path is None:
         return Configuration()
-    from etcdscope.cli.toml_lines import MAX_KEY_PARTS, line_of_deep_key, syntax_hint
+    from etcdscope.cli.configuration.toml_lines import MAX_KEY_PARTS, line_of_deep_key, syntax_hint
     from etcdscope.inputs.text import read_text
 
     try:

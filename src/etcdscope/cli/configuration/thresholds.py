@@ -6,7 +6,7 @@ from functools import cache
 from itertools import combinations
 from typing import Any, Final, Literal
 
-from etcdscope.cli.config_tables import Keys, WrongKeyError, converted, require_among
+from etcdscope.cli.configuration.tables import Keys, WrongKeyError, converted, require_among
 from etcdscope.inputs.durations import duration_or_none
 from etcdscope.inputs.numbers import split_quantity
 from etcdscope.inputs.sizes import size_or_none

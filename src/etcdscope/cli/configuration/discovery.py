@@ -15,7 +15,7 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from etcdscope.cli.file_sd import FILE_SD, DiscoveredCluster, FileSource
+from etcdscope.cli.configuration.file_sd import FILE_SD, DiscoveredCluster, FileSource
 from etcdscope.inputs.errors import FileContentError, reason_of
 from etcdscope.model.records import replace
 

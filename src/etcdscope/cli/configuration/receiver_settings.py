@@ -8,7 +8,8 @@ from typing import Annotated, Any, Final
 
 from cyclopts import Group, Parameter
 
-from etcdscope.cli.config_tables import (
+from etcdscope.cli.configuration.file import AGENT, Configuration
+from etcdscope.cli.configuration.tables import (
     Options,
     WrongKeyError,
     completed,
@@ -18,7 +19,6 @@ from etcdscope.cli.config_tables import (
     options,
     variables_of,
 )
-from etcdscope.cli.configuration import AGENT, Configuration
 from etcdscope.clock import SystemClock
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.records import replace

@@ -9,10 +9,10 @@ from typing import Final
 import msgspec
 
 from etcdscope.app.settings import Settings
-from etcdscope.cli.configuration import Configuration
-from etcdscope.cli.discovery import Discovery
+from etcdscope.cli.configuration.discovery import Discovery
+from etcdscope.cli.configuration.file import Configuration
+from etcdscope.cli.configuration.renames import ClusterIdentity, identify
 from etcdscope.cli.output import notice
-from etcdscope.cli.renames import ClusterIdentity, identify
 from etcdscope.inputs.errors import reason_of
 from etcdscope.model.records import replace
 

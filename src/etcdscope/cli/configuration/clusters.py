@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from etcdscope.cli.access import Cluster
-from etcdscope.cli.config_tables import Keys, Table, key_of, known, options
-from etcdscope.cli.config_thresholds import Thresholds, overridden, read_thresholds
+from etcdscope.cli.configuration.tables import Keys, Table, key_of, known, options
+from etcdscope.cli.configuration.thresholds import Thresholds, overridden, read_thresholds
 from etcdscope.inputs.paths import expand_path
 
 # These take a table by member, as well as a list of MEMBER=VALUE.

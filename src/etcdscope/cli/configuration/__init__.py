@@ -1,0 +1,1 @@
+"""Reads the settings from the configuration file, variables and service discovery."""
