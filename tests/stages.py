@@ -36,7 +36,7 @@ LONGEST_FIRST = (
     "tests/runbooks/test_as_printed.py",
     "tests/e2e/test_remote_write.py",
     "tests/live/test_data.py",
-    "tests/test_tutorial.py",
+    "tests/docs/test_tutorial.py",
     "tests/page/test_real.py",
     "tests/e2e/test_agent.py",
     "tests/live/test_host.py",

@@ -10,7 +10,7 @@ import yaml
 from etcdscope import __version__
 from etcdscope_lab.programs import find
 
-ROOT = Path(__file__).parents[1]
+ROOT = Path(__file__).parents[2]
 
 
 def test_packages_chart_and_changelog_have_one_version():

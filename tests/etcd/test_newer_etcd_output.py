@@ -26,7 +26,7 @@ from etcdscope.surfaces.explain.answers import answer_text
 
 @pytest.fixture(params=["3.6.14", "3.7.1"])
 def folder(request):
-    return Path(__file__).parent / "recorded" / "newer-etcd" / request.param
+    return Path(__file__).parents[1] / "recorded" / "newer-etcd" / request.param
 
 
 def read(folder, name):

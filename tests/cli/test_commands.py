@@ -190,7 +190,7 @@ def test_a_log_tells_why_nobody_answers(
     nobody: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Its lines are of November 2026; they count as last words, since nothing came after them."""
-    recorded = Path(__file__).parent / "recorded" / "logs" / "3.5.30.wal-rot.log.gz"
+    recorded = Path(__file__).parents[1] / "recorded" / "logs" / "3.5.30.wal-rot.log.gz"
     (tmp_path / "m1.log").write_bytes(gzip.decompress(recorded.read_bytes()))
 
     code = main(["check", "--json", "--endpoints", nobody, "--log", f"m1={tmp_path / 'm1.log'}"])

@@ -16,7 +16,7 @@ from etcdscope.surfaces.web import assets
 
 pytestmark = pytest.mark.system
 
-ROOT = Path(__file__).parents[1]
+ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "src" / "etcdscope"
 PAGE = "etcdscope/surfaces/web/page/"
 TEXTS = [file for table in TABLES for file in files(table)]

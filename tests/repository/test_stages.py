@@ -11,7 +11,7 @@ from hypothesis.internal.conjecture import providers
 from tests.nested import pytest_output
 from tests.stages import LONGEST_FIRST, required_markers
 
-ROOT = Path(__file__).parent.parent
+ROOT = Path(__file__).parents[2]
 KINDS = """
 import pytest
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[1]
+ROOT = Path(__file__).parents[2]
 MAP = ROOT / "ARCHITECTURE.md"
 PACKAGE = ROOT / "src" / "etcdscope"
 # Code that has a slash in it or ends like a file: `detect/catalog.py`, `tests/scenarios/`.

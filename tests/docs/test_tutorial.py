@@ -15,7 +15,7 @@ from tests.e2e.commands import ENVIRONMENT
 
 from etcdscope_lab import remote
 
-ROOT = Path(__file__).parents[1]
+ROOT = Path(__file__).parents[2]
 PAGE = ROOT / "docs" / "tutorial.md"
 COMMAND = re.compile(r"^\$ ((?:.*\\\n)*.*)", re.MULTILINE)
 

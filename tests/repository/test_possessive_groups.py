@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-SOURCE = Path(__file__).parents[1] / "src"
+SOURCE = Path(__file__).parents[2] / "src"
 # Character classes are not skipped, because a list in TOML or Python looks like one.
 ESCAPE = re.compile(r"\\.")
 # A placeholder of an f-string may stand for a group, or for a number of repetitions.
