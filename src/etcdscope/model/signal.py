@@ -230,7 +230,7 @@ METRICS_SECONDS = _metric(SECONDS, "metrics_seconds", scraped=("scrape_duration_
 IS_LEADER = _metric(FLAG, "is_leader", scraped=("etcd_server_is_leader",))
 
 # --- logs ----------------------------------------------------------------------------------------
-# Each value is a LogEvent (model/values/logs.py), keyed by its kind. An event's age is based on its log
+# Each value is a LogEvent (values/logs.py), keyed by its kind. An event's age is based on its log
 # timestamp, not on when it was read. Events older than ``keep`` are dropped, except the last
 # message of a process.
 LOG_EVENT = declare(SourceName.LOGS, FACT, "log_event", by="kind", keep=620.0)

@@ -8,7 +8,7 @@ from etcdscope.model.values.kubernetes import ETCD
 
 
 def detect_platform(window: Window) -> str:
-    """Return the platform's name from ``model/knowledge/place.py``, or an empty string if it is unknown."""
+    """Return the platform's name from ``knowledge/place.py``, or an empty string if unknown."""
     return current_platform(window, window.persisted.platform)
 
 
