@@ -1,16 +1,18 @@
 """The loops of one cluster: poll the sources, evaluate the readings, deliver the events.
 
-A cluster polls fast while a fault is suspected. If too many clusters of the process want that at
-once, the process budget refuses it; such a cluster is called *rationed*.
+A healthy cluster gets a heartbeat, and is otherwise polled once for each scrape. A cluster polls
+fast while a fault is suspected. If too many clusters of the process want that at once, the process
+budget refuses it; such a cluster is called *rationed*.
 """
 
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import closing
 
 from etcdscope.clock import TimedEvent
-from etcdscope.detect.polling import (
+from etcdscope.diagnose.polling import (
     NON_TRIGGERING_FAILURES,
     falls_silent_at,
     is_unusual,
@@ -24,8 +26,10 @@ from etcdscope.model.reading import CONNECTION_FAILURES, Failure, Observation, R
 from etcdscope.model.records import replace
 from etcdscope.model.signal import LOOP_LAG
 from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
+from etcdscope.scheduling.coverage import heartbeat_endpoints
 from etcdscope.scheduling.guarded_poll import failed_by_bug, poll_once
-from etcdscope.scheduling.pacing import MAX_SLOWDOWN_FACTOR, Pacer
+from etcdscope.scheduling.heartbeat import Heartbeats, Surprise
+from etcdscope.scheduling.pacing import MAX_SLOWDOWN_FACTOR, OVERDUE_SECONDS, Pacer
 from etcdscope.scheduling.process_budget import Demand, ProcessBudget
 from etcdscope.scheduling.urgency import (
     MIN_RATIONED_PAUSE_SECONDS,
@@ -34,13 +38,12 @@ from etcdscope.scheduling.urgency import (
     rationed_pause,
 )
 from etcdscope.sources.discover import choose_from_window, normalise_url, proxy_notices
+from etcdscope.sources.heartbeat import HeartbeatSource
 
 log = logging.getLogger(__name__)
 
 # The shortest time between two evaluations, unless a member reaches the silence threshold sooner.
 TICK_SECONDS = 0.25
-# A response is overdue this long after the target's usual response time.
-OVERDUE_SECONDS = 0.25
 # A lag of the event loop above this is a stall, as when the machine was paused or had no CPU.
 STALL_SECONDS = 1.0
 # The first polls after a stall have their responses within this time, even from distant members.
@@ -75,6 +78,7 @@ class Engine:
         cluster are evaluated with the next scrape.
     ``extra_time``: seconds that the user has added to the timeouts of polls.
     ``budget``: shared with the other clusters of the process.
+    ``heartbeat``: replaces the frequent polls of a healthy cluster that is not shown.
     """
 
     def __init__(
@@ -93,6 +97,7 @@ class Engine:
         shown: Callable[[], bool] = lambda: True,
         extra_time: float = 0.0,
         budget: ProcessBudget | None = None,
+        heartbeat: HeartbeatSource | None = None,
     ) -> None:
         self.state = state
         self.sources = sources
@@ -109,6 +114,9 @@ class Engine:
         self._is_shown = shown
         self._budget = budget or ProcessBudget()
         self._pacer = Pacer(clock, phase, lambda: self.state.in_fleet)
+        self._heartbeats = Heartbeats(
+            heartbeat, clock, self._pacer, phase, self._on_heartbeat, self._on_surprise
+        )
         self._inbox: list[Reading] = []
         self._has_unusual_reading = False
         self._state_changed = TimedEvent(clock)
@@ -123,7 +131,7 @@ class Engine:
     async def run(self) -> None:
         """Poll and evaluate until cancelled."""
         self._recorded_lag = self._clock.late()
-        with self._budget.including(self):
+        with self._budget.including(self), closing(self._heartbeats):
             async with asyncio.TaskGroup() as group:
                 self._update_polls(group)
                 while True:
@@ -134,6 +142,7 @@ class Engine:
                     self.evaluate(now := self._clock.now())
                     if self.state.detectors_ran_at == now:  # else the endpoints are unchanged
                         self._update_polls(group)
+                    self._update_heartbeats()
 
     async def _wait_for_evaluation(self) -> None:
         while True:
@@ -145,7 +154,9 @@ class Engine:
                 await self._clock.sleep(REFRESH_AFTER_STALL_SECONDS)
             now = self._clock.now()
             wanted = stalled or self._has_unusual_reading or self._pacer.fast or self._is_shown()
-            verdict_is_fresh = now - self.state.verdict_at < STABLE_INTERVAL_SECONDS
+            verdict_is_fresh = (
+                bool(self._pacer.covered) or now - self.state.verdict_at < STABLE_INTERVAL_SECONDS
+            )
             if self.state.is_stable(now) and verdict_is_fresh and not wanted:
                 continue
             if not self._awaits_connections() and not self._awaits_responses(now):
@@ -261,6 +272,10 @@ class Engine:
             self._pacer.shed_load(self._clock.late())
         self._record_lag()
 
+    def _sample_lag(self, now: float) -> None:
+        if self.state.in_fleet and now - self._lag_recorded_at > LAG_SAMPLE_SECONDS:
+            self._adapt_to_lag()
+
     def _record_lag(self) -> None:
         """Record the event loop's lag once a second, and immediately if it exceeds 0.1 s."""
         now, total_lag = self._clock.now(), self._clock.late()
@@ -303,7 +318,10 @@ class Engine:
         self._stopped_at[endpoint] = self._clock.now()
         self._pacer.unresponsive.pop(endpoint, None)
         self._peer_responses.pop(endpoint, None)
-        targets = {other: target for other, target in window.targets.items() if other != key}
+        dropped = key, (SourceName.HEARTBEAT, endpoint)
+        targets = {
+            other: target for other, target in window.targets.items() if other not in dropped
+        }
         self.state = replace(self.state, window=replace(window, targets=targets))
         return task
 
@@ -336,8 +354,7 @@ class Engine:
             if trusted := without_own_delay(reading, lag_ratio, peers_respond=peers_respond):
                 self._enqueue(trusted, previous)
             previous = reading
-            if self.state.in_fleet and started - self._lag_recorded_at > LAG_SAMPLE_SECONDS:
-                self._adapt_to_lag()
+            self._sample_lag(started)
             if reading.failure is Failure.BUG:  # an event-driven source would fail in a tight loop
                 await self._clock.sleep(PAUSE_AFTER_BUG_SECONDS)
             await self._pacer.wait(source, endpoint, started, self._stagger(source, endpoint))
@@ -408,3 +425,32 @@ class Engine:
     def _suspect_fault(self) -> None:
         self._pacer.suspect_fault()
         self._request(demand_of(self.state, self._pacer, self._clock.now()))
+        self._heartbeats.keep_only(self._heartbeat_endpoints())
+
+    # --- the heartbeat -------------------------------------------------------------------------
+
+    def _heartbeat_endpoints(self) -> Collection[str]:
+        if self._is_shown():
+            return ()
+        polled = [endpoint for name, endpoint in self._polls if name is SourceName.STATUS]
+        return heartbeat_endpoints(self.state, self._pacer, polled, self._clock.now())
+
+    def _update_heartbeats(self) -> None:
+        endpoints, state = self._heartbeat_endpoints(), self.state
+        self._heartbeats.send_to(endpoints, state.window, in_fleet=state.in_fleet)
+
+    def _on_heartbeat(self, reading: Reading) -> None:
+        self._inbox.append(reading)
+        for responses in self._peer_responses.values():
+            responses[reading.endpoint] += 1
+        self._sample_lag(reading.at)
+
+    def _on_surprise(self, endpoints: Collection[str], surprise: Surprise) -> None:
+        self._has_unusual_reading = True
+        self._state_changed.set()
+        for endpoint in endpoints if surprise is Surprise.OVERDUE else ():
+            self._mark_unresponsive(endpoint)
+        if surprise is Surprise.SLOW:
+            self._heartbeats.keep_only(self._heartbeat_endpoints())
+        else:
+            self._suspect_fault()

@@ -6,7 +6,7 @@ from itertools import islice
 from typing import NamedTuple
 
 from etcdscope.detect.facts.scrapes import DELAYED, PARTIAL, QUERY, scrape_problem
-from etcdscope.detect.polling import state_changed
+from etcdscope.diagnose.polling import state_changed
 from etcdscope.diagnose.step import IDLE_INTERVAL_SECONDS, State, step
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation

@@ -12,8 +12,8 @@ from tests.virtual_time import T0
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector, detector
-from etcdscope.detect.polling import TRIGGER_LIFETIME_SECONDS
 from etcdscope.diagnose.lifecycle.state import RESTORED_HOLD_SECONDS
+from etcdscope.diagnose.polling import TRIGGER_LIFETIME_SECONDS
 from etcdscope.diagnose.step import (
     BLIND_SPOT_DELAY_SECONDS,
     IDLE_INTERVAL_SECONDS,

@@ -5,10 +5,12 @@ import shutil
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager, nullcontext
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from unittest.mock import patch
 
 from tests.simulation.auxiliary_sources import AuxiliarySources
+from tests.simulation.client import SimClient
 from tests.simulation.prometheus import SimPoller
 from tests.simulation.sources import member_sources
 from tests.simulation.world import World
@@ -22,9 +24,11 @@ from etcdscope.engine import Engine
 from etcdscope.etcd.settings import Access
 from etcdscope.model.incident import Event, Verdict
 from etcdscope.model.reading import Observation
+from etcdscope.model.source import SourceName
 from etcdscope.scheduling.process_budget import Demand, ProcessBudget
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.notification import Notification
+from etcdscope.sources.heartbeat import HeartbeatSource
 
 # The name of the simulated cluster in a fleet.
 NAME = "simulated"
@@ -196,5 +200,6 @@ class Agent:
             phase=phase,
             shown=shown,
             budget=budget,
+            heartbeat=HeartbeatSource(partial(SimClient, world, SourceName.PROBE)),
         )
         yield engine

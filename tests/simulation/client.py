@@ -13,6 +13,7 @@ from etcdscope.etcd.answers import HashKV, Membership, ResponseHeader, Status
 from etcdscope.etcd.clients import POLL_DEADLINE_SECONDS
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.failures import etcd_error
+from etcdscope.etcd.heartbeat import HeartbeatCall, OnReply
 from etcdscope.etcd.liveness import Disconnect
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
@@ -72,6 +73,9 @@ class SimClient:
     async def get(self, key: bytes, *, serializable: bool = False) -> ResponseHeader:
         return responses.header(await self._call(linearizable=not serializable))
 
+    def heartbeat(self, call: HeartbeatCall, on_reply: OnReply) -> "SimHeartbeat":
+        return SimHeartbeat(self, call, on_reply)
+
     async def membership(self, linearizable: bool = False) -> Membership:
         m = await self._call(linearizable=linearizable)
         members = replace(self._cluster.list_of(m), linearizable=linearizable)
@@ -82,6 +86,32 @@ class SimClient:
         if revision > responses.header(m).revision:
             raise self._error(Failure.REJECTED, "required revision is a future revision")
         return HashKV(responses.header(m), int(m.conditions.data) + 7, 1, None)
+
+
+class SimHeartbeat:
+    """Sends one request at a time, and passes on its reply. It has no deadline."""
+
+    def __init__(self, client: SimClient, call: HeartbeatCall, on_reply: OnReply) -> None:
+        self._client, self._on_reply = client, on_reply
+        self._linearizable = call is not HeartbeatCall.STATUS
+        self._waiting: asyncio.Task[None] | None = None
+
+    def send(self) -> None:
+        self._waiting = asyncio.create_task(self._ask())
+
+    def cancel(self) -> None:
+        if self._waiting:
+            self._waiting.cancel()
+
+    async def _ask(self) -> None:
+        try:
+            m = await self._client.request(linearizable=self._linearizable)
+            has_leader = self._linearizable or responses.status(m).leader
+            reply = responses.header(m) if has_leader else EtcdError(Failure.REJECTED, "no leader")
+        except EtcdError as error:
+            reply = error
+        self._waiting = None
+        self._on_reply(reply)
 
 
 class SimVersionPage:

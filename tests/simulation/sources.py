@@ -14,7 +14,7 @@ from tests.simulation.cluster import SimMember
 from tests.simulation.world import World
 from tests.virtual_time import T0
 
-from etcdscope.detect.polling import without_own_delay
+from etcdscope.diagnose.polling import without_own_delay
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.settings import Security
 from etcdscope.model import signal

@@ -32,6 +32,7 @@ from etcdscope.scheduling.process_budget import ProcessBudget
 from etcdscope.sources.certificates import CertificatesSource
 from etcdscope.sources.deletions import DeletionSource
 from etcdscope.sources.hashes import HashesSource, HashTargets, hash_targets
+from etcdscope.sources.heartbeat import HeartbeatSource
 from etcdscope.sources.host import HostSource
 from etcdscope.sources.liveness import LivenessSource
 from etcdscope.sources.members import MembersSource
@@ -123,6 +124,7 @@ async def open_engine(
             close_endpoint=clients.leave,
             shown=shown,
             budget=budget,
+            heartbeat=HeartbeatSource(clients),
             auxiliary=lambda: {**auxiliary(), **deletions.when_needed(), **changed()},
             extra_time=_extra_time(route.access),
         )

@@ -15,14 +15,6 @@ from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.facts.scrapes import unscraped_members
 from etcdscope.detect.facts.voters import voters
 from etcdscope.detect.families.agent.unseen import cluster_unobserved
-from etcdscope.detect.polling import (
-    TRIGGER_LIFETIME_SECONDS,
-    falls_silent_at,
-    has_new_scrape,
-    needs_evaluation,
-    state_changed,
-    triggers,
-)
 from etcdscope.detect.runner import run_detectors
 from etcdscope.detect.scrape_catalog import scrape_detectors
 from etcdscope.diagnose.causes import LOSSY
@@ -35,6 +27,14 @@ from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.load import with_load
 from etcdscope.diagnose.persist import persist
 from etcdscope.diagnose.placeholders import placeholder_values
+from etcdscope.diagnose.polling import (
+    TRIGGER_LIFETIME_SECONDS,
+    falls_silent_at,
+    has_new_scrape,
+    needs_evaluation,
+    state_changed,
+    triggers,
+)
 from etcdscope.diagnose.ranking import FindTest, no_test
 from etcdscope.diagnose.triage import is_unexplained, needs_peer_metrics, run_affected_detectors
 from etcdscope.diagnose.unobserved import awaiting_scrape, unobserved_findings

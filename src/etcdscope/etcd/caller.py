@@ -92,6 +92,11 @@ class Caller:
         """Return ``grpc`` or ``gateway``."""
         return "gateway" if time.monotonic() < self._gateway_until else "grpc"
 
+    @property
+    def connection(self) -> Http2Connection | None:
+        """Return the shared connection, if it was opened. Its requests start with ``head``."""
+        return self._channel.connection
+
     async def __aenter__(self) -> Self:
         return self
 

@@ -91,6 +91,11 @@ class Channel:
         self._flooded_at = float("-inf")
         self.head = lru_cache(maxsize=16)(self._encode_headers)
 
+    @property
+    def connection(self) -> http2.Http2Connection | None:
+        """Return the connection of the latest call, if it was opened."""
+        return self._tracked.connection if self._tracked else None
+
     async def unary(
         self, method: Method, request: Message, metadata: Metadata, deadline_seconds: float
     ) -> Message:

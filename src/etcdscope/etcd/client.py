@@ -9,6 +9,7 @@ from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.channel import MAX_RESPONSE_BYTES
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.failures import GRPC_PROXY_MESSAGE, etcd_error
+from etcdscope.etcd.heartbeat import HeartbeatCall, OnReply, PrebuiltRequest
 from etcdscope.etcd.history import old_values
 from etcdscope.etcd.identity import MemberIdentity
 from etcdscope.etcd.mvcc import KeyMetadata, RangePage
@@ -139,6 +140,12 @@ class EtcdClient:
             "KV", "Range", key=key, serializable=serializable, keys_only=True
         )
         return answers.header(response)
+
+    def heartbeat(self, call: HeartbeatCall, on_reply: OnReply) -> PrebuiltRequest | None:
+        """Prepare a request that is sent repeatedly. Return None unless the transport is gRPC."""
+        if not isinstance(self._call, Caller) or self.transport != "grpc":
+            return None
+        return PrebuiltRequest(self._call, self.endpoint.address, call, on_reply)
 
     async def page(
         self,

@@ -32,6 +32,8 @@ class Schedule(Struct, frozen=True):
     ``fast_interval``: replaces ``interval`` while a fault is suspected.
     ``stagger``: the delay between the polls of two members at the normal interval.
     ``fleet_interval``: replaces ``interval`` in an agent with many clusters.
+    ``covered_interval``: the interval while a heartbeat covers the member, if that is longer than
+        the default interval of scrapes. A source with 0 keeps its usual interval.
     """
 
     interval: float
@@ -39,6 +41,7 @@ class Schedule(Struct, frozen=True):
     fast_interval: float | None = None
     stagger: float = 0.0
     fleet_interval: float | None = None
+    covered_interval: float | None = None
 
 
 class Source(Protocol):

@@ -26,6 +26,7 @@ class SourceName(StrEnum):
     METRICS = "metrics", "/metrics", 12.0
     MEMBERS = "members", "Cluster.MemberList", 15.0
     PROBE = "probe", "active probe"
+    HEARTBEAT = "heartbeat", "active probe"
     LIVENESS = "presence", "active probe"
     PORTS = "ports", "TCP probe"
     ADVERTISED = "advertised", "TCP probe"
@@ -59,8 +60,13 @@ class SourceName(StrEnum):
 
 # These sources are polled twice a second, so they detect a failure or recovery first.
 FAST_POLL_SOURCES = (SourceName.STATUS, SourceName.RAFTVARS)
-_LIVENESS_SOURCES = frozenset({*FAST_POLL_SOURCES, SourceName.METRICS, SourceName.MEMBERS})
+_LIVENESS_SOURCES = frozenset(
+    {*FAST_POLL_SOURCES, SourceName.HEARTBEAT, SourceName.METRICS, SourceName.MEMBERS}
+)
+# While a heartbeat shows that a member has not changed, their latest readings stay fresh.
+CONFIRMED_BY_HEARTBEAT = frozenset({*FAST_POLL_SOURCES, SourceName.PROBE})
 RAFT_POLL_SECONDS = 0.5
+HEARTBEAT_SECONDS = 1.0
 DEFAULT_SCRAPE_SECONDS = 5.0
 # An agent with many clusters scrapes a healthy one this often. Parsing, evaluating and storing a
 # scrape every five seconds would be half of its work.

@@ -10,8 +10,8 @@ from msgspec import Struct
 from etcdscope.etcd.answers import Status
 from etcdscope.etcd.client import EtcdClient
 from etcdscope.etcd.errors import EtcdError
+from etcdscope.etcd.probe_key import PROBE_KEY, is_permission_error
 from etcdscope.model.reading import Failure
-from etcdscope.sources.probe_key import PROBE_KEY, is_permission_error
 
 # Through a pod, a request has no deadline of its own.
 PROBE_SECONDS: Final = 8.0

@@ -6,8 +6,15 @@ from typing import Final
 
 from etcdscope.clock import TimedEvent
 from etcdscope.model.protocols import Clock, Schedule, Source
-from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
+from etcdscope.model.source import (
+    DEFAULT_SCRAPE_SECONDS,
+    FAST_POLL_SOURCES,
+    FLEET_SCRAPE_SECONDS,
+    SourceName,
+)
 
+# A response is overdue this long after the target's usual response time.
+OVERDUE_SECONDS: Final = 0.25
 # Within this time the other members have applied what made one member fail, such as its removal.
 APPLY_SECONDS: Final = 0.1
 # A failed or overdue poll keeps fast polling on for this long, even if no trigger follows.
@@ -43,6 +50,8 @@ OTHER_UNRESPONSIVE_INTERVAL_SECONDS: Final = 10.0
 class Pacer:
     """The polling rates of one cluster: healthy, fast, or rationed by the process budget.
 
+    A member that a heartbeat covers is polled once for each scrape, whatever the cluster's rate.
+
     ``phase``: seconds by which polls are shifted, so that clusters are not all polled at once.
     ``in_fleet``: returns whether the agent has so many clusters that fleet intervals apply.
     """
@@ -52,6 +61,8 @@ class Pacer:
         self.slowdown = 1.0  # the factor by which an overloaded agent lengthens its intervals
         self.unresponsive: dict[str, float] = {}  # by endpoint: when its triage began
         self.availability_changed_at = -inf
+        self.covered: set[str] = set()  # endpoints
+        self.woken_at = -inf  # when a heartbeat last stopped covering a member
         self._clock = clock
         self._phase = phase
         self._in_fleet = in_fleet
@@ -115,8 +126,17 @@ class Pacer:
             self.availability_changed_at = self._clock.now()
             self._reschedule()
 
+    def cover(self, endpoint: str) -> None:
+        self.covered.add(endpoint)
+
+    def uncover(self, endpoint: str) -> None:
+        if endpoint in self.covered:
+            self.covered.remove(endpoint)
+            self.woken_at = self._clock.now()
+            self._reschedule()
+
     def _reschedule(self) -> None:
-        """Make the waiting polls of a rationed cluster compute their due times again."""
+        """Make the polls that are rationed or covered compute their due times again."""
         self._rations_changed.set()
         self._rations_changed.clear()
 
@@ -137,7 +157,7 @@ class Pacer:
     async def wait(self, source: Source, endpoint: str, started: float, offset: float) -> None:
         """Wait for the next poll. ``started``: when the last began. ``offset``: its stagger."""
         while True:
-            if self.rationed:
+            if self.rationed or endpoint in self.covered:
                 due = self._rationed_due(source, endpoint, started, offset)
                 await self._rations_changed.wait(due)
                 if self._clock.now() >= due - TIMER_TOLERANCE_SECONDS:
@@ -173,6 +193,8 @@ class Pacer:
         name, schedule = source.name, source.schedule
         interval = self._healthy_interval(schedule)
         fast_interval = schedule.fast_interval or interval
+        if endpoint in self.covered and not self._shows_peer(name, started):
+            interval = self._covered_interval(schedule)
         if (since := self.unresponsive.get(endpoint)) is not None and name is not SourceName.HOST:
             shortest = UNRESPONSIVE_INTERVAL_SECONDS.get(name, OTHER_UNRESPONSIVE_INTERVAL_SECONDS)
             in_triage = started < since + TRIAGE_SECONDS
@@ -195,6 +217,19 @@ class Pacer:
         if schedule.fleet_interval and self._in_fleet():
             return schedule.fleet_interval
         return schedule.interval
+
+    def _covered_interval(self, schedule: Schedule) -> float:
+        usual = self._healthy_interval(schedule)
+        if not usual or schedule.covered_interval == 0:
+            return usual
+        scrape = FLEET_SCRAPE_SECONDS if self._in_fleet() else DEFAULT_SCRAPE_SECONDS
+        return max(usual, scrape, schedule.covered_interval or 0.0)
+
+    def _shows_peer(self, name: SourceName, started: float) -> bool:
+        """Return whether the raft status must show what has become of an unresponsive peer."""
+        return (
+            name is SourceName.RAFTVARS and started < self.availability_changed_at + APPLY_SECONDS
+        )
 
     def _aligned(self, started: float, interval: float) -> float:
         """Return the next due time on a grid that all sources share.

@@ -31,9 +31,11 @@ class CertificatesSource:
     Errors: never raised; the reading fails with UNSUPPORTED if no port uses TLS.
     """
 
-    # A new certificate is seen within a minute; a handshake costs a member a millisecond.
+    # A new certificate is seen within two minutes; a handshake costs a member a millisecond.
     name = SourceName.CERTIFICATE
-    schedule = Schedule(interval=45.0, timeout=4.0, fast_interval=5.0)
+    schedule = Schedule(
+        interval=45.0, timeout=4.0, fast_interval=5.0, fleet_interval=100.0, covered_interval=100.0
+    )
 
     def __init__(
         self,

@@ -7,6 +7,7 @@ from typing import Protocol
 
 from etcdscope.etcd.answers import Membership, ResponseHeader
 from etcdscope.etcd.errors import EtcdError
+from etcdscope.etcd.probe_key import PROBE_KEY, is_permission_error
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Observation, Reading
@@ -14,7 +15,6 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal import MEMBER_LIST
 from etcdscope.model.source import SourceName
 from etcdscope.sources.poll import Poll
-from etcdscope.sources.probe_key import PROBE_KEY, is_permission_error
 
 # If the linearizable request takes longer than this, the member's local list is used.
 CONFIRM_SECONDS = 1.0

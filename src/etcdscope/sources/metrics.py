@@ -44,7 +44,11 @@ class MetricsSource:
     # A scrape costs a member 7 ms of CPU. Scrapes are staggered so that they never slow down a
     # quorum at the same time.
     schedule = Schedule(
-        interval=DEFAULT_SCRAPE_SECONDS, timeout=4.0, fast_interval=1.0, stagger=0.04
+        interval=DEFAULT_SCRAPE_SECONDS,
+        timeout=4.0,
+        fast_interval=1.0,
+        stagger=0.04,
+        covered_interval=0.0,
     )
 
     def __init__(

@@ -22,6 +22,8 @@ PROBE_TIMEOUT_SECONDS = 0.6
 PEER_TIMEOUT_SECONDS = 0.35
 # No member advertises more client URLs than this.
 MAX_URLS = 8
+# The interval while a heartbeat covers the member: a probe costs as much as twenty heartbeats.
+COVERED_SECONDS = 60.0
 
 
 class PortsSource:
@@ -36,7 +38,13 @@ class PortsSource:
 
     name = SourceName.PORTS
     # In a healthy cluster the probes only measure the distance, and each costs a TLS handshake.
-    schedule = Schedule(interval=5.0, timeout=1.0, fast_interval=0.5, fleet_interval=15.0)
+    schedule = Schedule(
+        interval=5.0,
+        timeout=1.0,
+        fast_interval=0.5,
+        fleet_interval=15.0,
+        covered_interval=COVERED_SECONDS,
+    )
 
     def __init__(
         self,
@@ -95,7 +103,7 @@ class AdvertisedSource:
     """
 
     name = SourceName.ADVERTISED
-    schedule = Schedule(interval=10.0, timeout=2.0)
+    schedule = Schedule(interval=10.0, timeout=2.0, covered_interval=COVERED_SECONDS)
 
     def __init__(self, security: Security, advertised: Callable[[str], Sequence[str]]) -> None:
         self._advertised = advertised

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from etcdscope.etcd.answers import ResponseHeader
 from etcdscope.etcd.errors import EtcdError
+from etcdscope.etcd.probe_key import PROBE_KEY, is_permission_error
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import (
@@ -21,7 +22,6 @@ from etcdscope.model.source import SourceName
 from etcdscope.sources.clock import ClockOffset
 from etcdscope.sources.pages import PageFetcher, UrlLookup, page_url
 from etcdscope.sources.poll import Poll
-from etcdscope.sources.probe_key import PROBE_KEY, is_permission_error
 
 # Each request has its own timeout, so that a hung request does not delay the others.
 REQUEST_TIMEOUT_SECONDS = 1.4

@@ -159,8 +159,7 @@ def silence_duration(window: Window, member: str) -> float:
     if window.interval:
         seconds = window.seconds_since_response(member)
         return window.now - window.began if seconds is None else seconds
-    since = window.last_response_at(member) or window.began
-    seconds = window.unresponsive_seconds(member, since)
+    seconds = window.unresponsive_seconds(member, window.silent_since(member))
     return max(seconds - travel_time(window, member), 0.0)
 
 
@@ -193,8 +192,7 @@ def failed_by(window: Window, member: str) -> float:
 
     Only the observations that its peers made after this time are evidence about the failure.
     """
-    since = window.last_response_at(member) or window.began
-    return since + MAX_RESPONSE_GAP_SECONDS + travel_time(window, member)
+    return window.silent_since(member) + MAX_RESPONSE_GAP_SECONDS + travel_time(window, member)
 
 
 @cached_per_window

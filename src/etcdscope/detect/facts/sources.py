@@ -35,4 +35,5 @@ def refused_as_learner(window: Window, target: TargetHealth) -> bool:
 def responding_since(window: Window, member: str) -> float:
     """Return since when the member has been responding. Earlier failures are due to its outage."""
     polls = (t for t in window.targets_of(member).values() if t.source.proves_alive)
-    return min((t.since for t in polls if t.failure is None), default=window.now)
+    working = (t for t in polls if t.failure is None and t.source is not SourceName.HEARTBEAT)
+    return min((t.since for t in working), default=window.now)

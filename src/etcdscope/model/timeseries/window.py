@@ -30,7 +30,9 @@ from etcdscope.model.signal import (
     Unit,
 )
 from etcdscope.model.source import (
+    CONFIRMED_BY_HEARTBEAT,
     FAST_POLL_SOURCES,
+    HEARTBEAT_SECONDS,
     RAFT_POLL_SECONDS,
     SourceName,
 )
@@ -181,19 +183,31 @@ class Window(Struct, frozen=True):
         point = self.series.get((member, signal), _NO_SERIES).get(key, NO_POINTS).newest
         if point.at >= self.now - (within or signal.fresh):
             return None if point is NO_POINTS.newest else point
-        return (
-            point
-            if point.at >= self.now - self._slow_poll_max_age(member, signal, within)
-            else None
-        )
+        if point.at >= self.now - self._slow_poll_max_age(member, signal, within):
+            return point
+        return point if not within and self._is_confirmed(member, signal, point) else None
 
     def fresh(self, member: str, signal: Signal) -> bool:
         """Return whether the signal has a fresh value under any key."""
         for series in self.series.get((member, signal), _NO_SERIES).values():  # hot path
             age = self.now - series.newest.at
-            if age <= signal.fresh or age <= self._slow_poll_max_age(member, signal):
+            if (
+                age <= signal.fresh
+                or age <= self._slow_poll_max_age(member, signal)
+                or self._is_confirmed(member, signal, series.newest)
+            ):
                 return True
         return False
+
+    def _is_confirmed(self, member: str, signal: Signal, point: Point) -> bool:
+        """Return whether the point is of its source's latest reading, and a heartbeat is fresh."""
+        if signal.read_by not in CONFIRMED_BY_HEARTBEAT or point is NO_POINTS.newest:
+            return False
+        polls = self.targets_of(member)
+        heartbeat, poll = polls.get(SourceName.HEARTBEAT), polls.get(signal.read_by)
+        if heartbeat is None or poll is None:
+            return False
+        return point.at >= poll.at and heartbeat.at >= self.now - signal.fresh
 
     @property
     def through_prometheus(self) -> bool:
@@ -304,16 +318,27 @@ class Window(Struct, frozen=True):
         )
 
     @cached_per_window
+    def silent_since(self, member: str) -> float:
+        """Return from when a member's silence counts: one raft poll before it was next asked.
+
+        That is its last response, unless a heartbeat covered it. Heartbeats are further apart than
+        raft polls, and the time in which nobody asked is no evidence against the member.
+        """
+        responded_at = self.last_response_at(member) or self.began
+        if heartbeat := self.targets_of(member).get(SourceName.HEARTBEAT):
+            return max(responded_at, heartbeat.at + HEARTBEAT_SECONDS - RAFT_POLL_SECONDS)
+        return responded_at
+
+    @cached_per_window
     def seconds_since_response(self, member: str) -> float | None:
         """Return the seconds since the member last responded, or None if it never has.
 
         Lag of the agent's event loop is subtracted. For a member that Prometheus scrapes, the
         result is 0 until a scrape fails or is overdue.
         """
-        responded_at = self.last_response_at(member)
-        if responded_at is None:
+        if self.last_response_at(member) is None:
             return None
-        elapsed = self.unresponsive_seconds(member, responded_at)
+        elapsed = self.unresponsive_seconds(member, self.silent_since(member))
         failed = any(t.failure for t in self.targets_of(member).values())
         return 0.0 if elapsed < STALE_AFTER_SCRAPES * self.interval and not failed else elapsed
 

@@ -14,7 +14,7 @@ from etcdscope.detect.families.agent.monitor import (
     source_blind,
     store_failing,
 )
-from etcdscope.detect.polling import triggers
+from etcdscope.diagnose.polling import triggers
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace

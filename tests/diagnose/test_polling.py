@@ -3,7 +3,7 @@
 import pytest
 from tests.detect.windows import NOW
 
-from etcdscope.detect.polling import without_own_delay
+from etcdscope.diagnose.polling import without_own_delay
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import (
     LINEARIZABLE_OK,

@@ -1,0 +1,183 @@
+"""Sends the heartbeats of one cluster, and reports the first reply that is not the expected one.
+
+A member is *covered* from its first expected reply on. Its other sources are then polled once for
+each scrape. A changed, late or missing reply ends that.
+"""
+
+import asyncio
+from collections.abc import Callable, Collection
+from enum import Enum, auto
+from functools import partial
+from math import floor
+from statistics import median
+from typing import Final, Self
+
+from msgspec import Struct
+
+from etcdscope.detect.facts.cpu import MILD_DELAY_SECONDS, SLOW_READ_SECONDS, SLOW_RESPONSE_SECONDS
+from etcdscope.diagnose.polling import DURATION_LAG_RATIO
+from etcdscope.etcd.answers import ResponseHeader
+from etcdscope.etcd.errors import EtcdError
+from etcdscope.model.protocols import LoopClock
+from etcdscope.model.reading import Reading
+from etcdscope.model.signal import LINEARIZABLE_SECONDS, STATUS_SECONDS
+from etcdscope.model.source import HEARTBEAT_SECONDS
+from etcdscope.model.timeseries.window import Window
+from etcdscope.scheduling.pacing import OVERDUE_SECONDS, Pacer
+from etcdscope.sources.heartbeat import ExpectedReply, HeartbeatSource, RepeatedRequest
+
+# Response times are compared with those of this period before the first heartbeat.
+BASELINE_SECONDS: Final = 10.0
+# A reply must be overdue before the next heartbeat is due, so a slower member is not covered.
+MAX_USUAL_SECONDS: Final = 0.35
+# The clusters of a process share this many moments a second, so that the event loop wakes less.
+SLOTS_PER_BEAT: Final = 8
+
+
+class Surprise(Enum):
+    """Why a member is no longer covered."""
+
+    CHANGED = auto()  # an error, or another term, member or cluster
+    SLOW = auto()
+    OVERDUE = auto()
+
+
+class DelayThresholds(Struct, frozen=True):
+    """A member is slow after one reply over ``single`` seconds, or ``count`` over ``lasting``."""
+
+    usual: float
+    single: float
+    lasting: float
+    count: int
+
+    @classmethod
+    def after(cls, samples: Collection[float], *, in_fleet: bool) -> Self:
+        """In a fleet, the evaluations of other clusters delay some replies."""
+        usual = median(samples) if samples else 0.0
+        with_jitter = usual + 2 * (usual - min(samples, default=0.0))
+        if in_fleet:
+            return cls(usual, float("inf"), with_jitter + MILD_DELAY_SECONDS, 3)
+        return cls(usual, 2 * usual + SLOW_READ_SECONDS, with_jitter + SLOW_RESPONSE_SECONDS, 2)
+
+
+class _Beat(Struct):
+    """The heartbeat of one member. ``sent_at`` is None unless a reply is awaited."""
+
+    expected: ExpectedReply
+    request: RepeatedRequest
+    thresholds: DelayThresholds
+    sent_at: float | None = None
+    slow_replies: int = 0
+
+
+class Heartbeats:
+    """``on_reading`` gets each expected reply; ``on_surprise`` covered endpoints without one."""
+
+    def __init__(
+        self,
+        source: HeartbeatSource | None,
+        clock: LoopClock,
+        pacer: Pacer,
+        phase: float,
+        on_reading: Callable[[Reading], None],
+        on_surprise: Callable[[Collection[str], Surprise], None],
+    ) -> None:
+        self._source, self._clock, self._pacer = source, clock, pacer
+        self._on_reading, self._on_surprise = on_reading, on_surprise
+        # Half a beat after the scrapes, which would delay the replies.
+        self._phase = floor(phase * SLOTS_PER_BEAT) / SLOTS_PER_BEAT + HEARTBEAT_SECONDS / 2
+        self._beats: dict[str, _Beat] = {}
+        self._next_beat: asyncio.TimerHandle | None = None
+        self._deadline: asyncio.TimerHandle | None = None
+        self._lag_when_sent = 0.0
+
+    def send_to(self, endpoints: Collection[str], window: Window, *, in_fleet: bool) -> None:
+        """Send heartbeats to those of the endpoints that allow it, and to no other."""
+        if (source := self._source) is None:
+            return
+        wanted = {endpoint: source.expected(window, endpoint) for endpoint in endpoints}
+        self.keep_only([e for e, beat in self._beats.items() if wanted.get(e) == beat.expected])
+        for endpoint, expected in wanted.items():
+            if expected and endpoint not in self._beats:
+                self._start(source, expected, window, in_fleet=in_fleet)
+        if self._beats and self._next_beat is None:
+            self._schedule(self._clock.now())
+
+    def keep_only(self, endpoints: Collection[str]) -> None:
+        for endpoint in self._beats.keys() - endpoints:
+            self._stop(endpoint)
+
+    def close(self) -> None:
+        self.keep_only(())
+
+    def _start(
+        self, source: HeartbeatSource, expected: ExpectedReply, window: Window, *, in_fleet: bool
+    ) -> None:
+        member = window.endpoints[expected.endpoint]
+        reads, statuses = (
+            window.numbers(member, signal, over=BASELINE_SECONDS)
+            for signal in (LINEARIZABLE_SECONDS, STATUS_SECONDS)
+        )
+        thresholds = DelayThresholds.after(reads or statuses, in_fleet=in_fleet)
+        if thresholds.usual > MAX_USUAL_SECONDS:
+            return
+        if request := source.request(expected, partial(self._on_reply, expected.endpoint)):
+            self._beats[expected.endpoint] = _Beat(expected, request, thresholds)
+
+    def _stop(self, endpoint: str) -> None:
+        self._beats.pop(endpoint).request.cancel()
+        self._pacer.uncover(endpoint)
+        if not self._beats and self._next_beat:
+            self._next_beat.cancel()
+            self._next_beat = None
+
+    def _schedule(self, after: float) -> None:
+        due = after + HEARTBEAT_SECONDS - (after - self._phase) % HEARTBEAT_SECONDS
+        delay = due - self._clock.now()
+        self._next_beat = asyncio.get_running_loop().call_later(delay, self._send)
+
+    def _send(self) -> None:
+        now, self._lag_when_sent = self._clock.now(), self._clock.late()
+        self._schedule(now + HEARTBEAT_SECONDS / 10)  # a timer may fire early
+        if self._deadline:  # the agent was late, and has not checked the last replies yet
+            return
+        slowest = max(beat.thresholds.usual for beat in self._beats.values())
+        delay = OVERDUE_SECONDS + 2 * slowest
+        self._deadline = asyncio.get_running_loop().call_later(delay, self._on_deadline)
+        for endpoint, beat in [*self._beats.items()]:
+            if endpoint in self._beats:  # the failure of one can stop the others
+                beat.sent_at = self._clock.now()
+                beat.request.send()
+
+    def _on_reply(self, endpoint: str, reply: ResponseHeader | EtcdError) -> None:
+        beat = self._beats[endpoint]
+        sent_at, beat.sent_at = beat.sent_at or 0.0, None
+        if self._deadline and all(other.sent_at is None for other in self._beats.values()):
+            self._deadline.cancel()
+            self._deadline = None
+        if isinstance(reply, EtcdError) and self._source:
+            self._source.rejected(reply)
+        if isinstance(reply, EtcdError) or not beat.expected.matches(reply):
+            self._end([endpoint], Surprise.CHANGED)
+            return
+        took, thresholds = self._clock.now() - sent_at, beat.thresholds
+        timed = self._clock.late() - self._lag_when_sent < DURATION_LAG_RATIO * HEARTBEAT_SECONDS
+        self._on_reading(beat.expected.reading(sent_at, took, timed=timed))
+        if timed:
+            beat.slow_replies = beat.slow_replies + 1 if took > thresholds.lasting else 0
+        if timed and (took > thresholds.single or beat.slow_replies >= thresholds.count):
+            self._end([endpoint], Surprise.SLOW)
+        elif not beat.slow_replies:
+            self._pacer.cover(endpoint)
+
+    def _on_deadline(self) -> None:
+        """The event loop reads its sockets before it runs timers, so the lag delays no reply."""
+        self._deadline = None
+        self._end([e for e, b in self._beats.items() if b.sent_at is not None], Surprise.OVERDUE)
+
+    def _end(self, endpoints: Collection[str], surprise: Surprise) -> None:
+        covered = [endpoint for endpoint in endpoints if endpoint in self._pacer.covered]
+        for endpoint in endpoints:
+            self._stop(endpoint)
+        if covered:
+            self._on_surprise(covered, surprise)
