@@ -76,7 +76,8 @@ class ScrapedJudge:
             ahead = [*islice(moments, round(SKIP / self._interval) * TIMES_AN_INTERVAL)]
             if past and careful <= 0:
                 careful = len(ahead)
-                if self._skip(ahead):
+                if skipped := self._skip(ahead):
+                    yield from () if self._past else [(skipped, [])]  # for the recording
                     careful = 0
                     for _ in ahead:
                         moments.popleft()
@@ -129,19 +130,19 @@ class ScrapedJudge:
         urgent = self.state.fast_polling and (self.state.unexplained or not self.state.in_fleet)
         return waited or urgent or state_changed(window, self._new)
 
-    def _skip(self, ahead: Sequence[_Moment]) -> bool:
-        """Evaluate several moments at once; return whether nothing changed in them."""
+    def _skip(self, ahead: Sequence[_Moment]) -> Evaluation | None:
+        """Evaluate several moments at once; return that evaluation if nothing changed in them."""
         before = self.state
         if len(ahead) < 2 or before.fast_polling or not all(one.complete for one in ahead):
-            return False
+            return None
         readings = (*self._new, *(reading for one in ahead for reading in one.readings))
         if state_changed(before.window, readings):
-            return False
+            return None
         after, events = step(before, readings, ahead[-1].now)
         if events or after.fast_polling or _found(after) != _found(before):
-            return False
+            return None
         self.state, self._new = after, ()
-        return True
+        return Evaluation(ahead[-1].now, readings)
 
 
 def _found(state: State) -> frozenset[Hashable]:

@@ -1,4 +1,4 @@
-"""Runs the scenarios with rare scrapes, and rationed in a fleet. `make test-rates` runs them all.
+"""Runs the scenarios under the heartbeat, with rare scrapes, and rationed: `make test-rates`.
 
 Each must still give its first page, or report a blind spot that names that page's detector.
 """
@@ -17,12 +17,15 @@ from etcdscope.model.records import replace
 
 # Each variant with its settings and the seconds between two scrapes. The default is 5 s.
 VARIANTS = {
+    "5s": ({}, 5.0),
     "15s": ({"scrape-interval": "15s"}, 15.0),
     "30s": ({"scrape-interval": "30s"}, 30.0),
     "rationed": ({"fleet": "30", "failing": "29"}, 10.0),
 }
 # A rate needs scrapes from before the fault, and from during it.
 SCRAPES_BEFORE, SCRAPES_AFTER = 2, 3
+# Most scenarios have their fault before the heartbeat has begun. All variants have it afterwards.
+HEARTBEAT_BEGINS_SECONDS = 15.0
 _PAGE = re.compile(r"s (?:opened|changed) (\S+) .*?(?:warning|critical): ")
 
 
@@ -32,7 +35,7 @@ def paged_causes(scenario: Scenario) -> list[str]:
 
 def varied(scenario: Scenario, variant: str) -> Scenario:
     settings, interval = VARIANTS[variant]
-    delay = SCRAPES_BEFORE * interval
+    delay = max(SCRAPES_BEFORE * interval, HEARTBEAT_BEGINS_SECONDS)
     return replace(
         scenario,
         settings={**scenario.settings, **settings},

@@ -433,9 +433,10 @@ class SimCluster:
             fed = leader is not None and commits and self.connected(m, leader)
             if fed and leader is not None:
                 missing = leader.index_committed - m.index_committed
-                m.index_committed += missing * delivered_fraction(
-                    m.conditions.bursts, self.now, passed
-                )
+                bursts = max(
+                    m.conditions.bursts, leader.conditions.bursts
+                )  # either end of the link
+                m.index_committed += missing * delivered_fraction(bursts, self.now, passed)
                 in_flight = self.writes * self.rtt(m, leader)
                 leader.match[m.id] = m.index_committed - in_flight
                 fsyncs = min(self.writes, 1 / m.conditions.fsync) * passed

@@ -20,7 +20,6 @@ KNOWN = known_failures()
 FIXED = known_failures(FIXED_FAILURES)
 FAILING_SEEDS = {
     26: {"no-page isolated"},
-    27: {"replay-differs after-restart under-prometheus"},
 }
 # `make test` runs these, and `make test-slow` the others.
 SAMPLE = (4, 10, 36)

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import is_up, refused_since
+from etcdscope.detect.facts.scrapes import failing_target
 from etcdscope.detect.families.consensus.quorum import cluster_unreachable, quorum_lost
 from etcdscope.detect.families.members.member import member_down, member_frozen
 from etcdscope.detect.observed import observed
@@ -22,6 +23,7 @@ from etcdscope.diagnose.lifecycle.rules import RECOVERY_SECONDS
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.unobserved import last_known_finding
 from etcdscope.model.finding import Finding
+from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import elapsed
 from etcdscope.model.timeseries.window import Window
@@ -98,10 +100,17 @@ def _may_have_full_queue(window: Window, tracking: Tracking, entry: OpenIncident
     member = entry.incident.subject.name
     return (
         entry.incident.cause == member_frozen.id
-        and not (window.interval or window.through_pod(member))  # these do not probe ports
         and _is_still_missing(window, tracking, entry)
-        and refused_since(window, member) is None
+        and _has_refused_nothing(window, member)
     )
+
+
+def _has_refused_nothing(window: Window, member: str) -> bool:
+    """Return False also if that cannot be known: polls through a pod do not probe its ports."""
+    if window.through_prometheus:
+        scrape = failing_target(window, member)
+        return scrape is not None and scrape.failure is Failure.TIMEOUT
+    return not window.through_pod(member) and refused_since(window, member) is None
 
 
 def _supersedes(finding: Finding, entry: OpenIncident) -> bool:

@@ -11,6 +11,7 @@ finding of the group. A "note" is an INFO incident, and a "page" is a more sever
 from typing import Final
 
 from etcdscope.detect.families.consensus.quorum import quorum_lost
+from etcdscope.detect.families.members.restarts import member_restarting
 from etcdscope.detect.families.workload.clients import errors_rising
 from etcdscope.diagnose.causes import (
     ABSENT,
@@ -48,6 +49,14 @@ def members_fail_together(case: Case) -> Decision | None:
     if seconds_since_cause(case) > case.group.root.hold_seconds:
         return Decision(Action.CHANGE, "both went down at the same moment, and this one still is")
     return Decision(Action.JOIN, "both went down at the same moment")
+
+
+def restored_loop_goes_on(case: Case) -> Decision | None:
+    """A restarted etcdscope has not counted the earlier exits, so it finds only the latest."""
+    of_loop = case.open.phase is Phase.RESTORED and case.incident.cause == member_restarting.id
+    if of_loop and is_recurrence(case.finding, case.incident):
+        return Decision(Action.CHANGE, "the member of that loop has exited again")
+    return None
 
 
 def unconfirmed_incident(case: Case) -> Decision | None:
@@ -178,6 +187,7 @@ def symptom(case: Case) -> Decision:
 # The first rule that applies decides. Those after independent_fault see only symptoms.
 RULES: Final = (
     members_fail_together,
+    restored_loop_goes_on,
     unconfirmed_incident,
     latent_cause,
     dormant_incident,

@@ -1,0 +1,119 @@
+"""A healthy cluster gets a heartbeat. It is polled less, and its faults are found as before."""
+
+from collections import Counter
+from unittest.mock import patch
+
+import pytest
+from tests.simulation.run import run_scenario
+from tests.simulation.scenario import parse
+from tests.virtual_time import T0
+
+from etcdscope.model.finding import Severity
+from etcdscope.model.incident import Level
+from etcdscope.model.source import HEARTBEAT_SECONDS, RAFT_POLL_SECONDS, SourceName
+
+CLUSTER = "cluster m1 m2 m3 leader=m1 term=2 writes=50/s"
+# Moments after the heartbeat has begun, at different distances from a beat and from a scrape.
+MOMENTS = (13.1, 14.35, 15.6, 16.85)
+
+
+def run(*events, settings="", until=None):
+    result = run_scenario(parse("\n".join((f"{CLUSTER} {settings}", *events))), until=until)
+    assert not result.errors
+    return result
+
+
+def polls_between(result, start, end):
+    return Counter((source, member) for at, source, member in result.polls if start <= at < end)
+
+
+def pages(events):
+    return [e for e in events if e.incident and e.incident.severity > Severity.INFO]
+
+
+@pytest.mark.parametrize(
+    ("settings", "events", "scrapes"),
+    [
+        pytest.param("", (), 4, id="near"),
+        pytest.param("fleet=30", (), 2, id="in a fleet", marks=pytest.mark.replay),
+        pytest.param("", ("0s all far=120ms varies=20ms",), 4, id="far", marks=pytest.mark.replay),
+        pytest.param(
+            "", ("0s m4 added learner", "1s m4 started"), 4, id="learner", marks=pytest.mark.replay
+        ),
+    ],
+)
+def test_a_healthy_member_is_polled_once_for_each_scrape(settings, events, scrapes):
+    result = run(*events, "61s end", settings=settings)
+
+    polls = polls_between(result, 40.5, 60.5)
+    members = {member for _, member in polls}
+    assert len(members) == 3 + ("0s m4 added learner" in events)
+    for source in (SourceName.METRICS, SourceName.RAFTVARS, SourceName.STATUS, SourceName.PROBE):
+        assert {polls[source, member] for member in members} == {scrapes}
+    verdicts = [shown.verdict for shown in result.shown if shown.at > 30]
+    assert {verdict.level for verdict in verdicts} == {Level.OK}
+    assert all(member.reachable and member.db_bytes for v in verdicts for member in v.members)
+
+
+@pytest.mark.replay
+def test_a_cluster_that_somebody_watches_keeps_its_frequent_polls():
+    polls = polls_between(run("shown", "31s end"), 20.2, 30.2)
+
+    assert polls[SourceName.RAFTVARS, "m1"] == 10 / RAFT_POLL_SECONDS
+
+
+@pytest.mark.replay
+@pytest.mark.parametrize(
+    ("fault", "cause"),
+    [
+        ("m2 killed", "member-down"),
+        ("m2 frozen", "member-frozen"),
+        ("m1 frozen", "member-frozen"),
+        ("m2 isolated", "member-isolated"),
+        ("m2,m3 frozen", "quorum-lost"),
+        ("m1 fsync=200ms", "wal-fsync-slow"),
+    ],
+)
+def test_a_fault_is_named_a_quarter_of_a_second_later_on_average(fault, cause):
+    def named(events):
+        return [event for event in pages(events) if event.incident.cause == cause]
+
+    def mean_delay():
+        runs = {at: run(f"{at}s {fault}", "40s end", until=named) for at in MOMENTS}
+        return sum(named(one.events)[0].at - T0 - at for at, one in runs.items()) / len(runs)
+
+    with patch("tests.simulation.agent.HeartbeatSource", lambda _: None):
+        with_polls = mean_delay()
+
+    assert mean_delay() <= with_polls + (HEARTBEAT_SECONDS - RAFT_POLL_SECONDS) / 2 + 0.02
+
+
+@pytest.mark.replay
+@pytest.mark.parametrize("at", [14.1, 14.3, 14.45, 14.7, 14.9])
+def test_the_time_between_two_heartbeats_does_not_count_as_silence(at):
+    result = run(f"{at}s m2 frozen", f"{at + 0.6:.2f}s m2 continued", "22s end")
+
+    assert not pages(result.events)
+
+
+@pytest.mark.replay
+def test_a_new_leader_is_seen_within_a_heartbeat():
+    result = run("15.2s m1 hands-over to=m3", "20s end")
+
+    seen_at = next(s.at for s in result.shown if s.verdict.names.get(s.verdict.leader) == "m3")
+    assert seen_at < 15.2 + HEARTBEAT_SECONDS + RAFT_POLL_SECONDS
+
+
+@pytest.mark.replay
+def test_in_a_failed_zone_the_other_members_stay_covered():
+    result = run("20s m2 killed", "61s end", settings="fleet=30 failing=29")
+
+    assert [event.incident.cause for event in pages(result.events)] == ["member-down"]
+    assert polls_between(result, 40.5, 60.5)[SourceName.RAFTVARS, "m1"] == 2
+
+
+@pytest.mark.replay
+def test_a_second_failure_in_a_failed_zone_is_a_lost_quorum():
+    result = run("20s m2 killed", "40s m3 frozen", "45s end", settings="fleet=30 failing=29")
+
+    assert pages(result.events)[-1].incident.cause == "quorum-lost"
