@@ -21,8 +21,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
-from bench.idle_cost import HERE, checkout
-from bench.monitors import ETCDSCOPE
+from bench.monitors import ETCDSCOPE, HERE, checkout
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.programs import find
 from etcdscope_lab.spec import LabSpec

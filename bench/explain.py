@@ -22,8 +22,7 @@ from itertools import cycle, repeat
 from pathlib import Path
 from string import ascii_lowercase
 
-from bench.idle_cost import HERE, checkout
-from bench.monitors import ETCDSCOPE
+from bench.monitors import ETCDSCOPE, HERE, checkout
 
 RECORDED = HERE / "tests" / "recorded"
 LONG = 200_000_000  # bytes

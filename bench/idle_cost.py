@@ -1,112 +1,251 @@
-"""What a calm cluster costs the agent: another commit, this one and Prometheus, side by side.
+"""What a healthy cluster costs: this checkout, another commit and Prometheus, side by side.
 
-    python -m bench.idle_cost --before HEAD~5                # 10 clusters for a minute
-    python -m bench.idle_cost --before v0.3 --clusters 20 --seconds 120
+    python -m bench.idle_cost --before COMMIT --peer-rules etcd-mixin.rules.yaml    # 5 minutes
+    python -m bench.idle_cost --before COMMIT --quick     # 80 s, without Prometheus
 
-One real cluster of three members under light load stands for all of them: each agent monitors it
-under many names, with connections, polls and detectors for each. Prometheus scrapes it every second
-under as many names, without rules. All run at the same time, so that whatever else this machine
-does slows all. CPU and memory come from the kernel's books.
+It needs root. Each monitor runs twice: for one cluster, and for one cluster under
+many names. "Each further cluster" is (many names - one name) / (names - 1). The agent uses its
+slower fleet intervals above ten clusters, so that this figure is somewhat below the true slope; the
+totals are printed too. Agents run `serve` with a data directory and cannot see the members'
+processes. Prometheus scrapes and evaluates the rules every 15 s; it has no Alertmanager.
+
+All monitors run at the same time. Each has a real cluster of its own: three members, mutual TLS,
+and only two writes a second, so that the load adds little noise. Two more clusters stay
+unmonitored. Every cluster is also measured before the monitors start and after they stop. The CPU
+added to etcd is a cluster's CPU while it is monitored, minus its own CPU without a monitor, scaled
+by the drift of the unmonitored clusters. The same arithmetic between those two shows the noise.
+Under many names, etcd may serve simultaneous linearizable reads with one round of raft messages.
+
+CPU comes from the processes' CPU clocks, and bytes written from the kernel's count for block
+devices, so the temporary directory must be on a disk. A run is too short for Prometheus's
+compaction and for the agent's merging of samples. PSS divides shared pages among the monitors that
+run side by side; RSS does not.
+
+Exit code 1: a goal was missed, or an agent paged.
 """
 
 import argparse
 import asyncio
-import os
-import subprocess
+import sys
 import tempfile
-from asyncio.subprocess import DEVNULL
-from collections.abc import AsyncIterator, Iterator
-from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
+import time
+from collections import Counter
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import dataclass
+from itertools import product
 from pathlib import Path
+from statistics import mean
+from typing import Final
 
-from bench.monitors import ETCDSCOPE, process, prometheus
-from bench.process_usage import WITHOUT_PROC, cpu_seconds, resident_mb
-from etcdscope_lab.cluster import Lab
-from etcdscope_lab.programs import find
-from etcdscope_lab.spec import LabSpec, LoadSpec
+from tests.e2e.prometheus import query
+from tests.etcd.servers import free_port
 
-HERE = Path(__file__).parents[1]
-# Imports, first connections and the fast polling of the first seconds.
-WARM_S = 25.0
+from bench.capacity.fleet import SPEC, WARM_UP_SECONDS, enter_all, fleet_agent, real_clusters
+from bench.markdown import by_cause, outcome, table
+from bench.monitors import HERE, baseline, process, prometheus
+from bench.process_usage import cpu_seconds, proportional_mb, resident_mb, written_mb
+from etcdscope.model.records import replace
+from etcdscope_lab.cluster import Lab, LoadSpec
+
+THIS, BEFORE, PROMETHEUS = "this", "before", "Prometheus"
+ONE, FURTHER, ALL = "one cluster", "each further cluster", "all names"
+CPU, ETCD_CPU, WRITTEN = "CPU, ms a second", "CPU added to etcd, ms a second", "MB written a day"
+PSS, RSS = "PSS, MB", "RSS, MB"
+# The most that this checkout may cost, as a share of the other commit's cost.
+GOALS: Final = {
+    (FURTHER, CPU): 1 / 3,
+    (FURTHER, ETCD_CPU): 1 / 2,
+    (FURTHER, WRITTEN): 1 / 2,
+    (ONE, CPU): 1 / 2,
+    (ONE, ETCD_CPU): 1 / 2,
+    (ONE, WRITTEN): 1 / 2,
+}
+LOAD: Final = LoadSpec(rate=2, workers=1, watches=1, leases=0)
+CONTROLS: Final = 2
+# Until the load has opened its connections and watches.
+LOAD_START_SECONDS: Final = 3.0
+DAY_SECONDS: Final = 86_400
+
+# By figure, such as CPU.
+Cost = Mapping[str, float]
+# By monitor and number of names.
+Costs = Mapping[tuple[str, int], Cost]
 
 
-@contextmanager
-def checkout(commit: str, folder: Path) -> Iterator[Path]:
-    """Check out a commit beside this one for the length of the block."""
-    git = ("git", "-C", str(HERE), "worktree")
-    subprocess.run([*git, "add", "--quiet", "--detach", str(folder), commit], check=True)
-    try:
-        yield folder
-    finally:
-        subprocess.run([*git, "remove", "--force", str(folder)], check=True)
+@dataclass(frozen=True)
+class EtcdCpu:
+    """A cluster's CPU in ms a second: while the monitors ran, and while none did."""
+
+    during: float
+    outside: float
+
+    def added(self, controls: Sequence["EtcdCpu"]) -> float:
+        """Return what its monitor added; ``controls`` are the clusters that had none."""
+        drift = sum(one.during for one in controls) / sum(one.outside for one in controls)
+        return self.during - self.outside * drift
+
+
+@dataclass(frozen=True)
+class Comparison:
+    """One figure of every monitor."""
+
+    scope: str
+    figure: str
+    values: Mapping[str, float]
+
+    @property
+    def goal(self) -> float | None:
+        return GOALS.get((self.scope, self.figure))
+
+    def ratio(self, other: str) -> float | None:
+        """Return this checkout's share of another's cost; None if that was not measurable."""
+        return self.values[THIS] / self.values[other] if self.values[other] > 0 else None
+
+    @property
+    def met(self) -> bool:
+        ratio = self.ratio(BEFORE)
+        return self.goal is None or (ratio is not None and ratio <= self.goal)
+
+
+def compare(costs: Costs, names: int) -> list[Comparison]:
+    def value(monitor: str, scope: str, figure: str) -> float:
+        one, many = costs[monitor, 1][figure], costs[monitor, names][figure]
+        return {ONE: one, FURTHER: (many - one) / (names - 1), ALL: many}[scope]
+
+    monitors = [monitor for monitor, count in costs if count == 1]
+    return [
+        Comparison(scope, figure, {one: value(one, scope, figure) for one in monitors})
+        for scope, figure in product((ONE, FURTHER, ALL), (CPU, ETCD_CPU, WRITTEN, PSS, RSS))
+    ]
+
+
+def report(comparisons: Sequence[Comparison]) -> str:
+    monitors = [*comparisons[0].values]
+    others = [one for one in monitors if one != THIS]
+
+    def cells(one: Comparison) -> Iterator[str]:
+        yield f"{one.scope}: {one.figure}"
+        yield from (f"{value:.{2 if value < 100 else 0}f}" for value in one.values.values())
+        yield from ("–" if ratio is None else f"{ratio:.2f}" for ratio in map(one.ratio, others))
+        yield f"{one.goal:.2f}: {outcome(met=one.met)}" if one.goal else ""
+
+    head = ("", *monitors, *(f"{THIS} : {one}" for one in others), "goal")
+    return table(head, ([*cells(one)] for one in comparisons))
 
 
 @asynccontextmanager
-async def agent(code: Path, config: Path, *, remote: bool) -> AsyncIterator[int]:
-    """Run the agent of a checkout for the length of the block; return its pid."""
-    running = await asyncio.create_subprocess_exec(
-        *(WITHOUT_PROC if remote else ()),
-        *(ETCDSCOPE, "watch", "--json", "--config", str(config)),
-        env={**os.environ, "PYTHONPATH": str(code / "src")},
-        cwd=code,
-        stdout=DEVNULL,
-        stderr=DEVNULL,
-    )
-    try:
-        yield running.pid
-    finally:
-        running.terminate()
-        await running.wait()
+async def scraping(lab: Lab, names: int, rules: Path) -> AsyncIterator[int]:
+    """Run Prometheus and yield its pid. Fail afterwards unless it scraped every member."""
+    with tempfile.TemporaryDirectory(prefix="etcdscope-idle-") as folder:
+        port = free_port()
+        argv = await asyncio.to_thread(prometheus, lab, names, rules, Path(folder), port)
+        async with process(*argv) as running:
+            yield running.pid
+            up = await query(f"http://127.0.0.1:{port}", "up == 1")
+            if len(up) != (targets := names * len(lab.endpoints)):
+                raise RuntimeError(f"Prometheus scraped {len(up)} of {targets} targets.")
 
 
-async def compare(
-    before: Path, clusters: int, seconds: float, folder: Path, *, remote: bool
-) -> None:
-    """Run all on the same cluster, and print what each spends."""
-    async with AsyncExitStack() as stack:
-        spec = LabSpec(members=3, network="loopback", load=LoadSpec(rate=20))
-        lab = await stack.enter_async_context(Lab.start(spec))
-        config = folder / "clusters.toml"
-        entry = f'endpoints = ["{lab.endpoints[0]}"]\n'
-        config.write_text("".join(f"[clusters.c{i}]\n{entry}" for i in range(clusters)))
-        agents = (agent(code, config, remote=remote) for code in (before, HERE))
-        pids = [await stack.enter_async_context(one) for one in agents]
-        program = await asyncio.to_thread(find, "prometheus", "3.5")
-        scraping = process(*prometheus(lab, folder, program.argv, clusters))
-        pids.append((await stack.enter_async_context(scraping)).pid)
-        await asyncio.sleep(WARM_S)
-        began = [cpu_seconds(pid) for pid in pids]
-        await asyncio.sleep(seconds)
-        spent = [cpu_seconds(pid) - then for pid, then in zip(pids, began, strict=True)]
-        memory = [resident_mb(pid) for pid in pids]
-    print(f"{clusters} clusters of three for {seconds:.0f} s\n")
-    print("| | before | after | Prometheus | after : before | after : Prometheus |")
-    print("|---|---|---|---|---|---|")
-    _print_row("CPU a cluster, % of a core", *(100 * one / seconds / clusters for one in spent))
-    _print_row("RSS, MB", *memory)
+async def etcd_cpu(labs: Sequence[Lab], seconds: float) -> list[float]:
+    """Return each cluster's CPU in ms a second, from now on for this long."""
+
+    def spent() -> list[float]:
+        return [sum(cpu_seconds(one.pid) for one in lab.members if one.pid) for lab in labs]
+
+    before, began = spent(), time.monotonic()
+    await asyncio.sleep(seconds)
+    after, passed = spent(), time.monotonic() - began
+    return [1000 * (b - a) / passed for a, b in zip(before, after, strict=True)]
 
 
-def _print_row(what: str, before: float, after: float, theirs: float) -> None:
-    figures = (before, after, theirs, after / before, after / theirs)
-    print(f"| {what} | {' | '.join(f'{one:.3g}' for one in figures)} |")
+async def monitor_cost(pid: int, seconds: float) -> Cost:
+    """Return what a process uses from now on, for this long."""
+    cpu, written, began = cpu_seconds(pid), written_mb(pid), time.monotonic()
+    await asyncio.sleep(seconds)
+    passed = time.monotonic() - began
+    return {
+        CPU: 1000 * (cpu_seconds(pid) - cpu) / passed,
+        WRITTEN: DAY_SECONDS * (written_mb(pid) - written) / passed,
+        PSS: proportional_mb(pid),
+        RSS: resident_mb(pid),
+    }
 
 
-def main() -> None:
+async def measure(
+    before: Path, options: argparse.Namespace
+) -> tuple[Costs, list[EtcdCpu], Counter[str]]:
+    """Return the monitors' costs, the CPU of the unmonitored clusters, and the agents' pages."""
+    codes, sizes = {THIS: HERE, BEFORE: before}, (1, options.clusters)
+    runs = [*product([*codes, PROMETHEUS] if options.peer_rules else codes, sizes)]
+    async with real_clusters(len(runs) + CONTROLS, replace(SPEC, load=LOAD)) as labs:
+        lab_of = dict(zip(runs, labs, strict=False))
+        await asyncio.sleep(LOAD_START_SECONDS)
+        first = await etcd_cpu(labs, options.unmonitored / 2)
+        async with AsyncExitStack() as stack:
+            peers = [
+                scraping(lab_of[monitor, size], size, options.peer_rules)
+                for monitor, size in runs
+                if monitor == PROMETHEUS
+            ]
+            peer_pids = await enter_all(stack, peers)
+            starting = [
+                fleet_agent(codes[monitor], [lab_of[monitor, size]], size)
+                for monitor, size in runs
+                if monitor in codes
+            ]
+            agents = await enter_all(stack, starting)
+            await asyncio.sleep(options.warm_up)
+            began, pids = time.time(), [*(agent.pid for agent in agents), *peer_pids]
+            during, used = await asyncio.gather(
+                etcd_cpu(labs, options.seconds),
+                asyncio.gather(*(monitor_cost(pid, options.seconds) for pid in pids)),
+            )
+            pages = Counter(page.body["cause"] for agent in agents for page in agent.pages(began))
+        last = await etcd_cpu(labs, options.unmonitored / 2)
+    etcd = [EtcdCpu(one, mean(ends)) for one, *ends in zip(during, first, last, strict=True)]
+    controls = etcd[len(runs) :]
+    costs = {
+        run: {**cost, ETCD_CPU: cluster.added(controls)}
+        for run, cost, cluster in zip(runs, used, etcd, strict=False)
+    }
+    return costs, controls, pages
+
+
+def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
-    parser.add_argument("--before", required=True, help="the commit to compare with")
-    parser.add_argument("--clusters", type=int, default=10)
-    parser.add_argument("--seconds", type=float, default=60.0)
-    parser.add_argument(
-        "--remote",
-        action="store_true",
-        help="as from another host: the agents do not see the members in /proc (as root)",
+    add = parser.add_argument
+    add("--before", required=True, metavar="COMMIT", help="the commit to compare with")
+    add("--peer-rules", type=Path, metavar="FILE", help="run Prometheus too, with these rules")
+    add("--clusters", type=int, default=12, help="the number of names")
+    add("--seconds", type=float, default=180.0, help="of the measurement")
+    add("--warm-up", type=float, default=WARM_UP_SECONDS, help="seconds before the measurement")
+    add("--unmonitored", type=float, default=60.0, help="seconds of etcd alone, in two halves")
+    add("--quick", action="store_true", help="default to --seconds 30 --unmonitored 10")
+    if parser.parse_args().quick:
+        parser.set_defaults(seconds=30.0, unmonitored=10.0)
+    options = parser.parse_args()
+    if options.clusters < 2 or min(options.seconds, options.unmonitored) <= 0:
+        parser.error("--clusters must be at least 2, and --seconds and --unmonitored above 0")
+    if options.peer_rules and not options.peer_rules.is_file():
+        parser.error(f"--peer-rules: {options.peer_rules} is not a file")
+    return options
+
+
+def main() -> int:
+    options = parse_options()
+    with baseline(options.before) as before:
+        costs, controls, pages = asyncio.run(measure(before, options))
+    comparisons = compare(costs, options.clusters)
+    print(f"Before: {options.before}. {options.clusters} names, {options.seconds:.0f} s.\n")
+    print(report(comparisons))
+    print(
+        f"\nAn unmonitored cluster used {mean(one.during for one in controls):.1f} ms a second."
+        f" The noise in one cluster's added CPU was {abs(controls[0].added(controls[1:])):.2f}."
+        f" Pages: {by_cause(pages)}."
     )
-    asked = parser.parse_args()
-    with tempfile.TemporaryDirectory(prefix="etcdscope-calm-") as name:
-        folder = Path(name)
-        with checkout(asked.before, folder / "before") as before:
-            asyncio.run(compare(before, asked.clusters, asked.seconds, folder, remote=asked.remote))
+    return 0 if all(one.met for one in comparisons) and not pages else 1
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

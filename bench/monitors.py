@@ -1,24 +1,55 @@
 """Starts etcdscope and Prometheus for the benchmarks that measure their cost."""
 
 import asyncio
+import compileall
 import json
 import signal
+import subprocess
 import sys
+import tempfile
 from asyncio.subprocess import DEVNULL, Process
-from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
-from urllib.parse import urlsplit
 
+from bench.faults.peer import JOB, STOCK, scrape_job
+from etcdscope_lab.children import leash
 from etcdscope_lab.cluster import Lab
+from etcdscope_lab.programs import find
 
+HERE = Path(__file__).parents[1]
 ETCDSCOPE = str(Path(sys.executable).with_name("etcdscope"))
+
+
+@contextmanager
+def checkout(commit: str, folder: Path) -> Iterator[Path]:
+    """Check out a commit beside this one for the length of the block."""
+    git = ("git", "-C", str(HERE), "worktree")
+    subprocess.run([*git, "add", "--quiet", "--detach", str(folder), commit], check=True)
+    try:
+        yield folder
+    finally:
+        subprocess.run([*git, "remove", "--force", str(folder)], check=True)
+
+
+@contextmanager
+def baseline(commit: str) -> Iterator[Path]:
+    """Check out the commit to compare with; compile it and this checkout, as pip would."""
+    with (
+        tempfile.TemporaryDirectory(prefix="etcdscope-baseline-") as folder,
+        checkout(commit, Path(folder, "code")) as code,
+    ):
+        for one in (code, HERE):
+            compileall.compile_dir(one / "src", quiet=2)
+        yield code
 
 
 @asynccontextmanager
 async def process(*argv: str) -> AsyncIterator[Process]:
-    """Run a program for the length of the block."""
-    running = await asyncio.create_subprocess_exec(*argv, stdout=DEVNULL, stderr=DEVNULL)
+    """Run a program for the length of the block, with the same share of CPU as a member."""
+    running = await asyncio.create_subprocess_exec(
+        *leash(), *argv, stdout=DEVNULL, stderr=DEVNULL, start_new_session=True
+    )
     try:
         yield running
     finally:
@@ -32,15 +63,18 @@ def watch(lab: Lab) -> tuple[str, ...]:
     return (ETCDSCOPE, "watch", "--json", "--endpoints", lab.endpoints[0])
 
 
-def prometheus(lab: Lab, folder: Path, argv: Sequence[str], names: int = 1) -> tuple[str, ...]:
-    """Return the command of a Prometheus that scrapes every member each second, by each name."""
-    members = [{"targets": [urlsplit(url).netloc for url in lab.endpoints]}]
-    jobs = [{"job_name": f"etcd{i}", "static_configs": members} for i in range(names)]
+def prometheus(lab: Lab, names: int, rules: Path, folder: Path, port: int) -> tuple[str, ...]:
+    """Return the command of a Prometheus with these rules that scrapes the lab by each name."""
     config = folder / "prometheus.yml"
-    config.write_text(json.dumps({"global": {"scrape_interval": "1s"}, "scrape_configs": jobs}))
+    settings = {
+        "global": {"scrape_interval": STOCK.interval, "evaluation_interval": STOCK.interval},
+        "rule_files": [str(rules.resolve())],
+        "scrape_configs": [scrape_job(lab, f"{JOB}-{number}") for number in range(names)],
+    }
+    config.write_text(json.dumps(settings))
     return (
-        *argv,
+        *find("prometheus", "3.5").argv,
         f"--config.file={config}",
         f"--storage.tsdb.path={folder / 'prometheus'}",
-        "--web.listen-address=127.0.0.1:0",
+        f"--web.listen-address=127.0.0.1:{port}",
     )

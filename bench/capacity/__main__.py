@@ -1,11 +1,24 @@
 """How many clusters fit on one core, in health and when every cluster loses a member. Needs root.
 
-    python -m bench.capacity --clusters 30
-    python -m bench.capacity --against OTHER_VENV/bin/etcdscope    # which also sets the size
+    python -m bench.capacity --before COMMIT          # three times the commit's capacity
+    python -m bench.capacity --before-clusters 40     # the same, if that capacity is known
     python -m bench.capacity --clusters 60 --faults quorum --seconds 600
+    python -m bench.capacity --clusters 16 --before COMMIT --both
 
-Five real clusters of three members, with mutual TLS and a light load, stand behind all names. Each
-name is polled and evaluated separately. The agent has the first core, and all else the others.
+Three real clusters of three members, with mutual TLS and a light load, stand behind all names. Each
+name is polled and evaluated separately. The agent runs `serve` with a data directory, and cannot
+see the members' processes. It has the first core, and all else the others. If those are
+fully busy in an outage, etcd was late too, and the delays are not the agent's alone.
+
+A commit's capacity is the number of healthy clusters at which it uses 45 % of a core. A short run
+with twelve clusters estimates it, and a second run at that size corrects the estimate.
+
+Each fault hits the same member of every cluster, after the warm-up time has passed in health. The
+goal: every cluster pages within 5 s and has the right cause within 10 s, and there is no other page
+until the warm-up time after the recovery. A page is a warning or critical event on the agent's
+standard output. An incident may name the faulty member with a provisional cause first.
+
+Exit code 1: this checkout missed the goal, or did not resolve every incident.
 """
 
 import argparse
@@ -14,83 +27,126 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import nullcontext
+from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
 from typing import Final
 
-from bench.capacity.fleet import fleet_agent, real_clusters
+from bench.capacity.fleet import WARM_UP_SECONDS, fleet_agent, real_clusters, reserve_agent_core
 from bench.capacity.outage import ZONE_FAULTS, OutageResult, run_outage
+from bench.markdown import by_cause, outcome, row, table
+from bench.monitors import HERE, baseline
 from bench.process_usage import resident_mb
 from etcdscope_lab.cluster import Lab
 
-THIS_VERSION: Final = Path(sys.executable).with_name("etcdscope")
-# Without --clusters, the fleet has the size at which the baseline uses this share of a core.
-BASELINE_CPU_PERCENT: Final = 60.0
-CALIBRATION_CLUSTERS: Final = 15
-HEALTHY_SECONDS: Final = 45.0
+CAPACITY_CPU_PERCENT: Final = 45.0
+GROWTH_FACTOR: Final = 3
+# Enough for the agent's fleet intervals.
+CALIBRATION_CLUSTERS: Final = 12
 COLUMNS: Final = (
-    "agent", "clusters", "state", "CPU, % of a core", "MB in each quarter", "right cause",
-    "after: median; slowest", "other pages",
+    "agent", "clusters", "state", "CPU, % of a core", "etcd's cores, % busy", "RSS, MB",
+    "paged: clusters; median; slowest", "right cause: clusters; median; slowest",
+    "provisional causes", "other pages", "goal",
 )  # fmt: skip
 
 
-def print_row(*cells: object) -> None:
-    print("|", " | ".join(map(str, cells)), "|", flush=True)
+def capacity(clusters: int, cpu_percent: float) -> int:
+    return max(1, round(clusters * CAPACITY_CPU_PERCENT / cpu_percent))
 
 
-def by_cause(pages: Counter[str]) -> str:
-    return ", ".join(f"{count} {cause}" for cause, count in pages.most_common()) or "0"
+def summary(delays: Sequence[float]) -> str:
+    return f"{len(delays)}; {median(delays):.1f} s; {max(delays):.1f} s" if delays else "0"
 
 
-def outage_cells(result: OutageResult, healthy_cpu: float) -> tuple[object, ...]:
-    delays = result.delays
+def outage_cells(result: OutageResult) -> tuple[str, ...]:
+    score = result.score
     return (
-        f"{result.cpu_percent:.0f} ({result.cpu_percent / healthy_cpu:.2f} times)",
-        ", ".join(f"{mb:.0f}" for mb in result.memory_mb),
-        len(delays),
-        f"{median(delays):.1f} s; {delays[-1]:.1f} s" if delays else "",
-        by_cause(result.other_pages) + ("" if result.recovered else "; not all resolved"),
+        f"{result.cpu_percent:.0f}",
+        f"{result.etcd_cores_percent:.0f}",
+        f"{result.memory_mb:.0f}",
+        summary(score.page_delays),
+        summary(score.cause_delays),
+        by_cause(score.provisional),
+        by_cause(score.other_pages),
+        outcome(met=score.met) + ("" if result.recovered else "; not all resolved"),
     )
 
 
-async def calibrated_size(program: Path, labs: Sequence[Lab]) -> int:
-    async with fleet_agent(program, labs, CALIBRATION_CLUSTERS) as agent:
-        cpu = await agent.cpu_percent(HEALTHY_SECONDS)
-    return round(CALIBRATION_CLUSTERS * BASELINE_CPU_PERCENT / cpu)
+@dataclass(frozen=True)
+class Benchmark:
+    """The real clusters, the command prefix for the agent's core, and the command line."""
+
+    labs: Sequence[Lab]
+    prefix: Sequence[str]
+    options: argparse.Namespace
+
+    async def calibrate(self, code: Path) -> int:
+        """Return the capacity of a checkout."""
+        size, warm_up, seconds = CALIBRATION_CLUSTERS, self.options.warm_up, self.options.healthy
+        for share in (0.5, 1.0):  # The first run only estimates.
+            async with fleet_agent(code, self.labs, size, self.prefix) as agent:
+                await asyncio.sleep(share * warm_up)
+                cpu = await agent.cpu_percent(share * seconds)
+            print(f"{self.options.before} uses {cpu:.1f} % of a core for {size} clusters.")
+            size = capacity(size, cpu)
+        print(f"Its capacity is {size} clusters.\n", flush=True)
+        return size
+
+    async def measure(self, label: str, code: Path, size: int) -> bool:
+        """Print a row for the healthy fleet and one for each outage; return whether all passed."""
+        options = self.options
+        async with fleet_agent(code, self.labs, size, self.prefix) as agent:
+            began = time.time()
+            await asyncio.sleep(options.warm_up)
+            cpu = await agent.cpu_percent(options.healthy)
+            pages = Counter(page.body["cause"] for page in agent.pages(began))
+            passed = not pages
+            cells = (f"{cpu:.0f}", "", f"{resident_mb(agent.pid):.0f}", "", "", "", by_cause(pages))
+            print(row((label, size, "healthy", *cells, outcome(met=passed))), flush=True)
+            for name in options.faults:
+                fault = ZONE_FAULTS[name]
+                result = await run_outage(agent, fault, options.seconds, options.warm_up)
+                print(row((label, size, name, *outage_cells(result))), flush=True)
+                passed &= result.score.met and result.recovered
+        return passed
 
 
-async def measure(
-    label: str, program: Path, labs: Sequence[Lab], size: int, options: argparse.Namespace
-) -> None:
-    """Print one row for the healthy fleet, and one for each outage."""
-    async with fleet_agent(program, labs, size) as agent:
-        began, cpu = time.time(), await agent.cpu_percent(HEALTHY_SECONDS)
-        pages = Counter(page.body["cause"] for page in agent.pages(began))
-        memory = resident_mb(agent.watcher.pid)
-        print_row(label, size, "healthy", f"{cpu:.0f}", f"{memory:.0f}", "", "", by_cause(pages))
-        for name in options.faults:
-            result = await run_outage(agent, ZONE_FAULTS[name], options.seconds)
-            print_row(label, size, name, *outage_cells(result, cpu))
+async def run(before: Path | None, options: argparse.Namespace) -> bool:
+    prefix, passed = reserve_agent_core(), True
+    async with real_clusters(options.real) as labs:
+        benchmark = Benchmark(labs, prefix, options)
+        sizes = options.clusters or [
+            GROWTH_FACTOR * (options.before_clusters or await benchmark.calibrate(before or HERE))
+        ]
+        print(table(COLUMNS, ()))
+        for size in sizes:
+            passed &= await benchmark.measure("this", HERE, size)
+            if before and options.both:
+                await benchmark.measure(options.before, before, size)
+    return passed
 
 
-async def main() -> None:
+def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     add = parser.add_argument
-    add("--against", type=Path, metavar="PROGRAM", help="another etcdscope, as the baseline")
-    add("--clusters", type=int, nargs="+", help="sizes of the fleet")
-    add("--real", type=int, default=5, help="real clusters behind the names")
-    add("--faults", nargs="*", choices=ZONE_FAULTS, default=["killed", "frozen", "unreachable"])
-    add("--seconds", type=float, default=30.0, help="of each outage")
+    add("--before", metavar="COMMIT", help="the commit whose capacity sets the size of the fleet")
+    add("--before-clusters", type=int, help="that capacity, if it is known")
+    add("--clusters", type=int, nargs="+", help="sizes of the fleet, regardless of any capacity")
+    add("--both", action="store_true", help="put the other commit through the outages too")
+    add("--real", type=int, default=3, help="real clusters behind the names")
+    add("--faults", nargs="*", choices=ZONE_FAULTS, default=["killed", "frozen"])
+    add("--seconds", type=float, default=15.0, help="of each outage")
+    add("--healthy", type=float, default=20.0, help="seconds over which healthy CPU is measured")
+    add("--warm-up", type=float, default=WARM_UP_SECONDS, help="healthy seconds between the steps")
     options = parser.parse_args()
-    async with real_clusters(options.real) as labs:
-        sizes = options.clusters or [await calibrated_size(options.against or THIS_VERSION, labs)]
-        print_row(*COLUMNS)
-        print_row(*["---"] * len(COLUMNS))
-        for size in sizes:
-            await measure("this", THIS_VERSION, labs, size, options)
-            if options.against:
-                await measure("baseline", options.against, labs, size, options)
+    if not (options.before or options.before_clusters or options.clusters):
+        parser.error("set the size of the fleet with --before, --before-clusters or --clusters")
+    if options.both and not options.before:
+        parser.error("--both needs --before")
+    with baseline(options.before) if options.before else nullcontext() as before:
+        return 0 if asyncio.run(run(before, options)) else 1
 
 
 if __name__ == "__main__":
-    asyncio.run(main())
+    sys.exit(main())

@@ -5,20 +5,22 @@ import json
 import os
 import tempfile
 import time
-from asyncio.subprocess import DEVNULL, PIPE
-from collections.abc import AsyncIterator, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
+from asyncio.subprocess import PIPE
+from collections.abc import AsyncIterator, Iterable, Sequence
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from itertools import cycle
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 
+from bench.monitors import ETCDSCOPE
 from bench.process_usage import WITHOUT_PROC, cpu_seconds
 from bench.watcher import Line, Watcher
 from etcdscope_lab.children import leash
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 
-AGENT_CORE: Final = 0
+T = TypeVar("T")
+
 # The members keep their data in memory, because they would otherwise share one disk and its stalls.
 SPEC: Final = LabSpec(
     network="namespaces",
@@ -27,7 +29,13 @@ SPEC: Final = LabSpec(
     load=LoadSpec(rate=5, workers=1, watches=5, leases=0),
 )
 START_TIMEOUT_SECONDS: Final = 90.0
-WARM_UP_SECONDS: Final = 30.0
+# The agent polls at its fastest until a cluster has been healthy for a while.
+WARM_UP_SECONDS: Final = 25.0
+
+
+def cluster_of(line: Line) -> str:
+    """Return the name of an event's cluster, which an agent with one cluster leaves out."""
+    return str(line.body.get("cluster_name", "c0"))
 
 
 @dataclass(frozen=True)
@@ -37,11 +45,15 @@ class FleetAgent:
     watcher: Watcher
     clusters: dict[str, Lab]
 
+    @property
+    def pid(self) -> int:
+        return self.watcher.pid
+
     async def cpu_percent(self, seconds: float) -> float:
         """Return the share of a core that it uses from now on, for this long."""
-        before, began = cpu_seconds(self.watcher.pid), time.monotonic()
+        before, began = cpu_seconds(self.pid), time.monotonic()
         await asyncio.sleep(seconds)
-        return 100 * (cpu_seconds(self.watcher.pid) - before) / (time.monotonic() - began)
+        return 100 * (cpu_seconds(self.pid) - before) / (time.monotonic() - began)
 
     def pages(self, since: float) -> list[Line]:
         """Return the events that opened or changed a warning or a critical incident."""
@@ -55,37 +67,62 @@ class FleetAgent:
 
     def all_healthy(self) -> bool:
         verdicts = {
-            line.body["cluster_name"]: line.body["verdict"]
+            cluster_of(line): line.body["verdict"]
             for line in self.watcher.lines
             if line.event == "verdict"
         }
         return all(verdicts.get(name) == "ok" for name in self.clusters)
 
 
+def reserve_agent_core() -> tuple[str, ...]:
+    """Keep this process and its children off one core; return the command prefix that uses it."""
+    core, *others = sorted(os.sched_getaffinity(0))
+    if not others:
+        raise SystemExit("This benchmark needs two cores: one for the agent, one for etcd.")
+    os.sched_setaffinity(0, others)
+    return ("taskset", "--cpu-list", str(core))
+
+
+async def enter_all(
+    stack: AsyncExitStack, contexts: Iterable[AbstractAsyncContextManager[T]]
+) -> list[T]:
+    """Enter the contexts at the same time."""
+    async with asyncio.TaskGroup() as group:
+        tasks = [group.create_task(stack.enter_async_context(one)) for one in contexts]
+    return [task.result() for task in tasks]
+
+
 @asynccontextmanager
-async def real_clusters(count: int) -> AsyncIterator[list[Lab]]:
-    """Start the clusters on all cores but the agent's."""
-    os.sched_setaffinity(0, os.sched_getaffinity(0) - {AGENT_CORE})
+async def real_clusters(count: int, spec: LabSpec = SPEC) -> AsyncIterator[list[Lab]]:
     async with AsyncExitStack() as stack:
-        yield [await stack.enter_async_context(Lab.start(SPEC)) for _ in range(count)]
+        yield await enter_all(stack, (Lab.start(spec) for _ in range(count)))
 
 
 @asynccontextmanager
-async def fleet_agent(program: Path, labs: Sequence[Lab], size: int) -> AsyncIterator[FleetAgent]:
-    """Run a warmed-up agent on a core of its own. It cannot see the members' processes."""
+async def fleet_agent(
+    code: Path, labs: Sequence[Lab], size: int, prefix: Sequence[str] = ()
+) -> AsyncIterator[FleetAgent]:
+    """Run `serve` of a checkout, from the moment at which it finds all clusters healthy.
+
+    It has a data directory, and cannot see the members' processes.
+    """
     clusters = {f"c{number}": lab for number, lab in zip(range(size), cycle(labs))}
     with tempfile.TemporaryDirectory(prefix="etcdscope-capacity-") as folder:
-        config = Path(folder, "etcdscope.toml")
+        config, log = Path(folder, "etcdscope.toml"), Path(folder, "stderr")
         text = "".join(_table(name, lab) for name, lab in clusters.items())
         await asyncio.to_thread(config.write_text, text)
-        process = await asyncio.create_subprocess_exec(
-            *(*leash(), "taskset", "--cpu-list", str(AGENT_CORE), *WITHOUT_PROC),
-            *(program, "serve", "--json", "--config", config, "--listen", "127.0.0.1:0"),
-            *("--data-dir", Path(folder, "data")),
-            stdout=PIPE,
-            stderr=DEVNULL,
-            limit=1 << 22,
-        )
+        with await asyncio.to_thread(log.open, "wb") as errors:
+            process = await asyncio.create_subprocess_exec(
+                *(*leash(), *prefix, *WITHOUT_PROC),
+                *(ETCDSCOPE, "serve", "--json", "--config", config, "--listen", "127.0.0.1:0"),
+                *("--data-dir", Path(folder, "data")),
+                env={**os.environ, "PYTHONPATH": str(code / "src")},
+                stdout=PIPE,
+                stderr=errors,
+                limit=1 << 22,
+                # Linux shares the CPU fairly among sessions, and each member has its own.
+                start_new_session=True,
+            )
         assert process.stdout
         agent = FleetAgent(Watcher(process.pid), clusters)
         reading = asyncio.create_task(agent.watcher.read(process.stdout))
@@ -93,9 +130,12 @@ async def fleet_agent(program: Path, labs: Sequence[Lab], size: int) -> AsyncIte
             await agent.watcher.until(
                 lambda: agent.watcher.ended or agent.all_healthy(), START_TIMEOUT_SECONDS
             )
-            if agent.watcher.ended:
-                raise RuntimeError(f"{program} serve has exited")
-            await asyncio.sleep(WARM_UP_SECONDS)
+            if agent.watcher.ended or not agent.all_healthy():
+                events = [line.body.get("summary", line.event) for line in agent.watcher.lines]
+                raise RuntimeError(
+                    f"The agent of {code} did not find all clusters healthy. Its last events:"
+                    f" {events[-3:]}. Its log: {(await asyncio.to_thread(log.read_text))[-1000:]}"
+                )
             yield agent
         finally:
             if process.returncode is None:

@@ -4,18 +4,17 @@ import asyncio
 import time
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
-from bench.capacity.fleet import FleetAgent
-from bench.process_usage import resident_mb
+from bench.capacity.fleet import FleetAgent, cluster_of
+from bench.process_usage import cpu_seconds, idle_seconds, resident_mb
 from bench.watcher import Line
 from etcdscope_lab.cluster import Fault
 
 RECOVERY_TIMEOUT_SECONDS: Final = 60.0
-# Pages that follow the recovery count too.
-AFTER_RECOVERY_SECONDS: Final = 10.0
-MEMORY_SAMPLES: Final = 4
+PAGE_GOAL_SECONDS: Final = 5.0
+CAUSE_GOAL_SECONDS: Final = 10.0
 
 
 @dataclass(frozen=True)
@@ -31,6 +30,7 @@ class ZoneFault:
 ZONE_FAULTS: Final = {
     "killed": ZoneFault("kill", "m1", "member-down"),
     "frozen": ZoneFault("freeze", "m2", "member-frozen"),
+    "isolated": ZoneFault("isolate", "m3", "member-isolated"),
     "unreachable": ZoneFault("client-cut", "m3", "member-unreachable"),
     "host-down": ZoneFault("host-cut", "m1", "member-down"),
     "slow-disk": ZoneFault("slow-disk", "m3", "wal-fsync-slow"),
@@ -38,50 +38,107 @@ ZONE_FAULTS: Final = {
 }
 
 
+@dataclass
+class Score:
+    """What an agent reported about one fault in each of its clusters.
+
+    ``page_delays``, ``cause_delays``: seconds until the first page about the fault and until the
+    right cause, for each cluster that got one. ``provisional``: the causes that the right incident
+    gave for a faulty member before the right one. ``other_pages``: all else, by cause.
+    """
+
+    clusters: int
+    page_delays: list[float] = field(default_factory=list)
+    cause_delays: list[float] = field(default_factory=list)
+    provisional: Counter[str] = field(default_factory=Counter)
+    other_pages: Counter[str] = field(default_factory=Counter)
+
+    @property
+    def met(self) -> bool:
+        return (
+            len(self.cause_delays) == self.clusters
+            and max(self.page_delays) <= PAGE_GOAL_SECONDS
+            and max(self.cause_delays) <= CAUSE_GOAL_SECONDS
+            and not self.other_pages
+        )
+
+
 @dataclass(frozen=True)
 class OutageResult:
-    """``delays``: seconds until the right cause, for each cluster that got it."""
+    """The agent's CPU during the fault, the use of etcd's cores, and the agent's RSS at the end."""
 
     cpu_percent: float
-    memory_mb: Sequence[float]
-    delays: Sequence[float]
-    other_pages: Counter[str]
+    etcd_cores_percent: float
+    memory_mb: float
+    score: Score
     recovered: bool
 
 
-async def run_outage(agent: FleetAgent, kind: ZoneFault, seconds: float) -> OutageResult:
-    """Keep the fault for this long, then heal it and wait for the recovery."""
-    labs, began = [*dict.fromkeys(agent.clusters.values())], time.time()
+async def run_outage(
+    agent: FleetAgent, kind: ZoneFault, seconds: float, after_seconds: float
+) -> OutageResult:
+    """Keep the fault for this long, then heal it and wait for the recovery.
+
+    Pages count until ``after_seconds`` after the recovery.
+    """
+    labs = [*dict.fromkeys(agent.clusters.values())]
+    began, cpu_before, idle_before = time.time(), cpu_seconds(agent.pid), idle_seconds()
     injected = await asyncio.gather(*(lab.fault(kind.fault, kind.members) for lab in labs))
-    cpu, memory = 0.0, []
-    for _ in range(MEMORY_SAMPLES):
-        cpu += await agent.cpu_percent(seconds / MEMORY_SAMPLES) / MEMORY_SAMPLES
-        memory.append(resident_mb(agent.watcher.pid))
+    await asyncio.sleep(seconds)
+    passed = time.time() - began
+    cpu = 100 * (cpu_seconds(agent.pid) - cpu_before) / passed
+    busy = 100 * (1 - (idle_seconds() - idle_before) / passed)
+    memory = resident_mb(agent.pid)
     await asyncio.gather(*(lab.heal() for lab in labs))
     recovered = await agent.watcher.until(agent.all_healthy, RECOVERY_TIMEOUT_SECONDS)
-    await asyncio.sleep(AFTER_RECOVERY_SECONDS)
+    await asyncio.sleep(after_seconds)
     faults = {name: injected[labs.index(lab)] for name, lab in agent.clusters.items()}
-    return OutageResult(cpu, memory, *score(agent.pages(began), faults, kind.cause), recovered)
+    return OutageResult(cpu, busy, memory, score(agent.pages(began), faults, kind.cause), recovered)
 
 
-def score(
-    pages: Sequence[Line], faults: Mapping[str, Fault], cause: str
-) -> tuple[list[float], Counter[str]]:
-    """Return the delays of the right pages, and all other pages by cause.
+def score(pages: Sequence[Line], faults: Mapping[str, Fault], cause: str) -> Score:
+    """Score the pages against the fault of each cluster.
 
-    A second incident is another page, and so is each wrong cause that an incident had.
+    A second incident is another page. So is a page that blames a healthy member or the whole
+    cluster, and a wrong cause that follows the right one.
     """
-    first: dict[tuple[str, str, str], Line] = {}
-    for page in pages:
-        first.setdefault(
-            (page.body["cluster_name"], page.body["incident"], page.body["cause"]), page
+    result = Score(len(faults))
+    for name, fault in faults.items():
+        at = fault.at.timestamp()
+        distinct = _distinct([page for page in pages if cluster_of(page) == name])
+        since = [page for page in distinct if page.at >= at]
+        about_fault = [page for page in since if _member(page) in fault.members]
+        rights = (
+            page
+            for page in since
+            if page.body["cause"] == cause and _member(page) in (None, *fault.members)
         )
-    delays: dict[str, float] = {}
-    others: Counter[str] = Counter()
-    for (name, _, reported), page in first.items():
-        fault, member = faults[name], page.body["subject"].get("member")
-        if reported == cause and member in (None, *fault.members) and name not in delays:
-            delays[name] = page.at - fault.at.timestamp()
-        else:
-            others[reported] += 1
-    return sorted(delays.values()), others
+        right = next(rights, None)
+        accepted = []
+        if lead := right or next(iter(about_fault), None):
+            accepted = [
+                page
+                for page in about_fault
+                if page.body["incident"] == lead.body["incident"]
+                and (right is None or since.index(page) < since.index(right))
+            ]
+            result.provisional.update(page.body["cause"] for page in accepted)
+            result.page_delays.append([*accepted, lead][0].at - at)
+        if right:
+            accepted.append(right)
+            result.cause_delays.append(right.at - at)
+        result.other_pages.update(page.body["cause"] for page in distinct if page not in accepted)
+    return result
+
+
+def _distinct(pages: Sequence[Line]) -> list[Line]:
+    """Drop the pages that repeat an incident's cause and member."""
+    first: dict[tuple[str, str, str | None], Line] = {}
+    for page in pages:
+        first.setdefault((page.body["incident"], page.body["cause"], _member(page)), page)
+    return [*first.values()]
+
+
+def _member(page: Line) -> str | None:
+    member: str | None = page.body["subject"].get("member")
+    return member

@@ -277,7 +277,7 @@ def _prometheus(
                         {"static_configs": [{"targets": [f"127.0.0.1:{alertmanager_port}"]}]}
                     ]
                 },
-                "scrape_configs": [_job(lab)],
+                "scrape_configs": [scrape_job(lab)],
             }
         )
     )
@@ -290,9 +290,10 @@ def _prometheus(
     )
 
 
-def _job(lab: Scraped) -> dict[str, Any]:
+def scrape_job(lab: Scraped, name: str = JOB) -> dict[str, Any]:
+    """Return the scrape configuration for all members, with the client certificate if any."""
     job: dict[str, Any] = {
-        "job_name": JOB,
+        "job_name": name,
         "static_configs": [{"targets": [urlsplit(url).netloc for url in lab.endpoints]}],
     }
     if files := lab.certificates:
