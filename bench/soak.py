@@ -22,9 +22,8 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from itertools import count
-from math import nan
 from pathlib import Path
-from statistics import linear_regression, median, quantiles
+from statistics import median, quantiles
 from typing import Final
 
 import aiohttp
@@ -39,7 +38,7 @@ from bench.faults.score import Score, score
 from bench.faults.specs import cluster
 from bench.faults.table import FAULTS
 from bench.faults.trial import Schedule, Stand, take_before, warm_up
-from bench.process_usage import peak_mb, resident_mb
+from bench.process_usage import MOST_MB_PER_HOUR, SETTLED_SECONDS, mb_per_hour, peak_mb, resident_mb
 from bench.watcher import Line
 from etcdscope import __version__
 from etcdscope.etcd.logs.quantities import parse_go_duration
@@ -54,9 +53,6 @@ ROWS: Final = (
 # A busy machine needs half a minute to start the agent again.
 PACE: Final = Schedule(warm=3.0, settle=2.0, recovery=15.0, window=120.0)
 PEAK_MB: Final = 256 * 1.048576
-# A day at this rate is what the agent may take at all.
-MOST_MB_PER_HOUR: Final = 10.0
-SETTLED_S: Final = 1000.0  # until windows and caches are full
 
 
 @dataclass
@@ -207,9 +203,7 @@ def wrong(done: Sequence[Round], served: Served) -> Iterator[str]:
 
 def growth(served: Served) -> float:
     """Return by how many MB an hour the last process grew, once it had settled; else NaN."""
-    began = served.memory[0][0] + SETTLED_S
-    settled = [(at, mb) for at, mb in served.memory if at > began]
-    return 3600 * linear_regression(*zip(*settled, strict=True)).slope if settled[2:] else nan
+    return mb_per_hour(served.memory, since=served.memory[0][0] + SETTLED_SECONDS)
 
 
 def table(done: Sequence[Round], served: Served, seconds: float) -> str:
