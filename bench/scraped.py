@@ -1,14 +1,17 @@
-"""What it costs to judge many clusters through one VictoriaMetrics.
+"""What it costs to judge many clusters through one VictoriaMetrics or Prometheus.
 
     python -m bench.scraped                          # 10, 100 and 1,000 clusters
     python -m bench.scraped --clusters 100 --seconds 900
+    python -m bench.scraped --database prometheus --clusters 1000
 
 Every cluster has three members whose recorded metrics, with moving counters, arrive every 15 s by
 remote write, each member at its own moment. Only the series that etcdscope reads are written, one
 in thirteen of what etcd exposes. A minute before the end, one member of every cluster dies.
 
 The database is real, the time is not: it goes on once everything until then is judged. So the CPU
-of a second does not depend on what else the machine does.
+of a second does not depend on what else the machine does. All samples are written first, with
+timestamps in the past, and every query names its time. The database's figures therefore cover the
+queries only, not the scraping, and only the series that were written.
 """
 
 import argparse
@@ -45,6 +48,12 @@ from etcdscope_lab.programs import find
 
 HERE = Path(__file__).parents[1]
 RECORDED = HERE / "tests/recorded/metrics/3.5.30"
+VICTORIA_METRICS, PROMETHEUS = "victoria-metrics", "prometheus"
+REMOTE_WRITE = {
+    "Content-Type": "application/x-protobuf",
+    "Content-Encoding": "snappy",
+    "X-Prometheus-Remote-Write-Version": "0.1.0",
+}
 INTERVAL = 15
 # So long before the end a member dies.
 DIES = 60
@@ -153,7 +162,7 @@ def write(url: str, clusters: int, begin: int, end: int) -> None:
             if not (cluster + 5 * number - second) % INTERVAL
         ]
         body = bytes(cramjam.snappy.compress_raw(b"".join(due)))
-        with urlopen(Request(f"{url}/api/v1/write", body)) as answer:
+        with urlopen(Request(f"{url}/api/v1/write", body, REMOTE_WRITE)) as answer:
             assert answer.status < 300
 
 
@@ -167,16 +176,31 @@ def _named(body: bytes, cluster: int, number: int, second: int) -> bytes:
     return body
 
 
+def command(kind: str, folder: Path, port: int) -> tuple[str, ...]:
+    """Return the command of a database that receives remote write."""
+    if kind == VICTORIA_METRICS:
+        return (*find(kind).argv, f"-storageDataPath={folder}", f"-httpListenAddr=127.0.0.1:{port}")
+    config = folder / "prometheus.yml"
+    config.write_text("{}")
+    return (
+        *find(kind, "3.5").argv,
+        f"--config.file={config}",
+        f"--storage.tsdb.path={folder / 'data'}",
+        f"--web.listen-address=127.0.0.1:{port}",
+        "--web.enable-remote-write-receiver",
+    )
+
+
 @contextmanager
-def database(folder: Path) -> Iterator[tuple[str, int]]:
-    """Run VictoriaMetrics for the length of the block; yield its URL and pid."""
+def database(kind: str, folder: Path) -> Iterator[tuple[str, int]]:
+    """Run the database for the length of the block; yield its URL and pid."""
     port = free_port()
     url = f"http://127.0.0.1:{port}"
-    program = find("victoria-metrics").path
-    words = (f"-storageDataPath={folder}", f"-httpListenAddr=127.0.0.1:{port}")
-    running = subprocess.Popen((program, *words), stderr=subprocess.DEVNULL)
+    running = subprocess.Popen(command(kind, folder, port), stderr=subprocess.DEVNULL)
     try:
-        while not _answers(f"{url}/health"):
+        while not _answers(f"{url}/-/ready"):
+            if running.poll() is not None:
+                raise RuntimeError(f"{kind} has exited with code {running.returncode}.")
             time.sleep(0.1)
         yield url, running.pid
     finally:
@@ -250,6 +274,7 @@ async def judge(url: str, database: int, begin: float, seconds: float) -> Sequen
         f"{resident_mb(os.getpid()):.0f}",
         f"{started[0] - spent[0]:.1f}",
         f"{shares[1]:.1f}",
+        f"{resident_mb(database):.0f}",
         f"{len(deaths)}; {len(opened) - len(deaths)}",
         f"{median(delays):.0f}; {max(delays):.0f}",
     )
@@ -275,16 +300,17 @@ async def _cpu_of(
     return spent
 
 
-def measure(clusters: int, seconds: int) -> Sequence[str]:
+def measure(kind: str, clusters: int, seconds: int) -> Sequence[str]:
     """Fill a database, and judge what it has; return a row of the table."""
     with (
         tempfile.TemporaryDirectory(prefix="etcdscope-scraped-") as folder,
-        database(Path(folder)) as (url, pid),
+        database(kind, Path(folder)) as (url, pid),
     ):
         end = int(time.time())
         write(url, clusters, end - seconds - round(WARM_UP_SECONDS), end)
-        _answers(f"{url}/internal/force_flush")
-        time.sleep(2)  # until VictoriaMetrics shows what it has
+        if kind == VICTORIA_METRICS:
+            _answers(f"{url}/internal/force_flush")
+            time.sleep(2)  # until VictoriaMetrics shows what it has
         return asyncio.run(judge(url, pid, end - seconds, seconds))
 
 
@@ -292,15 +318,18 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--clusters", type=int, nargs="+", default=[10, 100, 1000])
     parser.add_argument("--seconds", type=int, default=120)
+    parser.add_argument(
+        "--database", choices=(VICTORIA_METRICS, PROMETHEUS), default=VICTORIA_METRICS
+    )
     asked = parser.parse_args()
     head = (
         "clusters", "CPU, % of a core", "in the outage", "memory, MB", "CPU of the start, s",
-        "VictoriaMetrics' CPU for queries, % of a core", "named; other incidents",
+        "the database's CPU for queries, % of a core", "its memory, MB", "named; other incidents",
         "named after, s: median; slowest",
     )  # fmt: skip
     print("|".join(("", *head, "")), "|".join(("", *["---"] * len(head), "")), sep="\n", flush=True)
     for clusters in asked.clusters:
-        print("|".join(("", *measure(clusters, asked.seconds), "")), flush=True)
+        print("|".join(("", *measure(asked.database, clusters, asked.seconds), "")), flush=True)
 
 
 if __name__ == "__main__":
