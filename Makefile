@@ -27,7 +27,7 @@ SYSTEM_LANES := -n 3 --dist loadfile --no-loadscope-reorder
 SEEDS ?=
 # Where `make install` puts the commands.
 PREFIX ?= /usr/local
-# Arguments of `make bench-faults`; see docs/benchmarks.md.
+# Arguments of the `bench-` targets; see docs/benchmarks.md.
 BENCH ?=
 # How long `make soak` lasts.
 SOAK ?= 2h
@@ -161,6 +161,22 @@ bench-detect: $(VENV)/dev ## seconds from fault to incident, median of five; etc
 .PHONY: bench-faults
 bench-faults: $(VENV)/dev ## faults named, beside Prometheus: BENCH="--peer-rules FILE"
 	$(BIN)/python -m bench.faults $(BENCH)
+
+.PHONY: bench-cost
+bench-cost: $(VENV)/dev ## CPU, memory and writes for healthy clusters (as root): BENCH="--before COMMIT"
+	$(BIN)/python -m bench.idle_cost $(BENCH)
+
+.PHONY: bench-cause
+bench-cause: $(VENV)/dev ## seconds to the right cause, beside another commit (as root): BENCH="--before COMMIT"
+	$(BIN)/python -m bench.time_to_cause $(BENCH)
+
+.PHONY: bench-outage
+bench-outage: $(VENV)/dev ## every cluster of a fleet loses a member (as root): BENCH="--before COMMIT"
+	$(BIN)/python -m bench.capacity $(BENCH)
+
+.PHONY: bench-memory
+bench-memory: $(VENV)/dev ## an agent's memory over 45 minutes with outages (as root)
+	$(BIN)/python -m bench.capacity.memory $(BENCH)
 
 .PHONY: soak
 soak: $(VENV)/dev ## two hours of faults, floods and kill -9 for one agent (as root): SOAK=25m
