@@ -72,7 +72,7 @@ class ObservedMember(Measurements, frozen=True, gc=False):
         return interval > 0 and self.silent_for <= interval + margin
 
     def awaits_scrape(self, since: float) -> bool:
-        """Return whether its scrapes work, but none has ended after that time."""
+        """Return whether its scrapes work, but none has completed after that time."""
         poll = self.window.targets_of(self.id).get(SourceName.METRICS)
         oldest = self.window.now - (STALE_AFTER_SCRAPES + 0.4) * self.scrape_interval
         return poll is not None and not poll.failure and oldest < poll.at <= since

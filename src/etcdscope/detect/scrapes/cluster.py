@@ -121,7 +121,9 @@ def _no_election(window: Window) -> Iterator[Finding]:
 def _no_leader_evidence(window: Window, member: str) -> Evidence:
     name = window.label(member)
     if raft_blocked(window, member):
-        return window.evidence(member, WAL_FSYNC, "none", says=f"{name} writes and answers nothing")
+        return window.evidence(
+            member, WAL_FSYNC, "none", says=f"{name} neither writes nor responds"
+        )
     return window.evidence(member, HAS_LEADER, 0.0, says=f"{name} has no leader")
 
 
@@ -211,7 +213,7 @@ def scrape_blind_spots(
 
 
 def _missing_data(window: Window) -> Iterator[BlindSpot]:
-    check_targets = "check the targets page of Prometheus"
+    check_targets = "check /targets in Prometheus"
     if scrapes_overdue(window):
         failed, last = scrape_problem(window, QUERY), last_scrape(window)
         since = f"since {clock(last, UTC)} UTC" if last else "in the last minutes"

@@ -115,7 +115,7 @@ def member_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
         (*(failed_scrape(window, m) for m in (*alive, *unknown)), *peer_links(window, alive[0])),
         ruled_out=(RuledOut("member-down", "its peers receive its messages"),),
         confidence=0.85,
-        next_test="Open Prometheus' page of targets: it names the error, such as a certificate.",
+        next_test="Open /targets in Prometheus: it names the error, such as a certificate.",
     )
 
 

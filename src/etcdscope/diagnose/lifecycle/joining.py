@@ -134,7 +134,7 @@ def cause_of_episodes(case: Case) -> Decision | None:
 
 def clients_fail_during_planned_work(case: Case) -> Decision | None:
     if case.planned and (case.finding.detector, case.finding.severity) == _MOST_REQUESTS_FAIL:
-        return Decision(Action.SEPARATE, "planned work does not excuse that most requests fail")
+        return Decision(Action.SEPARATE, "planned work does not explain why most requests fail")
     return None
 
 
@@ -145,7 +145,7 @@ def independent_fault(case: Case) -> Decision | None:
         return _replace_cause_or_separate(
             case, "it is a fault of its own, which that cause no longer explains"
         )
-    return Decision(Action.SEPARATE, "it is no symptom of that cause or of its recovery")
+    return Decision(Action.SEPARATE, "it is not a symptom of that cause or of its recovery")
 
 
 def worse_than_incident(case: Case) -> Decision | None:

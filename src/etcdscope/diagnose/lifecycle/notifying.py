@@ -81,7 +81,7 @@ def wider_deletion(update: Update) -> Decision | None:
 
 def writer_named(update: Update) -> Decision | None:
     if names_new_writer(update.before.incident.evidence, update.after.incident.evidence):
-        return Decision(Action.NOTIFY, "its loudest writer has become known")
+        return Decision(Action.NOTIFY, "its busiest writer has become known")
     return None
 
 

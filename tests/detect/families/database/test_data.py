@@ -280,4 +280,4 @@ def test_mismatch_beside_a_second_leader_waits_for_the_split_brain(
 def test_members_are_listed_by_name() -> None:
     seen = window({"m4": TWICE, "m2": TWICE, "m3": OTHER, "m1": TWICE}, members="m4 m2 m3 m1")
 
-    assert data_diverged(seen)[0].summary.startswith("m3 has other data than m1, m2 and m4:")
+    assert data_diverged(seen)[0].summary.startswith("m3 has different data from m1, m2 and m4:")

@@ -188,7 +188,7 @@ def test_exhausted_quota_of_one_member_alone_says_so() -> None:
 
     (finding,) = quota_exhausted(seen)
 
-    assert "the others are at 10% of their quotas at most" in finding.summary
+    assert "the others use at most 10% of their quotas" in finding.summary
     assert "its quota is only 250 MiB, theirs 1000 MiB" in finding.summary
 
 

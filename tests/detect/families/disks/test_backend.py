@@ -71,8 +71,12 @@ def test_commits_are_not_blamed_right_after_we_stood_still() -> None:
 @pytest.mark.parametrize(
     ("spill", "write", "part"),
     [
-        pytest.param("ms250", "ms2", "is spill: a large, fragmented free-list", id="free-list"),
-        pytest.param("ms2", "ms250", "is write: a slow disk under the database", id="its device"),
+        pytest.param(
+            "ms250", "ms2", "spill phase takes 99%: a large, fragmented free-list", id="free-list"
+        ),
+        pytest.param(
+            "ms2", "ms250", "write phase takes 99%: a slow disk under the database", id="its device"
+        ),
     ],
 )
 def test_slow_commit_says_which_part_of_it_is_slow(spill: str, write: str, part: str) -> None:

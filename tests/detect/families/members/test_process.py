@@ -144,7 +144,7 @@ OFTEN_LATE: Signals = {
     ],
 )
 def test_lack_of_cpu_quotes_what_is_abnormal(signals: Signals, says: str) -> None:
-    assert [f.summary for f in cpu_starved(beside(signals))] == [f"m2 lacks CPU: {says}"]
+    assert [f.summary for f in cpu_starved(beside(signals))] == [f"m2 is CPU-starved: {says}"]
 
 
 def test_single_member_is_compared_with_the_limit_only() -> None:

@@ -25,7 +25,7 @@ from etcdscope.model.timeseries.window import Window
 def kubernetes_unseen(window: Window, limits: Limits) -> Iterator[BlindSpot]:
     """etcdscope cannot read Kubernetes or an API server, or only in part (a blind spot).
 
-    Signal:  lists, watches and pages that are denied or fail.
+    Signal:  lists, watches and HTTP requests that are denied or fail.
     Source:  Kubernetes API, API server /readyz and /metrics.
     Means:   etcdscope neither compares members with nodes nor measures the impact. They may have
              problems.

@@ -42,7 +42,7 @@ MIN_FSYNC_COUNT = 100.0
     runbook=(
         remedy(
             Procedure.MOVE_LEADER,
-            "Move leadership to the best member, and compare after some minutes.",
+            "Move leadership to the best-placed member, and compare after some minutes.",
         ),
     ),
 )

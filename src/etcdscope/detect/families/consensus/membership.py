@@ -303,7 +303,7 @@ def _member_list_findings(
     ),
 )
 def membership_diverged(window: Window, limits: Limits) -> Iterator[Finding]:
-    """A member lists other members than its peers do, although it has applied the same log.
+    """A member's member list differs from its peers', although it has applied the same log.
 
     Signal:  member lists that differ in three polls, on a member that has applied everything that
              the others had committed before.
@@ -400,7 +400,7 @@ def learners_at_maximum(window: Window, limits: Limits) -> Iterator[Finding]:
     " protects the quorum.",
     runbook=(
         Step("Bring the missing voter back, or remove it: etcd allows that."),
-        Step("Wait five seconds after its return: etcd requires a connection of that age."),
+        Step("Wait five seconds after its return: etcd requires it to be connected for that long."),
     ),
 )
 def reconfiguration_refused(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -427,7 +427,7 @@ def reconfiguration_refused(window: Window, limits: Limits) -> Iterator[Finding]
     reason = (
         f"leader {window.label(leader_id)} has no connection to {window.labels(disconnected)}"
         if disconnected
-        else f"{started} voters have started, with one more {needed} must"
+        else f"{started} voters have started, and the new quorum would be {needed}"
     )
     total = float(len(window.voters))
     yield Finding(

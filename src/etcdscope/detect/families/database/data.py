@@ -128,7 +128,7 @@ def _check_hashes(window: Window, comparison: Comparison) -> Iterator[Finding]:
                 yield Finding(
                     Subject.member(m),
                     Severity.CRITICAL,
-                    f"{window.label(m)} has other data than {majority}: hash mismatch {where}",
+                    f"{window.label(m)} has different data from {majority}: hash mismatch {where}",
                     evidence,
                     ruled_out,
                     confidence=0.98,
@@ -166,8 +166,8 @@ def _check_revisions(window: Window) -> Iterator[Finding]:
         yield Finding(
             Subject.member(m) if m else CLUSTER,
             Severity.CRITICAL,
-            f"{window.label(m)} has other data than {majority}: revision {revisions[m]:.0f}, not"
-            f" {revisions[groups[0][0]]:.0f}, at the same applied index"
+            f"{window.label(m)} has different data from {majority}: revision {revisions[m]:.0f},"
+            f" not {revisions[groups[0][0]]:.0f}, at the same applied index"
             if m
             else "The members have different revisions at the same applied index, and no majority"
             " shows which is right",

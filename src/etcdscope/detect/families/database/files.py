@@ -96,8 +96,8 @@ def backend_corrupt(window: Window, limits: Limits) -> Iterator[Finding]:
     closes_after=2.0,
     explains=_MEMBER_DOWN_EFFECTS,
     kubernetes="one API server",
-    impact="The member lost entries that it had acknowledged. If a quorum did, confirmed writes are"
-    " lost.",
+    impact="The member lost entries that it had acknowledged. If a quorum lost them, confirmed"
+    " writes are lost.",
     runbook=(Step("Do not start it again with this data: it must not vote."), *_REPLACE_STEPS),
 )
 def raft_state_rolled_back(window: Window, limits: Limits) -> Iterator[Finding]:

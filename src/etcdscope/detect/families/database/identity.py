@@ -97,7 +97,7 @@ def revision_rewound(window: Window, limits: Limits) -> Iterator[Finding]:
     Means:   Somebody restored the cluster from a backup. Later writes are lost, and clients hold
              revisions that no longer exist. etcdscope reports this for an hour.
     Not:     a member that lags; a linearizable read rules that out. After a restore with
-             --bump-revision only the raft index is lower, which is info. A cluster that began anew
+             --bump-revision only the raft index is lower, which is info. A cluster that restarted
              without its data is data-dir-empty.
     """
     loss = emptied(window)
@@ -432,7 +432,7 @@ def _check_rejected_members(window: Window) -> Iterator[Finding]:
         yield Finding(
             Subject.member(member_id) if member_id else logs.writer_subject(window, writer),
             Severity.WARNING,
-            f"{name} belongs to another cluster than its peers, and answers nobody",
+            f"{name} belongs to a different cluster from its peers, and does not respond",
             (logs.event_evidence(window, writer, mismatch),),
             confidence=0.95,
         )

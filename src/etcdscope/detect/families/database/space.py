@@ -157,7 +157,7 @@ def _other_members_suffix(window: Window, member: str) -> str:
         if quota < 0.9 * largest_quota
         else ""
     )
-    return f"; the others are at {max(shares.values()):.0%} of their quotas at most{suffix}"
+    return f"; the others use at most {max(shares.values()):.0%} of their quotas{suffix}"
 
 
 def _quota_ratio(window: Window, member: str) -> float | None:
@@ -204,7 +204,10 @@ def _alarms(window: Window, member: str) -> tuple[Alarm, ...]:
     runbook=(
         offer_fix(Procedure.DEFRAGMENT),
         remedy(Procedure.SHRINK),
-        Step("If it stays as full, delete data that nobody needs, or raise --quota-backend-bytes."),
+        Step(
+            "If that frees too little, delete data that nobody needs, or raise"
+            " --quota-backend-bytes."
+        ),
     ),
 )
 def quota_near(window: Window, limits: Limits) -> Iterator[Finding]:

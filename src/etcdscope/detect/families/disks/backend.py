@@ -138,8 +138,8 @@ def _slow_commit_finding(
     return Finding(
         Subject.member(member),
         Severity.INFO if compacting else severity,
-        f"Backend commits of {label} are slow (p90 {duration(commit.value)}), its WAL is not"
-        + (f"; {share:.0%} is {phase}: {cause}" if phase else "")
+        f"Backend commits of {label} are slow (p90 {duration(commit.value)}), but its WAL is fast"
+        + (f"; the {phase} phase takes {share:.0%}: {cause}" if phase else "")
         + (" (a compaction is running)" if compacting else ""),
         without_none(
             window.evidence(

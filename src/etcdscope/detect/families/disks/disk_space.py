@@ -277,7 +277,7 @@ def quota_exceeds_disk(window: Window, limits: Limits) -> Iterator[Finding]:
     limits={"bytes": 64.0 * BYTES_PER_MIB},
     opens_after=2.0,
     closes_after=70.0,  # the directory is read once a minute
-    impact="They use disk space for nothing.",
+    impact="They waste disk space.",
     runbook=(
         Step("List them.", "ls -la DATA_DIR/member/snap   # on the host of {member}"),
         Step(

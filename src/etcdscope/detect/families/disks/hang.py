@@ -63,9 +63,9 @@ def disk_hung(window: Window, limits: Limits) -> Iterator[Finding]:
     """The member's disk does not respond.
 
     Signal:  raft's applied index stands still and no fsync completes, while /debug/vars still
-             answers. In addition, one of these holds: its commit index is ahead; or raft follows
-             another leader than Maintenance.Status names, or one that stepped down long ago; or it
-             leads, has new entries and sends nothing. Or the histogram of an otherwise fast disk
+             answers. In addition, one of these holds: its commit index is ahead; or raft and
+             Maintenance.Status name different leaders; or raft's leader stepped down long ago; or
+             it leads, has new entries and sends nothing. Or the histogram of an otherwise fast disk
              has counted an fsync of that length for the second time in 90 s.
     Source:  raft.status at /debug/vars, which raft's own goroutine serves. WAL writes, ticks and
              the indexes of Status share another goroutine (server/etcdserver/raft.go).
@@ -163,5 +163,5 @@ def _hang_evidence(
             says=f"leader in Status; raft follows {window.label(hang.raft_leader)}",
         )
     yield window.evidence(
-        member, WAL_FSYNC, 0.0, name="wal_fsyncs_since", unit=Unit.COUNT, says="none has ended"
+        member, WAL_FSYNC, 0.0, name="wal_fsyncs_since", unit=Unit.COUNT, says="none has completed"
     )

@@ -62,7 +62,8 @@ MAX_LEADER_BLOCKED_SECONDS = 5.0
     " member wait.",
     runbook=(
         Step(
-            "Next time use this command. It takes one member at a time, and never the leader.",
+            "Next time use this command. It takes one member at a time, and moves leadership away"
+            " first.",
             "etcdscope defrag --endpoints {endpoints}",
         ),
     ),
@@ -314,7 +315,7 @@ def read_transaction_long(window: Window, limits: Limits) -> Iterator[Finding]:
                     limit=limits["seconds"],
                     name="read_transaction_open",
                     unit=Unit.SECONDS,
-                    says="with more than etcd's own one",
+                    says="besides the one that etcd always holds",
                 ),
                 window.evidence(
                     member,

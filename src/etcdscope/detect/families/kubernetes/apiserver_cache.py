@@ -151,7 +151,7 @@ def _object_count_finding(window: Window, endpoint: str) -> Finding | None:
             window.evidence("", APISERVER_OBJECTS, count, limit=others_min, says=key)
             for key, count, others_min in shortfalls
         ),
-        ruled_out=(RuledOut("a mass deletion", "its revision is another one as well"),),
+        ruled_out=(RuledOut("a mass deletion", "its revision differs too"),),
         confidence=0.95,
     )
 

@@ -75,7 +75,7 @@ _NEWEST_CONTAINER = "$(crictl ps -aq --name kube-apiserver | head -1)"
         on_contained_subject("apiserver-writes-failing", "watch-cache-lagging", within=60),
     ),
     impact="Clients move to the other API servers; those that use only this one fail. If none is"
-    " left, nothing can be deployed or healed, but running pods go on.",
+    " left, nothing can be deployed or rescheduled, but running pods go on.",
     runbook=(
         Step("See which check fails.", "kubectl get --raw '/readyz?verbose'"),
         Step("If it is etcd, look at etcd from a control-plane node.", "sudo etcdscope check"),

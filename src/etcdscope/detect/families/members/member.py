@@ -190,7 +190,7 @@ def _check_refused_port(window: Window, member: str) -> Iterator[Finding]:
         ),
         ruled_out=(
             RuledOut("member-frozen", "a frozen process still accepts connections"),
-            RuledOut("member-isolated", "a cut network stays silent, it does not refuse"),
+            RuledOut("member-isolated", "a network partition causes timeouts, not refusals"),
             RuledOut("member-unreachable", "its own host refused the connection"),
         ),
         confidence=0.97,
@@ -305,7 +305,9 @@ def _local_apiserver_polls(window: Window, member: str) -> list[TargetHealth]:
             "Check whether the process is stopped (state T) or stuck (state D).",
             "ps -o pid,stat,wchan:20,etime,cmd -C etcd   # on the host of {member}",
         ),
-        Step("Continue it, or kill it so that clients reconnect.", "kill -CONT $(pidof etcd)"),
+        Step(
+            "Resume it (SIGCONT), or kill it so that clients reconnect.", "kill -CONT $(pidof etcd)"
+        ),
         Step("On a virtual machine: exclude it from live migration and snapshots."),
     ),
 )

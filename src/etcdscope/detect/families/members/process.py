@@ -195,7 +195,7 @@ def _pausing_finding(window: Window, member: str) -> Finding:
     return Finding(
         Subject.member(member),
         Severity.WARNING,
-        f"{window.label(member)} lacks CPU: it answers late and only now and then",
+        f"{window.label(member)} is CPU-starved: it responds late and intermittently",
         (
             window.evidence(
                 member, STATUS_SECONDS, responses, name="answers", unit=Unit.COUNT, says=description
@@ -212,7 +212,7 @@ def _outlier_finding(window: Window, member: str, outlier: LatencyOutlier) -> Fi
     return Finding(
         Subject.member(member),
         Severity.WARNING,
-        f"{window.label(member)}{role} lacks CPU: answers from memory take"
+        f"{window.label(member)}{role} is CPU-starved: answers from memory take"
         f" {duration(outlier.seconds)}",
         (
             window.evidence(
@@ -240,7 +240,7 @@ def _throttled_finding(window: Window, member: str) -> Finding:
     return Finding(
         Subject.member(member),
         Severity.WARNING,
-        f"{window.label(member)} lacks CPU: the kernel throttles it nearly all the time",
+        f"{window.label(member)} is CPU-starved: the kernel throttles it nearly all the time",
         tuple(cpu_evidence(window, member)),
         confidence=0.93,
     )
@@ -279,7 +279,7 @@ def _starved_finding(
     return Finding(
         Subject.member(member),
         Severity.INFO if harmless else Severity.WARNING,
-        f"{window.label(member)}{role} lacks CPU: {_describe_symptom(window, member, timing)}",
+        f"{window.label(member)}{role} is CPU-starved: {_describe_symptom(window, member, timing)}",
         (*_latency_evidence(window, member, timing, others), *host_evidence),
         ruled_out=without_none(
             RuledOut("member-frozen", "it still answers"),

@@ -152,7 +152,7 @@ _LEASE_REVOCATION_SUMMARY = "a leader that was stalled can revoke leases that cl
 # Taken from etcd's changelogs and the issues that they cite, most severe first.
 DEFECTS = (
     Defect(*WRITE_LOSS_VERSION_RANGE, "etcd-io/etcd#13766",
-           "after a crash under load, a member can have other data than the rest",
+           "after a crash under load, a member can have different data from the rest",
            Severity.WARNING),
     Defect((3, 5, 0), (3, 5, 5), "etcd-io/etcd#14370",
            "a single member can lose an acknowledged write when it crashes",
@@ -161,7 +161,7 @@ DEFECTS = (
              _has_peers if d.needs_peers else _always)
       for d in DEFRAG_DEFECTS if not d.avoidable),
     Defect((3, 5, 0), (3, 5, 6), "etcd-io/etcd#14571",
-           "with auth on, a member that recovers from a snapshot can have other data",
+           "with auth on, a member that recovers from a snapshot can have different data",
            Severity.WARNING, _has_auth_enabled),
     Defect((3, 5, 0), (3, 5, 13), "etcd-io/etcd#15247", _LEASE_REVOCATION_SUMMARY),
     Defect((3, 5, 0), (3, 5, 13), "etcd-io/etcd#17529",

@@ -130,7 +130,7 @@ def _measure_watcher_lag(window: Window, member: str) -> tuple[float, float] | N
             " bytes_sent grows fastest.",
             "ss -tin sport = :2379",
         ),
-        Step("Make clients page (--limit), or list once and then watch."),
+        Step("Make clients paginate (--limit), or list once and then watch."),
         Step("Restart API servers and operators one after another, not together."),
     ),
 )

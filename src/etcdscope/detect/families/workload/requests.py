@@ -51,7 +51,7 @@ class LargeReads(Struct, frozen=True):
     impact="etcd builds each answer in memory. Other requests wait, and memory grows by a multiple"
     " of the answer.",
     runbook=(
-        Step("Find the client by its address. Make it read in pages, or watch instead."),
+        Step("Find the client by its address. Make it paginate, or watch instead."),
         Step(
             "Count the keys of the prefix without reading them.",
             "etcdctl --endpoints {endpoints} get PREFIX --prefix --count-only -w fields",
