@@ -21,7 +21,12 @@ FOLDER = Path(__file__).parents[1] / "recorded" / "cases"
 CASES = {
     "01-learners-after-upgrade-36": (
         "learners-in-store-after-upgrade",
-        ["remove nobody", "with its 3.5 version", "ALL members to 3.5.26", "Then upgrade to 3.6"],
+        [
+            "Do not promote or remove any member",
+            "with its 3.5 version",
+            "ALL members to 3.5.26",
+            "Then upgrade to 3.6",
+        ],
         ["member remove", "member promote"],
     ),
     "03-v2-wal-disallowed-36": (
