@@ -53,7 +53,7 @@ DAMAGED = {
     "no freelist": (with_freelist(3, 4, flags=IS_LEAF), "should be the freelist"),
     "freed twice": (with_freelist(3, 4, 4), "page 4 twice"),
     "freed and used": (with_freelist(3, 4, 5), "page 5, which is in use"),
-    "freed meta page": (with_freelist(1, 3, 4), "no data page"),
+    "freed meta page": (with_freelist(1, 3, 4), "not a data page"),
     "leaked page": (with_freelist(3), "Page 4 is neither"),
     "empty": (b"", "is empty"),
     "truncated": (SOUND[:-5000], "no checksum"),

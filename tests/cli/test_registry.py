@@ -128,7 +128,7 @@ def test_what_was_printed_before_is_compared_with_a_file(
 @pytest.mark.parametrize(
     ("words", "code", "complaint"),
     [
-        (["/nope.db"], 64, "/nope.db is no file"),
+        (["/nope.db"], 64, "/nope.db is not a file"),
         (["a", "b"], 64, "name one file, or diff A B"),
         (["diff", "a"], 64, "registry diff A B"),
         (["diff", "24h", "now"], 64, "need --data-dir"),

@@ -21,7 +21,7 @@ async def test_the_page_follows_the_tour(pages) -> None:
         demo = await asyncio.create_subprocess_exec(PROGRAM, *WORDS, stdout=asyncio.subprocess.PIPE)
         assert demo.stdout
         said = ""
-        while not (found := re.search(r"The page is at (http://\S+)", said)):
+        while not (found := re.search(r"The web UI is at (http://\S+)", said)):
             line = await demo.stdout.readline()
             assert line, said
             said += line.decode()

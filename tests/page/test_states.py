@@ -82,7 +82,7 @@ async def test_page_reconnects_to_the_agent(pages: Pages, port: int) -> None:
         async with agent.open(port):
             await look.go("#/c/prod")
             await look.sees("Healthy: 3 of 3 members up")
-        await look.sees("No connection to the agent.", "This page reconnects automatically.")
+        await look.sees("No connection to the agent.", "The web UI reconnects automatically.")
         assert await look.barriers() == []
         assert "Healthy: 3 of 3 members up" in await look.text()  # what was known stays
         await look.until("document.title === '? prod · Cluster · etcdscope'")

@@ -105,7 +105,7 @@ VIEWS: dict[str, tuple[str, tuple[str, ...]]] = {
     "no such cluster": ("#/c/nope", ("Not found.", "Unknown cluster.")),
     "no such incident": ("#/c/sick/incident/nope", ("Unknown incident.",)),
     "no such member": ("#/c/sick/member/nope", ("Member not found.",)),
-    "no such page": ("#/nope", ("Page not found.",)),
+    "no such page": ("#/nope", ("There is no such view.",)),
     "nothing known": ("#/catalogue/nope", ("Not found.",)),
 }
 LOOKS: dict[str, tuple[tuple[int, int], Theme]] = {

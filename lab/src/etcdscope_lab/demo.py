@@ -113,7 +113,7 @@ async def _tour(shown: Demo, lab: Lab, tracker: IncidentTracker, captions: _Capt
             killed |= {*result.members}
         shown.done(result)
     if shown.stay:
-        captions.show("The tour is over.", f"The page stays up until Ctrl-C. {NEXT}")
+        captions.show("The tour is over.", f"The web UI stays up until Ctrl-C. {NEXT}")
         await asyncio.Event().wait()
     captions.show("The tour is over.", f"The cluster and this agent stop now. {NEXT}")
     await asyncio.sleep(shown.timing.pause)

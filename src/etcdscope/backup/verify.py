@@ -163,7 +163,7 @@ async def _with_restore(
         return replace(report, status=status, problems=problems)
     if result.matches:
         return replace(report, restore=result)
-    problem = "The restored etcd serves other keys or values than the file contains."
+    problem = "The restored etcd serves keys or values that differ from those in the file."
     return replace(report, status="damaged", problems=(problem, *report.problems), restore=result)
 
 

@@ -141,8 +141,8 @@ class Cluster:
     protected_namespace: Annotated[
         list[str] | None,
         Parameter(
-            help="A Kubernetes namespace, or a pattern such as 'prod-*', whose deletion pages."
-            " Repeatable."
+            help="A Kubernetes namespace, or a pattern such as 'prod-*', whose deletion is"
+            " critical. Repeatable."
         ),
     ] = None
     labels: Annotated[dict[str, str] | None, Parameter(parse=False)] = None

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 
 ExternalUrl = Annotated[
     str | None,
-    Parameter(help="URL at which users reach the web page. Used for links in notifications."),
+    Parameter(help="URL at which users reach the web UI. Used for links in notifications."),
 ]
 
 
@@ -47,7 +47,7 @@ class Agent:
     listen: Annotated[
         str | None,
         Parameter(
-            help="Address (host:port) on which to serve the web page and the API. Default:"
+            help="Address (host:port) on which to serve the web UI and the API. Default:"
             " 127.0.0.1:2390."
         ),
     ] = None
@@ -81,8 +81,8 @@ class Agent:
     registry: Annotated[
         bool | None,
         Parameter(
-            help="Read keys: count those of a Kubernetes cluster once an hour, name writers, and"
-            " record deleted namespaces. Default: true."
+            help="Read keys: count those of a Kubernetes cluster once an hour, identify writers,"
+            " and record deleted namespaces. Default: true."
         ),
     ] = None
     workers: Annotated[
@@ -193,7 +193,9 @@ def external_url(agent: Agent) -> str:
         return ""
     url = split_url(without_invisible(agent.external_url))
     if url.scheme not in ("http", "https") or not url.hostname or "@" in url.netloc or url.query:
-        raise SettingsError("--external-url: write the page's address, as in https://HOST/PATH.")
+        raise SettingsError(
+            "--external-url: write the address of the web UI, as in https://HOST/PATH."
+        )
     return f"{url.scheme}://{url.netloc}{quote(url.path, safe='/%')}".rstrip("/")
 
 

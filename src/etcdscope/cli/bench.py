@@ -98,7 +98,7 @@ def load_test(
     """Measure how fast a cluster is, and name its bottleneck.
 
     The test writes to etcd, so it shows its plan and asks first. With --agent, that agent shows the
-    result on its page.
+    result in its web UI.
     """
     from etcdscope.app.bench import execute, prepare
     from etcdscope.loadtest.runner import result_of
@@ -166,7 +166,7 @@ def publish(
     *,
     agent: AgentFlags = AgentFlags(),
 ) -> None:
-    """Send a saved result to an agent, which shows it on the cluster's page."""
+    """Send a saved result to an agent, which shows it in its web UI."""
     run(_publish(_read_result(file), agent))
 
 

@@ -19,7 +19,7 @@ COMMANDS = {
         "watching:check": "Checks a cluster once: verdict, evidence, exit code.",
         "watching:watch": "Reports incidents as they open, change and close.",
         "top:top": "Shows clusters, members and incidents on one screen.",
-        "serve:serve": "Runs the agent: history, notifications, web page, API.",
+        "serve:serve": "Runs the agent: history, notifications, web UI, API.",
         "silence:silence": "Adds, lists and expires the silences of an agent.",
     },
     "Diagnose": {

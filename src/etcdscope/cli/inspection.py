@@ -42,7 +42,7 @@ def inspect(
     keep: Annotated[
         tuple[str, ...],
         Parameter(
-            help="If the directories contradict each other: one whose data is to be kept.",
+            help="The directory whose data to keep, if the directories contradict each other.",
             negative="",
             show_default=False,
         ),
@@ -60,9 +60,9 @@ def inspect(
     json: Annotated[bool, Parameter(help="Print the result as JSON.", negative="")] = False,
     output: Output = Output(),
 ) -> int:
-    """Check the data of stopped members, and name the copy and the procedure to recover with.
+    """Check the data of stopped members, and recommend a copy and a recovery procedure.
 
-    It only reads. Exit code 0: all are intact. 2: one is damaged. 3: one could not be judged.
+    It only reads. Exit code 0: all are intact. 2: one is damaged. 3: one could not be checked.
     """
     from etcdscope.inspection.member import inspect_path
     from etcdscope.inspection.recovery import conclude

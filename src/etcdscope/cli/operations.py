@@ -122,7 +122,9 @@ def fix(
     *,
     member: Annotated[
         str | None,
-        Parameter(help="Only promote this learner, or remove this member if it never started."),
+        Parameter(
+            help="Do nothing but promote this learner, or remove this member if it never started."
+        ),
     ] = None,
     keep_revisions: Annotated[
         int, Parameter(help="Revisions of history to keep when NOSPACE needs a compaction.")
@@ -148,8 +150,9 @@ def fix(
 ) -> int:
     """Diagnose the cluster, and fix what etcd's API can fix.
 
-    That is NOSPACE, a stale alarm, fragmentation, and a leader with a slow disk. Shows the plan and
-    asks for confirmation. Work on hosts is printed, never executed.
+    It fixes NOSPACE, a stale alarm, fragmentation, and a leader with a slow disk. It shows the
+    plan and asks for confirmation. It prints the steps that need a shell on a host, but never runs
+    them.
 
     Exit codes: 0 done or nothing to do, 2 refused or failed, 3 could not evaluate.
     """

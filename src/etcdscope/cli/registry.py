@@ -58,7 +58,10 @@ def count_keys(
         bool, Parameter(help="Print a CSV row for each resource and namespace.", negative="")
     ] = False,
     counts: Annotated[
-        bool, Parameter(help="Count keys only, not their sizes. Fast.", negative="")
+        bool,
+        Parameter(
+            help="Only count the keys, which is faster than reading their sizes.", negative=""
+        ),
     ] = False,
     rows: Annotated[int, Parameter(help="Maximum rows of each table.")] = 12,
     hash_secrets: Annotated[
@@ -159,9 +162,9 @@ class RegistryQuery:
         if path.is_dir():
             return self._file(database_in(path), since)
         raise SettingsError(
-            f"registry: {where} is no file"
+            f"registry: {where} is not a file"
             + (
-                " and no time such as 7d or 2026-01-31T02:30"
+                " or a time such as 7d or 2026-01-31T02:30"
                 if self._data_dir
                 else "; times such as 24h need --data-dir as well"
             )

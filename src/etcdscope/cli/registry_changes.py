@@ -157,7 +157,7 @@ def _of_file(
     from etcdscope.sources.registry.changes.files import FileReader
 
     if not path.exists():
-        raise SettingsError(f"registry changes: {path} is no file.")
+        raise SettingsError(f"registry changes: {path} is not a file.")
     with BoltFile(database_in(path) if path.is_dir() else path, read_identities(identity)) as file:
         reader = FileReader(file, query, times, time.time())
         with bar("reading", "revisions") as progress, _stopped_by_ctrl_c(stop):

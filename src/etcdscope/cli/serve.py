@@ -39,7 +39,7 @@ def serve(
     cluster: Cluster = Cluster(),
     output: Output = Output(),
 ) -> int:
-    """Monitor clusters, keep history, notify receivers and serve the page, until SIGTERM.
+    """Monitor clusters, keep history, notify receivers and serve the web UI, until SIGTERM.
 
     The --config file is reloaded when it changes, and on SIGHUP.
     """

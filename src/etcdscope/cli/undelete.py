@@ -55,8 +55,8 @@ def undelete(
     latest_values: Annotated[
         bool,
         Parameter(
-            help="Take the value that a key had when it was deleted, if it was written after the"
-            " revision.",
+            help="If a key was written after the revision, use the value that it had when it was"
+            " deleted.",
             negative="",
         ),
     ] = False,

@@ -17,7 +17,7 @@ _MEMBER: Final = "member"
 _FOLDERS: Final = ("wal", "snap")
 _NO_DATA: Final = "it has neither member/wal nor member/snap; name etcd's --data-dir"
 _NO_ARCHIVE: Final = (
-    "it is no data directory, and no tar or zip archive of one;"
+    "it is not a data directory, or a tar or zip archive of one;"
     " check a snapshot with `etcdscope backup verify`"
 )
 

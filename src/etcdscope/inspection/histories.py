@@ -63,8 +63,8 @@ class _Comparison:
                 if other != at and self._was_wiped(at, other):
                     self._mark_stray(
                         at,
-                        "It has lost its data and begun again: it is empty or has another history"
-                        f" than {self.members[other].report.path}.",
+                        "It has lost its data and restarted: it is empty or has a different history"
+                        f" from {self.members[other].report.path}.",
                     )
                     break
 

@@ -32,7 +32,8 @@ _NO_SPACE: Final = (
     " can call its members unhealthy, until `etcdscope fix` has freed space."
 )
 _UNSET_ENDPOINTS: Final = (
-    "If ETCDCTL_ENDPOINTS is set in your shell, unset it: etcdctl refuses it beside --endpoints."
+    "If ETCDCTL_ENDPOINTS is set in your shell, unset it: etcdctl refuses it together with"
+    " --endpoints."
 )
 _IN_PLACE: Final = (
     "The commands take the inspected directories for etcd's own. If they are copies, add"

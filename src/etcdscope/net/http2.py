@@ -319,7 +319,7 @@ class Http2Connection(asyncio.Protocol):
         elif kind == _GOAWAY:
             self._on_goaway(_NUMBER.unpack_from(payload)[0] & _31_BITS)
         elif kind == _PUSH_PROMISE:
-            raise ValueError("it pushes, although that is switched off")
+            raise ValueError("it uses HTTP/2 server push, although that is disabled")
 
     def _on_headers(self, kind: int, flags: int, number: int, payload: bytes) -> None:
         if self._budget:

@@ -164,7 +164,7 @@ def _target(url: str) -> tuple[Endpoint, str, Mapping[str, str]]:
     """Return the server of a URL, the path to ask for, and the headers of every request."""
     parts = split_url(url)
     if parts.scheme not in DEFAULT_PORTS or not parts.hostname:
-        raise InvalidUrlError("it is no HTTP URL")
+        raise InvalidUrlError("it is not an HTTP URL")
     userinfo, _, host = parts.netloc.rpartition("@")
     headers = {"Host": host, "User-Agent": "etcdscope", "Accept-Encoding": "gzip"}
     if userinfo:

@@ -112,7 +112,9 @@ class PlanExecutor:
             if await self._attempt(action, cluster, plan):
                 progressed = self.clock.now()
             elif self.clock.now() - progressed > self.timeout:
-                raise ExecutionError(f"This run got no turn within {elapsed(self.timeout)}.")
+                raise ExecutionError(
+                    f"This run did not get the lock within {elapsed(self.timeout)}."
+                )
             else:
                 await self.clock.sleep(POLL_SECONDS)
 

@@ -68,7 +68,7 @@ _TIMED_OUT: Final = regex(r"timed out waiting|context (?:deadline exceeded|cance
 _GENERIC_EXITS: Final = ("crashed", "crashed-in-database", "flags-refused", "service-failed")
 _MAX_QUOTED_LINES, _MAX_OTHER_PROBLEMS = 4, 4
 _MAX_OUTPUT_LINES: Final = 400  # a longer text is not searched for etcdctl output
-_RESOLVED_PREFIX: Final = "It is over: later lines show that. Earlier: "
+_RESOLVED_PREFIX: Final = "It is over, as later lines show. Earlier: "
 # A log cannot prove a cluster of one: the first member of a grown cluster lists only itself.
 _ONLY_MEMBER: Final = (
     "This text shows a cluster of one, and the next steps are for that. But a first member may"
@@ -79,7 +79,7 @@ _RUNS_AGAIN_CAVEAT: Final = (
     " Later lines show an etcd that runs: if that is this member, the problem is over.",
     "If the member that crashed runs again and is healthy, change nothing, and stop here.",
 )
-_FILTERED_CAVEAT: Final = " It may be over: this log lacks the level info, which would show that."
+_FILTERED_CAVEAT: Final = " It may be over: this log has no info lines, which would show that."
 _MAJORITY_CAVEAT: Final = (
     " If half or more of the members fail, the quorum is lost.",
     (

@@ -29,7 +29,7 @@ _BY_STATUS = {
     ),
     404: (_F.UNSUPPORTED, "add the path of its API to --prometheus, as in https://HOST/prometheus"),
     407: (_F.UNAUTHENTICATED, "add the proxy's user and password to $HTTP_PROXY"),
-    429: (_F.REJECTED, "it limits how often it is asked; try again later"),
+    429: (_F.REJECTED, "it is rate-limiting requests; try again later"),
 }
 # As Prometheus, Thanos, Mimir and VictoriaMetrics say it.
 _TOO_MUCH = re.compile(

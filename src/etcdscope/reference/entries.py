@@ -302,7 +302,7 @@ class SituationEntry(TroubleEntry, frozen=True, kw_only=True):
         Meta(
             ge=0,
             le=100,
-            description="Of several troubles in a text the highest is the cause. 90: the process"
+            description="Of several problems in a text the highest is the cause. 90: the process"
             " cannot run, 70: data or quorum in danger, 50: requests fail, 30: a consequence,"
             " below 20: nobody needs to act.",
         ),

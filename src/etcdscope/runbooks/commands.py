@@ -67,8 +67,8 @@ def command_of(action: Action, cluster: ClusterState, platform: str) -> Step:  #
             )
         case AddLearner():
             return Step(
-                "Add {label} as a learner, which cannot cost the quorum. If etcd answers 'unhealthy"
-                " cluster', try again after ten seconds.",
+                "Add {label} as a learner, which does not affect the quorum. If etcd answers"
+                " 'unhealthy cluster', try again after ten seconds.",
                 f"{_ETCDCTL} member add {{name}} --learner --peer-urls={{peer_url}}",
             )
         case Promote():

@@ -160,7 +160,7 @@ class Queue:
             self._changed()
 
     async def saved(self) -> None:
-        """Wait until all messages so far are on disk; return at once if there is no file."""
+        """Wait until all messages so far are on disk; return at once if there is not a file."""
         await self._saved.wait()
 
     async def write_ahead(self, entries: Sequence[QueueEntry]) -> None:

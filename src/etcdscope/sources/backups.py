@@ -119,7 +119,7 @@ def _check(file: FileVersion, location: Path, identities: Identities) -> BackupS
         return replace(backup, whole=False, why=trailer.problem)
     backup = _with_pages_checked(backup, file.path)
     if backup.whole and not backup.suspect and _is_wiped(location):
-        return replace(backup, suspect="it has no keys, and an earlier backup has")
+        return replace(backup, suspect="it has no keys, unlike an earlier backup")
     return backup
 
 

@@ -40,16 +40,16 @@ def demo(
         ),
     ] = False,
     browser: Annotated[
-        bool, Parameter(help="Open the page in the desktop's browser.", negative="--no-browser")
+        bool, Parameter(help="Open the web UI in the desktop's browser.", negative="--no-browser")
     ] = True,
     listen: Annotated[
-        str, Parameter(help="Address of the web page. Port 0 selects a free port.")
+        str, Parameter(help="Address of the web UI. Port 0 selects a free port.")
     ] = "127.0.0.1:0",
     output: Output = Output(),
 ) -> int:
     """Start a local cluster, inject five faults and show each diagnosis. Takes three minutes.
 
-    In a terminal, the cluster and its web page then stay up until Ctrl-C.
+    In a terminal, the cluster and its web UI then stay up until Ctrl-C.
     """
     from etcdscope.surfaces.console import open_console, print_lines
     from etcdscope_lab.tour import FAST, SLOW
@@ -150,5 +150,5 @@ def _in_lines(console: "Console", wanted: _Wanted) -> "Demo":
     return wanted.demo(
         lambda events, _: print_lines(console, printer.lines(events, width_of(console))),
         print_caption,
-        lambda url: print_caption("The page is at", url),
+        lambda url: print_caption("The web UI is at", url),
     )

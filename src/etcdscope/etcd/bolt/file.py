@@ -170,7 +170,7 @@ class BoltFile:
         seen = bytearray(self._page_count + 1)
         for bucket in self._walk_tree(self.meta.root, seen):
             if not bucket[5] & pages.IS_BUCKET:
-                self.note(f"the entry {bucket[0][:40]!r} of the root bucket is no bucket")
+                self.note(f"the entry {bucket[0][:40]!r} of the root bucket is not a bucket")
                 continue
             for entry in self._entries(LeafEntry(*bucket[:5]), seen):
                 yield bucket[0], entry
@@ -335,7 +335,7 @@ class BoltFile:
         if count < 0:  # an inline bucket, whose header has not been parsed yet
             kind, count, _ = pages.header(data, number)
             if kind != pages.IS_LEAF:
-                raise DamagedPageError("the page of an inline bucket is no leaf")
+                raise DamagedPageError("the page of an inline bucket is not a leaf")
         for flags, begin, value, end in pages.elements(data, number, count, size):
             key = data[begin:value]
             if value > len(data):

@@ -29,7 +29,7 @@ def check_freelist(read: Read, meta: MetaPage, used: bytearray) -> None:
     states = used[: meta.pages]
     for number in _free_pages(read, meta.freelist, meta.page_size, states):
         if not 2 <= number < meta.pages:
-            raise DamagedPageError(f"the freelist names page {number}, which is no data page")
+            raise DamagedPageError(f"the freelist names page {number}, which is not a data page")
         if states[number] == _FREE:
             raise DamagedPageError(f"the freelist names page {number} twice")
         if states[number] == _IN_USE:
@@ -42,7 +42,7 @@ def check_freelist(read: Read, meta: MetaPage, used: bytearray) -> None:
 def _free_pages(read: Read, number: int, page_size: int, states: bytearray) -> Iterator[int]:
     """Mark the freelist's own pages as in use, and yield the pages that it names."""
     if not 2 <= number < len(states):
-        raise DamagedPageError(f"the freelist is at page {number}, which is no data page")
+        raise DamagedPageError(f"the freelist is at page {number}, which is not a data page")
     page_id, flags, count, overflow = HEADER.unpack(
         _read_exactly(read, number * page_size, HEADER.size)
     )

@@ -62,4 +62,4 @@ def _tls_conflicts(given: Mapping[str, str], listen: str, prefix: str) -> Iterat
             if name in given:
                 yield f"--{name} does not protect --{listen}, which has only http:// URLs."
     elif certificate in given and automatic in given:
-        yield f"--{automatic} has no effect beside --{certificate}."
+        yield f"--{automatic} has no effect together with --{certificate}."

@@ -117,7 +117,7 @@ class EmailOptions:
         given = self.smtp_password or unquote(url.password or "")
         password = checked_secret("--smtp-password-file", self.smtp_password_file, given)
         if bool(user) != bool(password):
-            raise SettingsError("--smtp-user and --smtp-password-file need each other.")
+            raise SettingsError("--smtp-user and --smtp-password-file must be given together.")
         if user and self.smtp_plaintext and not tls:
             raise SettingsError("--smtp-plaintext would expose the password; leave it out.")
         port, starttls = url.port or _PORTS[url.scheme], not (tls or self.smtp_plaintext)

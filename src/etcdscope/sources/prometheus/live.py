@@ -186,7 +186,7 @@ class Poller:
             self._queues[failed_name].put_nowait(
                 _failed_span(failure, end, self._feeds[failed_name])
             )
-            log.warning("%s is not judged: %s", failed_name, failure.detail)
+            log.warning("%s is not evaluated: %s", failed_name, failure.detail)
             return {}
         names, half = [*clusters], len(clusters) // 2
         spans: dict[str, Span] = {}

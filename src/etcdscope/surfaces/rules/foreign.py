@@ -35,7 +35,7 @@ def read(path: Path, warn: Callable[[str], None] = lambda _: None) -> list[Forei
         documents = parse_documents(text)
     except ValueError as error:
         hint = " Render a Helm template or a mixin first." if _is_template(text) else ""
-        raise SettingsError(f"{path}: no YAML or JSON ({error}).{hint}") from None
+        raise SettingsError(f"{path}: not YAML or JSON ({error}).{hint}") from None
     found = [*_RuleFinder(lambda what: warn(f"{path}: left out {what}.")).rules(documents)]
     if not found:
         raise SettingsError(

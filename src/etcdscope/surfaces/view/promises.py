@@ -39,11 +39,11 @@ def promises(
         _reliable(verdict),
     )
     if verdict.level is Level.CRITICAL:
-        say = "Not judged during a critical incident."
+        say = "Not evaluated during a critical incident."
     elif verdict.level is Level.UNKNOWN:
-        say = "Not judged while the state of the cluster is unknown."
+        say = "Not evaluated while the state of the cluster is unknown."
     elif silent or any(_is_overdue(state.window, m.id) for m in verdict.members):
-        say = "Not judged while a member does not respond."
+        say = "Not evaluated while a member does not respond."
     else:
         return judged
     return tuple(replace(p, kept="unknown", say=say) if p.kept == "yes" else p for p in judged)

@@ -128,11 +128,11 @@ def routes() -> Iterator[Route]:
 
     yield Route(
         "/explain",
-        "The manual page of a cause, signal, metric, error, log message or term.",
+        "The explanation of a cause, signal, metric, error, log message or term.",
         _explain,
         PageObject,
         ExplainQuery,
-        missing="There is no such page.",
+        missing="There is no such entry.",
     )
     yield Route("/catalogue", "All causes.", _catalogue, CatalogueObject)
     results = "Benchmark results in Markdown."

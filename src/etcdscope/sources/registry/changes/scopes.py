@@ -45,7 +45,7 @@ class ScopeDeletionSource:
     """Reports the recent deletions whenever they change.
 
     etcd sends a value only when a namespace or a CRD is written. A cluster without namespaces is
-    not watched. ``protected``: patterns of the names of namespaces whose deletion pages.
+    not watched. ``protected``: patterns of the names of namespaces whose deletion is critical.
 
     Errors: never raised. A refusal becomes a failed reading when it happens for the second time.
     """

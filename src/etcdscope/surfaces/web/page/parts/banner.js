@@ -22,7 +22,7 @@ function Lost({ since, loaded }) {
     <div class="wrap">
       <svg width="16" height="16" viewBox="0 0 16 16" aria-hidden="true"><path d="M2 6.5a9 9 0 0 1 12 0M4.5 9.3a5.3 5.3 0 0 1 7 0M8 12.5v.4M2 14 14 2" /></svg>
       <strong>No connection to the agent.</strong>
-      <span>${loaded ? "Data from " : "Trying since "}<span class="tnum">${when(since)}</span> <span class="since tnum">(${elapsed(now - since)}).</span> This page reconnects automatically.</span>
+      <span>${loaded ? "Data from " : "Trying since "}<span class="tnum">${when(since)}</span> <span class="since tnum">(${elapsed(now - since)}).</span> The web UI reconnects automatically.</span>
       <button type="button" class="button" onClick=${retry}>Try now</button>
     </div>
   </div>`;

@@ -112,7 +112,7 @@ function Outlet({ found, route }) {
     document.title = `${TITLES[level] ?? ""}${title}`;
   }, [found?.view, cluster, level]);
 
-  if (!found) return html`<${Empty} title="Page not found." level="unknown"><a href="#/fleet">Back to the fleet</a><//>`;
+  if (!found) return html`<${Empty} title="There is no such view." level="unknown"><a href="#/fleet">Back to the fleet</a><//>`;
   if (bug) return html`<${Failed} error=${{ status: 0, message: `Bug in this view: ${bug.message}` }} again=${forget} />`;
   if (error) return html`<${Failed} error=${error} again=${() => location.reload()} />`;
   return view ? html`<${view} params=${found.params} query=${route.query} />` : html`<div class="wrap"><${Loading} /></div>`;

@@ -25,7 +25,7 @@ function List({ query }) {
     <h1 class="title">Causes that etcdscope detects<span class="faint tnum"> ${all.length}</span></h1>
     <div class="fleet-tools" role="search"><label class="filter"><span class="unseen">Filter</span><input type="search" value=${text} placeholder="Cause, error, metric or log line" onInput=${(event) => ask({ q: event.target.value }, true)} onPaste=${explainLines} spellcheck=${false} autocomplete="off" /></label>
       <button type="button" class="button" onClick=${() => explain(text)}>Explain</button></div>
-    ${!shown.length && html`<${Empty} title="No matching cause.">Errors, log lines, metrics and terms have a page too. Press “Explain”.<//>`}
+    ${!shown.length && html`<${Empty} title="No matching cause.">Errors, log lines, metrics and terms are explained too. Press “Explain”.<//>`}
     ${topics.map(([topic, list]) => html`<section key=${topic} aria-label=${topic}><h2>${topic}</h2>
       <ul class="causes">${list.map((one) => html`<li key=${one.id}><a class="row-link" href=${link(["catalogue", one.id])}><code>${one.id}</code><span>${prose(one.summary)}${one.planned && html`<i class="plan">planned work</i>`}</span></a></li>`)}</ul></section>`)}
   </div>`;
@@ -40,6 +40,6 @@ function grouped(list) {
 function Entry({ entry }) {
   const { data, error } = useLoad(path(["explain"], { q: entry }));
   if (error && !data) return html`<div class="wrap"><${Failed} error=${error} /><p class="none"><a href="#/catalogue">All causes</a></p></div>`;
-  if (!data) return html`<div class="wrap"><${Loading} rows=${7} what="Loading the page" /></div>`;
+  if (!data) return html`<div class="wrap"><${Loading} rows=${7} what="Loading the explanation" /></div>`;
   return html`<div class="wrap catalogue"><${Manual} page=${data} /><p class="back"><a href="#/catalogue">All causes</a></p></div>`;
 }

@@ -31,7 +31,7 @@ export function View({ query }) {
   const expired = data?.silences.filter((one) => one.state === "expired").reverse();
   return html`<div class="wrap silences">
     <h1 class="title">Silences</h1>
-    <p class="faint">A silenced incident stays visible, but no receiver is notified. A lost quorum or corrupt data is sent all the same, unless a matcher names that cause.</p>
+    <p class="faint">A silenced incident stays visible, but no receiver is notified. A lost quorum or corrupt data is still reported, unless a matcher names that cause.</p>
     <${Form} key=${query.matchers} given=${query.matchers ?? ""} busy=${busy} locked=${locked} onCreate=${(silence) => change(createSilence, silence)} />
     ${[...new Set([...problems, ...(data?.failures ?? [])])].map((problem) => html`<p class="wrong" role="alert" key=${problem}>${problem}</p>`)}
     ${error && html`<${Failed} error=${error} again=${() => setVersion(version + 1)} />`}
