@@ -50,7 +50,7 @@ install: ## install into PREFIX/libexec/etcdscope, and link the commands into PR
 	echo "installed $(PREFIX)/bin/etcdscope"
 
 .PHONY: demo
-demo: $(VENV)/runtime ## a real local cluster, real faults and a tour, with its page
+demo: $(VENV)/runtime ## a real local cluster, real faults and a tour, with the web UI
 	$(BIN)/etcdscope demo
 
 .PHONY: runtime
@@ -78,7 +78,7 @@ exhaustive: $(VENV)/dev ## the other long unit tests: all recordings, and thousa
 	$(PYTEST) -m "exhaustive and not system and not replay" $(LANES)
 
 .PHONY: test
-test: check browser ## check, then the main faults and repairs on real etcd, and the page in a browser
+test: check browser ## check, then the main faults and repairs on real etcd, and the web UI in a browser
 	$(BIN)/python -m etcdscope_lab.programs $(QUICK_PROGRAMS)
 	$(PYTEST) -m "quick and not slow and not live"
 
@@ -93,7 +93,7 @@ system-tests: $(VENV)/dev browser
 	$(PYTEST) -m "system and slow and not live and not browser" $(SYSTEM_LANES)
 
 .PHONY: test-live
-test-live: $(VENV)/dev browser ## exact pages and delays on real clusters; needs root and a quiet machine
+test-live: $(VENV)/dev browser ## exact alerts and delays on real clusters; needs root and a quiet machine
 	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS)
 	$(PYTEST) -m live
 
@@ -124,13 +124,13 @@ dist: $(VENV)/runtime ## wheel, source archive and Helm chart, in dist/
 	"$$helm" package deploy/helm/etcdscope --destination dist
 
 .PHONY: browser
-browser: ## Debian's Chromium, in which the page is tested
+browser: ## Debian's Chromium, in which the web UI is tested
 	@if command -v chromium-headless-shell >/dev/null; then exit 0; fi
 	if ! command -v apt-get >/dev/null || [ "$$(id -u)" != 0 ]; then
-	  command -v chromium >/dev/null || echo "chromium is not installed, so the tests of the page will be skipped." >&2
+	  command -v chromium >/dev/null || echo "chromium is not installed, so the tests of the web UI will be skipped." >&2
 	  exit 0
 	fi
-	echo "installing Debian's chromium, in which the page is tested" >&2
+	echo "installing Debian's chromium, in which the web UI is tested" >&2
 	export DEBIAN_FRONTEND=noninteractive
 	apt-get update -qq
 	apt-get install -y -qq --no-install-recommends chromium-headless-shell fonts-dejavu-core >/dev/null
@@ -141,7 +141,7 @@ format: $(VENV)/dev ## format the code with ruff
 	$(BIN)/ruff check --fix .
 
 .PHONY: docs
-docs: $(VENV)/dev ## generate the reference pages and the dashboards
+docs: $(VENV)/dev ## generate the reference docs and the dashboards
 	$(BIN)/python tools/detectors_page.py
 	$(BIN)/python -m tools.rules_page
 	$(BIN)/python -m tools.commands_page
@@ -192,7 +192,7 @@ build/fuzz-tools: requirements.txt requirements-fuzz.txt | $(VENV)/made-with
 	$@/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --require-hashes -r requirements.txt -r requirements-fuzz.txt
 
 .PHONY: tour-picture
-tour-picture: $(VENV)/dev build/picture-tools ## docs/tour.webp: the page during a real tour (as root)
+tour-picture: $(VENV)/dev build/picture-tools ## docs/tour.webp: the web UI during a real tour (as root)
 	$(BIN)/python -m tools.tour_frames kill slow quorum
 	build/picture-tools/bin/python tools/tour_picture.py build/tour docs/tour.webp
 

@@ -14,7 +14,7 @@ PAGE = Path(__file__).parents[1] / "docs" / "commands.md"
 HEAD = """\
 # Command reference
 
-`make docs` generates this page from the code. `etcdscope COMMAND --help` prints the same
+`make docs` generates this document from the code. `etcdscope COMMAND --help` prints the same
 information, and [usage.md](usage.md) has examples."""
 # cyclopts' groups for the flags that belong to one command.
 OWN_GROUPS = ("Arguments", "Parameters")

@@ -115,10 +115,14 @@ def _page() -> Iterator[str]:
             "Generated from the detectors by `make docs`; change them in `src/etcdscope/detect/`,"
             " not here."
         ),
-        "`etcdscope explain ID` prints such a page, with the causes and effects of the finding.",
+        "`etcdscope explain ID` prints such an entry, with the causes and effects of the finding.",
         (
             "Words in capitals are placeholders, which an incident replaces with the member or"
             " address."
+        ),
+        (
+            "*Limits* lists a cause's thresholds by name, with their defaults;"
+            " [the configuration](configuration.md) gives their units and shows how to change them."
         ),
         "",
     )

@@ -15,7 +15,7 @@ Rule = Callable[..., object]
 INTRODUCTION = """\
 # The rules of an incident
 
-`make docs` generates this page from `src/etcdscope/diagnose/lifecycle/`. Each evaluation groups
+`make docs` generates this document from `src/etcdscope/diagnose/lifecycle/`. Each evaluation groups
 the findings by their cause, and applies these lists. In each list, the first rule that applies
 decides. `etcdscope replay --verbose` prints its name. A *note* is an incident of severity info, and
 a *page* is a more severe one.
