@@ -67,6 +67,7 @@ def member_sources(
             lambda: hash_targets(window()),
             phase=phase,
             turn=phase / FLEET_SCRAPE_SECONDS,
+            in_fleet=in_fleet,
         ),
         *_optional_sources(world),
     ]

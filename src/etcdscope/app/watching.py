@@ -101,7 +101,9 @@ async def open_engine(
         sources = await open_sources(
             settings, route, clients, window, stack, liveness=liveness, in_fleet=start.in_fleet
         )
-        sources += (_hashes(route, clients, clock, window, phase, always=hashes),)
+        sources += (
+            _hashes(route, clients, clock, window, phase, always=hashes, in_fleet=start.in_fleet),
+        )
         auxiliary = _auxiliary(settings, route, logs, counted, window, stack, liveness=liveness)
         deletions = DeletionSource(
             None if route.through else clients.separate,
@@ -254,6 +256,7 @@ def _hashes(
     phase: float,
     *,
     always: bool,
+    in_fleet: bool,
 ) -> HashesSource:
     def targets() -> HashTargets:
         return hash_targets(window()) if always or under_corrupt_alarm(window()) else HashTargets()
@@ -263,7 +266,9 @@ def _hashes(
         security.user or security.token or security.cert or route.through
     )  # a pod has a certificate
     turn = phase / FLEET_SCRAPE_SECONDS
-    return HashesSource(clients, clock, targets, anonymous=anonymous, phase=phase, turn=turn)
+    return HashesSource(
+        clients, clock, targets, anonymous=anonymous, phase=phase, turn=turn, in_fleet=in_fleet
+    )
 
 
 def _peer_url(window: Callable[[], Window], endpoint: str) -> str:

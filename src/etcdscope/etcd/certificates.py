@@ -3,6 +3,7 @@
 import asyncio
 import ssl
 from datetime import datetime
+from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
@@ -114,6 +115,7 @@ def _certificate_from_transcript(transcript: bytes) -> bytes | None:
     return None
 
 
+@lru_cache(maxsize=2048)  # members present the same ones for months
 def read_certificate(certificate: bytes) -> PresentedCertificate:
     """Parse a certificate in DER, or the first one of a PEM file. Errors: ValueError."""
     from cryptography import x509  # noqa: PLC0415  # takes 0.03 s; not needed without TLS

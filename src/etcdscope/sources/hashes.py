@@ -22,7 +22,7 @@ from etcdscope.model.signal import (
     PROCESS_START,
     REVISION,
 )
-from etcdscope.model.source import SourceName
+from etcdscope.model.source import FLEET_SCRAPE_SECONDS, SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.sources.poll import Poll
 
@@ -127,6 +127,7 @@ class HashesSource:
     ``anonymous``: whether etcdscope sends neither a user name nor a certificate.
     ``phase``: the offset of this cluster's polls, in seconds.
     ``turn``: the offset of all rounds after the first, as a fraction of a minute.
+    ``in_fleet``: whether to look for restarts and alarms only once for each scrape of a fleet.
 
     Returns: the hash with its revision and compact revision.
     Errors: never raised; the reading fails with PERMISSION_DENIED if authentication is enabled and
@@ -145,12 +146,14 @@ class HashesSource:
         anonymous: bool = False,
         phase: float = 0.0,
         turn: float = 0.0,
+        in_fleet: bool = False,
     ) -> None:
         self._client = client
         self._clock = clock
         self._targets = targets
         self._anonymous = anonymous
         self._phase = phase
+        self._max_sleep = FLEET_SCRAPE_SECONDS if in_fleet else MAX_SLEEP_SECONDS
         self._delay_seconds = turn * ROUND_INTERVAL_SECONDS
         self._round: _Round | None = None
         self._due = clock.now() + FIRST_ROUND_DELAY_SECONDS
@@ -213,7 +216,7 @@ class HashesSource:
             # All endpoints wake at the same moments, so that none is late for a round.
             await self._clock.sleep(
                 max(
-                    min(wait_seconds, MAX_SLEEP_SECONDS - (now - self._phase) % MAX_SLEEP_SECONDS),
+                    min(wait_seconds, self._max_sleep - (now - self._phase) % self._max_sleep),
                     MIN_SLEEP_SECONDS,
                 )
             )

@@ -16,8 +16,9 @@ from etcdscope.net.endpoint import Endpoint, parse_endpoint
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.tcp_probe import advertised_port
 
-# How long one poll waits for a disconnect.
+# How long the first poll of a connection waits for a disconnect. The later ones wait longer.
 HOLD_SECONDS = 5.0
+LATER_HOLD_FACTOR = 12
 # The wait is shorter until the peer URL is known, because the state of the peer port is needed to
 # classify a disconnect.
 HOLD_WITHOUT_PEER_SECONDS = 1.0
@@ -47,7 +48,7 @@ class LivenessSource:
 
     The LIVENESS observation has one of three values:
 
-    ``present``: there was no disconnect for 5 s.
+    ``present``: there was no disconnect for some seconds.
     ``gone``: the member disconnected. The reading fails with CLOSED, and includes the state of both
         ports and whether the shutdown was graceful.
     ``dropped``: a process accepted the connection and exited before it responded.
@@ -57,7 +58,8 @@ class LivenessSource:
 
     name = SourceName.LIVENESS
     schedule = Schedule(
-        interval=0.0, timeout=HOLD_SECONDS + CONNECT_SECONDS + LONG_PAUSE_SECONDS + 1.0
+        interval=0.0,
+        timeout=LATER_HOLD_FACTOR * HOLD_SECONDS + CONNECT_SECONDS + LONG_PAUSE_SECONDS + 1.0,
     )
 
     def __init__(
@@ -79,6 +81,7 @@ class LivenessSource:
     async def read(self, endpoint: str, at: float) -> Reading:
         """Connect if necessary, then wait a limited time for a disconnect."""
         poll = Poll(self.name, endpoint, at)
+        longest = self._hold_seconds * (LATER_HOLD_FACTOR if endpoint in self._connections else 1)
         if pause := self._pauses.pop(endpoint, 0.0):
             await self._sleep(pause)
         try:
@@ -89,7 +92,7 @@ class LivenessSource:
             dropped = error.failure is Failure.CLOSED
             return poll.failed(error, [Observation(LIVENESS, "dropped")] if dropped else ())
         peer = self._peer_url(endpoint)
-        hold = self._hold_seconds if peer else min(self._hold_seconds, HOLD_WITHOUT_PEER_SECONDS)
+        hold = longest if peer else min(longest, HOLD_WITHOUT_PEER_SECONDS)
         try:
             async with asyncio.timeout(hold):
                 disconnect = await connection.disconnect(peer if advertised_port(peer) else "")

@@ -23,7 +23,7 @@ PEER_TIMEOUT_SECONDS = 0.35
 # No member advertises more client URLs than this.
 MAX_URLS = 8
 # The interval while a heartbeat covers the member: a probe costs as much as twenty heartbeats.
-COVERED_SECONDS = 60.0
+COVERED_SECONDS = 100.0
 
 
 class PortsSource:

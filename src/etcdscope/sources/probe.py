@@ -64,7 +64,8 @@ class ProbeSource:
     """
 
     name = SourceName.PROBE
-    schedule = Schedule(interval=1.0, timeout=2.0)
+    # The heartbeat is the same read, so a covered member is probed only for its clock.
+    schedule = Schedule(interval=1.0, timeout=2.0, covered_interval=30.0)
 
     def __init__(
         self,

@@ -22,8 +22,8 @@ from etcdscope.model.timeseries.window import Window
 AGENT_CLOCK = ""
 # The HTTP Date header has a resolution of one second.
 TOLERANCE_SECONDS = 1.0
-# Clocks are polled every five seconds.
-MAX_SAMPLE_AGE_SECONDS = 12.0
+# Clocks are polled every 5 s, and every 30 s while a heartbeat covers their member.
+MAX_SAMPLE_AGE_SECONDS = 42.0
 
 
 @detector(
