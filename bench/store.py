@@ -24,6 +24,7 @@ from etcdscope.store.database import FILE, open_for_reading
 from etcdscope.store.history import History
 from etcdscope.store.recording import Recorder, open_recording
 from etcdscope.store.sampler import SLOT
+from etcdscope.store.settings import StoreSettings
 
 C = "10e5e39849dab251"
 Figures = dict[str, float]
@@ -58,15 +59,15 @@ async def ingest(directory: Path, cluster: Cluster, hours: float) -> Figures:
     """Record for so long, as fast as it goes; the making of the sweeps is not counted."""
     spent: list[float] = []
     longest = 0.0
-    values = 0
+    values, batch = 0, round(4 * StoreSettings().flush_seconds)
     before = _written_bytes()
     async with History.open(directory) as history:
         for _ in range(int(hours * 60)):
             minute = cluster.take(240)
             values += values_of(minute)
             began = time.process_time()
-            for second in range(0, 240, 4):
-                for evaluation in minute[second : second + 4]:
+            for first in range(0, 240, batch):
+                for evaluation in minute[first : first + batch]:
                     at = time.perf_counter()
                     history.append(C, evaluation)
                     longest = max(longest, time.perf_counter() - at)

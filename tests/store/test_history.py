@@ -2,11 +2,12 @@ import asyncio
 import sqlite3
 import threading
 from collections.abc import Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from pathlib import Path
 
 import numpy as np
 import pytest
+from tests.deadline import HANG_S
 from tests.store.evaluations import START, Cluster
 
 from etcdscope.model.cluster import Certificate, Role
@@ -135,7 +136,7 @@ async def test_breaks_hold_up_no_other_writer(
 
             with monkeypatch.context() as patched:
                 patched.setattr(Breaks, "take", take)
-                await _kept(history, _first(4 * 400))
+                await _kept(history, _first(4 * 700))
             assert other.execute("SELECT 1 FROM flight, sample").fetchone()
 
     assert {*locked} == {False}
@@ -188,13 +189,13 @@ async def test_events_and_incidents_round_trip(tmp_path: Path) -> None:
         assert await archive.open_incidents(C) == []
 
 
-async def test_event_is_written_immediately(tmp_path: Path) -> None:
+async def test_event_is_written_immediately(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("etcdscope.store.schedule.WAIT_SECONDS", HANG_S)
     async with History.open(tmp_path) as history, Archive.open(tmp_path) as reader:
         history.append(C, Evaluation(START, ()), [Event(EventKind.OPENED, START, C, _incident())])
-        await history.archive.clusters()
-        writing = history._writing
-        assert writing is not None
-        writing.result(5)
+        await history.events_written()
 
         assert await reader.open_incidents(C) == [_incident()]
 
@@ -431,8 +432,9 @@ async def test_dropped_evaluations_are_counted_while_a_write_hangs(
     settings = StoreSettings(waiting_values=4_000)
     async with History.open(tmp_path, settings) as history:
         history._worker.submit(answer.wait)  # as a hung disk would
+        opened = Event(EventKind.OPENED, START, C, _incident())  # which begins a write
         for evaluation in judged:
-            history.append(C, evaluation)
+            history.append(C, evaluation, [opened] if evaluation is judged[8] else [])
         hung = history.health()
         answer.set()
         await history.flush()
@@ -463,8 +465,7 @@ async def test_bug_in_the_writer_is_reported_and_counted(
         good = _first(4)
         broken = Evaluation(good[-1].now + 1, (None,))  # type: ignore[arg-type]
         history._evaluations.append((C, broken, 1))
-        with suppress(AttributeError):
-            await history.flush()
+        await history.flush()
 
         assert history.health().lost_evaluations == 1
         assert "a bug in etcdscope" in history.health().last_error

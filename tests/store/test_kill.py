@@ -42,7 +42,7 @@ def _last_printed(process: subprocess.Popen[str], lines: int) -> int:
 
 
 @pytest.mark.parametrize("time", range(TIMES))
-async def test_kill_9_loses_at_most_one_second(tmp_path: Path, time: int) -> None:
+async def test_kill_9_loses_nothing_that_was_written(tmp_path: Path, time: int) -> None:
     chance = random.Random(time)
     with _writing(tmp_path) as process:
         before = _last_printed(process, chance.randint(1, 400))

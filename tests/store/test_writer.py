@@ -18,6 +18,7 @@ def test_merging_keeps_up_with_many_clusters(tmp_path: Path) -> None:
         for second in range(seconds):
             due = range(second % 60, clusters, 60)
             writer.write({f"c{n}": Batch([Evaluation(START + second, ())]) for n in due})
+            writer.tidy()
 
     with closing(apsw.Connection(str(path))) as file:
         oldest = file.execute("SELECT min(begin) FROM flight_fresh").get
@@ -34,6 +35,7 @@ def test_old_rows_expire_although_clusters_come_out_of_order(tmp_path: Path) -> 
             writer.write(
                 {c: Batch([Evaluation(START + second + by, ())]) for c, by in late.items()}
             )
+            writer.tidy()
 
     with closing(apsw.Connection(str(path))) as file:
         assert file.execute("SELECT min(begin) FROM flight").get > START + 600

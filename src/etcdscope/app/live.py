@@ -147,6 +147,10 @@ async def _open_shared(
     history = await stack.enter_async_context(open_history(settings, shared=bool(relay)))
     reader = await stack.enter_async_context(open_reader(settings, history, clock))
     outbox = make_outbox(settings, clock) if (serves or settings.receivers) and not relay else None
+    if history and relay:
+        relay.events_written = history.events_written
+    if history and outbox:
+        outbox.queue.events_written = history.events_written
     recorder, exporter = open_recorder(settings, stack), make_exporter(relay or outbox)
     return SharedParts(clock, history, relay or outbox, recorder, exporter, reader), outbox
 

@@ -9,7 +9,7 @@ import asyncio
 import logging
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import islice
@@ -71,6 +71,7 @@ class Queue:
         self.clock = clock
         self.bounds = bounds or Bounds()
         self.file = file
+        self.events_written: Callable[[], Awaitable[None]] | None = None  # of the history
         self.disk_error = file.damage if file else ""
         self._backlogs: dict[str, Backlog] = {}
         self._added: dict[tuple[str, int], QueueEntry] = {}
@@ -164,7 +165,7 @@ class Queue:
         await self._saved.wait()
 
     async def write_ahead(self, entries: Sequence[QueueEntry]) -> None:
-        """Wait until these messages are on disk, unless the disk fails or takes too long."""
+        """Wait until these messages and their events are on disk, unless it fails or is slow."""
         try:
             async with asyncio.timeout(WRITE_AHEAD_SECONDS):
                 while self._disk_keeps_up and any(map(self._is_unsaved, entries)):
@@ -172,6 +173,8 @@ class Queue:
                     await self._write_ended.wait()
         except TimeoutError:
             self._disk_keeps_up = False
+        if self.events_written:
+            await self.events_written()
 
     def _is_unsaved(self, entry: QueueEntry) -> bool:
         key = (entry.sink, entry.seq)

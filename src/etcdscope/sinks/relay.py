@@ -1,10 +1,11 @@
 """Passes a worker's events through a pipe to the agent that notifies the receivers.
 
-What is in the pipe survives the worker: the agent gets it even after ``kill -9``.
+What is in the pipe survives the worker: the agent gets it even after ``kill -9``. An event enters
+the pipe once it is in the history.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -49,6 +50,9 @@ class Relay:
     def __init__(self, pipe: asyncio.WriteTransport, reports: asyncio.StreamReader) -> None:
         self.wants_history = False
         self.assignments: asyncio.Queue[bytes] = asyncio.Queue()
+        self.events_written: Callable[[], Awaitable[None]] | None = None  # of the history
+        self._held: list[bytes] = []  # frames from the first event on that may not be written yet
+        self._holds = asyncio.Event()
         self._pipe = pipe
         self._reports = reports
         self._receivers: tuple[SinkHealth, ...] = ()
@@ -59,6 +63,7 @@ class Relay:
 
     def put(self, events: Iterable[Event]) -> None:
         for event in events:
+            self._holds.set()
             self._send(_EVENT, encoded(event))
 
     def describe(self, cluster: ClusterLabels) -> None:
@@ -74,24 +79,46 @@ class Relay:
         return self._receivers
 
     async def run(self) -> None:
-        """Take reports until cancelled. Errors: ``AgentGone``."""
-        while report := await frame(self._reports):
-            if report.startswith(ASSIGNMENT):
-                self.assignments.put_nowait(report[1:])
-            else:
-                self._receivers = _health.decode(report[1:])
+        """Pass on events and take reports until cancelled. Errors: ``AgentGone``."""
+        releasing = asyncio.create_task(self._release_when_written())
+        try:
+            while report := await frame(self._reports):
+                if report.startswith(ASSIGNMENT):
+                    self.assignments.put_nowait(report[1:])
+                else:
+                    self._receivers = _health.decode(report[1:])
+        finally:
+            releasing.cancel()
+            self._release(len(self._held))
         raise AgentGone("The agent that started this worker has ended.")
+
+    async def _release_when_written(self) -> None:
+        while True:
+            await self._holds.wait()
+            count = len(self._held)
+            if self.events_written:
+                await self.events_written()
+            self._release(count)
+
+    def _release(self, count: int) -> None:
+        self._pipe.write(b"".join(self._held[:count]))
+        del self._held[:count]
+        if not self._held:
+            self._holds.clear()
 
     async def flush(self, seconds: float = FLUSH_SECONDS) -> bool:
         """Wait until all is in the pipe; return whether it is."""
         for _ in range(round(seconds / 0.02)):
-            if not self._pipe.get_write_buffer_size():
+            if not (self._held or self._pipe.get_write_buffer_size()):
                 return True
             await asyncio.sleep(0.02)
         return False
 
     def _send(self, kind: bytes, data: bytes) -> None:
-        self._pipe.write(framed(kind + data))
+        if self._holds.is_set():
+            self._held.append(framed(kind + data))
+        else:
+            self._pipe.write(framed(kind + data))
 
 
 def framed(data: bytes) -> bytes:

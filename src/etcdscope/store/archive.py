@@ -1,6 +1,6 @@
 """Reads the history, also while another process writes it."""
 
-from collections.abc import AsyncIterator, Callable, Generator, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from itertools import islice
 from pathlib import Path
@@ -27,11 +27,17 @@ _AT_ONCE: Final = 64  # evaluations per batch from the reader thread
 
 
 class Archive:
-    """Reads the history at ``path``. Each method reads one consistent state."""
+    """Reads the history at ``path``. Each method reads one consistent state.
 
-    def __init__(self, path: Path, worker: Worker) -> None:
+    ``catch_up``: is awaited before each read, so that the writer can empty its buffers.
+    """
+
+    def __init__(
+        self, path: Path, worker: Worker, catch_up: Callable[[], Awaitable[None]] | None = None
+    ) -> None:
         self._path = path
         self._worker = worker
+        self._catch_up = catch_up
 
     @classmethod
     @asynccontextmanager
@@ -51,6 +57,8 @@ class Archive:
         self, cluster: str, begin: float, end: float, tally: FrameTally | None = None
     ) -> AsyncIterator[Evaluation]:
         """Yield the evaluations with ``begin <= now < end`` in their original order."""
+        if self._catch_up:
+            await self._catch_up()
         tally = tally or FrameTally()
         source = self._flight(cluster, begin, end, tally)
         try:
@@ -144,6 +152,8 @@ class Archive:
             connection.close()
 
     async def _ask(self, question: Callable[[apsw.Connection], T]) -> T:
+        if self._catch_up:
+            await self._catch_up()
         left = Flag()
 
         def answer() -> T:

@@ -19,7 +19,7 @@ from etcdscope.store.facts import Made, Plain, UnknownFact, made, plain
 CONST, INTS, WHOLE, FLOATS, WORDS, HISTOGRAMS, PLAIN = range(7)
 _SAFE: Final = 2**62  # differences of smaller integers fit into msgpack
 _EXACT: Final = 2.0**53
-_FEW: Final = 4  # fewer rows, as in frames of a second, are not worth compressing
+_FEW: Final = 4  # fewer rows, as in the frame of a batch, are not worth compressing
 _SIMPLE: Final = {float, str, bool}
 _LOST: Final = {"!": "lost"}
 

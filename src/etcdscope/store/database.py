@@ -1,8 +1,8 @@
 """The SQLite file: its schema, the lock on the data directory, and error messages.
 
 WAL with ``synchronous=NORMAL``: committed data survives a crash of the process. A power failure may
-cost the last minutes, but does not corrupt the file. Only checkpoints call fsync, every few
-minutes, since etcd may use the same disk.
+cost the last minutes, but does not corrupt the file. Only checkpoints call fsync, which are
+rare, since etcd may use the same disk.
 """
 
 import fcntl

@@ -1,7 +1,7 @@
 """The flight recorder: all evaluations, exactly and in their original order.
 
-It writes rows of about a second and later merges them into rows of two minutes, a fifth of the
-size. Rows are ordered by id, not by time: clocks jump.
+It writes a row for each batch and later merges them into rows of two minutes, which are far
+smaller. Rows are ordered by id, not by time: clocks jump.
 """
 
 import logging
@@ -14,6 +14,7 @@ import apsw
 from etcdscope.model.protocols import Evaluation
 from etcdscope.store.codec import FrameError, FrameTally, Merger, decode, encode
 from etcdscope.store.database import rows, transaction
+from etcdscope.store.sampler import SLOT
 
 log = logging.getLogger(__name__)
 
@@ -58,9 +59,11 @@ def compact(connection: apsw.Connection, cluster: int, pause: Callable[[], None]
 
     ``pause`` is called between pieces of the work.
     """
-    last = _end_of_first_span(rows(connection, _SPANS, (cluster,)))
-    if last is None:
+    fresh = rows(connection, _SPANS, (cluster,))
+    complete, sampled = _end_of_first_span(fresh), _last_sampled(fresh)
+    if complete is None or sampled is None:
         return False
+    last = min(complete, sampled)
     merger, merged = Merger(pause), []
     for row, data in rows(connection, _DATA, (cluster, last)):
         try:
@@ -83,6 +86,15 @@ def _end_of_first_span(fresh: Sequence[tuple[Any, ...]]) -> int | None:
         if not start <= begin < start + SPAN or end >= start + SPAN or number >= SPAN * 2:
             return int(row)
     return None
+
+
+def _last_sampled(fresh: Sequence[tuple[Any, ...]]) -> int | None:
+    """Return the id of the last row before the newest slot.
+
+    The samples of that slot may be only in memory. After a crash, they are taken from its rows.
+    """
+    earlier = (row for row, _, end in reversed(fresh) if end // SLOT != fresh[-1][2] // SLOT)
+    return next(earlier, None)
 
 
 def _replace(connection: apsw.Connection, cluster: int, last: int, merger: Merger) -> None:

@@ -3,12 +3,12 @@
 import asyncio
 import logging
 from collections import deque
-from collections.abc import AsyncIterator, Mapping, Sequence
-from concurrent.futures import Future
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
+from math import inf
 from pathlib import Path
 from threading import Lock as Mutex
-from typing import Any
+from typing import Any, Final
 
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation, StoreHealth
@@ -16,37 +16,52 @@ from etcdscope.store import ledger
 from etcdscope.store.archive import Archive
 from etcdscope.store.database import FILE, Lock
 from etcdscope.store.facts import Made
+from etcdscope.store.sampler import SLOT
+from etcdscope.store.schedule import WriteSchedule
 from etcdscope.store.settings import StoreSettings
 from etcdscope.store.worker import Worker
 from etcdscope.store.writer import Batch, StoreWriter
 
 log = logging.getLogger(__name__)
 
+# Seconds by which the agent's own readers, and saved values, may be behind.
+_PROMPT_SECONDS: Final = 1.0
+# With so many clusters a write lasts long enough to hold up the event loop.
+_MANY_CLUSTERS: Final = 4
+
 
 class History:
-    """Writes about once a second in its own thread; the event loop never waits for the disk.
+    """Writes in batches in its own thread; the event loop never waits for the disk.
 
-    ``archive`` reads the history. Only one agent may write into a data directory.
+    ``archive`` reads the history, including what was still buffered. Only one agent may write into
+    a data directory.
     """
 
     def __init__(
-        self, writer: StoreWriter, archive: Archive, worker: Worker, settings: StoreSettings
+        self,
+        writer: StoreWriter,
+        path: Path,
+        reader: Worker,
+        worker: Worker,
+        settings: StoreSettings,
     ) -> None:
-        self.archive = archive
+        self.archive = Archive(path, reader, self._catch_up)
         self._writer = writer
         self._worker = worker
         self._settings = settings
+        self._loop = asyncio.get_running_loop()
+        self._schedule = WriteSchedule(worker, writer.breaks, self._write, self._tidy, self._now)
         self._mutex = Mutex()  # protects the buffers between event loop and writer thread
         self._evaluations: deque[tuple[str, Evaluation, int]] = deque()
         self._batches: dict[str, Batch] = {}
         self._values = 0
         self._memory: dict[tuple[str, str], Any] = {}
         self._recalled: dict[str, Mapping[str, Any]] = {}  # of the previous run, by key
-        self._writing: Future[None] | None = None
-        self._since: float | None = None  # time of the oldest buffered evaluation
-        self._now = 0.0
+        self._evaluated_at = 0.0
+        self._appended_at = self._loop.time()
+        self._written_at = -inf
+        self._failing_since: float | None = None
         self._dropped = 0
-        self._writing_since = 0.0
         self._bug = ""
 
     @classmethod
@@ -65,7 +80,7 @@ class History:
             lock = None if shared else await worker.do(Lock, directory)
             try:
                 writer = await worker.do(StoreWriter, directory / FILE, settings, shared)
-                history = cls(writer, Archive(directory / FILE, reader), worker, settings)
+                history = cls(writer, directory / FILE, reader, worker, settings)
                 try:
                     yield history
                 finally:
@@ -75,6 +90,7 @@ class History:
                     lock.release()
 
     async def _close(self) -> None:
+        self._schedule.stop()
         try:
             async with asyncio.timeout(self._settings.stop_seconds):
                 await self.flush()
@@ -95,18 +111,23 @@ class History:
             while self._values > self._settings.waiting_values:
                 self._values -= self._evaluations.popleft()[2]
                 self._dropped += 1
-            if self._since is None:
-                self._since = evaluation.now
-            since = self._since
-        self._now = evaluation.now
-        if events or not 0 <= evaluation.now - since < self._every:
-            self._write_soon(urgent=bool(events))
+        self._evaluated_at, self._appended_at = evaluation.now, self._loop.time()
+        self._schedule.takes_breaks = self._writer.clusters >= _MANY_CLUSTERS
+        if events:
+            self._schedule.begin(hurry=True)
+            self._schedule.within(SLOT)  # for the samples of its slot, which a report needs
+        elif self._values > self._settings.waiting_values // 4:  # long before any are dropped
+            self._schedule.begin()
+        else:
+            self._schedule.within(self._settings.flush_seconds)
 
-    def persist(self, cluster: str, key: str, value: object) -> None:
+    def persist(self, cluster: str, key: str, value: object, *, promptly: bool = True) -> None:
+        """Save a value within a second, or else with the next batch."""
         data = ledger.packed(value)
         self._memory[cluster, key] = value
         with self._mutex:
             self._batch(cluster).memory[key] = data
+        self._schedule.within(_PROMPT_SECONDS if promptly else self._settings.flush_seconds)
 
     async def recall(self, cluster: str, key: str) -> Made:
         if (cluster, key) in self._memory:
@@ -122,60 +143,71 @@ class History:
 
     async def flush(self) -> None:
         """Write all buffers; errors only affect ``health()``."""
-        self._writer.breaks.end()
-        await self._worker.do(self._write)
+        await self._schedule.flush()
+
+    async def events_written(self) -> None:
+        """Wait until all events so far are in the file, unless the disk fails or takes too long."""
+        await self._schedule.committed()
+
+    async def _catch_up(self) -> None:
+        """Write what a reader would miss: the buffers, and the samples of a slot that has ended."""
+        now = self._now()
+        behind = self._evaluations or self._batches or self._writer.has_ended_slot(now)
+        if behind and not 0 <= now - self._written_at < _PROMPT_SECONDS:
+            self._schedule.begin()
+        self._schedule.hurry()
+        await self._schedule.committed()
 
     def _batch(self, cluster: str) -> Batch:
         return self._batches.setdefault(cluster, Batch())
 
+    def _now(self) -> float:
+        """Return the time on the clock of the evaluations, which may be many seconds apart."""
+        return self._evaluated_at + self._loop.time() - self._appended_at
+
     # --- the writer thread -----------------------------------------------------------------------
 
-    @property
-    def _every(self) -> float:
-        return self._settings.flush_seconds / self._writer.pace
-
-    def _write_soon(self, *, urgent: bool) -> None:
-        """Begin a write. With many clusters it may last until the next is due, unless urgent."""
-        if urgent:
-            self._writer.breaks.end()
-        if self._writing is None or self._writing.done():
-            self._writing_since = self._now
-            self._writer.breaks.allow(0.0 if urgent or self._writer.pace == 1 else self._every)
-            self._writing = self._worker.submit(self._write)
-            self._writing.add_done_callback(self._written)
-
-    def _write(self) -> None:
+    def _write(self, now: float) -> bool:
         with self._mutex:
             batches, self._batches = self._batches, {}
             waiting, self._evaluations = self._evaluations, deque()
-            self._values, self._since = 0, None
+            self._values, self._written_at = 0, now
         for cluster, evaluation, _ in waiting:
             batches.setdefault(cluster, Batch()).evaluations.append(evaluation)
         try:
-            self._writer.write(batches)
-        except BaseException as error:
-            self._bug = f"a bug in etcdscope: {error!r}"
+            self._writer.write(batches, now)
+        except Exception as error:  # noqa: BLE001 - monitoring goes on
+            self._report_bug(error)
             with self._mutex:
                 self._dropped += len(waiting)
-            raise
-        self._bug = ""
+        else:
+            self._bug = ""
+        self._note_failure()
+        return self._failing_since is None
 
-    def _written(self, future: Future[None]) -> None:
-        if not future.cancelled() and (error := future.exception()):
-            log.error("writing the history failed", exc_info=error)
-        elif any(batch.events for batch in self._batches.values()):
-            self._write_soon(urgent=True)  # new events are written immediately
+    def _tidy(self, interrupted: Callable[[], bool]) -> None:
+        try:
+            self._writer.tidy(interrupted)
+        except Exception as error:  # noqa: BLE001 - monitoring goes on
+            self._report_bug(error)
+
+    def _report_bug(self, error: Exception) -> None:
+        log.error("writing the history failed", exc_info=error)
+        self._bug = f"a bug in etcdscope: {error!r}"
+
+    def _note_failure(self) -> None:
+        if not (self._bug or self._writer.failing):
+            self._failing_since = None
+        elif self._failing_since is None:
+            self._failing_since = self._written_at
 
     # --- state -----------------------------------------------------------------------------------
 
     def health(self) -> StoreHealth:
-        writer = self._writer
-        failing_since, error = writer.failing_since, self._bug or writer.error
-        if self._bug:
-            failing_since = failing_since or self._writing_since
-        busy = self._writing is not None and not self._writing.done()
-        if busy and self._now - self._writing_since > self._settings.hung_seconds:
-            error = f"a write hangs for {self._now - self._writing_since:.0f} s"
-            failing_since = failing_since or self._writing_since
+        writer, busy_since = self._writer, self._schedule.busy_since
+        failing_since, error = self._failing_since, self._bug or writer.error
+        if busy_since is not None and self._now() - busy_since > self._settings.hung_seconds:
+            error = f"a write hangs for {self._now() - busy_since:.0f} s"
+            failing_since = failing_since or busy_since
         lost = writer.lost_evaluations + self._dropped
         return StoreHealth(failing_since, error, lost, writer.notice)

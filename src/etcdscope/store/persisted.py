@@ -9,7 +9,7 @@ from etcdscope.model.timeseries.window import Window
 if TYPE_CHECKING:
     from etcdscope.store.history import History
 
-# Seconds between two writes if only revisions and indexes grew; other changes are written at once.
+# Seconds between two saves if only revisions and indexes grew; other changes are saved at once.
 SAVE_EVERY: Final = 5.0
 MEMORY: Final = "memory"
 NAME: Final = "name"
@@ -65,7 +65,7 @@ class PersistedStates:
         same = _lasting(persisted) == _lasting(self._kept)
         if not same or last or window.now - self._at >= SAVE_EVERY:
             key = self._key or persisted.home
-            self._history.persist(key, MEMORY, persisted)
+            self._history.persist(key, MEMORY, persisted, promptly=last or not same)
             if self._name and self._named != key:
                 self._history.persist(key, NAME, self._name)
                 self._named = key

@@ -64,6 +64,10 @@ class Sampler:
             self._take(reading)
         return done
 
+    def has_ended(self, now: float) -> bool:
+        """Return whether the current slot has values, and its time is over."""
+        return bool(self._values) and self._number is not None and now >= (self._number + 1) * SLOT
+
     def rest(self) -> SampleStep | None:
         """Return the current, unfinished slot, None if it is empty."""
         values, self._values = self._values, {}

@@ -1,8 +1,9 @@
 """Tables of samples: new rows with one slot of all series, later merged into hours per series."""
 
 import logging
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import Any, Final
 
 import apsw
@@ -18,7 +19,8 @@ from etcdscope.store.unreadable import report_unreadable
 
 log = logging.getLogger(__name__)
 
-READY: Final = 60  # new rows before they are merged: five minutes
+# New rows before they are merged: ten minutes. Merging rewrites a page for each series.
+READY: Final = 120
 MOST_SERIES: Final = 100_000
 _SLICE: Final = 256  # series per step of merging or deleting
 
@@ -107,12 +109,19 @@ class FreshRow:
     ids: Any
     values: Floats
     histograms: dict[int, bytes]
+    places: Mapping[int, int]  # of each id
 
     def of(self, series: int) -> Floats | float | None:
         if series in self.histograms:
             return np.frombuffer(self.histograms[series], "<f8")
-        at = np.flatnonzero(self.ids == series)
-        return float(self.values[at[-1]]) if len(at) else None
+        at = self.places.get(series)
+        return None if at is None else float(self.values[at])
+
+
+@lru_cache(maxsize=8)
+def _places(ids: bytes) -> Mapping[int, int]:
+    """Most rows of a cluster have the same ids."""
+    return {series: at for at, series in enumerate(np.frombuffer(ids, "<i4").tolist())}
 
 
 def fresh_row(slot: int, data: bytes) -> FreshRow:
@@ -127,6 +136,7 @@ def fresh_row(slot: int, data: bytes) -> FreshRow:
         np.frombuffer(ids, "<i4"),
         np.frombuffer(values, "<f8"),
         dict(histograms),
+        _places(ids),
     )
 
 
@@ -149,16 +159,20 @@ def _readable_chunk(connection: apsw.Connection, data: bytes | None) -> Floats |
         return None
 
 
-def compact(
-    connection: apsw.Connection, cluster: int, pause: Callable[[], None], *, least: int = READY
-) -> Iterator[None]:
+def ready_clusters(connection: apsw.Connection) -> set[int]:
+    """Return the clusters that have enough new rows to merge."""
+    query = "SELECT cluster FROM sample_fresh GROUP BY cluster HAVING count(*) >= ?"
+    return {cluster for (cluster,) in rows(connection, query, (READY,))}
+
+
+def compact(connection: apsw.Connection, cluster: int, pause: Callable[[], None]) -> Iterator[None]:
     """Merge new rows into chunks. Yields between steps, and calls ``pause`` within them."""
     found = rows(
         connection,
         "SELECT id, slot, data FROM sample_fresh WHERE cluster = ? ORDER BY id LIMIT 400",
         (cluster,),
     )
-    if len(found) < least:
+    if not found:
         return
     fresh = [*readable_rows(connection, (row[1:] for row in found))]
     numbers = {series for row in fresh for series in row.ids.tolist()}

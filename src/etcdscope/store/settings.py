@@ -13,7 +13,7 @@ class StoreSettings:
     (``bench/store.py``).
     """
 
-    flush_seconds: float = 1.0
+    flush_seconds: float = 15.0  # the longest time in the buffer, which `kill -9` loses
     flight_seconds: float = 7 * _DAY
     flight_bytes: int = 2**30
     samples_seconds: float = 30 * _DAY

@@ -2,7 +2,8 @@
 
 import logging
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from math import inf
 from pathlib import Path
@@ -13,6 +14,7 @@ import apsw
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation, StoreError
 from etcdscope.store import flight, ledger, samples
+from etcdscope.store.chunks import LENGTH
 from etcdscope.store.codec import FrameError, FrameTally, decode, frames
 from etcdscope.store.database import (
     DamagedStoreError,
@@ -35,10 +37,14 @@ _CLUSTERS_A_STEP: Final = 40
 # After a clock jump of more than a minute no old rows are deleted for ten minutes.
 _JUMP: Final = 60.0
 _STEADY: Final = 600.0
+# New rows reuse free pages. The file shrinks only if more pages and a larger share are free.
+_SPARE_PAGES, _SPARE_SHARE = 1_024, 0.1
 
 
 _LAST_SLOT: Final = "SELECT slot FROM sample_fresh WHERE cluster = ? ORDER BY id DESC LIMIT 1"
-_LAST_FRAMES: Final = "SELECT data FROM flight_fresh WHERE cluster = ? ORDER BY id DESC LIMIT 8"
+_LAST_FRAMES: Final = (
+    "SELECT data FROM flight_fresh WHERE cluster = ? AND end >= ? ORDER BY id DESC LIMIT 32"
+)
 
 
 @dataclass(slots=True)
@@ -74,24 +80,36 @@ class StoreWriter:
         self._pending: deque[_Parcel] = deque()
         self._names = samples.NameTable()
         self._samplers: dict[str, Sampler] = {}
-        self._slices: Iterator[None] = iter(())
+        self._slices: Iterator[None] | None = None
         self._now = self._steady_since = self._tidied = self._stepped = 0.0
+        self._expired_chunk: int | None = None  # all before it are deleted
         self.breaks = Breaks()
         self.error = ""
-        self.failing_since: float | None = None
+        self.failing = False
         self.lost_evaluations = 0
         self.notice = ""
         self._connection = self._opened()
 
-    def write(self, batches: dict[str, Batch]) -> None:
-        """Write the batches and all buffered data. Raises only on bugs in etcdscope."""
-        before = self._waiting
-        try:
+    def write(self, batches: dict[str, Batch], now: float = -inf) -> None:
+        """Write the batches, all buffered data, and the slots that have ended by ``now``.
+
+        Raises only on bugs in etcdscope.
+        """
+        with self._surviving_errors():
             for cluster, batch in batches.items():
                 self._pending.extend(self._parcels(cluster, batch))
                 self.breaks.take()
+            for cluster, sampler in self._samplers.items():
+                if sampler.has_ended(now) and (slot := sampler.rest()):
+                    self._pending.append(_Parcel(cluster, Batch(), slots=[slot]))
+                    self.breaks.take()
             self._deliver()
-            self._tidy()
+
+    @contextmanager
+    def _surviving_errors(self) -> Iterator[None]:
+        before = self._waiting
+        try:
+            yield
         except DamagedStoreError as error:
             if self._shared:  # the next start of the agent replaces the file
                 self._fail(error)
@@ -106,19 +124,16 @@ class StoreWriter:
             raise
 
     @property
-    def pace(self) -> int:
-        """Return how many steps of clean-up are needed a second.
+    def clusters(self) -> int:
+        return len(self._samplers)
 
-        The event loop gets little done during a step, so each should follow a write of its own.
-        """
-        return 1 + len(self._samplers) // _CLUSTERS_A_STEP
+    def has_ended_slot(self, now: float) -> bool:
+        """Return whether a write would add samples without new evaluations. For any thread."""
+        return any(sampler.has_ended(now) for sampler in [*self._samplers.values()])
 
     def close(self) -> None:
         """Write the unfinished sample steps and close the file."""
-        for cluster, sampler in self._samplers.items():
-            if slot := sampler.rest():
-                self._pending.append(_Parcel(cluster, Batch(), slots=[slot]))
-        self.write({})
+        self.write({}, inf)
         if self._pending:
             log.error("%s: lost %d evaluations: %s", self._path, self._waiting, self.error)
         self._connection.close()
@@ -178,7 +193,7 @@ class StoreWriter:
         try:
             with translated(self._path):
                 for cluster, _ in clusters:
-                    for _ in samples.compact(connection, cluster, self.breaks.take, least=1):
+                    for _ in samples.compact(connection, cluster, self.breaks.take):
                         pass
                 samples.forget_series(connection)
         except DamagedStoreError:
@@ -191,7 +206,7 @@ class StoreWriter:
         sampler = self._samplers.setdefault(name, Sampler())
         slot = rows(connection, _LAST_SLOT, (cluster,))
         after = (slot[0][0] + 1) * SLOT if slot else -inf
-        for (data,) in reversed(rows(connection, _LAST_FRAMES, (cluster,))):
+        for (data,) in reversed(rows(connection, _LAST_FRAMES, (cluster, after))):
             for evaluation in _decoded(data):
                 done = sampler.add(evaluation) if evaluation.now >= after else None
                 if done:
@@ -202,7 +217,7 @@ class StoreWriter:
             for parcel in self._pending:
                 self._put(parcel)
         self._pending.clear()
-        self.failing_since = None
+        self.failing = False
 
     def _put(self, parcel: _Parcel) -> None:
         connection, batch = self._connection, parcel.batch
@@ -221,11 +236,9 @@ class StoreWriter:
 
     def _fail(self, error: StoreError) -> None:
         self._forget_rows()
-        if self.failing_since is None:
+        if not self.failing:
             log.error("%s", error)
-            waiting = [parcel.frame.begin for parcel in self._pending if parcel.frame]
-            self.failing_since = min(waiting, default=self._now)
-        self.error = str(error)
+        self.failing, self.error = True, str(error)
         kept = sum(len(parcel.frame.data) for parcel in self._pending if parcel.frame)
         for parcel in self._pending:  # drop the oldest evaluations, but keep all events
             if kept <= self._settings.pending_bytes:
@@ -239,7 +252,7 @@ class StoreWriter:
     def _forget_rows(self) -> None:
         """Drop caches of rows that may not be in the file."""
         self._names.forget()
-        self._slices = iter(())
+        self._slices = None
 
     def _join_emptied(self) -> None:
         """Merge the parcels without evaluations into one per cluster."""
@@ -269,23 +282,33 @@ class StoreWriter:
 
     # --- clean-up --------------------------------------------------------------------------------
 
-    def _tidy(self) -> None:
-        """Do small steps of merging and deleting old rows: one, or more after a late write."""
+    def tidy(self, interrupted: Callable[[], bool] = bool) -> None:
+        """Merge and delete old rows in small steps: one, and more for the time since the last call.
+
+        Raises only on bugs in etcdscope.
+        """
         seconds, self._stepped = self._now - self._stepped, self._now
-        for _ in range(max(round(self.pace * (seconds if 0 < seconds < 1 else 1)), 1)):
-            if next(self._slices, self) is self and not 0 <= self._now - self._tidied < _TIDY:
-                self._tidied = self._now
-                self._slices = self._round()
+        pace = 1 + self.clusters // _CLUSTERS_A_STEP
+        with self._surviving_errors():
+            if not 0 <= self._now - self._tidied < _TIDY and self._slices is None:
+                self._tidied, self._slices = self._now, self._round()
+            for _ in range(max(round(pace * min(seconds, _TIDY)), 1)):
+                if self._slices is None or next(self._slices, self) is self:
+                    self._slices = None
+                    return
+                if interrupted():
+                    return
 
     def _round(self) -> Iterator[None]:
         with translated(self._path):
             clusters = rows(self._connection, "SELECT id, name FROM cluster")
             own = [row for row, name in clusters if not self._shared or name in self._samplers]
+            ready = samples.ready_clusters(self._connection)
             for turn, cluster in enumerate(own):
                 while flight.compact(self._connection, cluster, self.breaks.take):
                     yield
-                for _ in samples.compact(self._connection, cluster, self.breaks.take):
-                    yield
+                if cluster in ready:
+                    yield from samples.compact(self._connection, cluster, self.breaks.take)
                 if turn % 8 == 7:
                     yield
             while self._forget():
@@ -298,10 +321,19 @@ class StoreWriter:
         now = self._now if trusted else -inf
         more = flight.forget(connection, now - settings.flight_seconds, settings.flight_bytes)
         if trusted:
-            oldest_slot = int((now - settings.samples_seconds) // SLOT)
-            more = samples.forget(connection, oldest_slot) or more
+            more = self._forget_samples(int((now - settings.samples_seconds) // SLOT)) or more
             ledger.forget(connection, now - settings.events_seconds)
-        connection.execute("PRAGMA incremental_vacuum(256)").fetchall()
+        spare = max(_SPARE_PAGES, _SPARE_SHARE * connection.pragma("page_count"))
+        if connection.pragma("freelist_count") > spare:
+            connection.execute("PRAGMA incremental_vacuum(256)").fetchall()
+        return more
+
+    def _forget_samples(self, oldest_slot: int) -> bool:
+        """The search reads all samples, so it is repeated only when another hour has expired."""
+        chunk = oldest_slot // LENGTH
+        more = chunk != self._expired_chunk and samples.forget(self._connection, oldest_slot)
+        if not more:
+            self._expired_chunk = chunk
         return more
 
 
