@@ -174,6 +174,19 @@ async def test_a_hung_disk_delays_only_the_first_message(tmp_path, monkeypatch):
     assert sink.ids == [incident(1).id, incident(2).id]
 
 
+async def test_an_outbox_without_incidents_sleeps_until_one_opens(monkeypatch):
+    monkeypatch.setattr("etcdscope.sinks.outbox.TICK_SECONDS", 0.001)
+    outbox, ticks = Outbox([ReceiverQueue(FakeSink())], FakeClock()), []
+    monkeypatch.setattr(outbox.router, "catch_up", lambda: ticks.append(True))
+
+    async with running(outbox):
+        outbox.evaluated([])
+        await asyncio.sleep(0.02)
+        assert not ticks
+        outbox.put([opened(incident())])
+        await until(lambda: len(ticks) > 2)
+
+
 async def test_a_full_disk_delays_no_message(tmp_path, monkeypatch):
     def full(*rows):
         raise QueueFileError("the disk is full")

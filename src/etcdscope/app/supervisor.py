@@ -247,7 +247,7 @@ class _Pool:
         elif isinstance(one, ClusterLabels):
             self._outbox.describe(one)
         elif any(worker.stalled for worker in self.workers):
-            self._outbox.router.refresh(one.incidents)
+            self._outbox.refresh(one.incidents)
         else:
             self._outbox.evaluated(one.incidents)
 

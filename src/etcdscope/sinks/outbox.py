@@ -53,6 +53,7 @@ class Outbox:
         self.receipts = ReceiptStore(self.queue)
         self.deliveries = [*map(self._delivery, named.values())]
         self._failed_names: set[str] = set()
+        self._woken = asyncio.Event()
         before = self.queue.recall(_RECORD, dict[str, str]).get("", {})
         now = {name: fingerprint(receiver) for name, receiver in named.items()}
         renamed = successors(before, now, before)
@@ -94,6 +95,7 @@ class Outbox:
         self.deliveries += map(self._delivery, named.values())
         self._route(renamed)
         self._resume_receivers()
+        self._woken.set()
 
     def _retire(self, delivery: Delivery) -> None:
         taken = {other.name for other in self.deliveries}
@@ -131,10 +133,17 @@ class Outbox:
         """Queue events without waiting."""
         for event in events:
             self.router.follow(event)
+            self._woken.set()
+
+    def refresh(self, incidents: Sequence[Incident]) -> None:
+        """Take the open incidents of a cluster."""
+        self.router.refresh(incidents)
+        if incidents:
+            self._woken.set()
 
     def evaluated(self, incidents: Sequence[Incident]) -> None:
         """Take the open incidents of a cluster, which also proves that evaluation works."""
-        self.router.refresh(incidents)
+        self.refresh(incidents)
         for delivery in self.deliveries:
             if delivery.receiver.evaluated:
                 delivery.receiver.evaluated()
@@ -163,11 +172,19 @@ class Outbox:
                     if finished := next(filter(self._is_finished, self.deliveries), None):
                         tasks.pop(finished).cancel()
                         await self._remove(finished)
-                    await asyncio.sleep(TICK_SECONDS)
+                    await self._next_tick()
                     self.router.catch_up()
         finally:
             for delivery in self.deliveries:
                 await delivery.close()
+
+    async def _next_tick(self) -> None:
+        """Wait for a moment; without incidents and removed receivers, until something happens."""
+        idle = self.router.is_idle and not any(one.receiver.retired for one in self.deliveries)
+        if idle:
+            await self._woken.wait()
+        await asyncio.sleep(TICK_SECONDS)
+        self._woken.clear()
 
     def _is_finished(self, delivery: Delivery) -> bool:
         if not delivery.receiver.retired:

@@ -93,6 +93,11 @@ class Router:
             self._open[tracked.record_key] = tracked
             self._save(tracked)
 
+    @property
+    def is_idle(self) -> bool:
+        """Return whether ``catch_up`` has nothing to send, however much time passes."""
+        return not self._open
+
     def open_incidents(self) -> dict[str, tuple[Incident, ...]]:
         """Return the incidents that have not ended, by the configured name of their cluster."""
         found: dict[str, tuple[Incident, ...]] = {}

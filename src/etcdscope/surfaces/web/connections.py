@@ -85,7 +85,9 @@ class Connections:
     async def _sweep(self) -> None:
         """Close connections that send no allowed request, until cancelled."""
         while True:
-            await asyncio.sleep(SWEEP_SECONDS)
+            strangers = (peer.since for peer in self._peers.values() if not peer.allowed)
+            due = min(strangers, default=_now()) + STRANGER_SECONDS
+            await asyncio.sleep(max(due - _now(), SWEEP_SECONDS))
             self._forget_closed()
             oldest = _now() - STRANGER_SECONDS
             for transport, peer in self._peers.items():
