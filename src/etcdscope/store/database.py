@@ -18,6 +18,9 @@ from etcdscope.model.protocols import StoreError
 
 FILE: Final = "history.db"
 _APPLICATION: Final = 0x45536370  # "EScp"
+# Of new files. A commit writes whole pages, and changes only a few bytes in most of them.
+_PAGE_BYTES: Final = 1_024
+_CHECKPOINT_BYTES: Final = 4 * 2**20
 FORMAT: Final = 3
 # By format: the statements that convert it to the next one.
 _MIGRATIONS: Final[Mapping[int, tuple[str, ...]]] = {
@@ -162,10 +165,12 @@ def _prepare(connection: apsw.Connection, path: Path) -> None:
     if tables:
         _check(connection, path)
     else:
+        connection.pragma("page_size", _PAGE_BYTES)
         connection.pragma("auto_vacuum", 2)  # incremental: the file can shrink
     connection.pragma("journal_mode", "wal")
     connection.pragma("synchronous", 1)  # NORMAL
     connection.pragma("journal_size_limit", 16 * 2**20)
+    connection.pragma("wal_autocheckpoint", _CHECKPOINT_BYTES // connection.pragma("page_size"))
     connection.pragma("cache_size", -2_000)
     if not tables:
         path.chmod(0o600)

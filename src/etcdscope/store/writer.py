@@ -325,7 +325,7 @@ class StoreWriter:
             ledger.forget(connection, now - settings.events_seconds)
         spare = max(_SPARE_PAGES, _SPARE_SHARE * connection.pragma("page_count"))
         if connection.pragma("freelist_count") > spare:
-            connection.execute("PRAGMA incremental_vacuum(256)").fetchall()
+            connection.execute("PRAGMA incremental_vacuum(1024)").fetchall()
         return more
 
     def _forget_samples(self, oldest_slot: int) -> bool:
