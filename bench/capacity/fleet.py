@@ -65,13 +65,16 @@ class FleetAgent:
             and line.body["severity"] != "info"
         ]
 
-    def all_healthy(self) -> bool:
+    def not_healthy(self) -> dict[str, str]:
+        """Return the last verdict of each cluster that is not healthy."""
         verdicts = {
-            cluster_of(line): line.body["verdict"]
-            for line in self.watcher.lines
-            if line.event == "verdict"
+            cluster_of(line): line.body for line in self.watcher.lines if line.event == "verdict"
         }
-        return all(verdicts.get(name) == "ok" for name in self.clusters)
+        last = {name: verdicts.get(name, {}) for name in self.clusters}
+        return {n: v.get("summary", "none") for n, v in last.items() if v.get("verdict") != "ok"}
+
+    def all_healthy(self) -> bool:
+        return not self.not_healthy()
 
 
 def reserve_agent_core() -> tuple[str, ...]:
@@ -131,10 +134,9 @@ async def fleet_agent(
                 lambda: agent.watcher.ended or agent.all_healthy(), START_TIMEOUT_SECONDS
             )
             if agent.watcher.ended or not agent.all_healthy():
-                events = [line.body.get("summary", line.event) for line in agent.watcher.lines]
                 raise RuntimeError(
-                    f"The agent of {code} did not find all clusters healthy. Its last events:"
-                    f" {events[-3:]}. Its log: {(await asyncio.to_thread(log.read_text))[-1000:]}"
+                    f"The agent of {code} did not find all clusters healthy. The others:"
+                    f" {agent.not_healthy()}. Its log: {(await asyncio.to_thread(log.read_text))[-1000:]}"
                 )
             yield agent
         finally:
