@@ -35,8 +35,8 @@ log = logging.getLogger(__name__)
 # Seconds until a failed cluster is retried; doubled after each failure.
 FIRST_PAUSE: Final = 2.0
 LONGEST_PAUSE: Final = 60.0
-# Seconds from the start of one cluster to that of the next: two naps at least, and at most.
-NAP, LONGEST_TURN = 0.02, 0.2
+# The next cluster starts once so many short sleeps in a row were hardly late, or after a second.
+NAPS, NAP_SECONDS, MAX_LATE_RATIO, LONGEST_TURN_SECONDS = 4, 0.02, 0.3, 1.0
 # Seconds between two reports to the outbox that a cluster is still evaluated.
 REPORT_EVERY: Final = 5.0
 
@@ -395,12 +395,15 @@ def bugs_logged() -> Iterator[None]:
 
 
 async def loop_on_time() -> None:
-    """Wait until two short sleeps in a row end on time, but not for long.
+    """Wait until the event loop has time to spare, but not for long.
 
-    The first polls of a cluster take a tenth of a second, and those of many at once would time out.
+    A cluster begins with thirty TLS handshakes, and with its fastest polls. If many did so at once,
+    their handshakes would time out and be repeated without end.
     """
-    loop, punctual = asyncio.get_running_loop(), 0
-    until = loop.time() + LONGEST_TURN
-    while punctual < 2 and (began := loop.time()) < until:
-        await asyncio.sleep(NAP)
-        punctual = punctual + 1 if loop.time() - began < 1.25 * NAP else 0
+    loop = asyncio.get_running_loop()
+    until = loop.time() + LONGEST_TURN_SECONDS
+    while (began := loop.time()) < until:
+        for _ in range(NAPS):
+            await asyncio.sleep(NAP_SECONDS)
+        if loop.time() - began < (1 + MAX_LATE_RATIO) * NAPS * NAP_SECONDS:
+            return
