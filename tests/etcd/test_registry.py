@@ -22,7 +22,7 @@ from tests.sources.registry.recorded import agrees, expected, snapshot
 from etcdscope.clock import SystemClock
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.families.database.registry import registry_growing
-from etcdscope.detect.runner import run_detectors
+from etcdscope.diagnose.runner import run_detectors
 from etcdscope.etcd.client import EtcdClient
 from etcdscope.model.finding import Limits
 from etcdscope.model.persisted import PersistedState

@@ -23,7 +23,7 @@ from tests.sources.fakes import ENDPOINT, FakeClient, FakePages
 from etcdscope.app.saved_logs import add_file
 from etcdscope.cli.configuration import file as configuration
 from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.runner import DETECTOR_FAILED
+from etcdscope.diagnose.runner import DETECTOR_FAILED
 from etcdscope.diagnose.step import State, step
 from etcdscope.etcd import answers, mvcc
 from etcdscope.etcd.bolt.file import FileError

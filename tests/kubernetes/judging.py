@@ -11,7 +11,7 @@ from tests.kubernetes.recorded import RECORDED_AT, Object
 from tests.kubernetes.server import TOKEN, FakeKubernetes, serving
 
 from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.runner import run_detectors
+from etcdscope.diagnose.runner import run_detectors
 from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.kubeconfig import Credentials
 from etcdscope.model.cluster import Member, MemberList

@@ -15,7 +15,6 @@ from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.facts.scrapes import unscraped_members
 from etcdscope.detect.facts.voters import voters
 from etcdscope.detect.families.agent.unseen import cluster_unobserved
-from etcdscope.detect.runner import run_detectors
 from etcdscope.detect.scrape_catalog import scrape_detectors
 from etcdscope.diagnose.causes import LOSSY
 from etcdscope.diagnose.description import Context, render_plain_steps
@@ -36,6 +35,7 @@ from etcdscope.diagnose.polling import (
     triggers,
 )
 from etcdscope.diagnose.ranking import FindTest, no_test
+from etcdscope.diagnose.runner import run_detectors
 from etcdscope.diagnose.triage import is_unexplained, needs_peer_metrics, run_affected_detectors
 from etcdscope.diagnose.unobserved import awaiting_scrape, unobserved_findings
 from etcdscope.diagnose.unresolved import unresolved_findings, without_full_listen_queues

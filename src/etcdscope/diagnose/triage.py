@@ -7,10 +7,10 @@ from typing import Final
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.facts.liveness import PortState, port_state
 from etcdscope.detect.facts.voters import voters
-from etcdscope.detect.runner import run_detectors
 from etcdscope.detect.traits import Trait
 from etcdscope.diagnose.causes import SYMPTOMS, TABLE
 from etcdscope.diagnose.lifecycle.state import Tracking
+from etcdscope.diagnose.runner import run_detectors
 from etcdscope.model.finding import SELF, Finding, Limits, Severity
 from etcdscope.model.incident import DetectionResult
 from etcdscope.model.source import FAST_POLL_SOURCES, SourceName

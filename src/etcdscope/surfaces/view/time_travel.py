@@ -11,9 +11,9 @@ from math import isnan
 from statistics import median
 from typing import Final, NamedTuple
 
-from etcdscope.detect.runner import run_detectors
 from etcdscope.detect.scrape_catalog import scrape_detectors
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.diagnose.runner import run_detectors
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import verdict
 from etcdscope.model.cluster import Member, Role

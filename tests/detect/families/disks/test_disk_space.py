@@ -8,7 +8,7 @@ from etcdscope.detect.families.disks.disk_space import (
     quota_exceeds_disk,
     snapshot_files_orphaned,
 )
-from etcdscope.detect.runner import run_detectors
+from etcdscope.diagnose.runner import run_detectors
 from etcdscope.model.signal import (
     DB_BYTES,
     DB_IN_USE_BYTES,

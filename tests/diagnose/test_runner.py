@@ -7,7 +7,7 @@ from tests.detect.windows import ago, window
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector, detector
-from etcdscope.detect.runner import DETECTOR_FAILED, run_detectors
+from etcdscope.diagnose.runner import DETECTOR_FAILED, run_detectors
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Limits, Severity, Subject
 from etcdscope.model.records import replace
 from etcdscope.model.signal import ACTIVE_PEERS, DB_BYTES
