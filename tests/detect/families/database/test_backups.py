@@ -3,10 +3,11 @@
 import pytest
 from tests.detect.windows import NOW, Signals, found, window
 
-from etcdscope.detect.families.database.backups import backup_stale, cron_period_seconds
+from etcdscope.detect.families.database.backups import backup_stale
 from etcdscope.model.records import replace
 from etcdscope.model.signal import DB_IN_USE_BYTES
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_BACKUP_JOBS, KUBERNETES
+from etcdscope.model.text.cron import cron_period_seconds
 from etcdscope.model.values.kubernetes import BackupJob, BackupSnapshot
 
 HOUR = 3600.0
