@@ -28,6 +28,7 @@ SPEC: Final = LabSpec(
     directory=Path("/dev/shm"),
     load=LoadSpec(rate=5, workers=1, watches=5, leases=0),
 )
+# And a second for each cluster, because they start in turn.
 START_TIMEOUT_SECONDS: Final = 90.0
 # The agent polls at its fastest until a cluster has been healthy for a while.
 WARM_UP_SECONDS: Final = 25.0
@@ -131,12 +132,13 @@ async def fleet_agent(
         reading = asyncio.create_task(agent.watcher.read(process.stdout))
         try:
             await agent.watcher.until(
-                lambda: agent.watcher.ended or agent.all_healthy(), START_TIMEOUT_SECONDS
+                lambda: agent.watcher.ended or agent.all_healthy(), START_TIMEOUT_SECONDS + size
             )
             if agent.watcher.ended or not agent.all_healthy():
+                logged = (await asyncio.to_thread(log.read_text))[-1000:]
                 raise RuntimeError(
                     f"The agent of {code} did not find all clusters healthy. The others:"
-                    f" {agent.not_healthy()}. Its log: {(await asyncio.to_thread(log.read_text))[-1000:]}"
+                    f" {agent.not_healthy()}. Its log: {logged}"
                 )
             yield agent
         finally:

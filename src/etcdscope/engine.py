@@ -176,6 +176,8 @@ class Engine:
             if slowdown == 1.0:  # lag would postpone that moment again and again
                 earliest = min(earliest, silent_at)
             idle_seconds = min(idle_seconds, silent_at - earliest)
+        elif self._pacer.covered:
+            idle_seconds = min(idle_seconds, self._pacer.end_of_round(earliest) - earliest)
         if idle_seconds <= 0.0:
             await self._clock.sleep(earliest - self._clock.now())
         elif await self._state_changed.wait(latest := earliest + idle_seconds):

@@ -23,7 +23,8 @@ pytestmark = pytest.mark.etcd
 async def beat(client, call):
     reply = asyncio.get_running_loop().create_future()
     client.heartbeat(call, reply.set_result).send()
-    return await asyncio.wait_for(reply, HANG_S)
+    async with asyncio.timeout(HANG_S):
+        return await reply
 
 
 async def revoke_the_right_to_read(lab):

@@ -74,7 +74,7 @@ class SimClient:
         return responses.header(await self._call(linearizable=not serializable))
 
     def heartbeat(self, call: HeartbeatCall, on_reply: OnReply) -> "SimHeartbeat":
-        return SimHeartbeat(self, call, on_reply)
+        return SimHeartbeat(self._world, self, call, on_reply)
 
     async def membership(self, linearizable: bool = False) -> Membership:
         m = await self._call(linearizable=linearizable)
@@ -91,8 +91,10 @@ class SimClient:
 class SimHeartbeat:
     """Sends one request at a time, and passes on its reply. It has no deadline."""
 
-    def __init__(self, client: SimClient, call: HeartbeatCall, on_reply: OnReply) -> None:
-        self._client, self._on_reply = client, on_reply
+    def __init__(
+        self, world: World, client: SimClient, call: HeartbeatCall, on_reply: OnReply
+    ) -> None:
+        self._world, self._client, self._on_reply = world, client, on_reply
         self._linearizable = call is not HeartbeatCall.STATUS
         self._waiting: asyncio.Task[None] | None = None
 
@@ -106,6 +108,9 @@ class SimHeartbeat:
     async def _ask(self) -> None:
         try:
             m = await self._client.request(linearizable=self._linearizable)
+            if self._linearizable and m.conditions.bursts:  # it waits for what is committed now
+                index = max(other.index_committed for other in self._world.cluster.listed)
+                await self._world.until(lambda: m.index_committed >= index)
             has_leader = self._linearizable or responses.status(m).leader
             reply = responses.header(m) if has_leader else EtcdError(Failure.REJECTED, "no leader")
         except EtcdError as error:

@@ -21,6 +21,8 @@ APPLY_SECONDS: Final = 0.1
 SUSPICION_SECONDS: Final = 1.0
 # A poll that a failure brought forward by at most this much replaces the one that is due.
 EARLY_POLL_SECONDS: Final = 1.0
+# The polls that run together for each scrape take about this long.
+ROUND_SECONDS: Final = 0.3
 # Timers may fire this much too early.
 TIMER_TOLERANCE_SECONDS: Final = 0.002
 
@@ -222,8 +224,16 @@ class Pacer:
         usual = self._healthy_interval(schedule)
         if not usual or schedule.covered_interval == 0:
             return usual
-        scrape = FLEET_SCRAPE_SECONDS if self._in_fleet() else DEFAULT_SCRAPE_SECONDS
-        return max(usual, scrape, schedule.covered_interval or 0.0)
+        return max(usual, self._round_interval, schedule.covered_interval or 0.0)
+
+    @property
+    def _round_interval(self) -> float:
+        return FLEET_SCRAPE_SECONDS if self._in_fleet() else DEFAULT_SCRAPE_SECONDS
+
+    def end_of_round(self, after: float) -> float:
+        """Return when the next polls of the covered members will usually have ended."""
+        interval = self._round_interval
+        return after + interval - (after - self._phase - ROUND_SECONDS) % interval
 
     def _shows_peer(self, name: SourceName, started: float) -> bool:
         """Return whether the raft status must show what has become of an unresponsive peer."""

@@ -8,6 +8,7 @@ from msgspec import Struct
 from etcdscope.detect.facts.round_trips import ROUND_TRIP_LOOKBACK_SECONDS
 from etcdscope.model.finding import Evidence
 from etcdscope.model.signal import APPLIED_INDEX, COMMITTED_INDEX, PROGRESS_MATCH, RAFT_COMMIT, Unit
+from etcdscope.model.source import RAFT_POLL_SECONDS
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # Over a lossy link a follower falls behind and catches up, again and again.
@@ -15,7 +16,7 @@ LAG_EPISODE_LOOKBACK_SECONDS = 20.0
 LAG_EPISODE_MAX_AGE_SECONDS = 6.0
 # The leader is polled every half second: a follower lags if it is two polls behind.
 MIN_LAG_SECONDS = 0.9
-POLLS_BEHIND = 2
+POLLS_BEHIND, RARE_POLL_SECONDS = 2, 2.5
 # A follower learns of a commit with the next heartbeat, a tenth of a second later.
 COMMIT_PROPAGATION_SECONDS = 1.0
 # A saturated link drops packets at first, and reaches a constant throughput 3 to 10 s later. By
@@ -73,7 +74,13 @@ def _indexes(
     """Return time, the leader's last index and the follower's match index of each poll."""
     last = dict(window.samples(leader_id, PROGRESS_MATCH, leader_id, over=over))
     matches = window.samples(leader_id, PROGRESS_MATCH, member, over=over)
-    return [(at, last[at], match) for at, match in matches if at in last]
+    rows = [(at, last[at], match) for at, match in matches if at in last]
+    # Under a heartbeat, polls are seconds apart. That time is no evidence of a lag.
+    dated = (
+        (later[0] - RAFT_POLL_SECONDS, *row[1:]) if later[0] - row[0] > RARE_POLL_SECONDS else row
+        for row, later in pairwise(rows)
+    )
+    return [*dated, *rows[-1:]]
 
 
 def _seconds_behind(rows: list[tuple[float, float, float]], match: float) -> float:

@@ -33,8 +33,8 @@ from etcdscope.surfaces.view.incident_history import IncidentHistory
 # Seconds of readings to load: detectors need longer ones only for slow trends.
 LOOKBACK: Final = 125.0
 LOOKBACK_SCRAPES: Final = 5
-# Seconds without an evaluation after which there is no state.
-GAP: Final = 10.0
+# Seconds without an evaluation after which there is no state. A fleet evaluates every 10 s.
+GAP: Final = 15.0
 # Seconds of samples to load.
 SAMPLED: Final = 15.0
 # The last verdict is looked for among so many events: first a few, then many.
