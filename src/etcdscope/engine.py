@@ -33,6 +33,7 @@ from etcdscope.scheduling.pacing import MAX_SLOWDOWN_FACTOR, OVERDUE_SECONDS, Pa
 from etcdscope.scheduling.process_budget import Demand, ProcessBudget
 from etcdscope.scheduling.urgency import (
     MIN_RATIONED_PAUSE_SECONDS,
+    awaits_triage,
     demand_of,
     priority_of,
     rationed_pause,
@@ -233,7 +234,9 @@ class Engine:
     def evaluate(self, now: float) -> None:
         """Evaluate the new readings and deliver the events."""
         readings, self._inbox, self._has_unusual_reading = tuple(self._inbox), [], False
-        self.state = replace(self.state, rationed=self._pacer.rationed)
+        rationed = self._pacer.rationed
+        in_triage = rationed and awaits_triage(self.state, self._pacer, now)
+        self.state = replace(self.state, rationed=rationed, in_triage=in_triage)
         try:
             self.state, events = step(self.state, readings, now)
         except Exception:  # a bug that one reading uncovers must not stop the evaluation
@@ -247,6 +250,7 @@ class Engine:
             fast_polling=self.state.fast_polling,
             unexplained=self.state.unexplained,
             needs_peer_metrics=self.state.needs_peer_metrics,
+            in_triage=awaits_triage(self.state, self._pacer, now),
         )
         self._request(demand_of(self.state, self._pacer, now))
         self._deliver(Evaluation(now, readings), events)
@@ -450,8 +454,9 @@ class Engine:
     def _on_surprise(self, endpoints: Collection[str], surprise: Surprise) -> None:
         self._has_unusual_reading = True
         self._state_changed.set()
-        for endpoint in endpoints if surprise is Surprise.OVERDUE else ():
-            self._mark_unresponsive(endpoint)
+        if surprise in (Surprise.OVERDUE, Surprise.DISCONNECTED):
+            for endpoint in endpoints:
+                self._mark_unresponsive(endpoint, refused=surprise is Surprise.DISCONNECTED)
         if surprise is Surprise.SLOW:
             self._heartbeats.keep_only(self._heartbeat_endpoints())
         else:

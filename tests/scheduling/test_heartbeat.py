@@ -48,7 +48,7 @@ def test_a_healthy_member_is_polled_once_for_each_scrape(settings, events, scrap
     polls = polls_between(result, 40.5, 60.5)
     members = {member for _, member in polls}
     assert len(members) == 3 + ("0s m4 added learner" in events)
-    for source in (SourceName.METRICS, SourceName.RAFTVARS, SourceName.STATUS, SourceName.PROBE):
+    for source in (SourceName.METRICS, SourceName.RAFTVARS, SourceName.STATUS):
         assert {polls[source, member] for member in members} == {scrapes}
     verdicts = [shown.verdict for shown in result.shown if shown.at > 30]
     assert {verdict.level for verdict in verdicts} == {Level.OK}

@@ -109,6 +109,8 @@ class State(Struct, frozen=True):
         infrequent or arrive late.
     ``rationed``: the process budget denies fast polling, so only the affected detectors run between
         two full evaluations.
+    ``in_triage``: it is rationed, and no incident names a member that has just stopped responding.
+        Only the detectors of availability run, and the full evaluation follows.
     ``unexplained`` and ``needs_peer_metrics``: see ``triage.py``.
     """
 
@@ -132,6 +134,7 @@ class State(Struct, frozen=True):
     find_test: FindTest = no_test  # looks up how to distinguish two causes
     polled_at: float = 0.0
     rationed: bool = False
+    in_triage: bool = False
     fully_evaluated_at: float = float("-inf")
     findings_changed_at: float = float("-inf")
     unexplained: bool = False
@@ -252,7 +255,10 @@ def _evaluate(state: State, window: Window) -> tuple[State, list[Event]]:
     detectors = scrape_detectors(window.interval) if window.interval else state.detectors
     previous_keys = {finding.key for finding in state.judged.findings}
     inputs = detectors, window, state.limits, _open_findings(state, now)
-    if state.rationed and now - state.fully_evaluated_at < state.detector_interval:
+    if state.in_triage:
+        results = run_affected_detectors(*inputs, state.judged, state.tracking, in_triage=True)
+        state = replace(state, fully_evaluated_at=float("-inf"))
+    elif state.rationed and now - state.fully_evaluated_at < state.detector_interval:
         results = run_affected_detectors(*inputs, state.judged, state.tracking)
     else:
         results, state = run_detectors(*inputs), replace(state, fully_evaluated_at=now)

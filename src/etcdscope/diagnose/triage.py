@@ -35,14 +35,16 @@ def run_affected_detectors(
     reported: Sequence[Finding],
     previous: DetectionResult,
     tracking: Tracking,
+    *,
+    in_triage: bool = False,
 ) -> DetectionResult:
     """Run the detectors of availability, those with a finding, and those whose inputs changed.
 
     The possible causes of a new finding are evaluated too, so that no symptom pages in their place.
-    Blind spots stay as the last full run found them.
+    Blind spots stay as the last full run found them. ``in_triage``: changed inputs must wait.
     """
     polled = {target.source for target in window.targets.values() if target.at > tracking.at}
-    changed = polled - CONTINUOUS_SOURCES
+    changed = set() if in_triage else polled - CONTINUOUS_SOURCES
     pending = {finding.detector for finding in previous.findings}
     pending |= {entry.incident.cause for entry in tracking.open}
     pending |= {

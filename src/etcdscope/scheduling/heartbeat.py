@@ -19,7 +19,7 @@ from etcdscope.diagnose.polling import DURATION_LAG_RATIO
 from etcdscope.etcd.answers import ResponseHeader
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.protocols import LoopClock
-from etcdscope.model.reading import Reading
+from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.signal import LINEARIZABLE_SECONDS, STATUS_SECONDS
 from etcdscope.model.source import HEARTBEAT_SECONDS
 from etcdscope.model.timeseries.window import Window
@@ -37,6 +37,7 @@ SLOTS_PER_BEAT: Final = 8
 class Surprise(Enum):
     """Why a member is no longer covered."""
 
+    DISCONNECTED = auto()
     CHANGED = auto()  # an error, or another term, member or cluster
     SLOW = auto()
     OVERDUE = auto()
@@ -155,9 +156,13 @@ class Heartbeats:
         if self._deadline and all(other.sent_at is None for other in self._beats.values()):
             self._deadline.cancel()
             self._deadline = None
-        if isinstance(reply, EtcdError) and self._source:
-            self._source.rejected(reply)
-        if isinstance(reply, EtcdError) or not beat.expected.matches(reply):
+        if isinstance(reply, EtcdError):
+            if self._source:
+                self._source.rejected(reply)
+            closed = reply.failure is Failure.CLOSED
+            self._end([endpoint], Surprise.DISCONNECTED if closed else Surprise.CHANGED)
+            return
+        if not beat.expected.matches(reply):
             self._end([endpoint], Surprise.CHANGED)
             return
         took, thresholds = self._clock.now() - sent_at, beat.thresholds

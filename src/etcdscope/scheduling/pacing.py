@@ -74,7 +74,7 @@ class Pacer:
         self._timer = TimedEvent(clock)  # never set
         self._suspected_at = -inf
         self.refused_at = -inf
-        self._needs_metrics = self._needs_peer_metrics = False
+        self._needs_metrics = self._needs_peer_metrics = self._in_triage = False
         self._overloaded_seconds = 0.0
         self._last_lag = -inf, 0.0  # when the total lag was last measured, and its value
 
@@ -90,7 +90,7 @@ class Pacer:
         self._suspected.set()
 
     def after_evaluation(
-        self, *, fast_polling: bool, unexplained: bool, needs_peer_metrics: bool
+        self, *, fast_polling: bool, unexplained: bool, needs_peer_metrics: bool, in_triage: bool
     ) -> None:
         """Apply the rates that the last evaluation asks for."""
         suspected = self._clock.now() - self._suspected_at < SUSPICION_SECONDS
@@ -102,8 +102,9 @@ class Pacer:
             self._suspected.clear()
         # An unresponsive member is explained by its ports or its peers, not by more scrapes.
         needs_metrics = unexplained and not self.unresponsive
-        if (needs_metrics, needs_peer_metrics) != (self._needs_metrics, self._needs_peer_metrics):
-            self._needs_metrics, self._needs_peer_metrics = needs_metrics, needs_peer_metrics
+        needs = needs_metrics, needs_peer_metrics, in_triage
+        if needs != (self._needs_metrics, self._needs_peer_metrics, self._in_triage):
+            self._needs_metrics, self._needs_peer_metrics, self._in_triage = needs
             self._reschedule()
 
     def set_rationed(self, *, rationed: bool) -> None:
@@ -114,6 +115,7 @@ class Pacer:
     def mark_unresponsive(self, endpoint: str, *, refused: bool = False) -> None:
         if endpoint not in self.unresponsive:
             now = self.unresponsive[endpoint] = self.availability_changed_at = self._clock.now()
+            self._in_triage = True
             if refused:
                 self.refused_at = now
             self._reschedule()
@@ -193,27 +195,51 @@ class Pacer:
     def _rationed_due(self, source: Source, endpoint: str, started: float, offset: float) -> float:
         """Return when a poll is due: at the healthy rate, unless it shows a member's liveness."""
         name, schedule = source.name, source.schedule
-        interval = self._healthy_interval(schedule)
-        fast_interval = schedule.fast_interval or interval
-        if endpoint in self.covered and not self._shows_peer(name, started):
-            interval = self._covered_interval(schedule)
         if (since := self.unresponsive.get(endpoint)) is not None and name is not SourceName.HOST:
-            shortest = UNRESPONSIVE_INTERVAL_SECONDS.get(name, OTHER_UNRESPONSIVE_INTERVAL_SECONDS)
-            in_triage = started < since + TRIAGE_SECONDS
-            if name is SourceName.PORTS:
-                return started + (fast_interval if in_triage else max(fast_interval, shortest))
-            if not (in_triage and name in FAST_POLL_SOURCES):
-                return started + max(interval, shortest)
-        elif name is SourceName.METRICS and self._needs_peer_metrics:
-            return started + fast_interval
-        elif name is SourceName.METRICS and self._needs_metrics:
-            interval = min(interval, MAX_FAULT_INTERVAL_SECONDS)
-        elif name in (SourceName.MEMBERS, SourceName.HOST) and started < self.refused_at:
+            return self._unresponsive_due(source, started, since)
+        if name is SourceName.METRICS and self._needs_peer_metrics:
+            return started + (schedule.fast_interval or schedule.interval)
+        if name in (SourceName.MEMBERS, SourceName.HOST) and started < self.refused_at:
             # They show whether a member exited because it was removed, or killed for its memory.
             return self.refused_at + APPLY_SECONDS
+        interval = self._responsive_interval(source, endpoint, started)
         if self.slowdown > 1.0 and name not in FAST_POLL_SOURCES:
             return started + max(self.slowdown * schedule.interval, interval)
-        return self._aligned(started, interval) + offset
+        due = self._aligned(started, interval) + offset
+        if interval and self._in_triage and self.unresponsive and not self._shows_quorum(name):
+            # In a failed zone, routine polls give way to the reports of the missing members.
+            return max(due, min(min(self.unresponsive.values()) + TRIAGE_SECONDS, due + interval))
+        return due
+
+    def _unresponsive_due(self, source: Source, started: float, since: float) -> float:
+        name, schedule = source.name, source.schedule
+        interval = self._healthy_interval(schedule)
+        shortest = UNRESPONSIVE_INTERVAL_SECONDS.get(name, OTHER_UNRESPONSIVE_INTERVAL_SECONDS)
+        in_triage = started < since or (self._in_triage and started < since + TRIAGE_SECONDS)
+        if name is SourceName.PORTS:
+            fast_interval = schedule.fast_interval or interval
+            due = started + (fast_interval if in_triage else max(fast_interval, shortest))
+            # A member that only waits for its leader responds to the raft poll meanwhile.
+            return max(due, since + APPLY_SECONDS)
+        if in_triage and name in FAST_POLL_SOURCES:
+            return self._aligned(started, interval)
+        return max(started + max(interval, shortest), since + APPLY_SECONDS)
+
+    def _responsive_interval(self, source: Source, endpoint: str, started: float) -> float:
+        name, schedule = source.name, source.schedule
+        if name is SourceName.METRICS and self._needs_metrics:
+            return min(self._healthy_interval(schedule), MAX_FAULT_INTERVAL_SECONDS)
+        # The raft status shows what has become of an unresponsive peer.
+        if name is SourceName.RAFTVARS and started < self.availability_changed_at + APPLY_SECONDS:
+            return schedule.interval
+        explained_by_peer = self.unresponsive and not self._shows_quorum(name)
+        if endpoint in self.covered or explained_by_peer:
+            return self._covered_interval(schedule)
+        return self._healthy_interval(schedule)
+
+    @staticmethod
+    def _shows_quorum(name: SourceName) -> bool:
+        return name in FAST_POLL_SOURCES or name is SourceName.PROBE or name.auxiliary
 
     def _healthy_interval(self, schedule: Schedule) -> float:
         if schedule.fleet_interval and self._in_fleet():
@@ -234,12 +260,6 @@ class Pacer:
         """Return when the next polls of the covered members will usually have ended."""
         interval = self._round_interval
         return after + interval - (after - self._phase - ROUND_SECONDS) % interval
-
-    def _shows_peer(self, name: SourceName, started: float) -> bool:
-        """Return whether the raft status must show what has become of an unresponsive peer."""
-        return (
-            name is SourceName.RAFTVARS and started < self.availability_changed_at + APPLY_SECONDS
-        )
 
     def _aligned(self, started: float, interval: float) -> float:
         """Return the next due time on a grid that all sources share.

@@ -21,7 +21,7 @@ def demand_of(state: State, pacer: Pacer, now: float) -> Demand:
     if not pacer.fast and not pacer.unresponsive:
         return Demand.NONE
     is_new = not state.fast_polling and not pacer.unresponsive  # no evaluation has confirmed it
-    explained = not is_new and not state.unexplained and not _awaits_triage(state, pacer, now)
+    explained = not is_new and not state.unexplained and not awaits_triage(state, pacer, now)
     if explained:
         return Demand.EXPLAINED
     has_finding = any(finding.severity > Severity.INFO for finding in state.judged.findings)
@@ -30,7 +30,7 @@ def demand_of(state: State, pacer: Pacer, now: float) -> Demand:
 
 
 def priority_of(state: State, pacer: Pacer, now: float) -> Urgency:
-    if _awaits_triage(state, pacer, now) or (state.unexplained and pacer.unresponsive):
+    if awaits_triage(state, pacer, now) or (state.unexplained and pacer.unresponsive):
         return Urgency.AVAILABILITY
     return Urgency.UNEXPLAINED if state.unexplained else Urgency.ROUTINE
 
@@ -40,13 +40,15 @@ def rationed_pause(state: State, pacer: Pacer, now: float, *, shown: bool) -> fl
     steady_seconds = now - max(state.findings_changed_at, pacer.availability_changed_at)
     if demand_of(state, pacer, now) in (Demand.UNEXPLAINED, Demand.SUSPECTED):
         pause = min(UNEXPLAINED_BACKOFF_RATIO * steady_seconds, MAX_UNEXPLAINED_PAUSE_SECONDS)
+    elif pacer.covered:  # the heartbeats of the other members show any further failure
+        pause = state.detector_interval
     else:
         longest = state.idle_interval if shown else STABLE_INTERVAL_SECONDS
         pause = min(EXPLAINED_BACKOFF_RATIO * steady_seconds, longest)
     return max(pause, MIN_RATIONED_PAUSE_SECONDS)
 
 
-def _awaits_triage(state: State, pacer: Pacer, now: float) -> bool:
+def awaits_triage(state: State, pacer: Pacer, now: float) -> bool:
     """Return whether a member has just stopped responding, and no incident names it yet."""
     incidents = (entry.incident for entry in state.tracking.open if not entry.cause_is_over)
     named = {one.subject.name for one in incidents if one.cause in ABSENT | UNREACHABLE}
