@@ -3,12 +3,18 @@
 import gzip
 import json
 import os
+import socket
+import ssl
+import time
+from contextlib import suppress
+from urllib.parse import urlsplit
 
 import jsonschema
 import pyrage
 import pytest
 from cryptography.hazmat.primitives.asymmetric import rsa
 from tests.audit.hardened import HardenedMember, free_address, issue
+from tests.deadline import HANG_S
 
 from etcdscope.audit import host
 from etcdscope.audit.advisories import ADVISORIES
@@ -35,9 +41,9 @@ def member(tmp_path, monkeypatch):
 
 @pytest.fixture
 def audit(member, capsys):
-    def run(*flags):
+    def run(*flags, min_tls="1.3"):
         ca = f"--kubernetes-ca={member.folder}/kubernetes.crt"
-        code = main(["audit", "--json", "--min-tls=1.3", ca, *flags])
+        code = main(["audit", "--json", f"--min-tls={min_tls}", ca, *flags])
         output = capsys.readouterr()
         for private in (PLAIN, "shop"):
             assert private not in output.out + output.err
@@ -60,6 +66,41 @@ def test_a_hardened_member_passes_every_check(member, audit):
 
     assert [check for check in report["checks"] if check["status"] != "pass"] == []
     assert (code, ids(report, "pass")) == (0, set(RULES))
+
+
+@pytest.mark.parametrize("version", ["3.4", "3.5"])
+def test_logs_tells_the_probes_of_an_audit_from_a_client_without_certificate(
+    member, audit, capsys, version
+):
+    log = member.folder / "etcd.log"
+
+    def headline():
+        main(["logs", "--json", str(log)])
+        return json.loads(capsys.readouterr().out).get("troubles", [])
+
+    member.without("tls-min-version")
+    with member.running(version=version):
+        audit(*member.access, min_tls="1.2")
+        wait_for(log, "unsupported versions", "provide a certificate")
+        assert headline() == []
+
+        port = urlsplit(member.url)
+        context = ssl._create_unverified_context()
+        with socket.create_connection((port.hostname, port.port)) as plain, suppress(OSError):
+            client = f"127.0.0.1:{plain.getsockname()[1]}"
+            with context.wrap_socket(plain) as connection:
+                connection.recv(1)
+        wait_for(log, client)
+        (trouble,) = headline()
+        assert "certificate" in trouble["says"]
+        assert [client in line for line in trouble["lines"]] == [True]
+
+
+def wait_for(log, *texts):
+    deadline = time.monotonic() + HANG_S
+    while not all(text in log.read_text() for text in texts):
+        assert time.monotonic() < deadline, log.read_text()
+        time.sleep(0.05)
 
 
 def auto_tls(member, prefix):

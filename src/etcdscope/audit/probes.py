@@ -14,16 +14,26 @@ from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.failures import etcd_error
 from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.settings import Security
+from etcdscope.model.knowledge.audit_probes import AUDIT_SERVER_NAME
 from etcdscope.model.reading import Failure
+from etcdscope.model.text.addresses import is_address
 from etcdscope.net.endpoint import Endpoint
 from etcdscope.sources.start_options import fetch_start_options
 
 T = TypeVar("T")
 
-# It sends nothing secret, so it need not verify the server.
-_ANONYMOUS: Final = Security(insecure_skip_tls_verify=True)
 _PAGE_BYTES: Final = 1 << 16
 DENIED: Final = frozenset({Failure.UNAUTHENTICATED, Failure.PERMISSION_DENIED})
+
+
+def _anonymous(port: Endpoint) -> Security:
+    """Return settings that send nothing secret, so that the server need not be verified.
+
+    etcd logs the server name of a client that it rejects, by which `logs` recognizes an audit. A
+    real name stays, because a proxy may route by it.
+    """
+    name = AUDIT_SERVER_NAME if is_address(port.host) else ""
+    return Security(insecure_skip_tls_verify=True, server_name=name)
 
 
 class PortFacts(Struct, frozen=True):
@@ -49,7 +59,9 @@ class PortProber:
         self._old_tls = old_tls
 
     async def tls_facts(self, port: Endpoint) -> PortFacts:
-        shown = await self._attempt(port, presented_certificate(port.host, port.port, _ANONYMOUS))
+        shown = await self._attempt(
+            port, presented_certificate(port.host, port.port, _anonymous(port))
+        )
         if isinstance(shown, EtcdError):
             return PortFacts(port.url, problem=str(shown))
         required, old = await asyncio.gather(
@@ -65,7 +77,7 @@ class PortProber:
 
     async def anonymous_read(self, port: Endpoint) -> EtcdError | None:
         """Ask for a key, without its value and without credentials; None if etcd answers."""
-        async with EtcdClient(port.url, _ANONYMOUS, deadline_seconds=self._seconds) as client:
+        async with EtcdClient(port.url, _anonymous(port), deadline_seconds=self._seconds) as client:
             answer = await self._attempt(port, client.get(b"\0", serializable=True))
         return answer if isinstance(answer, EtcdError) else None
 
@@ -81,7 +93,7 @@ class PortProber:
 
     async def _requires_certificate(self, port: Endpoint) -> bool | None:
         """With TLS 1.3 the handshake succeeds either way, so only a request shows it."""
-        answer = await self._status(port, "/version", _ANONYMOUS)
+        answer = await self._status(port, "/version", _anonymous(port))
         if not isinstance(answer, EtcdError):
             return False
         if answer.failure is Failure.TLS_REJECTED:

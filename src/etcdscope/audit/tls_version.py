@@ -8,9 +8,10 @@ import asyncio
 import os
 from typing import Final
 
+from etcdscope.model.knowledge.audit_probes import AUDIT_TLS_VERSION
 from etcdscope.net.endpoint import Endpoint
 
-_WIRE: Final = {"1.1": b"\x03\x02", "1.2": b"\x03\x03"}
+_WIRE: Final = {"1.2": b"\x03\x03", "1.1": b"\x03\x02", "1.0": b"\x03\x01"}
 _ALERT, _HANDSHAKE, _SERVER_HELLO, _PROTOCOL_VERSION = 21, 22, 2, 70
 # ECDHE with AES-GCM, ChaCha20 and AES-CBC, each for ECDSA and RSA; then RSA key exchange.
 _SUITES: Final = bytes.fromhex("c02b c02f c02c c030 cca9 cca8 c009 c013 c00a c014 009c 002f 0035")
@@ -37,11 +38,13 @@ async def accepts_up_to(port: Endpoint, version: str) -> bool | None:
 
 
 def _client_hello(host: str, version: str) -> bytes:
+    offered = (wire for wire in _WIRE.values() if wire <= _WIRE[version])
     extensions = {
         0: _vector(b"\0" + _vector(host.rstrip(".").encode())),  # server_name
         10: _vector(_GROUPS),
         11: _vector(b"\0", 1),  # uncompressed points
         13: _vector(_SIGNATURES),
+        43: _vector(bytes.fromhex(AUDIT_TLS_VERSION) + b"".join(offered), 1),  # supported_versions
     }
     fields = (
         _WIRE[version],

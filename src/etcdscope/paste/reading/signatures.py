@@ -12,6 +12,8 @@ from collections.abc import Iterable, Sequence
 from io import BytesIO
 from typing import Final
 
+from etcdscope.model.knowledge.audit_probes import AUDIT_SERVER_NAME, AUDIT_TLS_VERSION
+
 # Ends the signatures of lines that etcd writes while it shuts down.
 STOPPING: Final = b"\0"
 _HEX_DIGITS: Final = b"0123456789abcdef"
@@ -32,6 +34,7 @@ _KEYS: Final = {b"key:": _QUOTED, b'" range_end:': _QUOTED, b"range_begin:": rb"
 _ERROR, _RANGE_END = (word.translate(None, _HEX_DIGITS) for word in (b'"err', b'" range_end:'))
 _ERROR_BYTES, _AFTER_ETCD_BYTES = 48, 24  # enough to distinguish families
 _PEER_ID: Final = rb".{0,160}?peer-id\W{1,5}(\w{8,16})"
+_AUDIT: Final = rf"{AUDIT_SERVER_NAME}|\[{AUDIT_TLS_VERSION} ".encode()
 # These messages get a separate signature for each peer ID or duration, because one peer may recover
 # while another is still down, and the slowest fsync may occur late in the log. Each pattern starts
 # with literal text, which makes the search much faster.
@@ -43,6 +46,8 @@ _BY_VALUE: Final = {
     b"peer ": rb"(\w{8,16}) (?:became|could not connect)",
     b"slow fdatasync": rb"\W{1,8}took\W{1,5}(\d{1,3})",
     b"sync duration of ": rb"(\d{1,3})",
+    # The probes of an audit must neither hide real clients, nor count as such.
+    b"rejected connection": rb"(?:.{0,400}?(?=%s))?(%s|)" % (_AUDIT, _AUDIT),
 }
 # A slow request with a response of 10 MB or more also gets its own signature, because the first
 # slow requests may all be small.
