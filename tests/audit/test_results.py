@@ -6,12 +6,14 @@ from pathlib import Path
 import pytest
 
 from etcdscope.audit.advisories import LIST_DATE, assess_version
+from etcdscope.audit.encryption import assess_flags
 from etcdscope.audit.member import MemberAuditor
 from etcdscope.audit.policy import AuditPolicy, skipped_ids
 from etcdscope.audit.report import Assessment, check_of, report_of
 from etcdscope.audit.rules import RULES
 from etcdscope.audit.targets import AuditTarget
 from etcdscope.cli import main
+from etcdscope.model.values.kubernetes import APISERVER, StaticPod
 from etcdscope.surfaces.audit import sarif, text
 
 
@@ -120,3 +122,26 @@ def test_the_manual_lists_every_check_and_the_date_of_the_advisories():
 
 def test_an_advisory_can_be_skipped_by_either_of_its_names():
     assert skipped_ids(["CVE-2026-59818"]) == skipped_ids(["GHSA-3wh4-j44w-pg92"])
+
+
+PLAIN = (("etcd-servers", "https://127.0.0.1:2379"),)
+ENCRYPTING = (*PLAIN, ("encryption-provider-config", "/etc/kubernetes/encryption.yaml"))
+
+
+@pytest.mark.parametrize(
+    ("flags", "status", "evidence"),
+    [
+        ([PLAIN], "fail", "of cp-0,"),
+        ([ENCRYPTING, PLAIN], "fail", "of cp-1,"),
+        ([ENCRYPTING, ENCRYPTING], "unknown", "is set, but"),
+        ([()], "unknown", "no connection"),
+        ([], "unknown", "no connection"),
+    ],
+)
+def test_the_flags_of_api_servers_can_only_disprove_encryption(flags, status, evidence):
+    pods = [StaticPod(APISERVER, "api", f"cp-{n}", flags=own) for n, own in enumerate(flags)]
+
+    assessed = assess_flags(pods, "no connection")
+
+    assert assessed.status == status
+    assert evidence in assessed.evidence

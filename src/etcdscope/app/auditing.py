@@ -13,14 +13,22 @@ from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
 from etcdscope.app.checking import check
 from etcdscope.app.settings import Settings
 from etcdscope.audit.authorities import bundle_of
-from etcdscope.audit.encryption import Progress, count_file, count_live, not_searched, secret_checks
+from etcdscope.audit.encryption import (
+    Progress,
+    assess_flags,
+    count_file,
+    count_live,
+    not_searched,
+    secret_checks,
+)
 from etcdscope.audit.member import MemberAuditor
 from etcdscope.audit.policy import AuditPolicy
 from etcdscope.audit.probes import PortProber
-from etcdscope.audit.report import AuditReport, SecretCount, check_of, report_of, unknown
+from etcdscope.audit.report import AuditReport, SecretCount, check_of, report_of
 from etcdscope.audit.targets import targets_of, with_local_pids
 from etcdscope.clock import SystemClock
 from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.nodes import pods
 from etcdscope.detect.families.members.security import certificate_expiring
 from etcdscope.diagnose.step import State
 from etcdscope.etcd.errors import EtcdError
@@ -28,6 +36,7 @@ from etcdscope.inputs.age import Identities
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import APISERVER
 from etcdscope.sources.kubernetes.own_node import local_ca_certificates
 from etcdscope.threads import in_thread
 
@@ -119,7 +128,10 @@ async def _audit(
         notes.append(not_searched(secrets))
         checks += secret_checks(secrets)
     elif auditor.kubernetes:
-        checks.append(check_of("secrets-encrypted", "", unknown(secrets or _NOT_KUBERNETES)))
+        # With endpoints of the user, these API servers may use another etcd.
+        apiservers = pods(window, APISERVER) if secrets and route and route.found else ()
+        assessed = assess_flags(apiservers, secrets or _NOT_KUBERNETES)
+        checks.append(check_of("secrets-encrypted", "", assessed))
     return report_of(
         (state.verdict.cluster if state.verdict else "") or ",".join(endpoints),
         checks,

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from etcdscope.audit.remnants import raw_entries
-from etcdscope.audit.report import AuditCheck, SecretCount, check_of, passes_if, unknown
+from etcdscope.audit.report import Assessment, AuditCheck, SecretCount, check_of, passes_if, unknown
 from etcdscope.etcd import mvcc
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.client import EtcdClient
@@ -15,6 +15,7 @@ from etcdscope.etcd.errors import EtcdError
 from etcdscope.inputs.age import Identities
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
+from etcdscope.model.values.kubernetes import StaticPod
 from etcdscope.sources.registry.offline import stored_key
 
 # The API server's --etcd-prefix: of Kubernetes, of OpenShift.
@@ -26,6 +27,7 @@ HISTORY_SECONDS: Final = 30.0
 _PROGRESS_EVERY: Final = 10_000
 _ENCRYPTED: Final = b"k8s:enc:"
 _PLAIN: Final = "identity"
+_FLAG: Final = "encryption-provider-config"
 
 Progress = Callable[[int, int], None]  # done, total
 
@@ -140,6 +142,22 @@ def secret_checks(count: SecretCount) -> Iterator[AuditCheck]:
     ]
     if providers:
         yield check_of("encryption-provider", "", *providers, *doubts)
+
+
+def assess_flags(apiservers: Sequence[StaticPod], unread: str) -> Assessment:
+    """Judge by the API servers' flags, if the Secrets were not counted for the reason ``unread``.
+
+    The flag cannot prove encryption: its file may omit Secrets, and old ones stay as they are.
+    """
+    # A pod without --etcd-servers gets its flags from a script or a file.
+    visible = [pod for pod in apiservers if pod.flag("etcd-servers")]
+    if plain := sorted(pod.node or pod.name for pod in visible if not pod.flag(_FLAG)):
+        return Assessment(
+            "fail", f"no --{_FLAG} on the API server of {', '.join(plain)}, so it stores plaintext"
+        )
+    if visible:
+        return unknown(f"--{_FLAG} is set, but the stored values were not checked: {unread}")
+    return unknown(unread)
 
 
 def not_searched(count: SecretCount) -> str:
