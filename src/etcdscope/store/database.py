@@ -125,8 +125,8 @@ class Lock:
             self._descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         except OSError as error:
             raise StoreError(
-                f"the data directory {directory} is not writable ({error.strerror}): "
-                "change its owner, or use another --data-dir"
+                f"the data directory {directory} is not writable by the user {os.geteuid()}"
+                f" ({error.strerror}): change its owner, or use another --data-dir"
             ) from error
         try:
             fcntl.flock(self._descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
