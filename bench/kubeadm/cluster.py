@@ -39,6 +39,7 @@ class Node:
     network: Network
     folder: Path
     process: Process | None = None
+    containerd: str = CONTAINERD
 
     @property
     def address(self) -> str:
@@ -46,7 +47,7 @@ class Node:
 
     async def power_on(self) -> None:
         self.folder.mkdir(exist_ok=True)
-        (self.folder / "containerd.toml").write_text(CONTAINERD)
+        (self.folder / "containerd.toml").write_text(self.containerd)
         unshare = ("unshare", "--mount", "--uts", "--ipc", "--pid", "--mount-proc", "--kill-child")
         script = ("bash", str(Path(__file__).with_name("node.sh")), self.name, str(self.folder))
         argv = (*self.network.inside(self.place), *unshare, *script)
@@ -78,6 +79,10 @@ class Node:
     async def shell(self, script: str) -> str:
         """Run a script on the node as root; raise LabError if it fails."""
         return await run((*self.enter, "bash", "-ec", script))
+
+    async def import_images(self, *archives: Path) -> None:
+        for archive in archives:
+            await run((*self.enter, "ctr", "-n", "k8s.io", "images", "import", str(archive)))
 
     async def pid(self, program: str) -> int:
         """Return the process id that a program has on the node."""
@@ -168,13 +173,14 @@ async def kubeadm_cluster(folder: Path, etcd: str = "3.5") -> AsyncIterator[Clus
         stack.push_async_callback(network.close)
         nodes = [Node(f"cp-{n}", n, network, folder / f"cp-{n}") for n in (1, 2, 3)]
         stack.push_async_callback(end, await _balancer(network, nodes, folder, lab_id))
-        versions = await _images(folder, etcd)
+        versions = await write_images(folder, etcd)
         for node in nodes:
             await network.attach(node.place)
             stack.push_async_callback(node.power_off)
             await node.power_on()
-            await node.shell(f"for i in {folder}/*.tar; do ctr -n k8s.io images import $i; done")
-        await _init(nodes[0], *versions)
+            await node.import_images(*images_in(folder))
+        balancer = f"{network.address(BALANCER)}:6443"
+        await init(nodes[0], *versions, {"controlPlaneEndpoint": balancer})
         if PODS_WEIGHT.exists():
             stack.callback(PODS_WEIGHT.write_text, PODS_WEIGHT.read_text())
             PODS_WEIGHT.write_text(str(1024 * CORES * len(nodes)))
@@ -203,7 +209,7 @@ async def _balancer(network: Network, nodes: Sequence[Node], folder: Path, lab_i
     return await spawn(argv, lab_id=lab_id, log=folder / "haproxy.log")
 
 
-async def _images(folder: Path, series: str) -> tuple[str, str]:
+async def write_images(folder: Path, series: str) -> tuple[str, str]:
     """Write the images; return the versions of Kubernetes and etcd."""
     kubernetes = version_in(await run(("kubeadm", "version", "-o", "short")))
     for name in SERVERS:
@@ -216,8 +222,13 @@ async def _images(folder: Path, series: str) -> tuple[str, str]:
     return kubernetes, version
 
 
-async def _init(node: Node, kubernetes: str, etcd: str) -> None:
-    init = {
+def images_in(folder: Path) -> list[Path]:
+    return sorted(folder.glob("*.tar"))
+
+
+async def init(node: Node, kubernetes: str, etcd: str, settings: Mapping[str, object]) -> None:
+    """Run `kubeadm init`. `settings` are added to its ClusterConfiguration."""
+    first = {
         "kind": "InitConfiguration",
         "localAPIEndpoint": {"advertiseAddress": node.address},
         "skipPhases": ["preflight", "addon"],
@@ -225,11 +236,11 @@ async def _init(node: Node, kubernetes: str, etcd: str) -> None:
     cluster = {
         "kind": "ClusterConfiguration",
         "kubernetesVersion": kubernetes,
-        "controlPlaneEndpoint": f"{node.network.address(BALANCER)}:6443",
         "imageRepository": REPOSITORY,
         "etcd": {"local": {"imageTag": f"{etcd}-0"}},
+        **settings,
     }
-    await _kubeadm(node, "init", init, cluster, _kubelet())
+    await _kubeadm(node, "init", first, cluster, _kubelet())
 
 
 async def _kubeadm(node: Node, verb: str, *documents: Mapping[str, object]) -> None:

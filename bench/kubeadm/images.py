@@ -28,19 +28,22 @@ def write_image(
     with tarfile.open(fileobj=layer, mode="w", dereference=True) as packed:
         for inside, path in files.items():
             packed.add(path, inside.lstrip("/"))
+    settings = {"Env": ["PATH=/usr/local/bin"], "Entrypoint": list(entrypoint)}
+    write_archive(archive, f"{REPOSITORY}/{name}", layer.getvalue(), settings)
+
+
+def write_archive(archive: Path, tag: str, layer: bytes, settings: Mapping[str, object]) -> None:
+    """Write an image of one layer in the format of `docker save`."""
     config = {
         "architecture": _architecture(),
         "os": "linux",
-        "config": {"Env": ["PATH=/usr/local/bin"], "Entrypoint": list(entrypoint)},
-        "rootfs": {
-            "type": "layers",
-            "diff_ids": [f"sha256:{hashlib.sha256(layer.getbuffer()).hexdigest()}"],
-        },
+        "config": settings,
+        "rootfs": {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(layer).hexdigest()}"]},
     }
-    manifest = [{"Config": "config", "RepoTags": [f"{REPOSITORY}/{name}"], "Layers": ["layer"]}]
+    manifest = [{"Config": "config", "RepoTags": [tag], "Layers": ["layer"]}]
     with tarfile.open(archive, "w") as packed:
         for file, data in (
-            ("layer", layer.getvalue()),
+            ("layer", layer),
             ("config", json.dumps(config).encode()),
             ("manifest.json", json.dumps(manifest).encode()),
         ):

@@ -25,7 +25,7 @@ for setting in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/p
 done
 mount --make-rshared /
 
-# A node is Ready only with a pod network, though all pods here use the host's.
+# A node is Ready only with a pod network, even if all its pods use the host's.
 mkdir -p /etc/cni/net.d /etc/containerd /etc/kubernetes
 echo '{"cniVersion": "0.3.1", "name": "none", "plugins": [{"type": "loopback"}]}' \
   >/etc/cni/net.d/10-none.conflist
