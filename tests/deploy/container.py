@@ -44,6 +44,10 @@ class Stage:
     command: list[str] = field(default_factory=list)
 
     def __post_init__(self) -> None:
+        self.lay_out()
+
+    def lay_out(self) -> None:
+        """Create the files of the base image."""
         for name in ("proc", "dev", "tmp", "usr", "etc", "base", sys.base_prefix[1:]):
             (self.root / name).mkdir(parents=True, exist_ok=True)
         for name in _SYSTEM:
@@ -54,6 +58,10 @@ class Stage:
         (self.root / "base/python").symlink_to(Path(sys.base_prefix, "bin/python3"))
         self.environ["PATH"] = "/base:/usr/local/bin:/usr/bin:/bin"
 
+    def borrowed(self) -> Sequence[str]:
+        """Return the paths of this machine that are mounted while something runs in the stage."""
+        return ("/usr", sys.base_prefix)
+
     def at(self, path: str) -> Path:
         """Return where a path of the stage lies on this machine."""
         return self.root / os.path.normpath(f"/{self.folder}/{path}").lstrip("/")
@@ -63,8 +71,7 @@ class Stage:
         root = shlex.quote(str(self.root))
         lines = [
             f"mount --bind {root} {root}",
-            f"mount --bind -o ro /usr {root}/usr",
-            f"mount --bind -o ro {sys.base_prefix} {root}{sys.base_prefix}",
+            *(f"mount --bind -o ro {path} {root}{path}" for path in self.borrowed()),
             f"mount --rbind /proc {root}/proc",
             f"mount --rbind /dev {root}/dev",
             *mounts,
@@ -99,8 +106,8 @@ def instructions(file: Path) -> Iterator[tuple[str, str]]:
 class Build:
     """A build in a folder; the last stage is the image."""
 
-    def __init__(self, file: Path, context: Path, into: Path) -> None:
-        self.context, self.into = context, into
+    def __init__(self, file: Path, context: Path, into: Path, stage: type[Stage] = Stage) -> None:
+        self.context, self.into, self._stage = context, into, stage
         self.stages: list[Stage] = []
         self.names: dict[str, Stage] = {}
         for name, rest in instructions(file):
@@ -112,13 +119,13 @@ class Build:
         return self.stages[-1]
 
     def _arg(self, _: str) -> None:
-        """The base image is this machine, whatever it is called."""
+        """The stage decides what the base image is, whatever it is called."""
 
     def _expose(self, _: str) -> None:
         """Says, and does nothing."""
 
     def _from(self, rest: str) -> None:
-        self.stages.append(Stage(self.into / f"stage-{len(self.stages)}"))
+        self.stages.append(self._stage(self.into / f"stage-{len(self.stages)}"))
         self.names[rest.rpartition(" ")[2]] = self.image
 
     def _env(self, rest: str) -> None:

@@ -67,11 +67,16 @@ def helm(*words, values=None):
     )
 
 
-def chart(values: Mapping[str, Any], name: str = "etcdscope", namespace: str = "watch") -> "Chart":
+def chart(
+    values: Mapping[str, Any],
+    name: str = "etcdscope",
+    namespace: str = "watch",
+    source: Path = CHART,
+) -> "Chart":
     """Return the chart as Helm renders it. Errors: Refused."""
     values = {"image": {"repository": "etcdscope"}, **values}
     dry_run = ("--dry-run=client", "--output=json", f"--namespace={namespace}")
-    done = helm("install", name, CHART, *dry_run, values=values)
+    done = helm("install", name, source, *dry_run, values=values)
     if done.returncode:
         raise Refused(done.stderr)
     return Chart(json.loads(done.stdout), values)

@@ -20,9 +20,9 @@ def test_the_chart_schedules_nothing_by_default():
     assert "CronJob" not in [one["kind"] for one in chart(AGENT).objects]
 
 
-def test_a_schedule_without_endpoints_is_refused():
+def test_a_schedule_without_endpoints_or_a_cluster_is_refused():
     with pytest.raises(Refused, match=r"defrag\.endpoints"):
-        chart(AGENT | {"defrag": {"enabled": True}})
+        chart({"config": {"agent": {"agents": ["http://a:2390"]}}, "defrag": {"enabled": True}})
 
 
 @pytest.mark.parametrize("secrets", [{}, {"clientSecret": "", "envSecret": "root"}])

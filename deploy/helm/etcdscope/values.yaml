@@ -2,7 +2,7 @@
 # and refer to those by name. See docs/deploy.md.
 
 image:
-  repository: "" # required: no image is published, so build and push one (docs/deploy.md)
+  repository: "" # required, unless the chart comes from the container registry (docs/deploy.md)
   tag: "" # defaults to the chart's appVersion
   pullPolicy: IfNotPresent
   pullSecrets: []
@@ -49,6 +49,7 @@ rbac:
 # Run the agent on control-plane nodes, close to etcd.
 controlPlane: false
 
+# Kubernetes does not let an upgrade change these. Without a storage class, create a volume (docs/deploy.md).
 persistence:
   enabled: true # if false, the history is lost when the pod is deleted
   size: 2Gi # the history of a three-member cluster takes 0.5 GB
@@ -60,11 +61,19 @@ resources:
   requests: {cpu: 200m, memory: 192Mi}
   limits: {memory: 256Mi}
 
+# With NodePort or LoadBalancer, the web UI is reachable without the API server and without SSH. It is plain HTTP,
+# and only the node that runs the pod answers. Set networkPolicy.readerCidrs too.
+service:
+  type: ClusterIP
+  nodePort: 0 # 0 lets Kubernetes choose
+
 networkPolicy:
   enabled: true
   # Namespaces that may connect to the agent: kubectl label namespace monitoring etcdscope/reader=true
   readers:
     matchLabels: {etcdscope/reader: "true"}
+  # Addresses outside of the cluster that may connect, such as 10.0.8.0/24.
+  readerCidrs: []
   # Addresses of etcd's members and of the API servers, such as 10.0.0.0/24. An empty list allows their ports
   # at any address.
   etcdCidrs: []
@@ -72,7 +81,7 @@ networkPolicy:
   # The same for receivers. Their ports are taken from `config` and `extraArgs`. With `configSecret`, they are
   # 443, 465 and 587.
   receiverCidrs: []
-  # Additional NetworkPolicy egress rules, for example for a proxy, or for another port in `configSecret`.
+  # Additional NetworkPolicy egress rules, for example for a port in `configSecret`.
   extraEgress: []
 
 serviceMonitor:
@@ -85,12 +94,19 @@ defrag:
   enabled: false
   schedule: "0 3 * * 0"
   timeZone: Etc/UTC
-  endpoints: [] # one is enough
-  clientSecret: etcdscope-etcd-client # with ca.crt, tls.crt and tls.key; "" without TLS
+  cluster: "" # the job uses this cluster's settings in `config`; needed only if there are several
+  endpoints: [] # instead of those settings; one is enough
+  # With ca.crt, tls.crt and tls.key; "" without TLS. Without `endpoints`, the default means the cluster's certificate.
+  clientSecret: etcdscope-etcd-client
   envSecret: "" # with ETCDCTL_USER and ETCDCTL_PASSWORD, if authentication is on
   extraArgs: []
 
 extraArgs: [] # more flags of `etcdscope serve`
+
+# For the agent and the CronJobs, in the format of a pod: HTTPS_PROXY, for example, or SSL_CERT_FILE and its volume.
+env: []
+extraVolumes: []
+extraVolumeMounts: []
 nodeSelector: {}
 tolerations: []
 
@@ -99,11 +115,12 @@ backup:
   enabled: false
   schedule: "0 */6 * * *"
   timeZone: Etc/UTC
-  endpoints: [] # list all members, so that one may be down
+  cluster: "" # the job uses this cluster's settings in `config`; needed only if there are several
+  endpoints: [] # instead of those settings; list all members, so that one may be down
   claim: "" # an existing PersistentVolumeClaim, or:
   s3: "" # s3://BUCKET/PREFIX
   keep: 28
-  clientSecret: etcdscope-etcd-client # with ca.crt, tls.crt and tls.key; "" without TLS
+  clientSecret: etcdscope-etcd-client # as in defrag
   envSecret: "" # with AWS_* variables, ETCDCTL_USER and ETCDCTL_PASSWORD
-  serviceAccount: "" # a service account with an IAM role, instead of access keys
+  serviceAccount: "" # a service account with an IAM role, instead of access keys; it gets the agent's roles if it needs them
   extraArgs: []

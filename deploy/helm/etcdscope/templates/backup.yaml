@@ -1,8 +1,5 @@
 {{- with .Values.backup }}
 {{- if .enabled }}
-{{- if not .endpoints }}
-{{- fail "backup.endpoints: name at least one member of the cluster to back up" }}
-{{- end }}
 {{- if eq (empty .claim) (empty .s3) }}
 {{- fail "backup: set either backup.claim or backup.s3" }}
 {{- end }}
@@ -22,86 +19,14 @@ spec:
       backoffLimit: 2
       activeDeadlineSeconds: 7200
       template:
-        metadata:
-          # Not the agent's labels, which its Service and PodDisruptionBudget select.
-          labels:
-            app.kubernetes.io/name: etcdscope-backup
-            app.kubernetes.io/instance: {{ $.Release.Name | quote }}
-        spec:
-          restartPolicy: Never
-          automountServiceAccountToken: false
-          {{- with .serviceAccount }}
-          serviceAccountName: {{ . | quote }}
-          {{- end }}
-          enableServiceLinks: false
-          {{- with $.Values.image.pullSecrets }}
-          imagePullSecrets:
-            {{- range . }}
-            - name: {{ . | quote }}
-            {{- end }}
-          {{- end }}
-          {{- $tolerations := $.Values.tolerations }}
-          {{- if $.Values.controlPlane }}
-          {{- $role := "node-role.kubernetes.io/control-plane" }}
-          affinity:
-            {{- include "etcdscope.controlPlaneAffinity" $ | nindent 12 }}
-          {{- $tolerations = append $tolerations (dict "key" $role "operator" "Exists" "effect" "NoSchedule") }}
-          {{- end }}
-          nodeSelector: {{ toJson $.Values.nodeSelector }}
-          tolerations: {{ toJson $tolerations }}
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
-            fsGroup: 65532
-            fsGroupChangePolicy: OnRootMismatch # keeps the mode of earlier snapshots
-            seccompProfile: {type: RuntimeDefault}
-          containers:
-            - name: backup
-              image: {{ printf "%s:%s" $.Values.image.repository ($.Values.image.tag | default $.Chart.AppVersion) | quote }}
-              imagePullPolicy: {{ $.Values.image.pullPolicy }}
-              args:
-                - backup
-                - save
-                - {{ .s3 | default "/backups" | quote }}
-                - --keep={{ int .keep }}
-                - {{ printf "--endpoints=%s" (join "," .endpoints) | quote }}
-                {{- if .clientSecret }}
-                - --cacert=/run/etcdscope/etcd/ca.crt
-                - --cert=/run/etcdscope/etcd/tls.crt
-                - --key=/run/etcdscope/etcd/tls.key
-                {{- end }}
-                {{- range .extraArgs }}
-                - {{ . | quote }}
-                {{- end }}
-              {{- with .envSecret }}
-              envFrom:
-                - secretRef: {name: {{ . | quote }}}
-              {{- end }}
-              securityContext:
-                allowPrivilegeEscalation: false
-                readOnlyRootFilesystem: true
-                capabilities: {drop: [ALL]}
-              resources:
-                {{- toYaml $.Values.resources | nindent 16 }}
-              volumeMounts:
-                {{- if .claim }}
-                - {name: snapshots, mountPath: /backups}
-                {{- end }}
-                - {name: tmp, mountPath: /tmp}
-                {{- if .clientSecret }}
-                - {name: etcd-client, mountPath: /run/etcdscope/etcd, readOnly: true}
-                {{- end }}
-          volumes:
-            - name: tmp
-              emptyDir: {} # a snapshot is verified here before it is compressed, encrypted or uploaded
-            {{- with .claim }}
-            - name: snapshots
-              persistentVolumeClaim: {claimName: {{ . | quote }}}
-            {{- end }}
-            {{- with .clientSecret }}
-            - name: etcd-client
-              secret: {secretName: {{ . | quote }}, defaultMode: 0440}
-            {{- end }}
+        {{- $args := list "backup" "save" (.s3 | default "/backups") (printf "--keep=%d" (int .keep)) }}
+        {{- /* A snapshot is verified in /tmp before it is compressed, encrypted or uploaded. */}}
+        {{- $mounts := list (dict "name" "tmp" "mountPath" "/tmp") }}
+        {{- $volumes := list (dict "name" "tmp" "emptyDir" dict) }}
+        {{- with .claim }}
+        {{- $mounts = prepend $mounts (dict "name" "snapshots" "mountPath" "/backups") }}
+        {{- $volumes = append $volumes (dict "name" "snapshots" "persistentVolumeClaim" (dict "claimName" .)) }}
+        {{- end }}
+        {{- include "etcdscope.jobPod" (dict "root" $ "name" "backup" "args" $args "mounts" $mounts "volumes" $volumes) | nindent 8 }}
 {{- end }}
 {{- end }}

@@ -21,6 +21,9 @@ spec:
     - from:
         - namespaceSelector:
             {{- toYaml .readers | nindent 12 }}
+        {{- range .readerCidrs }}
+        - ipBlock: {cidr: {{ . | quote }}}
+        {{- end }}
       ports:
         - {port: http, protocol: TCP}
   egress:
@@ -29,6 +32,9 @@ spec:
         - {port: 2379, protocol: TCP} # clients
         - {port: 2380, protocol: TCP} # peers: to check reachability and certificate expiry
         - {port: 2381, protocol: TCP} # metrics, if they are served on a separate port
+        {{- range include "etcdscope.memberPorts" $ | splitList " " | compact }}
+        - {port: {{ . }}, protocol: TCP} # from the settings of a cluster
+        {{- end }}
       {{- include "etcdscope.to" .etcdCidrs }}
     - ports:
         - {port: 443, protocol: TCP} # the API server through its Service
@@ -42,6 +48,12 @@ spec:
         - {port: {{ . }}, protocol: TCP}
         {{- end }}
       {{- include "etcdscope.to" $.Values.networkPolicy.receiverCidrs }}
+    {{- end }}
+    {{- with include "etcdscope.proxyPorts" $ }}
+    - ports: # the proxies in env
+        {{- range splitList " " . }}
+        - {port: {{ . }}, protocol: TCP}
+        {{- end }}
     {{- end }}
     {{- if ($.Values.config.agent).agents }}
     - ports:

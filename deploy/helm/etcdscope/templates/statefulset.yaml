@@ -89,6 +89,10 @@ spec:
             {{- range .Values.extraArgs }}
             - {{ . | quote }}
             {{- end }}
+          {{- with .Values.env }}
+          env:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - {name: http, containerPort: 2390}
           securityContext:
@@ -120,13 +124,11 @@ spec:
             {{- if .Values.etcdClientSecrets }}
             - {name: etcd-client, mountPath: /run/etcdscope/etcd, readOnly: true}
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
-        - name: config
-          {{- if .Values.configSecret }}
-          secret: {secretName: {{ .Values.configSecret }}, defaultMode: 0440}
-          {{- else }}
-          configMap: {name: {{ include "etcdscope.name" . }}}
-          {{- end }}
+        {{- include "etcdscope.configVolume" . | nindent 8 }}
         - name: token
           secret:
             secretName: {{ .Values.token.secret }}
@@ -136,28 +138,17 @@ spec:
               {{- with .Values.token.writeKey }}
               - {key: {{ . | quote }}, path: write-token}
               {{- end }}
-        {{- if eq (len .Values.etcdClientSecrets) 1 }}
-        - name: etcd-client
-          secret: {secretName: {{ first .Values.etcdClientSecrets }}, defaultMode: 0440}
-        {{- else if .Values.etcdClientSecrets }}
-        - name: etcd-client
-          projected:
-            defaultMode: 0440
-            sources:
-              {{- range .Values.etcdClientSecrets }}
-              - secret:
-                  name: {{ . }}
-                  items:
-                    - {key: ca.crt, path: {{ . }}/ca.crt}
-                    - {key: tls.crt, path: {{ . }}/tls.crt}
-                    - {key: tls.key, path: {{ . }}/tls.key}
-              {{- end }}
+        {{- if .Values.etcdClientSecrets }}
+        {{- include "etcdscope.clientVolume" . | nindent 8 }}
         {{- end }}
         - name: tmp
           emptyDir: {sizeLimit: 64Mi}
         {{- if not .Values.persistence.enabled }}
         - name: data
           emptyDir: {sizeLimit: {{ .Values.persistence.size }}}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
   {{- if .Values.persistence.enabled }}
   volumeClaimTemplates:

@@ -1,0 +1,28 @@
+{{/* The volumes that the agent shares with the CronJobs that use its configuration. */}}
+{{- define "etcdscope.configVolume" -}}
+- name: config
+  {{- if .Values.configSecret }}
+  secret: {secretName: {{ .Values.configSecret }}, defaultMode: 0440}
+  {{- else }}
+  configMap: {name: {{ include "etcdscope.name" . }}}
+  {{- end }}
+{{- end -}}
+
+{{- define "etcdscope.clientVolume" -}}
+- name: etcd-client
+  {{- if eq (len .Values.etcdClientSecrets) 1 }}
+  secret: {secretName: {{ first .Values.etcdClientSecrets }}, defaultMode: 0440}
+  {{- else }}
+  projected:
+    defaultMode: 0440
+    sources:
+      {{- range .Values.etcdClientSecrets }}
+      - secret:
+          name: {{ . }}
+          items:
+            - {key: ca.crt, path: {{ . }}/ca.crt}
+            - {key: tls.crt, path: {{ . }}/tls.crt}
+            - {key: tls.key, path: {{ . }}/tls.key}
+      {{- end }}
+  {{- end }}
+{{- end -}}

@@ -1,0 +1,47 @@
+"""Values that a released chart took produce the same objects today.
+
+tests/recorded/charts/ has the chart of each release.
+"""
+
+import shutil
+import tarfile
+
+import pytest
+import yaml
+from tests.deploy.objects import CHART, ROOT, chart
+from tests.deploy.test_rendered import CONFIG_SECRET, FULL, PAGE, PLAIN, SHARDS
+
+pytestmark = [pytest.mark.etcd, pytest.mark.slow]
+
+RELEASED = sorted((ROOT / "tests/recorded/charts").glob("*.tgz"))
+JOB = {"enabled": True, "endpoints": ["https://10.0.0.1:2379"]}
+OTHER_JOB = JOB | {"clientSecret": "", "envSecret": "root", "extraArgs": ["--name=a"]}
+VALUES = {
+    "plain": PLAIN,
+    "shards": SHARDS,
+    "web-ui": PAGE,
+    "jobs": FULL | {"backup": JOB | {"claim": "backups"}, "defrag": JOB},
+    "other-jobs": CONFIG_SECRET
+    | {"backup": OTHER_JOB | {"s3": "s3://b", "serviceAccount": "s3"}, "defrag": OTHER_JOB},
+}
+
+
+@pytest.mark.parametrize("values", VALUES.values(), ids=VALUES)
+@pytest.mark.parametrize("released", RELEASED, ids=lambda path: path.stem)
+def test_objects_are_unchanged(released, values, tmp_path):
+    today = shutil.copytree(CHART, tmp_path / "etcdscope")
+    with tarfile.open(released) as archive:
+        old = {
+            name: archive.extractfile(f"etcdscope/{name}").read()
+            for name in ("Chart.yaml", "values.yaml")
+        }
+    version = {key: yaml.safe_load(old["Chart.yaml"])[key] for key in ("version", "appVersion")}
+    described = yaml.safe_load((CHART / "Chart.yaml").read_text()) | version
+    (today / "Chart.yaml").write_text(yaml.safe_dump(described))
+    expected = chart(values, source=released).objects
+
+    assert chart(values, source=today).objects == expected
+
+    # `helm upgrade --reuse-values` also keeps the old defaults, and gets none of the new ones.
+    (today / "values.yaml").write_bytes(old["values.yaml"])
+    assert chart(values, source=today).objects == expected
