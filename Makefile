@@ -36,7 +36,7 @@ FUZZ ?=
 
 .PHONY: help
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 17
 
 .PHONY: install
 install: ## install into PREFIX/libexec/etcdscope, and link the commands into PREFIX/bin
@@ -96,6 +96,10 @@ system-tests: $(VENV)/dev browser
 test-live: $(VENV)/dev browser ## exact alerts and delays on real clusters; needs root and a quiet machine
 	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS)
 	$(PYTEST) -m live
+
+.PHONY: test-kubernetes
+test-kubernetes: $(VENV)/dev ## build the image, and follow docs/deploy.md on a real kubeadm node; needs root
+	$(BIN)/python -m tests.kubeadm
 
 .PHONY: test-rates
 test-rates: $(VENV)/dev ## every scenario with scrapes every 15 and 30 s, and rationed in a fleet

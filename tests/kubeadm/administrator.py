@@ -1,0 +1,90 @@
+"""An administrator with a shell on the node, and a workstation that receives notifications."""
+
+import asyncio
+import json
+import shlex
+from asyncio.subprocess import PIPE, STDOUT
+from contextlib import asynccontextmanager, suppress
+
+from tests.deploy.objects import ROOT
+
+from etcdscope_lab.children import end, run
+
+# Only a hang takes longer. After a crash, the kubelet may wait five minutes to restart a container.
+HANG_S = 600
+TOKEN = "/etc/kubernetes/etcdscope-token"
+# The shell is root's already. Each command starts in the checkout.
+PRELUDE = f'sudo() {{ "$@"; }}\ncd {shlex.quote(str(ROOT))}\n'
+
+
+class Failed(Exception):
+    """A command failed; the message has the command and its output."""
+
+
+class Administrator:
+    def __init__(self, node, transcript):
+        self.node = node
+        self.notifications = []
+        self.webhook = ""
+        self.notes = ""
+        self.incident = ""
+        self._transcript = transcript
+
+    async def run(self, script, answer=""):
+        """Run commands on the node, and return their output."""
+        shell = (*self.node.enter, "bash", "-eo", "pipefail", "-c", PRELUDE + script)
+        process = await asyncio.create_subprocess_exec(
+            *shell, stdin=PIPE, stdout=PIPE, stderr=STDOUT
+        )
+        try:
+            async with asyncio.timeout(HANG_S):
+                output = (await process.communicate(answer.encode()))[0].decode()
+        finally:
+            await end(process)
+        print(f"$ {script.strip()}\n{output}", file=self._transcript, flush=True)
+        if process.returncode:
+            raise Failed(f"exit code {process.returncode} from\n{script.strip()}\n{output}")
+        return output
+
+    async def until(self, script):
+        """Repeat commands until they succeed, and return their output."""
+        async with asyncio.timeout(HANG_S):
+            while True:
+                with suppress(Failed):
+                    return await self.run(script)
+                await asyncio.sleep(1)
+
+    @staticmethod
+    def curl(url):
+        return f'curl -fsS -H "Authorization: Bearer $(cat {TOKEN})" {shlex.quote(url)}'
+
+    async def get(self, url):
+        return json.loads(await self.run(self.curl(url)))
+
+    async def get_from_workstation(self, url):
+        header = f"Authorization: Bearer {await self.node.shell(f'cat {TOKEN}')}"
+        return json.loads(await run(("curl", "-fsS", "-m", str(HANG_S), "-H", header, url)))
+
+    async def notified(self, matches):
+        """Wait for an event that matches, and return it."""
+        async with asyncio.timeout(HANG_S):
+            while not (found := next(filter(matches, self.notifications), None)):  # noqa: ASYNC110
+                await asyncio.sleep(0.2)
+        return found
+
+    @asynccontextmanager
+    async def receiving(self):
+        address = self.node.network.observer
+        async with await asyncio.start_server(self._receive, address, 8080):
+            self.webhook = f"http://{address}:8080/etcd"
+            yield
+
+    async def _receive(self, reader, writer):
+        with suppress(OSError, EOFError):
+            head = (await reader.readuntil(b"\r\n\r\n")).lower()
+            length = int(head.partition(b"content-length:")[2].split()[0])
+            event = json.loads(await reader.readexactly(length))["event"]
+            self.notifications.append(event)
+            print(f"notification: {json.dumps(event)}", file=self._transcript, flush=True)
+            writer.write(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n")
+        writer.close()
