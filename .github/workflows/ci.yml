@@ -72,6 +72,43 @@ jobs:
       - run: make dist
       - name: Check that the tag is the version
         run: test -f "dist/etcdscope-${GITHUB_REF_NAME#v}.tar.gz"
-      - run: gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --notes-file CHANGELOG.md
+      - run: gh release create "$GITHUB_REF_NAME" dist/* deploy/kubeadm/prepare.sh --verify-tag --notes-file CHANGELOG.md
         env:
           GH_TOKEN: ${{ github.token }}
+
+  publish:
+    needs: release
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v4
+      - name: Derive the image's name from the forge and the repository
+        run: |
+          forge=${GITHUB_SERVER_URL#https://}
+          # Enterprise installations have their registry at a subdomain. That of github.com has its own domain.
+          if [ "$forge" = github.com ]; then registry=ghcr.io; else registry=containers.$forge; fi
+          {
+            echo "REGISTRY=$registry"
+            echo "IMAGE=$registry/${GITHUB_REPOSITORY,,}"
+            echo "VERSION=${GITHUB_REF_NAME#v}"
+          } >> "$GITHUB_ENV"
+      - name: Log in
+        run: |
+          docker login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+          helm registry login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+        env:
+          TOKEN: ${{ github.token }}
+      - name: Push the image
+        run: |
+          docker build --file deploy/container/Containerfile --tag "$IMAGE:$VERSION" \
+            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" .
+          docker run --rm "$IMAGE:$VERSION" --version | grep -F "$VERSION"
+          docker push "$IMAGE:$VERSION"
+      - name: Push the chart, with that image as its default
+        run: |
+          sed -i "s|^  repository: \"\".*|  repository: $IMAGE|" deploy/helm/etcdscope/values.yaml
+          grep -Fx "  repository: $IMAGE" deploy/helm/etcdscope/values.yaml
+          helm package deploy/helm/etcdscope
+          helm push "etcdscope-$VERSION.tgz" "oci://$IMAGE/charts"
