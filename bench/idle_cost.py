@@ -62,6 +62,8 @@ GOALS: Final = {
     (ONE, WRITTEN): 1 / 2,
 }
 LOAD: Final = LoadSpec(rate=2, workers=1, watches=1, leases=0)
+# With raft heartbeats every 100 ms, the idle clusters alone take half a core, and delay each other.
+IDLE_SPEC: Final = replace(SPEC, load=LOAD, heartbeat_ms=1000, election_ms=5000)
 CONTROLS: Final = 2
 # Until the load has opened its connections and watches.
 LOAD_START_SECONDS: Final = 3.0
@@ -178,7 +180,7 @@ async def measure(
     """Return the monitors' costs, the CPU of the unmonitored clusters, and the agents' pages."""
     codes, sizes = {THIS: HERE, BEFORE: before}, (1, options.clusters)
     runs = [*product([*codes, PROMETHEUS] if options.peer_rules else codes, sizes)]
-    async with real_clusters(len(runs) + CONTROLS, replace(SPEC, load=LOAD)) as labs:
+    async with real_clusters(len(runs) + CONTROLS, IDLE_SPEC) as labs:
         lab_of = dict(zip(runs, labs, strict=False))
         await asyncio.sleep(LOAD_START_SECONDS)
         first = await etcd_cpu(labs, options.unmonitored / 2)

@@ -7,8 +7,9 @@ from etcdscope.model.protocols import Clock
 
 # How often the event loop's lag is sampled.
 SAMPLE_INTERVAL_SECONDS = 0.1
-# Sampling slows down once the lag has stayed within the tolerance for a while.
-IDLE_SAMPLE_INTERVAL_SECONDS, LAG_TOLERANCE_SECONDS, IDLE_AFTER_SECONDS = 0.25, 0.03, 10.0
+# Sampling slows down once the lag has stayed within the tolerance for a while. An evaluation, which
+# blocks the loop for 10 to 40 ms, is within it.
+IDLE_SAMPLE_INTERVAL_SECONDS, LAG_TOLERANCE_SECONDS, IDLE_AFTER_SECONDS = 0.25, 0.06, 10.0
 
 
 class SystemClock:

@@ -13,7 +13,7 @@ from etcdscope.app.settings import Settings
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.text import read_text
 from etcdscope.surfaces.web.control import ReloadStatus, UseTokens
-from etcdscope.threads import in_thread
+from etcdscope.threads import Lane, in_thread
 
 log = logging.getLogger(__name__)
 
@@ -46,6 +46,7 @@ class ConfigReloader:
         self._loader = loader
         self._content: str | None = content
         self._requested = asyncio.Event()
+        self._lane = Lane()
 
     def handle_sighup(self) -> None:
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._requested.set)
@@ -86,14 +87,19 @@ class ConfigReloader:
             with suppress(TimeoutError):
                 async with asyncio.timeout(POLL_SECONDS):
                     await self._requested.wait()
-            content = await in_thread(self._read)
+            content, outdated = await self._lane.run(self._poll)
             if self._requested.is_set() or content == previous != self._content:
                 self._requested.clear()
                 self._content = content
                 return
-            if content == self._content and await in_thread(self._loader.outdated):
+            if outdated:
                 return
             previous = content
+
+    def _poll(self) -> tuple[str | None, bool]:
+        """Return the file's content, and whether a reload is due although it is unchanged."""
+        content = self._read()
+        return content, content == self._content and self._loader.outdated()
 
     def _read(self) -> str | None:
         try:

@@ -8,13 +8,13 @@ import asyncio
 from collections.abc import Callable, Collection
 from enum import Enum, auto
 from functools import partial
-from math import floor
+from math import floor, inf
 from statistics import median
 from typing import Final, Self
 
 from msgspec import Struct
 
-from etcdscope.detect.facts.cpu import MILD_DELAY_SECONDS, SLOW_READ_SECONDS, SLOW_RESPONSE_SECONDS
+from etcdscope.detect.facts.cpu import MILD_DELAY_SECONDS, SLOW_READ_SECONDS
 from etcdscope.diagnose.polling import DURATION_LAG_RATIO
 from etcdscope.etcd.answers import ResponseHeader
 from etcdscope.etcd.errors import EtcdError
@@ -30,8 +30,10 @@ from etcdscope.sources.heartbeat import ExpectedReply, HeartbeatSource, Repeated
 BASELINE_SECONDS: Final = 10.0
 # A reply must be overdue before the next heartbeat is due, so a slower member is not covered.
 MAX_USUAL_SECONDS: Final = 0.35
+# A busy machine delays one reply in ten.
+SLOW_REPLIES_IN_A_ROW: Final = 3
 # The clusters of a process share this many moments a second, so that the event loop wakes less.
-SLOTS_PER_BEAT: Final = 8
+SLOTS_PER_BEAT: Final = 4
 
 
 class Surprise(Enum):
@@ -44,21 +46,19 @@ class Surprise(Enum):
 
 
 class DelayThresholds(Struct, frozen=True):
-    """A member is slow after one reply over ``single`` seconds, or ``count`` over ``lasting``."""
+    """A member is slow after one reply over ``single`` seconds, or several over ``lasting``."""
 
     usual: float
     single: float
     lasting: float
-    count: int
 
     @classmethod
     def after(cls, samples: Collection[float], *, in_fleet: bool) -> Self:
-        """In a fleet, the evaluations of other clusters delay some replies."""
+        """In a fleet, the evaluations of other clusters delay single replies."""
         usual = median(samples) if samples else 0.0
-        with_jitter = usual + 2 * (usual - min(samples, default=0.0))
-        if in_fleet:
-            return cls(usual, float("inf"), with_jitter + MILD_DELAY_SECONDS, 3)
-        return cls(usual, 2 * usual + SLOW_READ_SECONDS, with_jitter + SLOW_RESPONSE_SECONDS, 2)
+        jitter = 2 * (usual - min(samples, default=0.0))
+        single = inf if in_fleet else 2 * usual + SLOW_READ_SECONDS
+        return cls(usual, single, usual + jitter + MILD_DELAY_SECONDS)
 
 
 class _Beat(Struct):
@@ -170,7 +170,7 @@ class Heartbeats:
         self._on_reading(beat.expected.reading(sent_at, took, timed=timed))
         if timed:
             beat.slow_replies = beat.slow_replies + 1 if took > thresholds.lasting else 0
-        if timed and (took > thresholds.single or beat.slow_replies >= thresholds.count):
+        if timed and (took > thresholds.single or beat.slow_replies >= SLOW_REPLIES_IN_A_ROW):
             self._end([endpoint], Surprise.SLOW)
         elif not beat.slow_replies:
             self._pacer.cover(endpoint)
