@@ -64,7 +64,7 @@ _LIVENESS_SOURCES = frozenset(
     {*FAST_POLL_SOURCES, SourceName.HEARTBEAT, SourceName.METRICS, SourceName.MEMBERS}
 )
 # While a heartbeat shows that a member has not changed, their latest readings stay fresh.
-CONFIRMED_BY_HEARTBEAT = frozenset({*FAST_POLL_SOURCES, SourceName.PROBE})
+CONFIRMED_BY_HEARTBEAT = frozenset({*FAST_POLL_SOURCES, SourceName.PROBE, SourceName.MEMBERS})
 RAFT_POLL_SECONDS = 0.5
 HEARTBEAT_SECONDS = 1.0
 DEFAULT_SCRAPE_SECONDS = 5.0

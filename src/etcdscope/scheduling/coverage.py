@@ -11,6 +11,7 @@ from etcdscope.diagnose.triage import AVAILABILITY_TRAITS
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     COMMITTED_INDEX,
+    IS_LEARNER,
     PROGRESS_MATCH,
     REVISION,
     STATUS_SECONDS,
@@ -39,7 +40,7 @@ def rests_on_heartbeat(state: State, pacer: Pacer, now: float) -> bool:
     found = {finding.detector for finding in state.judged.findings}
     if any(_needs_frequent_polls(d) for d in state.detectors if d.id in found):
         return False
-    return not _has_backlog(state.window) and not _revisions_differ(state.window)
+    return not any(is_odd(state.window) for is_odd in _ODDITIES)
 
 
 def heartbeat_endpoints(
@@ -81,3 +82,16 @@ def _revisions_differ(window: Window) -> bool:
         (window.number(m.id, APPLIED_INDEX), window.number(m.id, REVISION)) for m in window.members
     }
     return len(positions) > len({applied for applied, _ in positions})
+
+
+def _members_differ(window: Window) -> bool:
+    """Return whether the leader's peers, or a member's role, are not those of the member list."""
+    leader_id = leader(window)
+    peers = window.keys(leader_id, PROGRESS_MATCH)
+    tracked = {peer for peer in peers if window.last(leader_id, PROGRESS_MATCH, peer)}
+    promoted = any(m.is_learner and window.number(m.id, IS_LEARNER) == 0 for m in window.members)
+    return promoted or (bool(tracked) and tracked != {m.id for m in window.members})
+
+
+# What a round of polls can show although the heartbeats are as expected.
+_ODDITIES: Final = (_has_backlog, _revisions_differ, _members_differ)

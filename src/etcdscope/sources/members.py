@@ -40,7 +40,10 @@ class MembersSource:
     """
 
     name = SourceName.MEMBERS
-    schedule = Schedule(interval=5.0, timeout=2.5, fast_interval=1.0, fleet_interval=10.0)
+    # While a heartbeat covers the members, the leader's raft status shows a change of them.
+    schedule = Schedule(
+        interval=5.0, timeout=2.5, fast_interval=1.0, fleet_interval=10.0, covered_interval=30.0
+    )
 
     def __init__(
         self,

@@ -14,6 +14,8 @@ from typing import Final, TextIO
 
 # Seconds between two checks whether the terminal still exists.
 CHECK_SECONDS: Final = 0.1
+# The same for an idle pipe or file. Ten checks a second were a tenth of an agent's CPU.
+IDLE_PIPE_CHECK_SECONDS: Final = 1.0
 # About ten full screens. A terminal that is further behind gets a complete redraw instead.
 BACKLOG: Final = 512 * 1024
 # PIPE_BUF: a writable pipe accepts this much in one piece, without mixing it with other output.
@@ -42,6 +44,7 @@ class Outlet:
     def __init__(self, terminal: int, gone: Callable[[], None], behind: Callable[[], None]) -> None:
         self._gone, self._behind = gone, behind
         self._file, self._piece = _own(terminal)
+        self._idle_seconds = CHECK_SECONDS if os.isatty(terminal) else IDLE_PIPE_CHECK_SECONDS
         self._texts: deque[bytes] = deque()
         self._waiting = 0  # bytes in them
         self._writing = self._skip = self._dropped = self._closing = self._lost = False
@@ -111,7 +114,7 @@ class Outlet:
     def _next(self) -> bytes:
         """Wait for the next text; return nothing after a while."""
         with self._change:
-            self._change.wait_for(lambda: self._texts or self._closing, CHECK_SECONDS)
+            self._change.wait_for(lambda: self._texts or self._closing, self._idle_seconds)
             data = self._texts.popleft() if self._texts else b""
             self._waiting -= len(data)
             self._writing, self._skip = bool(data), False
