@@ -159,6 +159,8 @@ class Engine:
                 bool(self._pacer.covered) or now - self.state.verdict_at < STABLE_INTERVAL_SECONDS
             )
             if self.state.is_stable(now) and verdict_is_fresh and not wanted:
+                if not self._pacer.covered:
+                    self._update_heartbeats()
                 continue
             if not self._awaits_connections() and not self._awaits_responses(now):
                 return
@@ -363,7 +365,8 @@ class Engine:
             self._sample_lag(started)
             if reading.failure is Failure.BUG:  # an event-driven source would fail in a tight loop
                 await self._clock.sleep(PAUSE_AFTER_BUG_SECONDS)
-            await self._pacer.wait(source, endpoint, started, self._stagger(source, endpoint))
+            offset, failed = self._stagger(source, endpoint), reading.failure in CONNECTION_FAILURES
+            await self._pacer.wait(source, endpoint, started, offset, failed=failed)
 
     async def read(self, source: Source, endpoint: str, at: float) -> Reading:
         """Poll once. Failures become readings."""

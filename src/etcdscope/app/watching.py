@@ -12,6 +12,7 @@ from etcdscope.app.initial_state import initial_state
 from etcdscope.app.settings import Settings
 from etcdscope.detect.facts.distance import fastest_response
 from etcdscope.detect.facts.hashes import under_corrupt_alarm
+from etcdscope.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS
 from etcdscope.detect.families.database.deletions import keys_deleted
 from etcdscope.detect.families.links.advertised import urls_to_probe
 from etcdscope.diagnose.step import IDLE_INTERVAL_SECONDS, State
@@ -229,7 +230,7 @@ def _of_members(
         MembersSource(clients, extra),
         RaftStatusSource(http, pages),
         MetricsSource(http, metrics, access.scrape_interval, in_fleet=in_fleet),
-        PortsSource(access.security, peer, extra),
+        PortsSource(access.security, peer, extra, lambda e: in_fleet and _is_silent(window, e)),
         ProbeSource(clients, http, pages, extra),
         CertificatesSource(access.security, peer),
     )
@@ -275,6 +276,11 @@ def _peer_url(window: Callable[[], Window], endpoint: str) -> str:
     """Return the peer URL of the member behind an endpoint, empty while it is not known."""
     member = window().member(window().endpoints.get(endpoint, ""))
     return member.peer_urls[0] if member and member.peer_urls else ""
+
+
+def _is_silent(window: Callable[[], Window], endpoint: str) -> bool:
+    seconds = window().seconds_since_response(window().endpoints.get(endpoint, ""))
+    return seconds is not None and seconds > SILENCE_THRESHOLD_SECONDS
 
 
 def _names(window: Callable[[], Window], endpoint: str) -> tuple[str, ...]:

@@ -1,6 +1,7 @@
 """Decides for which members a heartbeat replaces the frequent polls."""
 
 from collections.abc import Collection
+from math import inf
 from typing import Final
 
 from etcdscope.detect.detector import Detector
@@ -31,11 +32,13 @@ _FREQUENT_SOURCES: Final = frozenset({SourceName.RAFTVARS, SourceName.PROBE, Sou
 
 def rests_on_heartbeat(state: State, pacer: Pacer, now: float) -> bool:
     """Return whether the cluster has been unchanged for a while, and needs no frequent polls."""
-    if pacer.fast or pacer.unresponsive or state.reported is None:
+    explained = pacer.rationed and not state.unexplained
+    if (pacer.fast and not explained) or pacer.unresponsive or state.reported is None:
         return False
     changed_at = state.findings_changed_at if state.in_fleet else state.changed_at
     stable_after = FLEET_STABLE_AFTER_SECONDS if state.in_fleet else STABLE_AFTER_SECONDS
-    if now - max(changed_at, pacer.woken_at, state.window.began) < stable_after:
+    woken_at = -inf if state.in_fleet and pacer.woken_by_single_delay else pacer.woken_at
+    if now - max(changed_at, woken_at, state.window.began) < stable_after:
         return False
     found = {finding.detector for finding in state.judged.findings}
     if any(_needs_frequent_polls(d) for d in state.detectors if d.id in found):

@@ -16,6 +16,8 @@ POLLING_TIME_RATIO: Final = 0.5
 MAX_POLLING_TIME_SECONDS: Final = 0.05
 # If polls keep the event loop for longer, the next batch has one evaluation for each such span.
 POLLING_SECONDS_PER_EVALUATION: Final = 0.025
+# The same while a missing member waits for its report, which matters more than further polls.
+POLLING_SECONDS_PER_URGENT_EVALUATION: Final = 0.008
 MAX_BATCH_EVALUATIONS: Final = 10
 
 
@@ -31,7 +33,7 @@ class EvaluationQueue:
     """Wakes the waiting evaluations in small batches."""
 
     def __init__(self) -> None:
-        self._waiting: list[tuple[float, int, asyncio.Future[None]]] = []
+        self._waiting: list[tuple[float, int, Urgency, asyncio.Future[None]]] = []
         self._arrivals = count()
         self._busy = False
 
@@ -40,7 +42,7 @@ class EvaluationQueue:
         if self._busy:
             turn = loop.create_future()
             deadline = loop.time() + priority.value
-            heapq.heappush(self._waiting, (deadline, next(self._arrivals), turn))
+            heapq.heappush(self._waiting, (deadline, next(self._arrivals), priority, turn))
             await turn
         else:
             self._busy = True
@@ -56,7 +58,9 @@ class EvaluationQueue:
             self._busy = False
             return
         loop = asyncio.get_running_loop()
-        size = max(int((loop.time() - paused_at) / POLLING_SECONDS_PER_EVALUATION), 1)
+        urgent = self._waiting[0][2] is Urgency.AVAILABILITY
+        span = POLLING_SECONDS_PER_URGENT_EVALUATION if urgent else POLLING_SECONDS_PER_EVALUATION
+        size = max(int((loop.time() - paused_at) / span), 1)
         for _ in range(min(size, MAX_BATCH_EVALUATIONS, len(self._waiting))):
             *_, turn = heapq.heappop(self._waiting)
             if not turn.cancelled():

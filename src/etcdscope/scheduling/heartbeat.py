@@ -125,9 +125,9 @@ class Heartbeats:
         if request := source.request(expected, partial(self._on_reply, expected.endpoint)):
             self._beats[expected.endpoint] = _Beat(expected, request, thresholds)
 
-    def _stop(self, endpoint: str) -> None:
+    def _stop(self, endpoint: str, *, overdue: bool = False) -> None:
         self._beats.pop(endpoint).request.cancel()
-        self._pacer.uncover(endpoint)
+        self._pacer.uncover(endpoint, overdue=overdue)
         if not self._beats and self._next_beat:
             self._next_beat.cancel()
             self._next_beat = None
@@ -183,6 +183,6 @@ class Heartbeats:
     def _end(self, endpoints: Collection[str], surprise: Surprise) -> None:
         covered = [endpoint for endpoint in endpoints if endpoint in self._pacer.covered]
         for endpoint in endpoints:
-            self._stop(endpoint)
+            self._stop(endpoint, overdue=surprise is Surprise.OVERDUE)
         if covered:
             self._on_surprise(covered, surprise)

@@ -43,10 +43,18 @@ TRIAGE_SECONDS: Final = 5.0
 # opens a connection. Detectors need a recent port probe, and the raft status shows the return.
 UNRESPONSIVE_INTERVAL_SECONDS: Final = {
     SourceName.PORTS: 1.0,
-    SourceName.RAFTVARS: 2.0,
-    SourceName.STATUS: 5.0,
+    SourceName.RAFTVARS: 4.0,
+    SourceName.STATUS: 10.0,
 }
-OTHER_UNRESPONSIVE_INTERVAL_SECONDS: Final = 10.0
+OTHER_UNRESPONSIVE_INTERVAL_SECONDS: Final = 30.0
+# A rationed poll that failed with its member is repeated this long after the member's return.
+RETRY_SECONDS: Final = 3.0
+
+# Most late heartbeats are single ones. For this long after one, a rationed cluster polls only what
+# shows liveness and quorum.
+FALSE_ALARM_SECONDS: Final = 2.0
+# A late heartbeat is a single one if no other was late within this time.
+SINGLE_ALARM_SECONDS: Final = 30.0
 
 
 class Pacer:
@@ -65,6 +73,7 @@ class Pacer:
         self.availability_changed_at = -inf
         self.covered: set[str] = set()  # endpoints
         self.woken_at = -inf  # when a heartbeat last stopped covering a member
+        self.woken_by_single_delay = False
         self._clock = clock
         self._phase = phase
         self._in_fleet = in_fleet
@@ -133,10 +142,13 @@ class Pacer:
     def cover(self, endpoint: str) -> None:
         self.covered.add(endpoint)
 
-    def uncover(self, endpoint: str) -> None:
+    def uncover(self, endpoint: str, *, overdue: bool = False) -> None:
         if endpoint in self.covered:
             self.covered.remove(endpoint)
-            self.woken_at = self._clock.now()
+            now = self._clock.now()
+            if now - self.woken_at > APPLY_SECONDS:  # else it is the same alarm
+                self.woken_by_single_delay = overdue and now - self.woken_at > SINGLE_ALARM_SECONDS
+            self.woken_at = now
             self._reschedule()
 
     def _reschedule(self) -> None:
@@ -158,11 +170,18 @@ class Pacer:
         elif lag_ratio < OVERLOAD_LAG_RATIO / 2:
             self.slowdown = max(0.8 * self.slowdown, 1.0)
 
-    async def wait(self, source: Source, endpoint: str, started: float, offset: float) -> None:
-        """Wait for the next poll. ``started``: when the last began. ``offset``: its stagger."""
+    async def wait(
+        self, source: Source, endpoint: str, started: float, offset: float, *, failed: bool = False
+    ) -> None:
+        """Wait for the next poll.
+
+        ``started``: when the last one began. ``offset``: its stagger. ``failed``: it had no reply.
+        """
         while True:
             if self.rationed or endpoint in self.covered:
                 due = self._rationed_due(source, endpoint, started, offset)
+                if failed and started < self.availability_changed_at and not self.unresponsive:
+                    due = min(due, self.availability_changed_at + RETRY_SECONDS)
                 await self._rations_changed.wait(due)
                 if self._clock.now() >= due - TIMER_TOLERANCE_SECONDS:
                     return
@@ -206,16 +225,22 @@ class Pacer:
         if self.slowdown > 1.0 and name not in FAST_POLL_SOURCES:
             return started + max(self.slowdown * schedule.interval, interval)
         due = self._aligned(started, interval) + offset
-        if interval and self._in_triage and self.unresponsive and not self._shows_quorum(name):
+        return self._postponed(due, interval) if interval and not self._shows_quorum(name) else due
+
+    def _postponed(self, due: float, interval: float) -> float:
+        """Return when a routine poll is due, which gives way to more urgent work."""
+        if self._in_triage and self.unresponsive:
             # In a failed zone, routine polls give way to the reports of the missing members.
             return max(due, min(min(self.unresponsive.values()) + TRIAGE_SECONDS, due + interval))
-        return due
+        return max(due, self.woken_at + FALSE_ALARM_SECONDS) if self.woken_by_single_delay else due
 
     def _unresponsive_due(self, source: Source, started: float, since: float) -> float:
         name, schedule = source.name, source.schedule
         interval = self._healthy_interval(schedule)
         shortest = UNRESPONSIVE_INTERVAL_SECONDS.get(name, OTHER_UNRESPONSIVE_INTERVAL_SECONDS)
         in_triage = started < since or (self._in_triage and started < since + TRIAGE_SECONDS)
+        if self.refused_at >= since:  # that is conclusive, and the port shows the return
+            in_triage = started < since and name is not SourceName.STATUS
         if name is SourceName.PORTS:
             fast_interval = schedule.fast_interval or interval
             due = started + (fast_interval if in_triage else max(fast_interval, shortest))

@@ -31,6 +31,7 @@ class PortsSource:
 
     ``peer``: returns the peer URL of an endpoint's member, or an empty string if it is unknown.
     ``extra_time``: returns the seconds to add to the timeouts of a high-latency endpoint.
+    ``is_silent``: returns whether the member has stopped responding. It gets no handshakes then.
 
     Returns: a successful Reading, even if connections are refused or time out.
     Errors: never raised.
@@ -51,7 +52,9 @@ class PortsSource:
         security: Security,
         peer: Callable[[str], str] = lambda _: "",
         extra_time: Callable[[str], float] = lambda _: 0.0,
+        is_silent: Callable[[str], bool] = lambda _: False,
     ) -> None:
+        self._is_silent = is_silent
         self._extra_time = extra_time
         self._peer_url = peer
         self._tls = _TlsContext(security)
@@ -66,9 +69,8 @@ class PortsSource:
     async def _probe_ports(self, endpoint: str) -> tuple[Observation, ...]:
         port, peer = parse_endpoint(endpoint), advertised_port(self._peer_url(endpoint))
         extra = self._extra_time(endpoint)
-        client_probe = probe_port(
-            port, PROBE_TIMEOUT_SECONDS + extra, self._tls.context() if port.tls else None
-        )
+        context = self._tls.context() if port.tls and not self._is_silent(endpoint) else None
+        client_probe = probe_port(port, PROBE_TIMEOUT_SECONDS + extra, context)
         if peer is None:
             return tuple(_client_observations(await client_probe))
         if not peer.tls:
