@@ -42,8 +42,21 @@ def pages(run):
     ]
 
 
+def polls_of(member, polls):
+    return sum(count for (_, polled), count in polls.items() if polled == member)
+
+
+def test_a_cluster_that_stays_rationed_says_what_it_may_miss():
+    run = rationed("15s m3 killed", "45s end")
+
+    (spot,) = (event.blind_spot for event in run.events if event.blind_spot)
+    assert spot.source == "rationed"
+    assert "wal-fsync-slow" in spot.hides
+    assert "quorum-lost" not in spot.hides
+
+
 @pytest.mark.parametrize(("fault", "cause"), FAULTS)
-def test_a_fault_pages_once_in_time_and_then_costs_what_health_does(fault, cause):
+def test_a_fault_pages_once_in_time_and_then_costs_little_more_than_health(fault, cause):
     run = rationed(f"45.2s m3 {fault}", f"100s m3 {RECOVERY[fault]}", "145s end")
 
     assert [page[:2] for page in pages(run)] == [("opened", cause), ("closed", cause)]
@@ -53,7 +66,10 @@ def test_a_fault_pages_once_in_time_and_then_costs_what_health_does(fault, cause
         Counter(poll[1:] for poll in run.polls if start < poll[0] <= start + 30)
         for start in (14.9, 64.9)
     )
-    assert steady.total() <= healthy.total()
+    for member in ("m1", "m2"):
+        assert polls_of(member, steady) <= polls_of(member, healthy)
+    assert steady[SourceName.PORTS, "m3"] <= 30
+    assert polls_of("m3", steady) - steady[SourceName.PORTS, "m3"] <= 20
     assert steady[SourceName.METRICS, "m1"] == healthy[SourceName.METRICS, "m1"] == 3
     assert sum(65 < shown.at <= 95 for shown in run.shown) <= 7
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from functools import partial
+from math import inf
 
 from msgspec import Struct, field
 
@@ -36,7 +37,12 @@ from etcdscope.diagnose.polling import (
 )
 from etcdscope.diagnose.ranking import FindTest, no_test
 from etcdscope.diagnose.runner import run_detectors
-from etcdscope.diagnose.triage import is_unexplained, needs_peer_metrics, run_affected_detectors
+from etcdscope.diagnose.triage import (
+    is_unexplained,
+    needs_peer_metrics,
+    run_affected_detectors,
+    with_rationing_noted,
+)
 from etcdscope.diagnose.unobserved import awaiting_scrape, unobserved_findings
 from etcdscope.diagnose.unresolved import unresolved_findings, without_full_listen_queues
 from etcdscope.diagnose.verdict import (
@@ -134,6 +140,7 @@ class State(Struct, frozen=True):
     find_test: FindTest = no_test  # looks up how to distinguish two causes
     polled_at: float = 0.0
     rationed: bool = False
+    rationed_since: float = inf
     in_triage: bool = False
     fully_evaluated_at: float = float("-inf")
     findings_changed_at: float = float("-inf")
@@ -264,6 +271,8 @@ def _evaluate(state: State, window: Window) -> tuple[State, list[Event]]:
         results, state = run_detectors(*inputs), replace(state, fully_evaluated_at=now)
         if not window.interval:
             results = replace(results, blind_spots=results.blind_spots + unknown_metrics(window))
+    rationed_since = min(state.rationed_since, now) if state.rationed else inf
+    results = with_rationing_noted(results, detectors, now - rationed_since)
     context = _context(window, state, results.findings)
     catalog = {d.id: d for d in detectors}
     visible = bool(window.members) or not missing_evidence(window)
@@ -283,6 +292,7 @@ def _evaluate(state: State, window: Window) -> tuple[State, list[Event]]:
         window=replace(window, memo=None),
         tracking=tracking,
         judged=results,
+        rationed_since=rationed_since,
         detectors_ran_at=now,
         verdict_at=now,
         context=context,

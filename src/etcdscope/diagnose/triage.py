@@ -7,12 +7,14 @@ from typing import Final
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.facts.liveness import PortState, port_state
 from etcdscope.detect.facts.voters import voters
+from etcdscope.detect.families.agent.monitor import source_blind
 from etcdscope.detect.traits import Trait
 from etcdscope.diagnose.causes import SYMPTOMS, TABLE
 from etcdscope.diagnose.lifecycle.state import Tracking
 from etcdscope.diagnose.runner import run_detectors
-from etcdscope.model.finding import SELF, Finding, Limits, Severity
+from etcdscope.model.finding import CLUSTER, SELF, BlindSpot, Finding, Limits, Severity
 from etcdscope.model.incident import DetectionResult
+from etcdscope.model.records import replace
 from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
 from etcdscope.model.timeseries.window import Window
 
@@ -22,6 +24,16 @@ AVAILABILITY_TRAITS: Final = (
 )
 # These sources have new numbers at every evaluation, so their readings do not count as a change.
 CONTINUOUS_SOURCES: Final = frozenset({*FAST_POLL_SOURCES, SourceName.PROBE, SourceName.PORTS})
+
+# A slow response rations a cluster of a fleet for some seconds, which hides nothing.
+NOTE_RATIONING_AFTER_SECONDS: Final = 5.0
+_RATIONED: Final = BlindSpot(
+    "rationed",
+    CLUSTER,
+    "too many clusters need fast polling, so a brief fault of a disk or a link may go unreported",
+    "monitor fewer clusters in each process, with --workers",
+    detector=source_blind.id,
+)
 
 _POSSIBLE_CAUSES: Final[defaultdict[str, set[str]]] = defaultdict(set)
 for _row in TABLE:
@@ -68,6 +80,17 @@ def run_affected_detectors(
         )
         pending = {cause for f in new for cause in _POSSIBLE_CAUSES[f.detector]} - evaluated
     return DetectionResult(tuple(findings), previous.blind_spots)
+
+
+def with_rationing_noted(
+    results: DetectionResult, detectors: Sequence[Detector], rationed_seconds: float
+) -> DetectionResult:
+    """Add a blind spot while a cluster has had to do without fast polling for a while."""
+    spots = [spot for spot in results.blind_spots if spot.source != _RATIONED.source]
+    if rationed_seconds >= NOTE_RATIONING_AFTER_SECONDS:
+        hidden = (d.id for d in detectors if not d.traits & AVAILABILITY_TRAITS)
+        spots.append(replace(_RATIONED, hides=tuple(sorted(hidden))))
+    return replace(results, blind_spots=tuple(spots))
 
 
 def is_unexplained(tracking: Tracking, findings: Sequence[Finding], *, suspected: bool) -> bool:
