@@ -45,7 +45,7 @@ def varied(scenario: Scenario, variant: str) -> Scenario:
 
 
 def outcome(scenario: Scenario, variant: str) -> str:
-    """Return "page", "blind spot" or "missed"."""
+    """Return "page", "blind spot", "starved" if the agent says that it lacks CPU, or "missed"."""
     cause = paged_causes(scenario)[0]
 
     def is_paged(events: Sequence[Event]) -> bool:
@@ -57,7 +57,10 @@ def outcome(scenario: Scenario, variant: str) -> str:
     if is_paged(run.events):
         return "page"
     hidden = {name for event in run.events if event.blind_spot for name in event.blind_spot.hides}
-    return "blind spot" if cause in hidden else "missed"
+    if cause in hidden:
+        return "blind spot"
+    causes = {event.incident.cause for event in run.events if event.incident}
+    return "starved" if "monitor-starved" in causes else "missed"
 
 
 def cases() -> Iterator[str]:

@@ -43,7 +43,8 @@ def pages(run):
 
 
 def polls_of(member, polls):
-    return sum(count for (_, polled), count in polls.items() if polled == member)
+    """Hashes are left out, because they are read once a minute."""
+    return sum(n for (name, m), n in polls.items() if m == member and name is not SourceName.HASHES)
 
 
 def test_a_cluster_that_stays_rationed_says_what_it_may_miss():

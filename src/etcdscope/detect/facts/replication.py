@@ -16,7 +16,8 @@ LAG_EPISODE_LOOKBACK_SECONDS = 20.0
 LAG_EPISODE_MAX_AGE_SECONDS = 6.0
 # The leader is polled every half second: a follower lags if it is two polls behind.
 MIN_LAG_SECONDS = 0.9
-POLLS_BEHIND, RARE_POLL_SECONDS = 2, 2.5
+POLLS_BEHIND = 2
+RARE_POLL_SECONDS = 2.5
 # A follower learns of a commit with the next heartbeat, a tenth of a second later.
 COMMIT_PROPAGATION_SECONDS = 1.0
 # A saturated link drops packets at first, and reaches a constant throughput 3 to 10 s later. By

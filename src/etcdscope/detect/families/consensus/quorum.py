@@ -259,12 +259,9 @@ _NO_RESPONSE_REASONS = {
     traits=Trait.EXPLAINS_SILENCE | Trait.STOPS_WRITES | Trait.NEEDS_MEMBERS_BACK,
     closes_after=1.0,
     explains=(
-        on_any_subject(
-            "quorum-lost", "member-down", "member-frozen", before=UNLIMITED_SECONDS, within=30
-        ),
-        on_any_subject(
-            "member-unreachable", "quorum-margin-zero", before=UNLIMITED_SECONDS, within=30
-        ),
+        on_any_subject("quorum-lost", "quorum-margin-zero", before=UNLIMITED_SECONDS, within=30),
+        on_any_subject("member-unreachable", before=UNLIMITED_SECONDS, within=30),
+        on_any_subject("member-down", "member-frozen", before=UNLIMITED_SECONDS, within=10),
         on_any_subject(*ELECTIONS, *KUBERNETES, before=UNLIMITED_SECONDS, within=60),
     ),
     kubernetes="writes stop",
