@@ -48,7 +48,7 @@ class Watcher:
 
     async def read(self, stream: asyncio.StreamReader) -> None:
         """Take lines until the stream ends."""
-        while raw := await stream.readline():
+        while (raw := await stream.readline()).endswith(b"\n"):  # a killed agent cuts its last
             self.lines.append(Line(time.time(), json.loads(raw)))
             self._news.set()
         self.ended = True

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
+from unittest.mock import patch
 
 import pytest
 from hypothesis import Phase, given, settings
@@ -49,7 +50,9 @@ def swept(*events: ScenarioEvent, seconds: float) -> Sweeps:
     """Return the agent's readings of three members with these events, in ticks of equal length."""
     end = seconds + STABLE_INTERVAL_SECONDS  # readings are recorded only with their evaluation
     scenario = replace(parse(f"cluster m1 m2 m3 leader=m1\n{end}s end"), events=events)
-    readings = sorted(readings_of(scenario), key=lambda reading: reading.ended)
+    with patch("tests.simulation.agent.HeartbeatSource", lambda _: None):  # as if it were shown
+        polled = readings_of(scenario)
+    readings = sorted(polled, key=lambda reading: reading.ended)
     ticks = (T0 + TICK_SECONDS * (number + 1) for number in range(round(seconds / TICK_SECONDS)))
     return [(t, tuple(r for r in readings if t - TICK_SECONDS <= r.ended < t)) for t in ticks]
 

@@ -16,10 +16,13 @@ NAMES = set(SourceName) - {SourceName.HISTORY}
 ROOMS = ("app", "detect", "diagnose", "model", "sources", "store", "surfaces")
 
 
-def test_every_source_except_history_has_signals() -> None:
+def test_every_source_has_signals_unless_it_repeats_those_of_others() -> None:
     assert signal_kubernetes.KUBE_NODES.name in TABLE
 
-    assert set(SourceName) - {s.read_by for s in TABLE.values()} == {SourceName.HISTORY}
+    assert set(SourceName) - {s.read_by for s in TABLE.values()} == {
+        SourceName.HISTORY,
+        SourceName.HEARTBEAT,
+    }
 
 
 def test_a_signal_names_what_its_source_reads() -> None:
