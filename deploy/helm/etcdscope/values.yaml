@@ -11,7 +11,7 @@ image:
 # Alertmanager deduplicates their alerts.
 replicas: 1
 
-# Number of pods to divide the clusters among (--shard). To see all shards on one web page, install a second
+# Number of pods to divide the clusters among (--shard). To see all shards on one web UI, install a second
 # release that lists them in config.agent.agents. See docs/deploy.md.
 shards: 1
 
@@ -31,7 +31,7 @@ config: {}
 # contains secrets, such as webhook URLs.
 configSecret: ""
 
-# Existing Secret with the bearer token that protects the web page and /metrics.
+# Existing Secret with the bearer token that protects the web UI and /metrics.
 token:
   secret: etcdscope-token
   key: token
