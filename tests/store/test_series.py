@@ -15,9 +15,9 @@ N = float("nan")
         pytest.param("max", [1, 3, N, 5, N, N], [3, 5, N], id="largest"),
         pytest.param("min", [1, 3, N, 5, N, N], [1, 5, N], id="smallest"),
         pytest.param("last", [1, 3, 4, N, N, N], [3, 4, N], id="last"),
-        pytest.param("rate", [10, 20, 30, 50, 50, 50], [1, 3, 0], id="growth a second"),
-        pytest.param("rate", [90, 100, 20, 30, N, N], [1, 3, N], id="a reset begins at nought"),
-        pytest.param("rate", [10, N, N, 40, N, N], [N, 3, N], id="growth over a hole"),
+        pytest.param("rate", [10, 20, 30, 50, 50, 50], [2, 3, 0], id="growth a second"),
+        pytest.param("rate", [90, 100, 20, 30, N, N], [2, 3, N], id="a reset begins at nought"),
+        pytest.param("rate", [10, N, N, 40, N, N], [N, 2, N], id="a hole is no spike"),
     ],
 )
 def test_samples_become_points(how: How, samples: list[float], points: list[float]) -> None:
@@ -50,14 +50,14 @@ def test_a_quantile_past_the_last_bound_is_that_bound() -> None:
 def test_rate_and_mean_of_a_histogram() -> None:
     samples = _scrapes((0, 0, 0, 0), (1, 5, 9, 10))
 
-    assert of_histogram(samples, 2, "rate", 10.0, BOUNDS).tolist() == [1.0]
+    assert of_histogram(samples, 2, "rate", 10.0, BOUNDS).tolist() == [2.0]
     assert of_histogram(samples, 2, "mean", 10.0, BOUNDS).tolist() == pytest.approx([0.15])
 
 
 def test_rate_across_a_counter_reset() -> None:
     samples = _scrapes((100, 100, 100, 100), (5, 5, 5, 5))
 
-    assert of_histogram(samples, 2, "rate", 10.0, BOUNDS).tolist() == [0.5]
+    assert of_histogram(samples, 2, "rate", 10.0, BOUNDS).tolist() == [1.0]
 
 
 def test_words_become_runs_that_end_at_long_gaps() -> None:

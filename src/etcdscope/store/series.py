@@ -32,7 +32,7 @@ class Run:
 def reduced(samples: Floats, slots: int, how: How, seconds: float) -> Floats:
     """Aggregate every ``slots`` samples of a gauge or counter. ``seconds``: length of a step."""
     if how == "rate":
-        return _summed(grown(samples), slots) / seconds
+        return _summed(grown(samples), slots) / _spanned(samples, slots, seconds)
     rows = samples.reshape(-1, slots)
     if how == "max":
         return np.asarray(np.fmax.reduce(rows, axis=1), np.float64)
@@ -58,6 +58,14 @@ def grown(samples: Floats) -> Floats:
     return growth
 
 
+def _spanned(samples: Floats, slots: int, seconds: float) -> Floats:
+    """Return for each step the seconds over which its samples grew, which may begin before it."""
+    seen = np.flatnonzero(~np.isnan(samples))
+    spans = np.full(samples.shape, np.nan)
+    spans[seen[1:]] = np.diff(seen) * seconds / slots
+    return _summed(spans, slots)
+
+
 def _summed(growth: Floats, slots: int) -> Floats:
     rows = growth.reshape(-1, slots, *growth.shape[1:])
     none = np.isnan(rows).all(axis=1)
@@ -77,7 +85,7 @@ def of_histogram(
     counts, total = growth[:, :-1], growth[:, -1]
     number = counts[:, -1]
     if how == "rate":
-        return number / seconds
+        return number / _spanned(samples[:, 0], slots, seconds)
     some = np.where(number > 0, number, np.nan)
     if how in {"mean", "last"}:
         return total / some
