@@ -144,6 +144,8 @@ async def agent(lab, data_dir):
     async with agent_for(lab, settings) as watched:
         member = lab.members[0].member_id
         await reaches(watched, lambda state: state.window.number(member, KEYS) is not None)
+        # Until the members are known, a runbook has placeholders for their endpoints.
+        await reaches(watched, lambda state: state.verdict and state.verdict.leader)
         yield watched
 
 
@@ -159,7 +161,8 @@ async def test_the_loss_of_all_keys_pages_and_outlasts_a_restart(tmp_path, compa
             await delete(lab, b"/registry/")
             if compacted:
                 await lab.call("kv/compaction", revision=revision + 1)
-            await reaches(first, lambda _: pages(first.serious))
+            # The first page can come from the metrics alone, before the keys are compared.
+            await reaches(first, lambda state: last_deletion(state.window) and pages(first.serious))
             (before,) = pages(first.serious)
 
         async with agent(lab, tmp_path) as second:
