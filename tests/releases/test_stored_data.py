@@ -30,6 +30,7 @@ from etcdscope.store.keyspace_counts import nearest
 from etcdscope.store.persisted import PersistedStates
 from etcdscope.store.recording import open_recording
 from etcdscope.store.stored_types import STORED_TYPES
+from etcdscope.surfaces.view.charts import CHARTS
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.web.server import serving
 
@@ -129,6 +130,18 @@ def points_of(answer):
     }
 
 
+def rates_after_gaps(answer):
+    """Return the points into which the releases put all the growth of a gap, as a spike."""
+    rates = {chart.id for chart in CHARTS if chart.how == "rate"}
+    return {
+        (chart["id"], line["member"], line["key"], at)
+        for chart in answer.get("ranges", ())
+        for line in chart["lines"]
+        for at, previous in zip(chart["at"], (None, *line["values"]), strict=False)
+        if chart["id"] in rates and previous is None
+    }
+
+
 @pytest.mark.exhaustive_sampled
 async def test_the_api_shows_the_past_as_the_release_did(directory):
     answers = json.loads((directory / "answers.json").read_text())
@@ -141,6 +154,9 @@ async def test_the_api_shows_the_past_as_the_release_did(directory):
 
             assert before or facts_of(released)
             assert facts_of(released) <= facts_of(shown), path
+            for key in before.keys() & rates_after_gaps(released):
+                spike = before.pop(key)
+                assert 0 < after[key] <= 1.001 * spike or after[key] == spike == 0
             # Every start merges the newest samples, which rounds durations to 1/4000.
             assert {key: after.get(key) for key in before} == pytest.approx(before, rel=1e-3)
 
