@@ -4,9 +4,10 @@ from pathlib import Path
 
 import pytest
 
+from etcdscope.etcd.settings import Security
 from etcdscope.kubernetes.kubeconfig import KubernetesSettings
 from etcdscope.model.incident import Step
-from etcdscope.runbooks.connection import DiscoveredConnection
+from etcdscope.runbooks.connection import DirectConnection, DiscoveredConnection
 
 FIX = "etcdscope fix --endpoints https://a:2379,https://b:2379"
 UNDELETE = "etcdscope undelete --prefix /registry/ --kubernetes --endpoints https://a:2379"
@@ -45,3 +46,34 @@ def test_on_a_control_plane_node_a_command_finds_the_certificates_again():
     step = DiscoveredConnection().repeated_in(Step("Run it.", FIX, offers_fix=True))
 
     assert (step.run, step.offers_fix) == ("etcdscope fix", True)
+
+
+@pytest.mark.parametrize(
+    ("security", "flags"),
+    [
+        (
+            Security(Path("/my ca"), Path("c.crt"), Path("c.key")),
+            "--cacert '/my ca' --cert c.crt --key c.key",
+        ),
+        (Security(user="root", password="secret"), "--user root"),
+        (
+            Security(user="root", password="secret", password_file=Path("/p")),
+            "--user root --password-file /p",
+        ),
+        (Security(token="secret", insecure_skip_tls_verify=True), "--insecure-skip-tls-verify"),
+    ],
+)
+@pytest.mark.parametrize(
+    "command",
+    [
+        "etcdscope fix --member m4 --endpoints https://a:2379{}",
+        "etcdscope backup save . --endpoints https://a:2379,https://b:2379{}",
+        "etcdscope undelete --endpoints https://a:2379{} --prefix /a",
+        "etcdscope explain nospace",
+        "etcdctl --endpoints https://a:2379 defrag",
+    ],
+)
+def test_a_direct_command_repeats_certificates_and_user_but_no_secret(command, security, flags):
+    step = DirectConnection(security.flags).repeated_in(Step("Run it.", command.format("")))
+
+    assert step.run == command.format(f" {flags}")

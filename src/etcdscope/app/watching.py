@@ -27,7 +27,7 @@ from etcdscope.model.signal import PLACE
 from etcdscope.model.source import FLEET_SCRAPE_SECONDS
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT
-from etcdscope.runbooks.connection import DiscoveredConnection
+from etcdscope.runbooks.connection import DirectConnection, DiscoveredConnection
 from etcdscope.runbooks.incidents import fit_to
 from etcdscope.scheduling.process_budget import ProcessBudget
 from etcdscope.sources.certificates import CertificatesSource
@@ -140,11 +140,14 @@ async def open_engine(
 
 
 def _repeating_connection(state: State, settings: Settings, route: EtcdRoute) -> State:
-    """Return the state with runbooks whose commands discover etcd as this run did."""
+    """Return the state with runbooks whose commands connect to etcd as this run did."""
+    connection: DirectConnection | DiscoveredConnection
     if route.found and (given := settings.kubernetes):
         connection = DiscoveredConnection(given.program, given.flags, given.namespace)
     elif route.place:
         connection = DiscoveredConnection()
+    elif flags := route.access.security.flags:
+        connection = DirectConnection(flags)
     else:
         return state
     return replace(state, fit_to=lambda *args: tuple(map(connection.repeated_in, fit_to(*args))))

@@ -58,6 +58,19 @@ class Security:
         """Return the certificate files, which are reloaded when they change."""
         return tuple(path for path in (self.cacert, self.cert, self.key) if path)
 
+    @property
+    def flags(self) -> tuple[str, ...]:
+        """Return the flags that give these settings to a command, without password and token."""
+        values = {
+            "--cacert": self.cacert,
+            "--cert": self.cert,
+            "--key": self.key,
+            "--user": self.user,
+            "--password-file": self.password_file,
+        }
+        words = [word for flag, value in values.items() if value for word in (flag, str(value))]
+        return (*words, *["--insecure-skip-tls-verify"] * self.insecure_skip_tls_verify)
+
 
 @dataclass(frozen=True, slots=True)
 class Access:

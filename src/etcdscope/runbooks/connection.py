@@ -10,6 +10,19 @@ from etcdscope.model.text.regex import regex
 
 _CONNECTS: Final = regex(r"^etcdscope (fix|defrag|registry(?! diff)|undelete(?=.* --kubernetes))\b")
 _ADDRESS: Final = regex(r" --endpoints \S+| --kubernetes\b")
+_UP_TO_ENDPOINTS: Final = regex(r"^etcdscope [^|;]*? --endpoints \S+")
+
+
+class DirectConnection(Struct, frozen=True):
+    """The ``flags`` without which the members would reject a command: certificates and user."""
+
+    flags: tuple[str, ...]
+
+    def repeated_in(self, step: Step) -> Step:
+        if not (found := _UP_TO_ENDPOINTS.search(step.run)):
+            return step
+        rest = step.run[found.end() :]
+        return step.reworded(step.say, f"{found[0]} {shlex.join(self.flags)}{rest}")
 
 
 class DiscoveredConnection(Struct, frozen=True):
