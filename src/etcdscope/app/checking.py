@@ -45,8 +45,8 @@ from etcdscope.model.timeseries.window import Window
 TIMEOUT = 5.0
 # Through an API server every answer takes longer, and without etcd it does not reach the pods.
 KUBERNETES_TIMEOUT = 10.0
-# An idle API server writes every 10 s, and is scraped every 5 s until a write shows.
-WRITE_TIMEOUT = 17.0
+# An idle API server writes every 10 s, and is scraped every 5 s until two writes show.
+WRITE_TIMEOUT = 27.0
 # Requests must fail for seven seconds, and the finding must last for two more.
 REQUESTS_TIMEOUT = 12.0
 # Two rounds of hashes show which member is damaged.

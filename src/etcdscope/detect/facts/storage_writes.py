@@ -47,8 +47,10 @@ def last_write(window: Window) -> float:
     """Return when etcdscope last saw that writes succeed; 0 if it has not."""
     renewals = pairwise(window.samples(KUBERNETES, KUBE_RENEWALS, over=2 * WRITE_MAX_AGE_SECONDS))
     renewed = [after.at for before, after in renewals if after.value > before.value]
-    counted = [writes.end for writes in storage_writes(window) if writes.succeeded > writes.failed]
-    return max((*renewed, *counted), default=0.0)
+    counted = [writes for writes in storage_writes(window) if writes.succeeded > writes.failed]
+    # A single success may be a failure whose request the scrape has counted without its error.
+    confirmed = counted if sum(writes.succeeded for writes in counted) > 1 else ()
+    return max((*renewed, *(writes.end for writes in confirmed)), default=0.0)
 
 
 def any_apiserver_writes(window: Window) -> bool:

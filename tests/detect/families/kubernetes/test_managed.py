@@ -27,6 +27,8 @@ def server(writes, errors, *, seconds=15, age=0, process=1.0):
     [
         pytest.param([server(100, 1)], True, False, id="writes succeed"),
         pytest.param([server(0, 0)], False, False, id="no write"),
+        pytest.param([server(1, 0)], False, False, id="a request whose error may follow"),
+        pytest.param([server(2, 0)], True, False, id="two writes"),
         pytest.param([server(9, 0, age=40)], False, False, id="old writes"),
         pytest.param([server(9, 0, process=2.0)], False, False, id="scrapes of two processes"),
         pytest.param([server(5, 5, seconds=5)], False, False, id="perhaps an election"),
