@@ -8,14 +8,13 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import pytest
-import pytest_asyncio
 from tests.live.watched import WatchedLab, watching
 from tests.versions import SERIES
 
 from etcdscope_lab.cluster import LabSpec, LoadSpec
 from etcdscope_lab.spec import MIB
 
-pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.live, pytest.mark.etcd]
 
 LOAD = LoadSpec(watches=20, leases=2, rate=50, reads=0.2)
 
@@ -68,13 +67,13 @@ SPACE = [
 ]
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
+@pytest.fixture
 async def watched() -> AsyncIterator[WatchedLab]:
     async with watching(LabSpec(version=SERIES, load=LOAD)) as one:
         yield one
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
+@pytest.fixture
 async def small() -> AsyncIterator[WatchedLab]:
     spec = LabSpec(
         version=SERIES, quota_bytes=64 * MIB, load=LoadSpec(watches=20, leases=2, rate=20)
@@ -83,7 +82,7 @@ async def small() -> AsyncIterator[WatchedLab]:
         yield one
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
+@pytest.fixture
 async def old() -> AsyncIterator[WatchedLab]:
     async with watching(LabSpec(version="3.4", load=LOAD)) as one:
         yield one

@@ -7,7 +7,6 @@ from contextlib import asynccontextmanager, suppress
 from email.utils import formatdate, parsedate_to_datetime
 
 import pytest
-import pytest_asyncio
 from tests.directories import DISK
 from tests.live.test_faults import LOAD, Case, breaks_and_heals
 from tests.live.watched import WatchedLab, watching
@@ -20,7 +19,7 @@ from etcdscope.model.finding import Limits, Severity
 from etcdscope_lab.cluster import LabSpec
 from etcdscope_lab.spec import MIB
 
-pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.live, pytest.mark.etcd]
 
 HOST = [
     Case("descriptors", "follower", "file-descriptors-exhausted"),
@@ -29,7 +28,7 @@ HOST = [
 ]
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
+@pytest.fixture
 async def watched() -> AsyncIterator[WatchedLab]:
     async with watching(LabSpec(version="3.5", load=LOAD, directory=DISK)) as one:
         yield one

@@ -3,14 +3,13 @@
 from collections.abc import AsyncIterator
 
 import pytest
-import pytest_asyncio
 from tests.live.test_faults import Case, breaks_and_heals
 from tests.live.watched import WatchedLab, watching
 from tests.versions import SERIES
 
 from etcdscope_lab.cluster import LabSpec, LoadSpec
 
-pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.live, pytest.mark.etcd]
 
 CASES = [
     Case("latency", "follower", "link-slow", options={"delay_s": 0.1}),
@@ -19,7 +18,7 @@ CASES = [
 ]
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
+@pytest.fixture
 async def watched() -> AsyncIterator[WatchedLab]:
     async with watching(
         LabSpec(version=SERIES, load=LoadSpec(watches=20, leases=2, rate=50, reads=0.2))

@@ -3,7 +3,6 @@
 from collections.abc import AsyncIterator
 
 import pytest
-import pytest_asyncio
 from tests.deadline import HANG_S
 from tests.live.test_faults import Case, breaks_and_heals
 from tests.live.watched import WatchedLab, watching
@@ -12,7 +11,7 @@ from tests.versions import SERIES
 from etcdscope_lab.cluster import LabSpec, LoadSpec
 from etcdscope_lab.spec import MIB
 
-pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.live, pytest.mark.etcd]
 
 CASES = [
     Case("disk-hang", "leader", "disk-hung", options={"files": "wal"}),
@@ -21,7 +20,7 @@ CASES = [
 ]
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
+@pytest.fixture
 async def watched() -> AsyncIterator[WatchedLab]:
     spec = LabSpec(
         version=SERIES,
