@@ -186,7 +186,12 @@ class State(Struct, frozen=True):
         """Return the state with the open and the recently closed incidents of the previous run."""
         closed = (*self.tracking.closed, *(one for one in incidents if not one.open))
         incidents = [incident for incident in incidents if incident.open]
-        restored = tuple(OpenIncident.restored(incident, now) for incident in incidents)
+        # The stored impact is that of another moment. The detector's holds in every state.
+        impacts = {detector.id: detector.impact for detector in self.detectors}
+        restored = tuple(
+            OpenIncident.restored(replace(one, impact=impacts.get(one.cause, one.impact)), now)
+            for one in incidents
+        )
         threshold = self.limits.get(cluster_unobserved.id, cluster_unobserved.limits)["warning"]
         unknown = [i.since - threshold for i in incidents if i.cause == cluster_unobserved.id]
         window = replace(self.window, unknown_since=min(unknown, default=None))
@@ -426,6 +431,8 @@ def _blind_spots(
 
 def _context(window: Window, state: State, findings: Sequence[Finding]) -> Context:
     stopped = writes_are_stopped(window, state.tracking, findings)
+    # Right after the start, a voter counts as available until its first poll has timed out.
+    seen = [m for m in voters(window).available if window.last_response_at(m) is not None]
     return Context(
         cluster_id(window) or window.persisted.cluster or state.name,
         {m.id: m.label for m in window.members},
@@ -436,7 +443,7 @@ def _context(window: Window, state: State, findings: Sequence[Finding]) -> Conte
         wrong_data=members_with_wrong_data(window, state.tracking),
         leader=leader(window),
         writes_stopped=stopped,
-        has_quorum=len(voters(window).available) >= window.quorum,
+        has_quorum=len(seen) >= window.quorum,
         also=partial(kubernetes_impact, window, writes_stopped=stopped),
         render=partial(state.fit_to, window),
         find_test=state.find_test,

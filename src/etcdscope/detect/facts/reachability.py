@@ -67,7 +67,7 @@ def _reaches(window: Window, peer: str, member: str, since: float) -> bool | Non
     if active and active.at > since and active.value == 0:
         return False
     match = window.points(peer, PROGRESS_MATCH, member, over=window.now - since)
-    if len({p.value for p in match}) > 1:
+    if any(newer.value > older.value for older, newer in pairwise(match)):  # elections reset it
         return True
     received = window.points(peer, PEER_RECEIVED_BYTES, member, over=window.now - since)
     if len(received) >= 2:
@@ -203,7 +203,7 @@ def _acknowledged(window: Window, leader_id: str, follower: str, since: float) -
     points = window.points(leader_id, PROGRESS_MATCH, follower)
     after = [p.value for p in points if p.at > since]
     before = [p.value for p in points if p.at <= since][-1:]
-    return len({*before, *after}) > 1
+    return any(newer > older for older, newer in pairwise((*before, *after)))
 
 
 @cached_per_window

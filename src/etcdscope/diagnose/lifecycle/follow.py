@@ -20,7 +20,7 @@ from etcdscope.diagnose.lifecycle.outage import updated_outage, with_end_of_down
 from etcdscope.diagnose.lifecycle.phases import Phase, Trigger
 from etcdscope.diagnose.lifecycle.rules import Case, RuleInputs, decide
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
-from etcdscope.diagnose.tracks import Group, Key, group_by_root_cause, update_tracks
+from etcdscope.diagnose.tracks import Group, Key, Track, group_by_root_cause, update_tracks
 from etcdscope.model.decision import Action, Decision
 from etcdscope.model.finding import CLUSTER, Finding, Severity
 from etcdscope.model.incident import Event, EventKind, Incident
@@ -45,6 +45,7 @@ def follow(
     tracks = update_tracks(
         tracking.tracks, findings, now, catalog, unobserved, context.interval, tracking.at
     )
+    tracks = _with_start_before_restart(tracks, tracking, now)
     groups = group_by_root_cause(tracks, now, catalog, {tracked.cause for tracked in tracking.open})
     ended = {key: at for key, at in tracking.ended.items() if now - at <= FLAP_SECONDS}
     inputs = RuleInputs(now, tracks, catalog, context, ended, tracking.closed)
@@ -60,6 +61,20 @@ def follow(
     # Events that close incidents are sent before events that open new ones.
     events = incidents.count_elections([*changes, *incidents.take_events(), *additions])
     return incidents.tracking(), events
+
+
+def _with_start_before_restart(
+    tracks: Mapping[Key, Track], tracking: Tracking, now: float
+) -> Mapping[Key, Track]:
+    """Date the causes of restored incidents back, so that no later fault seems to explain them."""
+    dated = {
+        tracked.cause: replace(track, since=tracked.incident.since)
+        for tracked in tracking.open
+        if tracked.phase is Phase.RESTORED
+        and (track := tracks.get(tracked.cause))
+        and track.since == now
+    }
+    return {**tracks, **dated} if dated else tracks
 
 
 class _Incidents:
