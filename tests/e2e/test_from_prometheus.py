@@ -17,6 +17,7 @@ from etcdscope_lab.cluster import Lab, LabSpec
 pytestmark = [pytest.mark.system, pytest.mark.etcd]
 
 SPEC = LabSpec(members=3, version="3.5", network="loopback")
+LONGER_THAN_A_RECOVERY = 45.0
 RULES = {
     "groups": [
         {
@@ -71,6 +72,33 @@ async def test_a_dead_member_is_named_live_and_afterwards(
     assert incident["summary"] in page.read_text()
     assert one.code == 3
     assert "Prometheus scrapes 2 clusters" in one.err
+
+
+@pytest.mark.live
+async def test_a_frozen_member_stays_reported_when_another_dies(tmp_path, unused_tcp_port):
+    async with (
+        Lab.start(SPEC) as lab,
+        prometheus(tmp_path, unused_tcp_port, config(tmp_path, lab)) as url,
+    ):
+        while len(await query(url, "etcd_server_id")) < 3:  # noqa: ASYNC110
+            await asyncio.sleep(0.2)
+        async with running("watch", "--prometheus", url) as watch:
+            await watch.until(lambda: watch.events("verdict"))
+            leader = await lab.leader()
+            frozen = await lab.fault("freeze", "follower")
+            await watch.until(lambda: watch.events("opened", cause="member-frozen"))
+            (first,) = watch.events("opened", cause="member-frozen")
+            killed = await lab.fault("kill", leader)
+            await watch.until(lambda: watch.events("opened", "changed", cause="quorum-lost"))
+            await asyncio.sleep(LONGER_THAN_A_RECOVERY)
+            closed_meanwhile = [one["incident"] for one in watch.events("closed")]
+            await lab.heal(frozen)
+            await lab.heal(killed)
+            await watch.until(
+                lambda: first["incident"] in [one["incident"] for one in watch.events("closed")]
+            )
+
+    assert first["incident"] not in closed_meanwhile
 
 
 async def test_a_cluster_in_trouble_is_polled_where_its_address_is_known(

@@ -18,7 +18,7 @@ from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.kubernetes.kubeconfig import of_files
 from etcdscope_lab.certificates import Authority
-from etcdscope_lab.cluster import Lab, LabSpec
+from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.programs import find
 
 pytestmark = [pytest.mark.system, pytest.mark.etcd]
@@ -82,6 +82,20 @@ async def test_nospace_shows_through_an_api_server_that_stays_ready(tmp_path, un
     assert "etcd refuses writes" in full.out
     assert without_rights.code == 3, without_rights.told
     assert "guest" in without_rights.out
+
+
+@pytest.mark.live
+async def test_failing_requests_are_critical_if_only_the_metrics_can_be_read():
+    spec = LabSpec(version="3.5", tls=True, metrics_listener=True, load=LoadSpec(rate=50))
+    async with Lab.start(spec) as lab:
+        flags = ("--endpoints", ",".join(lab.endpoints), "--metrics-url", "http://{host}:2381")
+        async with running("watch", *flags) as watch:
+            await watch.until(lambda: watch.events("blind-spot"))
+            await lab.call("maintenance/alarm", action="ACTIVATE", alarm="NOSPACE")
+            await watch.until(lambda: watch.events("verdict")[-1]["verdict"] == "critical")
+            verdict = watch.events("verdict")[-1]
+
+    assert verdict["summary"].startswith("Most requests fail"), watch
 
 
 @pytest.mark.parametrize(

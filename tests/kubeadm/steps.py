@@ -65,6 +65,8 @@ async def an_outage_is_notified_and_shown_without_the_api_server(admin):
         lambda event: event not in admin.notifications[:known] and _is_outage(event)
     )
 
+    assert "nothing can be deployed" in page["impact"], page
+    assert "not affected" not in page["impact"], page
     admin.incident = page["incident"]
     await admin.run(f"! {KUBECTL} get secret etcdscope-token --request-timeout=5s")
     for shown in (

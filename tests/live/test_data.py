@@ -6,14 +6,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-import pytest_asyncio
 from tests.live.watched import WatchedLab, agent_for, watching
 
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.settings import Access
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 
-pytestmark = [pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = pytest.mark.etcd
 
 
 @dataclass(frozen=True)
@@ -32,15 +31,10 @@ CASES = [
 ]
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def data_dir(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return tmp_path_factory.mktemp("data")
-
-
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def watched(data_dir: Path) -> AsyncIterator[WatchedLab]:
+@pytest.fixture
+async def watched(tmp_path: Path) -> AsyncIterator[WatchedLab]:
     spec = LabSpec(version="3.5", load=LoadSpec(watches=20, leases=2, rate=50), network="loopback")
-    async with watching(spec, data_dir) as one:
+    async with watching(spec, tmp_path) as one:
         yield one
 
 
