@@ -96,6 +96,8 @@ async def test_failing_requests_are_critical_if_only_the_metrics_can_be_read():
             verdict = watch.events("verdict")[-1]
 
     assert verdict["summary"].startswith("Most requests fail"), watch
+    assert "NOSPACE" in verdict["summary"]
+    assert not watch.events("sighted"), watch
 
 
 @pytest.mark.parametrize(

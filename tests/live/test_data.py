@@ -91,8 +91,10 @@ def revision(watched: WatchedLab) -> float:
 @pytest.mark.live
 async def test_restore_is_reported_by_who_was_away_meanwhile(tmp_path: Path) -> None:
     async with Lab.start(LabSpec(version="3.5", network="loopback")) as lab:
+        for _ in range(100):  # the restore of an empty backup would be a wipe
+            await lab.call("kv/put", key="YQ==")
         async with watching_again(lab, tmp_path) as first:
-            await first.until(lambda: revision(first) > 0)
+            await first.until(lambda: revision(first) > 100)
             before = revision(first)
             restoring = asyncio.create_task(lab.fault("restore", writes=300))
             await first.until(lambda: revision(first) > before + 100)

@@ -62,7 +62,7 @@ async def test_neighbour_on_the_disk_is_named(watched: WatchedLab) -> None:
 
     (shared,) = [i for i in checked.incidents if i.cause == "disk-shared"]
     assert "python" in shared.summary
-    assert "MB/s" in shared.summary
+    assert "MiB/s" in shared.summary
 
 
 async def test_clock_that_is_off_is_reported(watched: WatchedLab) -> None:

@@ -332,7 +332,8 @@ def _state(verdict: Verdict, down: frozenset[str]) -> str:
         return verdict.sentence
     term = f" (term {verdict.term})" if verdict.term else ""
     name = member_name(verdict.leader, verdict.names)
-    leads = f"leader {name}{term}" if verdict.leader else "no leader"
+    leaderless = "no leader" if verdict.voters else "leader unknown"
+    leads = f"leader {name}{term}" if verdict.leader else leaderless
     # Followers notice after the election timeout, about a second, that their leader is gone.
     if verdict.leader in down:
         leads = f"leader {name}{term} is down, no successor yet"

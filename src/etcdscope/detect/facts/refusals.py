@@ -181,6 +181,8 @@ def _explain_resource_exhausted(window: Window) -> str:
         ]
         if gaps and max(gaps) > REFUSAL_GAP_ENTRIES / 2:
             return '"too many requests", the member applies entries too slowly'
+    if not any(window.last(member.id, STATUS_ERRORS) for member in window.members):
+        return "a NOSPACE alarm, which etcdscope cannot read, or a message that is too large"
     return "a message is too large (neither quota nor apply backlog is full)"
 
 

@@ -9,6 +9,7 @@ from etcdscope.detect.facts.liveness import is_up
 from etcdscope.detect.facts.sources import (
     DENIED,
     MIN_CONSECUTIVE_FAILURES,
+    fails_handshake,
     refused_as_learner,
     responding_since,
 )
@@ -181,7 +182,8 @@ def _failing_targets(window: Window) -> Iterator[TargetHealth]:
         if target.failure is None or target.failures < MIN_CONSECUTIVE_FAILURES:
             continue
         member = target.member
-        if not member or not is_up(window, member) or target.at < window.now - 30.0:
+        runs = member and (is_up(window, member) or fails_handshake(window, member))
+        if not runs or target.at < window.now - 30.0:
             continue
         if target.at > responding_since(window, member) and not refused_as_learner(window, target):
             yield target

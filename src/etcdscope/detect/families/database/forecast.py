@@ -1,7 +1,7 @@
 """Forecasts when the database will reach its quota."""
 
 from collections.abc import Iterator
-from datetime import UTC, datetime
+from datetime import UTC
 
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.database import member_quota_forecast, merge_findings
@@ -17,7 +17,7 @@ from etcdscope.model.signal import (
     KEYS,
     QUOTA_BYTES,
 )
-from etcdscope.model.text.formatting import mib, rough_duration
+from etcdscope.model.text.formatting import mib, moment, rough_duration
 from etcdscope.model.timeseries.trend import QuotaForecast
 from etcdscope.model.timeseries.window import Window
 
@@ -81,7 +81,7 @@ def _forecast_finding(window: Window, member: str, limits: Limits) -> Finding | 
         Severity.INFO if forecast.tentative else Severity(Severity.INFO + thresholds_crossed),
         f"The database of {window.label(member)} will reach its quota in"
         f" {_format_time_left(forecast)}"
-        f" ({_format_time_of_day(window.now + forecast.likely)}): {mib(size)} of"
+        f" ({moment(window.now + forecast.likely, UTC):%H:%M} UTC): {mib(size)} of"
         f" {mib(quota)}, growing by"
         f" {mib(forecast.rate * HOUR_SECONDS)}/h{_history_suffix(window, member)}",
         without_none(
@@ -125,7 +125,3 @@ def _history_suffix(window: Window, member: str) -> str:
 def _format_time_left(forecast: QuotaForecast) -> str:
     soonest, latest = rough_duration(forecast.soonest), rough_duration(forecast.latest)
     return f"about {soonest}" if soonest == latest else f"{soonest} to {latest}"
-
-
-def _format_time_of_day(at: float) -> str:
-    return datetime.fromtimestamp(at, UTC).strftime("%H:%M UTC")

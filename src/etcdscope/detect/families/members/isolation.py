@@ -282,10 +282,9 @@ def member_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
         if not peers.reached or len(peers.lost) > len(peers.reached):
             continue
         names, verb_suffix = window.labels(peers.reached), "es" if len(peers.reached) == 1 else ""
+        not_down = (m.id for m in window.voters if m.id not in voters(window).unavailable)
         silent = {member.id} | {
-            m
-            for m in _voters_not_down(window)
-            if observed(window, m).silent_for >= SILENCE_THRESHOLD_SECONDS
+            m for m in not_down if observed(window, m).silent_for >= SILENCE_THRESHOLD_SECONDS
         }
         reached_name = member.label if len(silent) > 1 else "it"
         yield Finding(
@@ -313,7 +312,3 @@ def _is_unreachable(window: Window, member: str) -> bool:
         view.silent_for >= SILENCE_THRESHOLD_SECONDS
         and port_state(window, member) not in (PortState.OPEN, PortState.UNKNOWN)
     )
-
-
-def _voters_not_down(window: Window) -> list[str]:
-    return [m.id for m in window.voters if m.id not in voters(window).unavailable]
