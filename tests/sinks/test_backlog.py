@@ -1,0 +1,33 @@
+"""Of the minutes before its start, an agent reports only what receivers do not know."""
+
+import pytest
+from tests.sinks.fakes import AT, incident
+
+from etcdscope.model.finding import Severity
+from etcdscope.model.incident import Event, EventKind
+from etcdscope.sinks.backlog import Backlog
+
+SLOW = incident()
+WORSE = incident(severity=Severity.CRITICAL, cause="disk-hung")
+
+
+@pytest.mark.parametrize(
+    ("known", "past", "reported"),
+    [
+        pytest.param([], [("opened", SLOW), ("closed", SLOW)], [], id="over"),
+        pytest.param([], [("opened", SLOW), ("changed", WORSE)], [("opened", WORSE)], id="new"),
+        pytest.param([WORSE], [("changed", SLOW), ("changed", WORSE)], [], id="as it was"),
+        pytest.param([SLOW], [("changed", WORSE)], [("changed", WORSE)], id="worse"),
+        pytest.param(
+            [SLOW], [("changed", WORSE), ("closed", WORSE)], [("closed", WORSE)], id="ended"
+        ),
+    ],
+)
+def test_the_past_is_reduced_to_its_outcome(known, past, reported):
+    backlog = Backlog(AT, known)
+    verdict = Event(EventKind.VERDICT, AT, "c")
+
+    passed = backlog.hold([verdict, *(Event(EventKind(kind), AT, "c", one) for kind, one in past)])
+
+    assert passed == [verdict]
+    assert [(event.kind, event.incident) for event in backlog.outcome()] == reported
