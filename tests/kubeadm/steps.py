@@ -67,6 +67,7 @@ async def an_outage_is_notified_and_shown_without_the_api_server(admin):
 
     assert "nothing can be deployed" in page["impact"], page
     assert "not affected" not in page["impact"], page
+    assert "add --kubernetes" not in await admin.run("! etcdscope check")
     admin.incident = page["incident"]
     await admin.run(f"! {KUBECTL} get secret etcdscope-token --request-timeout=5s")
     for shown in (
@@ -105,6 +106,17 @@ async def the_cronjob_saves_a_backup_that_restores(admin):
     report = await admin.run("etcdscope backup verify /var/backups/etcd --json")
     assert json.loads(report)["status"] == "sound"
     await admin.run("grep -q configmaps/default/saved-by-the-cronjob /var/backups/etcd/*prod*.db")
+
+
+async def the_printed_commands_bring_back_a_deleted_namespace(admin):
+    await admin.run("kubectl create namespace shop; kubectl -n shop create configmap prices")
+    await admin.run("kubectl delete namespace shop")
+    note = await admin.notified(lambda event: event["cause"] == "namespace-deleted")
+    save, undelete = (step["run"] for step in note["runbook"])
+
+    await admin.run(f"cd $(mktemp -d); {save}; {undelete} --yes")
+
+    await admin.run("kubectl -n shop get configmap prices")
 
 
 async def the_defragmentation_job_finds_the_cluster(admin):
@@ -159,6 +171,7 @@ STEPS = (
     an_outage_is_notified_and_shown_without_the_api_server,
     the_history_survives_the_pod,
     the_cronjob_saves_a_backup_that_restores,
+    the_printed_commands_bring_back_a_deleted_namespace,
     the_defragmentation_job_finds_the_cluster,
     the_script_repairs_a_pending_pod_and_replaces_only_the_certificate,
     an_audit_with_only_a_kubeconfig_finds_the_plain_secrets,

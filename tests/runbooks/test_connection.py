@@ -31,6 +31,12 @@ PLUGIN = {"program": "kubectl etcdscope"}
             UNDELETE,
             "etcdscope undelete --context c --prefix /registry/",
         ),
+        ({}, "etcdscope backup save . --endpoints a:2379", "etcdscope backup save --kubernetes ."),
+        (
+            {},
+            "etcdscope undelete --namespace shop --from-revision 5 --endpoints a:2379",
+            "etcdscope undelete --kubernetes --namespace shop --from-revision 5",
+        ),
         (PLUGIN, "etcdscope registry diff 24h now", "etcdscope registry diff 24h now"),
         (PLUGIN, "etcdctl --endpoints a defrag", "etcdctl --endpoints a defrag"),
     ],

@@ -1,7 +1,7 @@
 """Situations that seeds do not draw break no rule either."""
 
 import pytest
-from tests.simulation.rules import violations
+from tests.simulation.rules import CLAIMS_WRITES, violations
 from tests.simulation.run import run_scenario
 from tests.simulation.scenario import parse
 
@@ -72,3 +72,16 @@ def test_a_lost_quorum_is_the_headline_beside_a_surer_incident():
 
     assert headline_incident([deleted, lost]) is lost
     assert most_serious([deleted, lost]) == "lost (and 1 more)"
+
+
+def test_the_stop_of_the_only_member_promises_no_other_members():
+    run = run_scenario(
+        parse("""cluster m1 leader=m1
+        kubernetes
+        20s  m1 stopped drains=5s
+        40s  end""")
+    )
+
+    impacts = [impact for shown in run.shown for impact in shown.impacts if impact]
+    assert any("nothing can be deployed" in impact for impact in impacts)
+    assert not [impact for impact in impacts if CLAIMS_WRITES.search(impact)]

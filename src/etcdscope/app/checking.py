@@ -20,6 +20,7 @@ from etcdscope.detect.facts.hashes import (
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.liveness import is_up
 from etcdscope.detect.facts.nodes import apiservers, nodes
+from etcdscope.detect.facts.place import detect_platform
 from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.detect.facts.unreadable import missing_from_etcd
@@ -148,6 +149,8 @@ def _other_ways(settings: Settings, window: Window) -> tuple[str, ...]:
     default = settings.access.endpoints == (f"http://{DEFAULT_ENDPOINTS}",)
     refused = any(target.failure is Failure.REFUSED for target in window.targets.values())
     if not default or not refused or window.members or settings.kubernetes:
+        return ()
+    if detect_platform(window):  # this node's etcd has been found, and is down
         return ()
     return ("For the etcd of a Kubernetes cluster add --kubernetes; for another, --endpoints.",)
 

@@ -103,7 +103,8 @@ def _impact(detector: Detector, root: Finding, context: Context) -> str:
         if detector.id in (DISTURBING | UNREACHABLE) - STOPS_WRITES:
             parts.insert(0, "Nothing can be written at present.")
     elif context.has_quorum:
-        parts.append(detector.impact_if.get("the cluster serves", ""))
+        if len(context.names) > 1:  # these sentences are about the other members
+            parts.append(detector.impact_if.get("the cluster serves", ""))
         if context.leader:
             leads = root.subject.name == context.leader
             parts.append(detector.impact_if.get("it leads" if leads else "it follows", ""))

@@ -62,8 +62,11 @@ _SENTENCES: dict[KubernetesImpact, str] = {
     "certificates": (
         "API servers lose etcd at their next connection, for example after a restart of either."
     ),
-    "no backup": "if the quorum is lost, the cluster must be rebuilt without its objects.",
+    "no backup": "if the data is lost, only the objects of the last good backup can be restored.",
 }
+_ONLY_MEMBER = (
+    "In Kubernetes: this is the only member. While it does not serve, nothing can be deployed."
+)
 _IMPACT = {d.id: d.kubernetes for d in DETECTORS if d.kubernetes}
 
 
@@ -98,7 +101,9 @@ def kubernetes_impact(window: Window, root: Finding, *, writes_stopped: bool = F
         # Such as a hung disk on a follower.
         impact = "one API server" if root.subject.kind == "member" else None
     parts = [f"In Kubernetes: {_SENTENCES[impact]}"] if impact else []
-    if impact == "one API server":
+    if impact == "one API server" and len(window.voters) == 1:
+        parts = [_ONLY_MEMBER]
+    elif impact == "one API server":
         parts.extend(_pinned_apiservers(window, root))
     if impact and root.severity > Severity.INFO:
         parts.extend(_measurements(window, writes_stopped=impact == "writes stop"))

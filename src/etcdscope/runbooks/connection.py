@@ -8,7 +8,7 @@ from msgspec import Struct
 from etcdscope.model.incident import Step
 from etcdscope.model.text.regex import regex
 
-_CONNECTS: Final = regex(r"^etcdscope (fix|defrag|registry(?! diff)|undelete(?=.* --kubernetes))\b")
+_CONNECTS: Final = regex(r"^etcdscope (fix|defrag|registry(?! diff)|undelete|backup save)\b")
 _ADDRESS: Final = regex(r" --endpoints \S+| --kubernetes\b")
 _UP_TO_ENDPOINTS: Final = regex(r"^etcdscope [^|;]*? --endpoints \S+")
 

@@ -35,7 +35,7 @@ MAX_CLOCK_SKEW_SECONDS = HOUR_SECONDS
         Step("Keep the earlier backups. If the newest is suspect, only they may have your data."),
         remedy(Procedure.SAVE_SNAPSHOT, "Take a snapshot now."),
         Step("Check it.", "etcdscope backup verify SNAPSHOT"),
-        Step("Find out why the job fails.", "kubectl get jobs -A | grep -i etcd"),
+        Step("Find the failed job, and read its log.", "kubectl get jobs -A | grep -i etcd"),
     ),
 )
 def backup_stale(window: Window, limits: Limits) -> Iterator[Finding]:

@@ -48,8 +48,8 @@ _MEMBER_DOWN_EFFECTS = (
     closes_after=2.0,
     explains=_MEMBER_DOWN_EFFECTS,
     kubernetes="one API server",
-    impact="The member cannot start, and the cluster tolerates one failure less. The other members"
-    " have the same entries. A cluster of one has lost what came after its last snapshot.",
+    impact="The member cannot start. A cluster of one has lost what came after its last snapshot.",
+    impact_if={"the cluster serves": "The other members have the same entries, and a quorum."},
     runbook=_REPLACE_STEPS,
 )
 def wal_corrupt(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -71,8 +71,8 @@ def wal_corrupt(window: Window, limits: Limits) -> Iterator[Finding]:
     closes_after=2.0,
     explains=_MEMBER_DOWN_EFFECTS,
     kubernetes="one API server",
-    impact="The member cannot start, and the cluster tolerates one failure less. The other members"
-    " have the same data. A cluster of one needs its last snapshot.",
+    impact="The member cannot start. A cluster of one needs its last snapshot.",
+    impact_if={"the cluster serves": "The other members have the same data, and a quorum."},
     runbook=_REPLACE_STEPS,
 )
 def backend_corrupt(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -142,8 +142,8 @@ def raft_state_rolled_back(window: Window, limits: Limits) -> Iterator[Finding]:
         ),
     ),
     kubernetes="one API server",
-    impact="The member stays down until somebody fixes the cause: another start does not help. The"
-    " cluster tolerates one failure less.",
+    impact="The member stays down until somebody fixes the cause: another start does not help.",
+    impact_if={"the cluster serves": "The cluster tolerates one failure less."},
     runbook=(
         Step(
             "Read what the error means and how to fix it.",

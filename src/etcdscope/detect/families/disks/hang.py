@@ -45,8 +45,8 @@ _NO_FAILOVER_NOTE = "; it leads, and no other member takes over: check their dis
         on_member_or_its_links(*LINKS, within=15),
     ),
     kubernetes="writes stop",
-    impact="Reads and writes through this member hang, while its metrics look healthy. It"
-    " acknowledges no entries, so the cluster tolerates one failure less.",
+    impact="Reads and writes through this member hang, while its metrics look healthy.",
+    impact_if={"the cluster serves": "The cluster tolerates one failure less."},
     runbook=(
         Step(
             "Check on its host for threads in state D and for I/O errors in the kernel log.",

@@ -53,7 +53,8 @@ LOOP_END_INTERVALS = 3.0
         on_member_or_its_links(*LINKS, within=30),
     ),
     kubernetes="one API server",
-    impact="Each restart disconnects its clients, and the cluster tolerates one failure less.",
+    impact="Each restart disconnects its clients.",
+    impact_if={"the cluster serves": "The cluster tolerates one failure less."},
     runbook=(
         Step(
             "Read the last log lines before it exited, and what they mean.",
