@@ -1,16 +1,18 @@
-"""Keeps the incident of a missing member or a lost quorum open until there is evidence of its end.
+"""Keeps a missing member, a lost quorum or an alarm reported until there is evidence of its end.
 
-These faults are diagnosed from what the other members see. When those fail too, the detectors find
-nothing, which does not mean that the member is back.
+These faults are diagnosed from what the responding members see. When those fail too, the detectors
+find nothing, which does not mean that the fault is over.
 """
 
 from collections.abc import Iterator, Sequence
 
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.leader import leader
-from etcdscope.detect.facts.liveness import is_up, refused_since
+from etcdscope.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS, is_up, refused_since
 from etcdscope.detect.facts.scrapes import failing_target
 from etcdscope.detect.families.consensus.quorum import cluster_unreachable, quorum_lost
+from etcdscope.detect.families.database.data import alarm_corrupt
+from etcdscope.detect.families.database.space import quota_exhausted
 from etcdscope.detect.families.members.member import member_down, member_frozen
 from etcdscope.detect.observed import observed
 from etcdscope.diagnose.causes import (
@@ -29,6 +31,8 @@ from etcdscope.model.text.formatting import elapsed
 from etcdscope.model.timeseries.window import Window
 
 _MISSING = ABSENT | UNREACHABLE
+_ALARMS = (quota_exhausted.id, alarm_corrupt.id)  # they outlast a restart of all members
+_NOBODY_RESPONDS = "no member has responded since"
 _STILL_SILENT = "it has not responded since"
 _QUEUE_IS_FULL = "its port is now silent too: its listen queue is full, or its host is down"
 _NO_LEADER_YET = "no member has had a leader since"
@@ -77,6 +81,8 @@ def _caveat(
     """Return why the incident is not resolved, or nothing if it may be."""
     if entry.incident.cause in (quorum_lost.id, cluster_unreachable.id):
         return _NO_LEADER_YET if _outage_continues(window, tracking, entry, findings) else ""
+    if entry.incident.cause in _ALARMS:
+        return _NOBODY_RESPONDS if _alarm_is_hidden(window, tracking, entry) else ""
     if not _is_still_missing(window, tracking, entry):
         return ""
     if any(_supersedes(finding, entry) for finding in findings):
@@ -84,6 +90,15 @@ def _caveat(
     port_is_silent = observed(window, entry.incident.subject.name).host_is_silent
     full = port_is_silent and _may_have_full_queue(window, tracking, entry)
     return _QUEUE_IS_FULL if full else _STILL_SILENT
+
+
+def _alarm_is_hidden(window: Window, tracking: Tracking, entry: OpenIncident) -> bool:
+    track = tracking.tracks.get(entry.cause)
+    was_raised = track is not None and track.last >= tracking.at
+    return was_raised and not any(
+        is_up(window, m.id) and observed(window, m.id).silent_for < SILENCE_THRESHOLD_SECONDS
+        for m in window.members
+    )
 
 
 def _is_still_missing(window: Window, tracking: Tracking, entry: OpenIncident) -> bool:

@@ -22,8 +22,8 @@ DEVIATION_FACTOR = 4.0
 MAX_DELAY_FACTOR = 4.0
 # Response times are compared with the network latency of the same period.
 LATENCY_LOOKBACK_SECONDS = 5.0
-# In a healthy cluster, ports are probed only with each scrape, so the last three probes are used.
-MIN_PROBE_SAMPLES, HEALTHY_LOOKBACK_SECONDS = 3, 16.0
+# In a healthy or rationed cluster, ports are probed rarely, so the last three of any age count.
+MIN_PROBE_SAMPLES = 3
 LATENCY_QUANTILE = 0.9
 MAX_JITTER_FACTOR = 2.0
 # If no response was ever faster than this, the member is distant, even if a nearby tunnel accepts
@@ -43,9 +43,7 @@ def connect_times(window: Window, member: str) -> Sequence[float]:
     times = window.numbers(member, CONNECT_SECONDS, over=LATENCY_LOOKBACK_SECONDS)
     if len(times) >= MIN_PROBE_SAMPLES:
         return times
-    return window.numbers(member, CONNECT_SECONDS, over=HEALTHY_LOOKBACK_SECONDS)[
-        -MIN_PROBE_SAMPLES:
-    ]
+    return window.numbers(member, CONNECT_SECONDS, over=inf)[-MIN_PROBE_SAMPLES:]
 
 
 @cached_per_window

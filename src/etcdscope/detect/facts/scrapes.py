@@ -202,7 +202,9 @@ def _started_between_scrapes(window: Window, member: str) -> bool:
 def _ignores_entries(window: Window, member: str) -> bool:
     """Return whether the member does not respond to a leader that is ahead of it."""
     index = window.number(member, COMMITTED_INDEX)
-    return index is not None and any(
+    if index is None or window.number(member, HAS_LEADER) == 0:  # its scrape may predate the leader
+        return False
+    return any(
         (window.number(peer.id, COMMITTED_INDEX) or 0.0) > index
         and window.string(peer.id, RAFT_LEAD) == peer.id
         and Measurements(window, member).increase(PEER_RECEIVED_BYTES, peer.id, over=0.0)

@@ -107,17 +107,13 @@ class _Incidents:
     def _by_precedence(self, groups: Sequence[Group]) -> list[OpenIncident]:
         """Order the incidents so that, of two with the same cause, the second is merged.
 
-        One that has paged goes first. After a restart all findings seem equally old, so separate
-        incidents can fall into one group; the one that already reported its cause then stays.
+        One that has paged goes first. Of those, the one that has already reported the cause stays,
+        so that it does not page again under the other's id.
         """
         incidents, roots = self._open.values(), {group.root.finding.key for group in groups}
-        restarted = any(tracked.phase is Phase.RESTORED for tracked in incidents)
         return sorted(
             incidents,
-            key=lambda o: (
-                o.incident.severity is Severity.INFO,
-                restarted and o.cause not in roots,
-            ),
+            key=lambda o: (o.incident.severity is Severity.INFO, o.cause not in roots),
         )
 
     def assign(self, candidate: opening.Candidate) -> None:
