@@ -66,7 +66,7 @@ def _reaches(window: Window, peer: str, member: str, since: float) -> bool | Non
     active = window.last(peer, ACTIVE_PEERS, member)
     if active and active.at > since and active.value == 0:
         return False
-    match = window.points(peer, PROGRESS_MATCH, member, over=window.now - since)
+    match = window.samples(peer, PROGRESS_MATCH, member, over=window.now - since)
     if any(newer.value > older.value for older, newer in pairwise(match)):  # elections reset it
         return True
     received = window.points(peer, PEER_RECEIVED_BYTES, member, over=window.now - since)
@@ -200,7 +200,7 @@ def keeps_quorum(window: Window, leader_id: str, member: str, since: float) -> b
 
 def _acknowledged(window: Window, leader_id: str, follower: str, since: float) -> bool:
     """Return whether the follower has acknowledged an entry since then."""
-    points = window.points(leader_id, PROGRESS_MATCH, follower)
+    points = window.samples(leader_id, PROGRESS_MATCH, follower)
     after = [p.value for p in points if p.at > since]
     before = [p.value for p in points if p.at <= since][-1:]
     return any(newer > older for older, newer in pairwise((*before, *after)))
