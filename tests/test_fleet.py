@@ -17,6 +17,7 @@ from tests.surfaces.watching import BEGAN, readings
 from etcdscope.app.settings import Settings
 from etcdscope.app.watcher_factory import WatcherFactory
 from etcdscope.detect.catalog import DETECTORS
+from etcdscope.detect.families.members.member import member_down
 from etcdscope.diagnose.step import State, step
 from etcdscope.engine import Deliver, Engine
 from etcdscope.etcd.errors import EtcdError
@@ -274,8 +275,10 @@ async def test_open_incidents_continue_after_a_restart_of_the_watch() -> None:
         await until(lambda: not one.trouble and one.state.window.now > BEGAN + 5)
         after = one.state.incidents
 
-    assert between == (LEADER_DOWN,)
-    assert after == (LEADER_DOWN,)
+    # Until its cause is found again, it has only the impact that holds in every state.
+    restored = replace(LEADER_DOWN, impact=member_down.impact)
+    assert between == (restored,)
+    assert after == (restored,)
 
 
 def seen(cluster: str) -> State:

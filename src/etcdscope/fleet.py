@@ -16,7 +16,7 @@ from etcdscope.model.protocols import Evaluation, LoopClock
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import PERSISTED, RESUMED
-from etcdscope.sinks.backlog import Backlog
+from etcdscope.sinks.past_events import PastEvents
 from etcdscope.store.persisted import PersistedStates
 from etcdscope.surfaces.outlet import is_of_output
 
@@ -126,7 +126,7 @@ class ClusterWatcher:
         self._closed: tuple[Incident, ...] = ()
         self._claimed: tuple[str, ...] = ()
         self._noticed: set[str] = set()
-        self._backlog: Backlog | None = None  # until an engine has reached the present
+        self._past_events: PastEvents | None = None  # until an engine has reached the present
 
     @property
     def state(self) -> State:
@@ -278,7 +278,7 @@ class ClusterWatcher:
             )
             self._engine, self._unavailable = engine, None
             incidents, now = (*self.incidents, *self._closed), self._shared.clock.now()
-            self._backlog = self._backlog or Backlog(now, self.incidents)
+            self._past_events = self._past_events or PastEvents(now, self.incidents)
             resumed = engine.state.resumed(incidents, now)
             engine.state = replace(self._as_configured(resumed), blind=self._state.blind)
             engine.restore(self._before)
@@ -337,11 +337,11 @@ class ClusterWatcher:
             self._switched.set()
 
     def _notify(self, outbox: "Outbox | Relay", at: float, events: Sequence[Event]) -> None:
-        if backlog := self._backlog:
-            if self.state.window.through_prometheus and at < backlog.until:
-                outbox.put(backlog.hold(events))
+        if held := self._past_events:
+            if self.state.window.through_prometheus and at < held.until:
+                outbox.put(held.hold(events))
                 return
-            events, self._backlog = (*backlog.outcome(), *events), None
+            events, self._past_events = (*held.outcome(), *events), None
         outbox.put(events)
         now = self._shared.clock.now()
         if now - self._reported_at >= REPORT_EVERY:

@@ -9,7 +9,7 @@ from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.records import replace
 
 
-class Backlog:
+class PastEvents:
     """The last event of each incident from before ``until``. ``known``: open at the start."""
 
     def __init__(self, until: float, known: Iterable[Incident]) -> None:

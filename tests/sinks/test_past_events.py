@@ -5,7 +5,7 @@ from tests.sinks.fakes import AT, incident
 
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind
-from etcdscope.sinks.backlog import Backlog
+from etcdscope.sinks.past_events import PastEvents
 
 SLOW = incident()
 WORSE = incident(severity=Severity.CRITICAL, cause="disk-hung")
@@ -24,10 +24,10 @@ WORSE = incident(severity=Severity.CRITICAL, cause="disk-hung")
     ],
 )
 def test_the_past_is_reduced_to_its_outcome(known, past, reported):
-    backlog = Backlog(AT, known)
+    held = PastEvents(AT, known)
     verdict = Event(EventKind.VERDICT, AT, "c")
 
-    passed = backlog.hold([verdict, *(Event(EventKind(kind), AT, "c", one) for kind, one in past)])
+    passed = held.hold([verdict, *(Event(EventKind(kind), AT, "c", one) for kind, one in past)])
 
     assert passed == [verdict]
-    assert [(event.kind, event.incident) for event in backlog.outcome()] == reported
+    assert [(event.kind, event.incident) for event in held.outcome()] == reported
