@@ -184,9 +184,8 @@ async def test_a_write_that_leaves_no_trace_in_the_object_is_not_blamed_on_its_l
 
 async def run_the_command_of(plane, note):
     (command,) = (step["run"] for step in note["runbook"] if "undelete" in step.get("run", ""))
-    connection = [flag for flag in flags_of(plane.lab) if not flag.startswith("--endpoints")]
     api = f"--kubeconfig={plane.kubeconfig}", f"--encryption-config={plane.encryption_config}"
-    await undelete(*shlex.split(command)[2:], *connection, *api, "--yes")
+    await undelete(*shlex.split(command)[2:], *api, "--yes")
 
 
 async def test_the_notes_on_deletions_have_commands_that_bring_everything_back(plane, served):

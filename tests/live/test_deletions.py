@@ -74,9 +74,11 @@ async def test_leases_and_events_do_not_page_but_a_deleted_resource_does():
         assert incident.severity is Severity.CRITICAL
         assert "secrets (600), in namespace shop (600)" in incident.summary
         assert "snapshot save" in incident.runbook[0].run
+        files = lab.certificates
         assert shlex.split(incident.runbook[1].run) == [
             *("etcdscope", "undelete", "--from-revision", str(revision)),
             *("--prefix", "/registry/secrets/", "--kubernetes", "--endpoints", lab.endpoints[0]),
+            *("--cacert", str(files.ca), "--cert", str(files.cert), "--key", str(files.key)),
         ]
 
         await put(lab, b"/registry/secrets/shop/", 600)
