@@ -503,18 +503,19 @@ def _packets_keep_arriving(
         or arrivals[-1] - arrivals[0] < MIN_ARRIVAL_SPREAD_SECONDS
     ):
         return False
-    times_by_direction = [[step.end for step in steps] for steps in directions] or [arrivals]
+    spans = [[(step.start, step.end) for step in steps] for steps in directions]
     return all(
-        _longest_gap_seconds(times, window.now, lookback_start) < LINK_CUT_SECONDS
-        for times in times_by_direction
+        _longest_gap_seconds(one, window.now, lookback_start) < LINK_CUT_SECONDS
+        for one in spans or [[(at, at) for at in arrivals]]
     )
 
 
-def _longest_gap_seconds(times: list[float], now: float, since: float) -> float:
-    """Return the longest gap that ended after ``since``, including the gap up to ``now``."""
+def _longest_gap_seconds(spans: list[tuple[float, float]], now: float, since: float) -> float:
+    """Return the longest gap in the arrivals since then. A long span with traffic is no gap."""
+    pairs = pairwise((*spans, (now, now)))
+    gaps = ((start - last, end - start) for (_, last), (start, end) in pairs if end >= since)
     return max(
-        (later - earlier for earlier, later in pairwise((*times, now)) if later >= since),
-        default=0.0,
+        (gap + (span if span < LINK_CUT_SECONDS else 0.0) for gap, span in gaps), default=0.0
     )
 
 
