@@ -68,7 +68,7 @@ KILL_TOLERANCE_SECONDS = 8.0
     ),
     kubernetes="one API server",
     impact="When memory runs out, the kernel kills etcd. All its clients reconnect at once.",
-    impact_if={"the cluster serves": "The cluster tolerates one failure less."},
+    impact_if={"the cluster serves": "The cluster then tolerates one failure less."},
     runbook=(
         Step("Check for out-of-memory kills.", "dmesg -T | grep -i 'killed process'"),
         Step("Find the client that reads large ranges: etcd logs it as `request stats`."),
