@@ -367,8 +367,9 @@ class ClusterWatcher:
             log.error("%s", recorder.error)
 
     def _cluster(self) -> str:
+        """Return the cluster's id. Until a member responds, it is that of the previous run."""
         verdict = self.state.verdict
-        return verdict.cluster if verdict else ""
+        return (verdict.cluster if verdict else "") or self.state.window.persisted.cluster
 
 
 def _why(error: BaseException) -> str:
