@@ -240,12 +240,12 @@ def test_other_version_and_certificate_are_changes_once() -> None:
     assert seen.see(all_at(5, "a"), certificate="f2") == ()
 
 
-def test_added_and_removed_members_are_no_change_of_identity() -> None:
+def test_a_removal_is_kept_for_the_next_run_and_replaces_no_identity() -> None:
     seen = Steps()
     seen.see(all_at(5))
 
     assert seen.see(all_at(6, "abcd")) == ()
-    assert seen.see(all_at(7, "abd")) == ()
+    assert [(one.what, one.member) for one in seen.see(all_at(7, "abd"))] == [("removed", "c")]
 
 
 def test_members_outside_the_list_are_not_persisted() -> None:

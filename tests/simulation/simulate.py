@@ -10,7 +10,7 @@ from tests.simulation.seeds import scenario_of
 
 # One shrunk scenario for each kind of violation that is not fixed yet. Its name is the kind.
 KNOWN_FAILURES = Path(__file__).with_name("known_failures")
-# Once a kind is fixed, its file moves here.
+# Once a kind is fixed, its file moves here. Further files of a kind are named KIND+SITUATION.
 FIXED_FAILURES = Path(__file__).with_name("fixed_failures")
 
 

@@ -7,7 +7,7 @@ is a revision or raft index that falls below its high-water mark, as after a res
 from collections.abc import Iterable, Mapping, Sequence
 
 from etcdscope.detect.facts.liveness import PortState
-from etcdscope.detect.facts.member_lists import reported_member_lists, was_listed
+from etcdscope.detect.facts.member_lists import recently_removed, reported_member_lists, was_listed
 from etcdscope.detect.facts.place import current_platform
 from etcdscope.model import signal as signals
 from etcdscope.model.cluster import Certificate, Member
@@ -91,6 +91,8 @@ def _identity_changes(
     for m in window.members:
         before = persisted.member(m.id)
         if before is None:
+            if persisted.cluster == cluster and not m.client_urls:  # it has yet to start
+                yield IdentityChange("added", now, m.id, "", m.id)
             if old := _predecessor(persisted, m, present):
                 yield IdentityChange("member", now, m.id, old.id, m.id)
             continue
@@ -121,11 +123,16 @@ def _forced_cluster_changes(persisted: PersistedState, window: Window) -> Iterab
 
 
 def _removals(persisted: PersistedState, window: Window, cluster: str) -> Iterable[IdentityChange]:
-    """Yield the members that were removed while etcdscope restarted, and so are in no list."""
+    """Yield the members that were removed. After a restart of etcdscope, no list shows that."""
     if persisted.cluster != cluster:
         return
     for member in persisted.members:
-        if window.member(member.id) is None and not was_listed(window, member.id):
+        if window.member(member.id):
+            continue
+        if seen := recently_removed(window, over=signals.MEMBER_LIST.keep).get(member.id):
+            label, last_listed_at = seen
+            yield IdentityChange("removed", last_listed_at, member.id, label, "")
+        elif not was_listed(window, member.id):  # it was removed during the restart
             yield IdentityChange("removed", window.now, member.id, member.name or member.id, "")
 
 

@@ -34,7 +34,7 @@ class KnownMember(Struct, frozen=True):
 class IdentityChange(Struct, frozen=True):
     """An identity that changed, or a counter that went back.
 
-    ``what``: cluster, member, certificate, version, voters, removed, revision or index.
+    ``what``: cluster, member, certificate, version, voters, added, removed, revision or index.
     ``member``: hex id, empty for the cluster.
     """
 

@@ -32,7 +32,7 @@ def recently_removed(window: Window, *, over: float) -> dict[str, tuple[str, flo
     Absence from the window's members is not enough, because a new id is also absent until a quorum
     has confirmed it.
     """
-    present = {m.id for m in window.members}
+    present = {m.id for m in (*window.members, *window.removed_but_listed)}
     gone = {
         change.member: (str(change.before), change.at)
         for change in window.persisted.changes
@@ -60,10 +60,13 @@ def was_listed(window: Window, member: str) -> bool:
 
 
 def seconds_listed(window: Window, member: str) -> float:
-    """Return for how many seconds the id has been listed, or inf if since the first poll."""
+    """Return for how many seconds the id has been listed, or inf if nobody saw it being added."""
     lists = reported_member_lists(window)
     times = (at for at, listed in lists if any(m.id == member for m in listed.members))
     first = min(times, default=window.now)
+    for change in reversed(window.persisted.changes):
+        if (change.what, change.member) == ("added", member):
+            return window.now - min(first, change.at)
     return float("inf") if first - window.began < 1.0 else window.now - first
 
 
