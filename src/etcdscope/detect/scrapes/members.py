@@ -81,8 +81,7 @@ def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
             Subject.member(member.id),
             loss_severity(window),
             f"{member.label} is frozen: it accepts connections, but neither"
-            " Prometheus nor its peers"
-            " get an answer",
+            " Prometheus nor its peers get an answer",
             (failed_scrape(window, member.id), *peer_links(window, member.id)),
             ruled_out=(RuledOut("member-down", "its peers are still connected to it"),),
             confidence=0.8,

@@ -334,8 +334,7 @@ def _misleading_metric_finding(
         Subject.link(reporter, peer),
         Severity.INFO,
         f"Peer RTT metric of {reporter_name} is wrong: {metric * 1000:.0f} ms to {peer_name},"
-        " actually"
-        f" {max(actual, 0.001) * 1000:.0f} ms",
+        f" actually {max(actual, 0.001) * 1000:.0f} ms",
         (
             window.evidence(
                 reporter, PEER_RTT, round(metric, 3), limit=threshold, says=f"mean, to {peer_name}"

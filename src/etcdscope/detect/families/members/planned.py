@@ -144,8 +144,7 @@ def membership_changing(window: Window, limits: Limits) -> Iterator[Finding]:
             CLUSTER,
             Severity.INFO,
             f"{label} was removed from the cluster {window.now - removed_at:.0f} s ago,"
-            " probably to be"
-            " replaced",
+            " probably to be replaced",
             (window.evidence("", MEMBER_LIST, label, says="no longer listed"),),
         )
         return
