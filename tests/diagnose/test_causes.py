@@ -7,7 +7,7 @@ import pytest
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.causality import Where
 from etcdscope.diagnose.causes import TABLE, explanations_for, subjects_match
-from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
+from etcdscope.model.finding import CLUSTER, Subject
 
 IDS = frozenset(d.id for d in DETECTORS)
 PLANNED = frozenset(d.id for d in DETECTORS if d.planned)
@@ -48,10 +48,6 @@ def test_rows_are_found_by_cause_and_effect() -> None:
     assert not explanations_for("quota-near", "quota-exhausted")
 
 
-def of(subject: Subject) -> Finding:
-    return Finding(subject, Severity.WARNING, "")
-
-
 M1, M2 = Subject.member("a1"), Subject.member("a2")
 
 
@@ -75,4 +71,4 @@ M1, M2 = Subject.member("a1"), Subject.member("a2")
     ],
 )
 def test_cause_and_effect_meet(where: Where, cause: Subject, effect: Subject, met: bool) -> None:
-    assert subjects_match(where, of(cause), of(effect)) is met
+    assert subjects_match(where, cause, effect) is met

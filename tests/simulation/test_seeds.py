@@ -18,9 +18,6 @@ from tests.simulation.simulate import (
 
 KNOWN = known_failures()
 FIXED = known_failures(FIXED_FAILURES)
-FAILING_SEEDS = {
-    26: {"no-page isolated"},
-}
 # `make test` runs these, and `make test-slow` the others.
 SAMPLE = (4, 10, 36)
 EVENTS_OF_A_SEED = """
@@ -33,11 +30,10 @@ print(*run.events, *run.notifications, *run.shown, sep="\\n")
 @pytest.mark.parametrize(
     "seed", [pytest.param(n, marks=() if n in SAMPLE else pytest.mark.replay) for n in range(40)]
 )
-def test_a_seed_has_only_its_known_failures(seed):
+def test_a_seed_breaks_no_rule(seed):
     kinds = {one.kind for one in violations(simulate(seed))}
 
-    assert kinds == FAILING_SEEDS.get(seed, set()), f"To repeat it: {command_to_repeat(seed)}"
-    assert kinds <= KNOWN.keys()
+    assert not kinds, f"To repeat it: {command_to_repeat(seed)}"
 
 
 @pytest.mark.replay
@@ -48,9 +44,11 @@ def test_a_known_failure_is_fixed(kind):
 
 
 @pytest.mark.replay
-@pytest.mark.parametrize("kind", FIXED)
-def test_a_fixed_failure_stays_fixed(kind):
-    assert kind not in {violation.kind for violation in judge(FIXED[kind])}
+@pytest.mark.parametrize("name", FIXED)
+def test_a_fixed_failure_stays_fixed(name):
+    kind, _, _ = name.partition("+")
+
+    assert kind not in {violation.kind for violation in judge(FIXED[name])}
 
 
 @pytest.mark.system

@@ -13,7 +13,7 @@ from msgspec import Struct
 from etcdscope.detect.catalog import DETECTORS, causes_with
 from etcdscope.detect.causality import FAILED_WRITE_EFFECTS, LOSS, Relation, Where
 from etcdscope.detect.traits import Trait
-from etcdscope.model.finding import CLUSTER, Finding, Subject
+from etcdscope.model.finding import CLUSTER, Subject
 
 INDEPENDENT_FAULTS = frozenset(d.id for d in DETECTORS if d.independent_fault)
 ONE_INCIDENT_PER_CLUSTER = frozenset(d.id for d in DETECTORS if d.one_incident_per_cluster)
@@ -29,6 +29,7 @@ WRONG_DATA = causes_with(Trait.WRONG_DATA)
 BY_MAJORITY = causes_with(Trait.BY_MAJORITY)
 OUTAGE = causes_with(Trait.OUTAGE)
 STOPS_WRITES = causes_with(Trait.STOPS_WRITES)
+NEEDS_MEMBERS_BACK = causes_with(Trait.NEEDS_MEMBERS_BACK)
 EPISODIC = causes_with(Trait.EPISODIC)
 EXPLAINS_SILENCE = causes_with(Trait.EXPLAINS_SILENCE)
 SYMPTOMS = causes_with(Trait.SYMPTOM)
@@ -63,14 +64,14 @@ def _row(cause: str, effect: str, relation: Relation) -> Explanation:
 
 def _rows() -> Iterator[Explanation]:
     for detector in DETECTORS:
-        fails_writes = any("proposals-failing" in relation.ids for relation in detector.explains)
-        client_effects = (
-            FAILED_WRITE_EFFECTS
-            if fails_writes and not (detector.planned or detector.momentary)
-            else ()
-        )
-        for relation in (*detector.explains, *client_effects):
+        for relation in detector.explains:
             yield from (_row(detector.id, effect, relation) for effect in relation.ids)
+        declared = {(e, relation.where) for relation in detector.explains for e in relation.ids}
+        fails_writes = any(effect == "proposals-failing" for effect, _ in declared)
+        if fails_writes and not (detector.planned or detector.momentary):
+            for relation in FAILED_WRITE_EFFECTS:
+                implied = (e for e in relation.ids if (e, relation.where) not in declared)
+                yield from (_row(detector.id, effect, relation) for effect in implied)
         for relation in detector.explained_by:
             yield from (_row(cause, detector.id, relation) for cause in relation.ids)
 
@@ -88,15 +89,15 @@ def explanations_for(cause: str, effect: str) -> list[Explanation]:
     return _BY_PAIR.get((cause, effect), [])
 
 
-def subjects_match(where: Where, cause: Finding, effect: Finding) -> bool:
-    """Return whether the subjects of the two findings are related as ``where`` requires."""
+def subjects_match(where: Where, cause: Subject, effect: Subject) -> bool:
+    """Return whether the subjects of two findings are related as ``where`` requires."""
     if where is Where.ANYWHERE:
         return True
     if where is Where.SAME:
-        return cause.subject == effect.subject
+        return cause == effect
     if where is Where.WITHIN:
-        return cause.subject in (effect.subject, CLUSTER)
-    return effect.subject.touches(cause.subject.name) or cause.subject.touches(effect.subject.name)
+        return cause in (effect, CLUSTER)
+    return effect.touches(cause.name) or cause.touches(effect.name)
 
 
 def subjects_overlap(first: Subject, second: Subject) -> bool:

@@ -285,5 +285,5 @@ def _applies(explanation: Explanation, cause: Track, effect: Track, now: float) 
             explanation.may_start_after_cause
             or effect.since <= last + max(TWO_EVALUATIONS_SECONDS, cause.hold_seconds)
         )
-        and subjects_match(explanation.where, cause.finding, effect.finding)
+        and subjects_match(explanation.where, cause.finding.subject, effect.finding.subject)
     )

@@ -34,7 +34,7 @@ from etcdscope.diagnose.lifecycle.state import OpenIncident
 from etcdscope.diagnose.lifecycle.wording import as_worsened, with_extent, with_failing_requests
 from etcdscope.diagnose.tracks import Group, Key, current_key, explains, is_due
 from etcdscope.model.decision import Action, Decision
-from etcdscope.model.finding import Finding, Severity
+from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
 
@@ -112,15 +112,12 @@ def matching_group(
         if cause in group.keys:
             return True
         finding = group.root.finding
-        if not (explanations := explanations_for(finding.detector, tracked.incident.cause)):
-            return False
-        if group.keys & keys:
+        explanations = explanations_for(finding.detector, tracked.incident.cause)
+        if not any(subjects_match(row.where, finding.subject, cause[1]) for row in explanations):
+            return False  # faults of different members share symptoms, such as an election
+        # Of a restored incident, only the cause and the subject are known.
+        if group.keys & keys or tracked.phase is Phase.RESTORED:
             return True
-        if tracked.phase is Phase.RESTORED:  # only its cause and its subject are known
-            restored = Finding(
-                tracked.incident.subject, tracked.incident.severity, tracked.incident.summary
-            )
-            return any(subjects_match(row.where, finding, restored) for row in explanations)
         return last_seen is not None and explains(group.root, last_seen, inputs.now)
 
     return max(

@@ -85,6 +85,7 @@ class _Incidents:
         self._open = {tracked.incident.id: tracked for tracked in incidents}
         self._with_findings: set[str] = set()
         self._recovered: list[OpenIncident] = []
+        self._downgraded: list[Incident] = []  # as they were before a milder cause took over
         self._events: list[Event] = []
         self._decisions: list[Decision] = []
 
@@ -172,6 +173,7 @@ class _Incidents:
             past_events = (key for key in tracked.keys if inputs.detector(key[0]).momentary)
             ended |= dict.fromkeys((tracked.cause, *past_events), now)
             closed.append(replace(tracked.incident, closed_at=now))
+        closed += (replace(incident, closed_at=now) for incident in self._downgraded)
         return Tracking(
             tracks=inputs.tracks,
             open=tuple(self._open.values()),
@@ -187,6 +189,8 @@ class _Incidents:
             self._record(decision, case.finding.key, case.open)
             return changing.with_effects(case) if decision.action is Action.JOIN else case.open
         tracked, notification = changing.with_cause(case)
+        if tracked.cause != case.open.cause and tracked.incident.severity < case.incident.severity:
+            self._downgraded.append(case.incident)
         if notification.action is Action.NOTIFY:
             tracked, report = changing.as_notified(tracked, case)
             self._record(decision, case.finding.key, case.open)

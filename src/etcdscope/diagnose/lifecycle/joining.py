@@ -11,7 +11,6 @@ finding of the group. A "note" is an INFO incident, and a "page" is a more sever
 from typing import Final
 
 from etcdscope.detect.families.consensus.quorum import quorum_lost
-from etcdscope.detect.families.members.restarts import member_restarting
 from etcdscope.detect.families.workload.clients import errors_rising
 from etcdscope.diagnose.causes import (
     ABSENT,
@@ -20,6 +19,8 @@ from etcdscope.diagnose.causes import (
     DURING_RECOVERY,
     EPISODIC,
     INDEPENDENT_FAULTS,
+    ISOLATED,
+    NEEDS_MEMBERS_BACK,
     NETWORK,
     ONE_INCIDENT_PER_CLUSTER,
     SPREADS,
@@ -51,11 +52,14 @@ def members_fail_together(case: Case) -> Decision | None:
     return Decision(Action.JOIN, "both went down at the same moment")
 
 
-def restored_loop_goes_on(case: Case) -> Decision | None:
-    """A restarted etcdscope has not counted the earlier exits, so it finds only the latest."""
-    of_loop = case.open.phase is Phase.RESTORED and case.incident.cause == member_restarting.id
-    if of_loop and is_recurrence(case.finding, case.incident):
-        return Decision(Action.CHANGE, "the member of that loop has exited again")
+def restored_fault_goes_on(case: Case) -> Decision | None:
+    """A restarted etcdscope may find the same fault under another cause id or subject.
+
+    It sees only the latest exit of a crash loop, or a slow network from another leader.
+    """
+    has_paged = case.open.phase is Phase.RESTORED and case.incident.severity > Severity.INFO
+    if has_paged and is_recurrence(case.finding, case.incident):
+        return Decision(Action.CHANGE, "it is the fault that paged before etcdscope restarted")
     return None
 
 
@@ -167,13 +171,9 @@ def symptom_of_bad_link(case: Case) -> Decision | None:
 
 
 def outlasts_recovery(case: Case) -> Decision | None:
-    """Stop treating a finding as a symptom once it has outlasted a normal recovery.
-
-    Planned work gets less time, so that it cannot hide a member that fails after its restart.
-    """
-    fault_after_work = case.planned and case.finding.detector in INDEPENDENT_FAULTS
-    allowed = RECONNECT_SECONDS if fault_after_work else RECOVERY_SECONDS
-    if seconds_since_cause(case) > allowed + SYMPTOM_DELAY_SCRAPES * case.inputs.context.interval:
+    """Stop treating a finding as a symptom once it has outlasted a normal recovery."""
+    delay = SYMPTOM_DELAY_SCRAPES * case.inputs.context.interval
+    if seconds_since_cause(case) > _recovery_seconds(case) + delay:
         return _replace_cause_or_separate(case, "it lasts longer than a recovery takes")
     return None
 
@@ -187,7 +187,7 @@ def symptom(case: Case) -> Decision:
 # The first rule that applies decides. Those after independent_fault see only symptoms.
 RULES: Final = (
     members_fail_together,
-    restored_loop_goes_on,
+    restored_fault_goes_on,
     unconfirmed_incident,
     latent_cause,
     dormant_incident,
@@ -234,6 +234,19 @@ def seconds_since_cause(case: Case) -> float:
     return max(case.group.root.last - last_seen, 0.0)
 
 
+def _recovery_seconds(case: Case) -> float:
+    """Return for how long the finding may outlast the cause.
+
+    Planned work must not hide a member that fails after its restart. An outage that is over must
+    not hide a member that is still cut off, because its page names no such member.
+    """
+    if case.planned and case.finding.detector in INDEPENDENT_FAULTS:
+        return RECONNECT_SECONDS
+    if case.incident.cause in NEEDS_MEMBERS_BACK and case.finding.detector in ISOLATED:
+        return 2 * RECONNECT_SECONDS  # an election comes first
+    return RECOVERY_SECONDS
+
+
 def _replace_cause_or_separate(case: Case, reason: str) -> Decision:
     """Make the finding the incident's new cause if the old cause has ended.
 
@@ -269,6 +282,9 @@ def _is_expected(case: Case) -> bool:
     if finding.detector in DURING_RECOVERY:
         # Over a bad link a member is always catching up, because entries arrive in bursts.
         return incident.cause in NETWORK or seconds_since_cause(case) > 0
+    if finding.detector in UNREACHABLE:
+        # Its peers may hear a returning member before the next poll or scrape succeeds.
+        return incident.cause in ABSENT
     if finding.detector in ABSENT:
         # After a quorum loss, voters return one by one. When polling through pods, a voter that is
         # still down can be detected only once the quorum is back.

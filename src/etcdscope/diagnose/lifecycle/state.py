@@ -76,5 +76,6 @@ class Tracking(Struct, frozen=True):
     open: tuple[OpenIncident, ...] = ()
     ended: Mapping[Key, float] = field(default_factory=dict)  # closing time, by finding
     at: float = float("-inf")  # when the detectors last ran
-    closed: tuple[Incident, ...] = ()  # recently closed incidents, oldest first
+    # Incidents that have recently closed, or that go on with a milder cause, oldest first.
+    closed: tuple[Incident, ...] = ()
     decisions: tuple[Decision, ...] = ()  # the rule decisions of the last evaluation

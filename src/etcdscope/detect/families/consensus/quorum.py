@@ -260,7 +260,7 @@ _NO_RESPONSE_REASONS = {
     closes_after=1.0,
     explains=(
         on_any_subject("quorum-lost", "quorum-margin-zero", before=UNLIMITED_SECONDS, within=30),
-        on_any_subject("member-unreachable", before=UNLIMITED_SECONDS, within=30),
+        on_any_subject(*WRITES, "member-unreachable", before=UNLIMITED_SECONDS, within=30),
         on_any_subject("member-down", "member-frozen", before=UNLIMITED_SECONDS, within=10),
         on_any_subject(*ELECTIONS, *KUBERNETES, before=UNLIMITED_SECONDS, within=60),
     ),
