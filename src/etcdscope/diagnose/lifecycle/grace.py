@@ -10,6 +10,7 @@ from etcdscope.detect.facts.shutdown import may_be_draining
 from etcdscope.detect.families.members.member import member_down
 from etcdscope.detect.families.members.planned import member_stopped
 from etcdscope.diagnose.causes import INDEPENDENT_FAULTS, STORAGE, SYMPTOMS, explanations_for
+from etcdscope.diagnose.lifecycle.phases import Phase
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.model.finding import SELF, Limits, Severity
 from etcdscope.model.incident import Incident
@@ -47,8 +48,8 @@ def _is_second_fault(tracked: OpenIncident, stop: Incident) -> bool:
     such as an expiring certificate may be the reason for the restart. A newer incident counts
     unless it only concerns this member's settings, which the restart may be meant to correct.
     """
-    other = tracked.incident
-    if other.severity is Severity.INFO or tracked.cause_is_over or other.subject.kind == SELF.kind:
+    other, is_present = tracked.incident, tracked.phase is Phase.ACTIVE
+    if other.severity is Severity.INFO or not is_present or other.subject.kind == SELF.kind:
         return False
     is_fault = other.cause in INDEPENDENT_FAULTS | STORAGE
     elsewhere = not other.subject.touches(stop.subject.name)
