@@ -21,12 +21,12 @@ from etcdscope.clock import SystemClock
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident
+from etcdscope.model.incident_labels import AGENT_CAUSES, UNNAMED
 from etcdscope.model.text.printable import one_line
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.matchers import BUILT_IN_LABELS, CAUSE_LABELS, parse_matchers
-from etcdscope.sinks.notification import UNNAMED
 from etcdscope.sinks.outbox import Outbox
-from etcdscope.sinks.tracking import AGENT_CAUSES, ClusterLabels
+from etcdscope.sinks.tracking import ClusterLabels
 
 _CAUSES_SHOWN: Final = 3
 

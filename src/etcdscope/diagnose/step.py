@@ -17,6 +17,7 @@ from etcdscope.detect.facts.scrapes import unscraped_members
 from etcdscope.detect.facts.voters import voters
 from etcdscope.detect.families.agent.unseen import cluster_unobserved
 from etcdscope.detect.scrape_catalog import scrape_detectors
+from etcdscope.diagnose.accepting import mark_accepted
 from etcdscope.diagnose.causes import LOSSY
 from etcdscope.diagnose.description import Context, render_plain_steps
 from etcdscope.diagnose.impact import kubernetes_impact, writes_are_stopped
@@ -53,6 +54,7 @@ from etcdscope.diagnose.verdict import (
     verdict,
 )
 from etcdscope.diagnose.wrong_data import members_with_wrong_data, with_known_wrong_data
+from etcdscope.model.acceptance import AcceptedCauses
 from etcdscope.model.cluster import tolerance
 from etcdscope.model.finding import SELF, BlindSpot, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import (
@@ -146,6 +148,7 @@ class State(Struct, frozen=True):
     findings_changed_at: float = float("-inf")
     unexplained: bool = False
     needs_peer_metrics: bool = False
+    accepted: AcceptedCauses = field(default_factory=AcceptedCauses)
 
     @property
     def in_fleet(self) -> bool:
@@ -291,6 +294,7 @@ def _evaluate(state: State, window: Window) -> tuple[State, list[Event]]:
     blind = unobserved_findings(window, before, findings)
     blind += unresolved_findings(window, before, (*findings, *blind))
     tracking, events = follow(before, findings, now, catalog, context, blind)
+    tracking, events = mark_accepted(tracking, events, state.accepted, state.verdict)
     spots, blind_spot_events = _blind_spots(state.blind, results.blind_spots, now, context)
     new = replace(
         state,

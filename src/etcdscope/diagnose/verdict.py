@@ -39,7 +39,14 @@ from etcdscope.diagnose.causes import (
 )
 from etcdscope.model.cluster import Member, Role, tolerance
 from etcdscope.model.finding import Severity
-from etcdscope.model.incident import Incident, Level, MemberState, Verdict, warnings_and_critical
+from etcdscope.model.incident import (
+    Incident,
+    Level,
+    MemberState,
+    Verdict,
+    needing_attention,
+    warnings_and_critical,
+)
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     APPLIED_TERM,
@@ -97,7 +104,7 @@ def verdict(window: Window, incidents: Sequence[Incident]) -> Verdict:
     states = tuple(member_state(window, m) for m in window.members)
     responding = any(s.reachable for s in states)
     leader_id = _leader(window) if responding else ""
-    level = _LEVELS[max((incident.severity for incident in incidents), default=Severity.INFO)]
+    level = _LEVELS[max((i.severity for i in needing_attention(incidents)), default=Severity.INFO)]
     apiserver_summary = _summarize_apiservers(window, incidents)
     all_down = not responding and _all_voters_down(window, incidents)
     starting = level is Level.OK and bool(unpolled_members(window))
@@ -325,7 +332,7 @@ def just_stopped_responding(window: Window) -> bool:
 
 def most_serious(incidents: Sequence[Incident]) -> str:
     """Return the worst incident in a sentence, and how many others there are; empty if none."""
-    serious = [incident for incident in incidents if incident.severity > Severity.INFO]
+    serious = needing_attention(incidents)
     if not serious:
         return ""
     others = f" (and {len(serious) - 1} more)" if len(serious) > 1 else ""

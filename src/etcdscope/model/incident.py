@@ -18,6 +18,8 @@ from etcdscope.model.finding import (
     Subject,
 )
 
+Ending = Literal["", "recovery", "removal", "threshold"]
+
 
 class StepRemark(Struct, frozen=True):
     """A part of a step's sentence or command that applies only to some platforms.
@@ -82,6 +84,9 @@ class Incident(Struct, frozen=True):
     ``outage_ended_at``: when a finding that stops writes was last seen. It is None during such an
         outage, or if there was none.
     ``merged_into``: the id of the incident that continues this one after a merge.
+    ``accepted``: the reason, if the user has accepted the incident. It then affects no verdict and
+        no receiver. ``accepted_until``: when that ends, if it does.
+    ``ended_by``: what closed the incident, if that is known.
     """
 
     id: str
@@ -112,6 +117,9 @@ class Incident(Struct, frozen=True):
     failed_together: tuple[str, ...] = ()
     outage_ended_at: float | None = None
     merged_into: str = ""
+    accepted: str = ""
+    accepted_until: float | None = None
+    ended_by: Ending = ""
 
     @property
     def open(self) -> bool:
@@ -127,6 +135,11 @@ class Incident(Struct, frozen=True):
 def warnings_and_critical(incidents: Iterable[Incident]) -> list[Incident]:
     """Return the incidents with severity warning or critical."""
     return [incident for incident in incidents if incident.severity > Severity.INFO]
+
+
+def needing_attention(incidents: Iterable[Incident]) -> list[Incident]:
+    """Return the warnings and critical incidents that the user has not accepted."""
+    return [incident for incident in warnings_and_critical(incidents) if not incident.accepted]
 
 
 class Level(StrEnum):

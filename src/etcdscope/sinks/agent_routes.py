@@ -2,10 +2,10 @@
 
 from collections.abc import Iterable, Mapping
 
+from etcdscope.model.incident_labels import RECEIVER_FAILING, UNNAMED
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.matchers import all_match
-from etcdscope.sinks.notification import UNNAMED
-from etcdscope.sinks.tracking import RECEIVER_FAILING, TrackedIncident
+from etcdscope.sinks.tracking import TrackedIncident
 
 Labels = Mapping[str, str]
 

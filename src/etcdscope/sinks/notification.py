@@ -1,16 +1,13 @@
 """What a receiver is sent: an event, with the labels of its cluster and a link."""
 
 from collections.abc import Mapping
-from typing import Final
 from urllib.parse import quote
 
 from msgspec import Struct, field
 
 from etcdscope.model.incident import Event, EventKind, Incident
+from etcdscope.model.incident_labels import UNNAMED
 from etcdscope.model.records import replace
-
-# What the page, the API and /metrics call a cluster without a name.
-UNNAMED: Final = "default"
 
 
 class NotificationThread(Struct, frozen=True):

@@ -12,6 +12,7 @@ from msgspec.structs import asdict
 
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident, MemberState
+from etcdscope.model.incident_labels import UNNAMED
 from etcdscope.model.records import replace
 from etcdscope.model.text.printable import truncate_middle
 from etcdscope.sinks.agent_routes import agent_routes
@@ -19,7 +20,6 @@ from etcdscope.sinks.deliver import ReceiverQueue, encoded
 from etcdscope.sinks.location import location_of
 from etcdscope.sinks.matchers import all_match, selects_cluster
 from etcdscope.sinks.notification import (
-    UNNAMED,
     Notification,
     NotificationThread,
     closing_event,

@@ -16,12 +16,6 @@ from etcdscope.sinks.queue import Queue
 
 log = logging.getLogger(__name__)
 
-QUORUM_LOST: Final = "quorum-lost"
-# A lost quorum and corrupt data pass every silence that does not name them.
-PROTECTED_CAUSES: Final = frozenset({
-    QUORUM_LOST, "cluster-unreachable", "split-brain",
-    "alarm-corrupt", "data-diverged", "auth-diverged", "wal-corrupt", "backend-corrupt",
-})  # fmt: skip
 MAX_SILENCES: Final = 1_000
 # Expired silences are listed for as long as in Alertmanager.
 RETENTION_SECONDS: Final = 120 * 3600.0

@@ -8,18 +8,16 @@ from typing import Final
 import msgspec
 from msgspec import Struct, field
 
-from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, Incident
-from etcdscope.sinks.notification import UNNAMED, Notification
-from etcdscope.sinks.silences import PROTECTED_CAUSES, QUORUM_LOST
+from etcdscope.model.incident_labels import (
+    AGENT_CAUSES,
+    built_in_labels,
+    protected_causes,
+)
+from etcdscope.sinks.notification import Notification
 
 # One expired certificate may hide hundreds of clusters. That is one problem.
 _GROUPED_CAUSE: Final = "cluster-unobserved"
-RECEIVER_FAILING: Final = "sink-failing"
-# The agent detects these while it evaluates its first cluster, but they belong to no cluster.
-AGENT_CAUSES: Final = frozenset(
-    {RECEIVER_FAILING, "store-failing", "monitor-starved", "monitor-paused"}
-)
 
 
 class ClusterLabels(Struct, frozen=True):
@@ -67,28 +65,11 @@ class TrackedIncident(Struct):
         return socket.gethostname() if self.incident.cause in AGENT_CAUSES else ""
 
     def built_in_labels(self) -> dict[str, str]:
-        incident, subject = self.incident, self.incident.subject
-        member = subject.name if subject.kind == "member" else ""
-        return {
-            "cluster": self.cluster or UNNAMED,
-            "cluster_id": incident.cluster,
-            "cause": incident.cause,
-            "alertname": incident.cause,
-            "severity": str(incident.severity),
-            "member": incident.names.get(member, member),
-        }
+        return built_in_labels(self.incident, self.cluster)
 
     def protected_causes(self, *, quorum_lost: bool) -> frozenset[str]:
-        """Return what a silence must name. A lost quorum is often the effect of another cause."""
-        incident = self.incident
-        if self.agent:
-            return frozenset({incident.cause})
-        causes = {incident.cause, *incident.effects}
-        if quorum_lost and incident.severity is Severity.CRITICAL:
-            causes.add(QUORUM_LOST)
-        if incident.cause == "cluster-unreachable":  # naming it accepts the loss of the quorum
-            causes.discard(QUORUM_LOST)
-        return PROTECTED_CAUSES & causes
+        """Return what a silence must name."""
+        return protected_causes(self.incident, quorum_lost=quorum_lost)
 
     def fault_key(self) -> str:
         """Return a key of cluster, cause and subject. Unlike the id, it contains no time."""

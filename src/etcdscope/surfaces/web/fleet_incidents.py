@@ -7,9 +7,9 @@ from typing import Final, Literal
 from msgspec import Struct, field
 
 from etcdscope.model.incident import Incident
+from etcdscope.model.incident_labels import AGENT_CAUSES
 from etcdscope.model.public.contract import SeverityWord, SubjectObject, subject_object
 from etcdscope.model.public.reshaping import reshape
-from etcdscope.sinks.tracking import AGENT_CAUSES
 from etcdscope.surfaces.view.incident_history import IncidentHistory
 from etcdscope.surfaces.web.routes import Call, Moment, Presenters, Route
 

@@ -1,0 +1,96 @@
+"""Marks the incidents that the user has accepted, for as long as they get no worse."""
+
+from collections.abc import Sequence
+from math import inf
+
+from etcdscope.diagnose.causes import ABSENT, ISOLATED
+from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.model.acceptance import Acceptance, AcceptedCauses
+from etcdscope.model.finding import Subject
+from etcdscope.model.incident import Event, EventKind, Incident, Verdict
+from etcdscope.model.incident_labels import built_in_labels, protected_causes
+from etcdscope.model.records import replace
+
+_MEMBER_LOST = ABSENT | ISOLATED
+
+
+def mark_accepted(
+    tracking: Tracking, events: Sequence[Event], accepted: AcceptedCauses, verdict: Verdict | None
+) -> tuple[Tracking, list[Event]]:
+    """Mark incidents and their events. The start and the end of an acceptance are events too."""
+    quorum_lost = verdict is not None and (verdict.margin or 0) < 0
+    incidents, marked_events = [], list(events)
+    for before in tracking.open:
+        acceptance = _acceptance_of(before, accepted, tracking.at, quorum_lost=quorum_lost)
+        tracked = replace(before, incident=_marked(before.incident, acceptance))
+        incidents.append(tracked)
+        if tracked.incident != before.incident:
+            marked_events = _announced(marked_events, tracked.shown, acceptance, tracking.at)
+    return replace(tracking, open=tuple(incidents)), marked_events
+
+
+def _acceptance_of(
+    tracked: OpenIncident, accepted: AcceptedCauses, now: float, *, quorum_lost: bool
+) -> Acceptance | None:
+    """Return the acceptance that covers the incident for the longest time."""
+    incident = tracked.incident
+    valid = [
+        one for one in accepted.acceptances if incident.severity <= one.severity and now < _end(one)
+    ]
+    if not valid:
+        return None
+    covering = []
+    for cause in sorted(_causes_to_accept(incident, quorum_lost=quorum_lost)):
+        for subject in _subjects(tracked):
+            own = built_in_labels(replace(incident, subject=subject), accepted.cluster_name)
+            labels = {**accepted.labels, **own}
+            matching = [
+                one
+                for one in valid
+                if cause in one.causes and all(m.matches(labels) for m in one.matchers)
+            ]
+            if not matching:
+                return None
+            covering.append(max(matching, key=_end))
+    return min(covering, key=_end)
+
+
+def _causes_to_accept(incident: Incident, *, quorum_lost: bool) -> set[str]:
+    """Return the cause, and the effects that accepting it does not include."""
+    causes = {incident.cause, *protected_causes(incident, quorum_lost=quorum_lost)}
+    # A known weakness that takes a member out has become worse, although both are warnings.
+    if incident.cause not in _MEMBER_LOST:
+        causes |= _MEMBER_LOST.intersection(incident.effects)
+    return causes
+
+
+def _subjects(tracked: OpenIncident) -> list[Subject]:
+    """Return all that have the fault, because one incident can stand for several members."""
+    incident = tracked.incident
+    joined = (subject for cause, subject in tracked.keys if cause == incident.cause)
+    return sorted({incident.subject, *joined, *map(Subject.member, incident.failed_together)})
+
+
+def _end(acceptance: Acceptance) -> float:
+    return inf if acceptance.until is None else acceptance.until
+
+
+def _marked(incident: Incident, acceptance: Acceptance | None) -> Incident:
+    if acceptance is None:
+        return replace(incident, accepted="", accepted_until=None)
+    return replace(incident, accepted=acceptance.reason, accepted_until=acceptance.until)
+
+
+def _announced(
+    events: Sequence[Event], incident: Incident, acceptance: Acceptance | None, now: float
+) -> list[Event]:
+    """Mark the events of the incident, or add one if it has none."""
+    if not any(event.incident and event.incident.id == incident.id for event in events):
+        change = Event(EventKind.CHANGED, now, incident.cluster, incident, names=incident.names)
+        return [*events, change]
+    return [
+        replace(event, incident=_marked(event.incident, acceptance))
+        if event.incident and event.incident.id == incident.id
+        else event
+        for event in events
+    ]
