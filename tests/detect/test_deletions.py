@@ -67,6 +67,21 @@ def test_the_keys_without_a_lease_decide(lost, expected):
     assert found(keys_deleted, compared(replace(DELETION, lost=lost))) == expected
 
 
+@pytest.mark.parametrize(
+    ("lost", "routine", "severity"),
+    [
+        pytest.param(6000, 6000, "info", id="pods and jobs"),
+        pytest.param(6300, 6000, "info", id="with some of their ConfigMaps"),
+        pytest.param(6700, 6000, "critical", id="with a quarter of the rest"),
+        pytest.param(8800, 8500, "critical", id="everything, of which most were pods"),
+    ],
+)
+def test_objects_that_come_and_go_are_a_note_and_hide_no_loss(lost, routine, severity):
+    deletion = KeyDeletion(lost=lost, routine=routine, keys_before=8800, keys_after=8800 - lost)
+
+    assert found(keys_deleted, compared(deletion)) == [("cluster", severity)]
+
+
 def test_a_deletion_that_is_compacted_at_once_is_a_clean_up():
     assert found(keys_deleted, scraped(FALLS, compact_revision=101)) == [("cluster", "info")]
 

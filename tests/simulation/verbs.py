@@ -23,6 +23,7 @@ from etcdscope.model.signal import TABLE
 from etcdscope.model.values.deletion import DeletedGroup, KeyDeletion
 from etcdscope.model.values.keyspace import Cell, KeySize, KeyspaceCount, Orphan
 from etcdscope.model.values.logs import LogEvent
+from etcdscope.sources.registry.deleted_keys import comes_and_goes
 
 Settings = Mapping[str, str]
 _CONDITIONS = frozenset(f.name for f in fields(Conditions))
@@ -337,6 +338,9 @@ def _compared(cluster: SimCluster, event: ScenarioEvent) -> None:
             keys_before=lost.pop("before", 0),
             keys_after=lost.pop("after", 0),
             lost=sum(lost.values()),
+            routine=sum(
+                n for name, n in lost.items() if comes_and_goes(f"/registry/{name}/".encode())
+            ),
             groups=tuple(DeletedGroup(*group) for group in lost.items()),
             prefix="/registry/",
             kubernetes=True,

@@ -10,7 +10,7 @@ from etcdscope.detect.facts.deletions import (
     KeyDrop,
     compacted_loss,
     compacted_revision,
-    is_large,
+    is_data_loss,
     key_drop,
     last_deletion,
 )
@@ -124,11 +124,7 @@ class DeletionSource:
 
     def _unresolved_deletion(self) -> KeyDeletion | None:
         deletion = last_deletion(self._window())
-        return (
-            deletion
-            if deletion and is_large(deletion.lost, deletion.keys_before, self._limits())
-            else None
-        )
+        return deletion if deletion and is_data_loss(deletion, self._limits()) else None
 
     def _is_new(self, drop: KeyDrop) -> bool:
         if self._compared_drop is None:
@@ -164,7 +160,7 @@ class DeletionSource:
         self._compared_drop = drop
         if not deletion.lost:
             self._no_loss_until_revision = drop.after.revision
-        large = is_large(deletion.lost, deletion.keys_before, self._limits())
+        large = is_data_loss(deletion, self._limits())
         return deletion if large or not earlier else None
 
     async def _compare(self, drop: KeyDrop, revision: int, *, is_new: bool) -> KeyDeletion:
@@ -183,7 +179,7 @@ class DeletionSource:
         async with self._connect(endpoint, _REQUEST_TIMEOUT_SECONDS) as client:
             async with asyncio.timeout(_COMPARISON_TIMEOUT_SECONDS):
                 found = await comparison(client).since(revision)
-            is_small = not is_large(found.lost, found.keys_before, self._limits())
+            is_small = not is_data_loss(found, self._limits())
             if is_small or not is_new or found.lost > _MAX_SEARCHED_KEYS:
                 return found
             # A slow deletion may have begun long before the metrics showed it.
@@ -193,7 +189,7 @@ class DeletionSource:
                     began = await start_of_deletion(caller, revision, keys_only=keys_only)
                     if began is not None and began != found.revision:
                         whole = await comparison(client).since(began, exact=True)
-                        if is_large(whole.lost, whole.keys_before, self._limits()):
+                        if is_data_loss(whole, self._limits()):
                             return whole
             return found
 

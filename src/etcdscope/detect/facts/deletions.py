@@ -89,6 +89,12 @@ def is_large(lost: float, keys: float, limits: Limits) -> bool:
     return lost > 0 and lost >= max(limits["least_keys"], limits["share"] * keys)
 
 
+def is_data_loss(deletion: KeyDeletion, limits: Limits) -> bool:
+    """Return whether a deletion is large even without the objects that come and go."""
+    routine = deletion.routine
+    return is_large(deletion.lost - routine, deletion.keys_before - routine, limits)
+
+
 def key_drop(window: Window, limits: Limits) -> KeyDrop | None:
     """Return a large drop that most members show. A single member may be loading a snapshot."""
     drops = [drop for member in window.members if (drop := _drop_of(window, member.id, limits))]

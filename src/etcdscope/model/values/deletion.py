@@ -26,6 +26,7 @@ class KeyDeletion(Struct, frozen=True, kw_only=True):
     """Keys that existed at ``revision`` and were deleted, excluding Events and leased keys.
 
     ``keys_before``, ``keys_after``: the total number of keys.
+    ``routine``: how many of the lost keys were objects that come and go, such as Pods and Jobs.
     ``groups``, ``namespaces``: the ones that lost the most keys.
     ``prefix``: the common prefix of all lost keys.
     ``estimated``: some keys were only counted, and not compared one by one.
@@ -42,6 +43,7 @@ class KeyDeletion(Struct, frozen=True, kw_only=True):
     kubernetes: bool = False
     estimated: bool = False
     unread: str = ""
+    routine: int = 0
 
 
 class DeletedScope(Struct, frozen=True, kw_only=True):

@@ -21,7 +21,7 @@ _ROUTINE_RESOURCES: Final = frozenset(
     {
         *("controllerrevisions", "endpointslices", "events", "ipaddresses", "jobs", "leases"),
         *("masterleases", "peerserverleases", "pods", "replicasets", "services/endpoints"),
-        *("certificatesigningrequests", "kubernetes.io/events", "volumeattachments"),
+        *("certificatesigningrequests", "cilium.io/ciliumendpoints", "volumeattachments"),
     }
 )
 _CRDS: Final = "apiextensions.k8s.io/customresourcedefinitions"
@@ -51,7 +51,9 @@ class Burst(Struct, frozen=True):
 
 
 def is_routine(key: bytes) -> bool:
-    return places.is_kubernetes_key(key) and places.locate_key(key).resource in _ROUTINE_RESOURCES
+    if not places.is_kubernetes_key(key):
+        return False
+    return places.locate_key(key).resource.removeprefix("kubernetes.io/") in _ROUTINE_RESOURCES
 
 
 def find_bursts(

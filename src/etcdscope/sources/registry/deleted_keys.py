@@ -31,6 +31,8 @@ _BURST_RATIO: Final = 0.1
 _MAX_GROUPS: Final = 10
 _MAX_NAME_LENGTH: Final = 100
 _EVENTS: Final = ("events", "kubernetes.io/events")
+# The Jobs of CI systems. No controller recreates them, so `undelete` does not take them as routine.
+_CI_RUNS: Final = ("argoproj.io/workflows", "tekton.dev/pipelineruns", "tekton.dev/taskruns")
 
 
 async def start_of_deletion(caller: Caller, revision: int, *, keys_only: bool) -> int | None:
@@ -88,6 +90,7 @@ class KeyComparison:
             prefix=key_text(common[: common.rfind(b"/", 0, _MAX_NAME_LENGTH) + 1]),
             kubernetes=mostly_kubernetes,
             estimated=self._estimated,
+            routine=sum(keys for prefix, keys in objects.items() if comes_and_goes(prefix)),
         )
 
     async def _count(self, revision: int, start: bytes = _ALL, end: bytes = _ALL) -> int:
@@ -171,6 +174,11 @@ class KeyComparison:
             if (lost := before - await self._count(self._new_revision, start, end)) > 0:
                 self._prefixes[prefix] += lost * permanent // len(sample)
                 self._estimated = True
+
+
+def comes_and_goes(prefix: bytes) -> bool:
+    """Return whether clusters prune the objects of this resource as a matter of course."""
+    return is_routine(prefix) or locate_key(prefix).resource in _CI_RUNS
 
 
 def _is_event(key: bytes) -> bool:

@@ -8,6 +8,7 @@ from etcdscope.detect.facts.deletions import (
     KeyDrop,
     compacted_loss,
     compacted_revision,
+    is_data_loss,
     is_large,
     key_drop,
     last_deletion,
@@ -23,6 +24,7 @@ from etcdscope.model.text.formatting import count, elapsed, join_with_and
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.deletion import (
     COMMON_PREFIX,
+    DELETIONS_ENDPOINT,
     KEYS_AFTER,
     KEYS_BEFORE,
     KEYS_LOST,
@@ -35,6 +37,7 @@ from etcdscope.model.values.deletion import (
 # a small store from exceeding the ratio.
 MIN_DELETED_RATIO, MIN_DELETED_KEYS = 0.25, 50.0
 _MAX_LISTED_GROUPS: Final = 3
+_PRUNING_NOTE_SECONDS: Final = 60.0
 _METRICS_ONLY_REASON: Final = "A Prometheus has only the number of keys."
 
 
@@ -77,7 +80,9 @@ def keys_deleted(window: Window, limits: Limits) -> Iterator[Finding | BlindSpot
     Not:     keys on leases, Kubernetes Events, or the keys of `etcdscope bench`. A deletion that
              is compacted at once is taken for a deliberate clean-up, and is only info. It
              still pages if 90 % of the keys went, unless a lease ended, the quota was near, or a
-             database of over 100 MiB is defragmented within 45 s.
+             database of over 100 MiB is defragmented within 45 s. Pods, Jobs, ReplicaSets, the runs
+             of Tekton and Argo and the like come and go: their deletion is only info, unless a
+             large share of the other keys went too.
     """
     drop = key_drop(window, limits)
     cleaned_up = drop is not None and compacted_revision(window) > drop.before.revision
@@ -88,8 +93,10 @@ def keys_deleted(window: Window, limits: Limits) -> Iterator[Finding | BlindSpot
             if cleaned_up
             else drop.without_leases(_METRICS_ONLY_REASON)
         )
-    if deletion and is_large(deletion.lost, deletion.keys_before, limits):
+    if deletion and is_data_loss(deletion, limits):
         yield _deletion_finding(window, deletion, limits)
+    elif deletion and _is_recent_pruning(window, deletion, limits):
+        yield _pruning_finding(window, deletion)
     elif drop and cleaned_up:
         yield _cleanup_finding(window, drop)
     elif drop and deletion and deletion.unread:
@@ -119,7 +126,28 @@ def _cleanup_finding(window: Window, drop: KeyDrop) -> Finding:
     )
 
 
-def _deletion_finding(window: Window, deletion: KeyDeletion, limits: Limits) -> Finding:
+def _is_recent_pruning(window: Window, deletion: KeyDeletion, limits: Limits) -> bool:
+    if not deletion.routine or not is_large(deletion.lost, deletion.keys_before, limits):
+        return False
+    compared_at = window.columns(DELETIONS_ENDPOINT, KEY_DELETION).newest.at
+    return window.now - compared_at <= _PRUNING_NOTE_SECONDS
+
+
+def _pruning_finding(window: Window, deletion: KeyDeletion) -> Finding:
+    revision = str(deletion.revision)
+    return Finding(
+        CLUSTER,
+        Severity.INFO,
+        f"{_describe_deletion(deletion)}. {count(deletion.routine)} of them are objects that come"
+        " and go, so this is taken for a clean-up",
+        (
+            window.evidence("", KEY_DELETION, deletion.lost, name=KEYS_LOST, unit=Unit.COUNT),
+            window.evidence("", KEY_DELETION, revision, name=LAST_REVISION, unit=Unit.NONE),
+        ),
+    )
+
+
+def _describe_deletion(deletion: KeyDeletion) -> str:
     summary = f"{count(deletion.lost)} of {count(deletion.keys_before)} keys were deleted"
     if deletion.estimated:
         summary = f"About {summary}"
@@ -130,14 +158,19 @@ def _deletion_finding(window: Window, deletion: KeyDeletion, limits: Limits) -> 
         summary += (
             f", in {noun} {_list_largest(deletion.namespaces, with_counts=not deletion.estimated)}"
         )
+    return summary
+
+
+def _deletion_finding(window: Window, deletion: KeyDeletion, limits: Limits) -> Finding:
     signal = KEYS if deletion.unread else KEY_DELETION
-    threshold = round(max(limits["least_keys"], limits["share"] * deletion.keys_before))
+    other_keys = deletion.keys_before - deletion.routine
+    threshold = deletion.routine + round(max(limits["least_keys"], limits["share"] * other_keys))
     no_leases = "no lease ended meanwhile" if deletion.unread else "these keys had no lease"
     prefix = window.evidence("", signal, deletion.prefix, name=COMMON_PREFIX, unit=Unit.NONE)
     return Finding(
         CLUSTER,
         Severity.CRITICAL,
-        f"{summary}. {_describe_recoverability(window, deletion)}",
+        f"{_describe_deletion(deletion)}. {_describe_recoverability(window, deletion)}",
         (
             window.evidence(
                 "", signal, deletion.lost, limit=threshold, name=KEYS_LOST, unit=Unit.COUNT
