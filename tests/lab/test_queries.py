@@ -18,7 +18,7 @@ class Said:
     program: str = "etcd"
 
     @property
-    def client_url(self) -> str:
+    def gateway_url(self) -> str:
         return self.name
 
 

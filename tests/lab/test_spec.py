@@ -36,6 +36,10 @@ def test_spec_survives_its_way_to_the_daemon(spec: LabSpec) -> None:
     ("wrong", "sentence"),
     [
         pytest.param({"members": 0}, "1 to 9", id="no members"),
+        pytest.param({"like": "eks"}, "one of kubeadm, k3s", id="platform"),
+        pytest.param({"like": "k3s", "network": "loopback"}, "namespaces", id="shared loopback"),
+        pytest.param({"like": "bitnami", "tls": True}, "no TLS", id="TLS that a platform lacks"),
+        pytest.param({"status_as": "3.6.5"}, "needs --like", id="a relay without a node"),
         pytest.param({"network": "wifi"}, "auto or loopback or namespaces", id="network"),
         pytest.param({"heartbeat_ms": 300}, "five times", id="election shorter than etcd allows"),
     ],

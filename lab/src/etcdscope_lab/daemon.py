@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 
 from etcdscope_lab.cluster import Lab
+from etcdscope_lab.imitation.hosts import prepare_host
 from etcdscope_lab.remote import socket_path
 from etcdscope_lab.spec import LabError, LabSpec, LoadSpec
 from etcdscope_lab.status import fault_status, lab_status
@@ -51,6 +52,8 @@ class LabDaemon:
                 return os.getpid()
             case {"do": "status"}:
                 return await self.status()
+            case {"do": "host", "where": where}:
+                return await prepare_host(self.lab, where)
             case {"do": "fault", "kind": kind, "member": member, "options": options}:
                 return fault_status(await self.lab.fault(kind, member, **options))
             case {"do": "heal", "number": number}:

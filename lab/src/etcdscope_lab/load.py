@@ -78,6 +78,7 @@ class LoadGenerator:
         lab_id: str,
         log: Path,
         inside: Sequence[str] = (),
+        grpc_endpoints: Sequence[str] = (),
         token: str = "",
     ) -> "LoadGenerator":
         async def run(module: ModuleType) -> Process:
@@ -93,8 +94,8 @@ class LoadGenerator:
         }
         if certificates:
             first |= {name: str(path) for name, path in asdict(certificates).items()}
-        for process in (load._process, load._watching):
-            _send(process, first)
+        _send(load._process, first)
+        _send(load._watching, first | {"endpoints": list(grpc_endpoints or endpoints)})
         return load
 
     @property

@@ -1,5 +1,6 @@
 """One member of a lab: its addresses, files and etcd process."""
 
+import asyncio
 import os
 import signal
 from asyncio.subprocess import Process
@@ -11,6 +12,7 @@ from typing import Final
 from etcdscope.model.records import replace
 from etcdscope_lab.certificates import Certificates
 from etcdscope_lab.children import end, spawn
+from etcdscope_lab.imitation.node import GRPC_TUNNEL_PORT, HTTP_TUNNEL_PORT, Node
 from etcdscope_lab.network import CLIENT_PORT, METRICS_PORT, PEER_PORT
 from etcdscope_lab.programs import Program
 from etcdscope_lab.spec import SIGNING_KEY, LabError, LabSpec
@@ -62,10 +64,23 @@ class LabMember:
     learner: bool = False
     member_id: str = ""
     process: Process | None = field(default=None, repr=False)
+    relaying: asyncio.Task[None] | None = field(default=None, repr=False)
 
     @property
     def client_url(self) -> str:
         return f"{self._scheme}://{self.address}:{CLIENT_PORT}"
+
+    @property
+    def grpc_url(self) -> str:
+        """Where the lab's own clients send gRPC."""
+        port = GRPC_TUNNEL_PORT if self.spec.like else CLIENT_PORT
+        return f"{self._scheme}://{self.address}:{port}"
+
+    @property
+    def gateway_url(self) -> str:
+        """Where the lab's own clients send HTTP."""
+        port = HTTP_TUNNEL_PORT if self.spec.like else CLIENT_PORT
+        return f"{self._scheme}://{self.address}:{port}"
 
     @property
     def peer_url(self) -> str:
@@ -75,11 +90,16 @@ class LabMember:
     def metrics_url(self) -> str:
         if self.spec.metrics_listener:
             return f"http://{self.address}:{METRICS_PORT}/metrics"
-        return f"{self.client_url}/metrics"
+        return f"{self.gateway_url}/metrics"
 
     @property
     def data_dir(self) -> Path:
         return self.directory / self.name
+
+    @property
+    def root(self) -> Path:
+        """The files of its node, in an imitation."""
+        return self.directory / f"{self.name}-node"
 
     @property
     def log_path(self) -> Path:
@@ -106,17 +126,47 @@ class LabMember:
             raise LabError(
                 f"{self.name} was added to the member list only: it has no etcd to start"
             )
+        if self.spec.platform:
+            await self._start_on(Node(self.spec.platform, self), self.program)
+            return
         argv = (*self.inside, *self._environment(), *self.program.argv, *self._arguments())
         self.process = await spawn(argv, lab_id=self.lab_id, log=self.log_path)
+
+    async def _start_on(self, node: Node, program: Program) -> None:
+        await self._relay_ended()
+        flags = self._flags() | node.flags
+        if self.flags.advertised:
+            flags["advertise-client-urls"] = self.flags.advertised
+        for flag in (*self.spec.extra_flags, *self.flags.extra):
+            name, equals, value = flag.lstrip("-").partition("=")
+            flags[name] = value if equals else "true"
+        argv = (*self.inside, *node.install(program.argv, flags))
+        self.process = await spawn(argv, lab_id=self.lab_id, log=self.log_path)
+        self.relaying = asyncio.create_task(self._relay(node, self.process))
+
+    async def _relay(self, node: Node, etcd: Process) -> None:
+        """Run the relays as long as etcd, so that the ports of a dead member refuse connections."""
+        argv = (*self.inside, *node.relay_command())
+        relay = await spawn(argv, lab_id=self.lab_id, log=self.directory / "relay.log")
+        try:
+            await etcd.wait()
+        finally:
+            await end(relay)
+
+    async def _relay_ended(self) -> None:
+        if self.relaying:
+            await asyncio.shield(self.relaying)
 
     async def stop(self) -> None:
         """Send SIGTERM and wait for the process to exit; a leader transfers leadership first."""
         self.signal(signal.SIGCONT)
         await end(self.process, grace_s=GRACE_S)
+        await self._relay_ended()
 
     async def kill(self) -> None:
         """Send SIGKILL and wait for the process to exit."""
         await end(self.process)
+        await self._relay_ended()
 
     def signal(self, what: signal.Signals) -> None:
         if self.pid:
@@ -158,6 +208,10 @@ class LabMember:
         return ("env", heartbeat, f"ETCD_ELECTION_TIMEOUT={spec.election_ms}")
 
     def _arguments(self) -> Sequence[str]:
+        usual = (f"--{name}={value}" for name, value in self._flags().items())
+        return (*usual, *self.spec.extra_flags, *self.flags.extra)
+
+    def _flags(self) -> dict[str, str]:
         spec, own = self.spec, self.flags
         flags = {
             "name": self.name,
@@ -170,7 +224,7 @@ class LabMember:
             "initial-cluster-state": own.state,
             "initial-cluster-token": own.token,
         }
-        if not spec.timeouts_in_environment:
+        if not spec.timeouts_in_environment and not spec.like:
             flags["heartbeat-interval"] = str(spec.heartbeat_ms)
             flags["election-timeout"] = str(spec.election_ms)
         if own.quota_bytes:
@@ -189,5 +243,4 @@ class LabMember:
                     f"{side}key-file": str(files.key),
                     f"{side}client-cert-auth": "true",
                 }
-        usual = (f"--{name}={value}" for name, value in flags.items())
-        return (*usual, *spec.extra_flags, *own.extra)
+        return flags

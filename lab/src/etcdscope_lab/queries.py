@@ -25,7 +25,7 @@ async def ask(
     """Send a request to one member; time out after 30 s, as defragmentation takes long."""
     try:
         async with asyncio.timeout(REQUEST_S):
-            return await gateway.call(member.client_url, method, **fields)
+            return await gateway.call(member.gateway_url, method, **fields)
     except TimeoutError:
         raise LabError(
             f"{member.name} did not respond to {method} within {REQUEST_S:.0f} s"
@@ -36,7 +36,7 @@ async def status(gateway: GatewayClient, member: LabMember) -> dict[str, Any] | 
     """Return Maintenance.Status; None without a response within a second."""
     try:
         async with asyncio.timeout(STATUS_S):
-            return await gateway.call(member.client_url, "maintenance/status")
+            return await gateway.call(member.gateway_url, "maintenance/status")
     except (LabError, TimeoutError):
         return None
 
@@ -110,7 +110,7 @@ async def _reads(gateway: GatewayClient, members: Sequence[LabMember]) -> None:
     while voter:
         try:
             async with asyncio.timeout(STATUS_S):
-                await gateway.call(voter.client_url, "kv/range", key=encoded(b"/lab/ready"))
+                await gateway.call(voter.gateway_url, "kv/range", key=encoded(b"/lab/ready"))
         except (LabError, TimeoutError):
             await asyncio.sleep(PAUSE_S)
         else:

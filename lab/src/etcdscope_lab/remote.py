@@ -21,6 +21,7 @@ import msgspec
 
 from etcdscope.model.records import replace
 from etcdscope_lab import cleanup
+from etcdscope_lab.imitation.hosts import Host
 from etcdscope_lab.spec import LabError, LabSpec, LoadSpec
 from etcdscope_lab.status import FaultStatus, LabStatus
 
@@ -66,6 +67,11 @@ def up(spec: LabSpec | None = None, *, name: str = DEFAULT) -> LabStatus:
 
 def status(*, name: str = DEFAULT) -> LabStatus:
     return _read(_ask(name, {"do": "status"}), LabStatus)
+
+
+def host(where: str, *, name: str = DEFAULT) -> Host:
+    """Return how to run a command on a member's node, or elsewhere."""
+    return _read(_ask(name, {"do": "host", "where": where}), Host)
 
 
 def fault(

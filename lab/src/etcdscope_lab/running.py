@@ -16,8 +16,8 @@ from etcdscope_lab.children import end, finish
 from etcdscope_lab.gateway import GatewayClient, hexadecimal
 from etcdscope_lab.load import LoadGenerator
 from etcdscope_lab.member import LabMember, MemberFlags
-from etcdscope_lab.network import Network, open_network
-from etcdscope_lab.spec import SIGNING_KEY, LabError, LabSpec, LoadSpec
+from etcdscope_lab.network import Network, may_make_namespaces, open_network
+from etcdscope_lab.spec import SIGNING_KEY, HostUnsupported, LabError, LabSpec, LoadSpec
 
 if TYPE_CHECKING:
     from etcdscope_lab.certificates import Authority, Certificates
@@ -74,6 +74,10 @@ class LabCluster:
 
     @classmethod
     async def _start(cls, spec: LabSpec, stack: AsyncExitStack) -> Self:
+        if spec.like and not may_make_namespaces():
+            raise HostUnsupported(
+                "--like needs network namespaces: run it as root, with the programs ip and nsenter"
+            )
         program = await _etcd(spec.version)
         lab = await cls._create(spec, stack)
         for _ in range(spec.members):
@@ -111,7 +115,7 @@ class LabCluster:
         lab = cls(spec, lab_id, directory, network, record)
         if spec.auth:
             auth.write_signing_key(directory / SIGNING_KEY)
-        if spec.tls:
+        if spec.tls or (spec.platform and spec.platform.tls):
             lab._create_certificates()
         lab.gateway = await stack.enter_async_context(GatewayClient(lab.certificates))
         return lab
@@ -150,6 +154,11 @@ class LabCluster:
     def endpoints(self) -> list[str]:
         """Client URLs of all members, without those that were only added to the member list."""
         return [member.client_url for member in self.members if member.program]
+
+    @property
+    def login(self) -> str:
+        """The user with the spec's rights, as user:password; empty without authentication."""
+        return f"{auth.USERS[self.spec.rights]}:{self.password}" if self.spec.auth else ""
 
     @property
     def version(self) -> str:
@@ -314,11 +323,12 @@ class LabCluster:
         await self.stop_load()
         self.load = await LoadGenerator.start(
             spec,
-            self.endpoints,
+            [member.gateway_url for member in self.members if member.program],
             self.certificates,
             lab_id=self.lab_id,
             log=self.directory / "load.log",
             inside=await self.network.clients(),
+            grpc_endpoints=[member.grpc_url for member in self.members if member.program],
             token=self.gateway.token,
         )
         return self.load

@@ -6,7 +6,11 @@ from dataclasses import asdict, dataclass, fields
 from pathlib import Path
 from typing import Any, Final, Literal, get_args
 
+from etcdscope_lab.imitation.platforms import PLATFORMS, Platform
+
 NetworkKind = Literal["auto", "loopback", "namespaces"]
+Rights = Literal["root", "read-only", "no-role"]
+StatusVersion = Literal["3.6.5"]
 LoadShape = Literal["steady", "sine", "steps"]
 
 SIGNING_KEY: Final = "jwt.key"
@@ -101,7 +105,9 @@ class LabSpec:
     `--listen-metrics-urls` on port 2381. `certificate_days` is negative for expired certificates.
     `distance` is between this host and the members; the members and the load are near each other.
     `timeouts_in_environment`: the command line does not show raft's timeouts, as under Kubespray.
-    `auth` turns authentication on, with JWTs and the users of `auth.py`.
+    `auth` turns authentication on, with JWTs and the users of `auth.py`; `rights` chooses the one
+    that the lab hands out. `like` names a platform to imitate, which decides on TLS and overrides
+    other settings. `status_as` is the version that its members then report in Status.
     """
 
     members: int = 3
@@ -120,6 +126,9 @@ class LabSpec:
     keep: bool = False
     distance: Distance = Distance()
     auth: bool = False
+    rights: Rights = "root"
+    like: str = ""
+    status_as: StatusVersion | None = None
 
     def __post_init__(self) -> None:
         if not 1 <= self.members <= 9:
@@ -130,6 +139,18 @@ class LabSpec:
             raise LabError(
                 "election_ms must be at least five times heartbeat_ms; etcd refuses less"
             )
+        if self.like and self.like not in PLATFORMS:
+            raise LabError(f"no platform {self.like!r}: write one of {', '.join(PLATFORMS)}")
+        if self.like and self.network == "loopback":
+            raise LabError("--like gives each member its own 127.0.0.1: use --network namespaces")
+        if self.tls and self.platform and not self.platform.tls:
+            raise LabError(f"the imitation of {self.platform.title} has no TLS: leave out --tls")
+        if self.status_as and not (self.like and (self.version or "").startswith("3.5")):
+            raise LabError("--status-as needs --like and --etcd 3.5")
+
+    @property
+    def platform(self) -> Platform | None:
+        return PLATFORMS.get(self.like)
 
     def to_json(self) -> str:
         return json.dumps(asdict(self), default=str)

@@ -77,6 +77,8 @@ class LabStatus:
     certificates: Certificates | None
     problems: tuple[str, ...] = field(default=())
     distance: str = ""
+    imitates: str = ""
+    login: str = ""
 
 
 async def lab_status(lab: Lab, pid: int) -> LabStatus:
@@ -97,6 +99,8 @@ async def lab_status(lab: Lab, pid: int) -> LabStatus:
         certificates=lab.certificates,
         problems=problems,
         distance=str(lab.spec.distance) if lab.spec.distance else "",
+        imitates=lab.spec.platform.title if lab.spec.platform else "",
+        login=lab.login,
     )
 
 

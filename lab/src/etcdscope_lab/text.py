@@ -31,8 +31,7 @@ def status_lines(
             *(_fault(fault, zone) for fault in lab.faults),
             *(line("  ", (problem, "red")) for problem in lab.problems),
             EMPTY,
-            line("  ", f"export ETCDCTL_ENDPOINTS={','.join(lab.endpoints)}", whole=True),
-            *_tls(lab),
+            *(_imitation(lab) if lab.imitates else _variables(lab)),
         ],
         width,
     )
@@ -61,6 +60,22 @@ def _fault(fault: FaultStatus, zone: tzinfo | None) -> WrappedLine:
         (f"{sign.shape} ", sign.style),
         f"fault {fault.number}: {fault.name}{targets} since {since}",
     )
+
+
+def _imitation(lab: LabStatus) -> list[WrappedLine]:
+    return [
+        line("  ", f"An imitation: etcd has the settings of {lab.imitates}, which does not run."),
+        line("  ", f"etcdscope lab run {lab.members[0].name} -- etcdscope check", whole=True),
+        line("  ", "etcdscope lab run elsewhere -- etcdscope check", whole=True),
+    ]
+
+
+def _variables(lab: LabStatus) -> list[WrappedLine]:
+    return [
+        line("  ", f"export ETCDCTL_ENDPOINTS={','.join(lab.endpoints)}", whole=True),
+        *_tls(lab),
+        *([line("  ", f"export ETCDCTL_USER={lab.login}", whole=True)] if lab.login else []),
+    ]
 
 
 def _tls(lab: LabStatus) -> list[WrappedLine]:

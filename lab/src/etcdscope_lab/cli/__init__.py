@@ -16,6 +16,7 @@ def add_commands(app: App) -> None:
     for name, help_text in (
         ("up", "Starts a cluster and leaves it running."),
         ("status", "Shows a running cluster: members, faults, load."),
+        ("run", "Runs a command on a node of an imitated platform."),
         ("fault", "Injects a fault."),
         ("heal", "Undoes one fault, or all."),
         ("down", "Stops a cluster and removes its files."),

@@ -1,5 +1,6 @@
 """The commands below `lab`."""
 
+import os
 import sys
 from typing import TYPE_CHECKING, Annotated, Literal
 
@@ -7,6 +8,8 @@ from cyclopts import Parameter
 
 from etcdscope.cli.access import Output
 from etcdscope.etcd.errors import SettingsError
+from etcdscope_lab.imitation.platforms import PLATFORMS
+from etcdscope_lab.spec import Distance, LabSpec, LoadSpec, Rights, StatusVersion
 
 if TYPE_CHECKING:
     from etcdscope_lab.status import LabStatus
@@ -20,6 +23,18 @@ def up(
     members: Annotated[int, Parameter(help="Number of members, 1 to 9.")] = 3,
     etcd: Annotated[
         str | None, Parameter(help="Version of etcd, e.g. 3.4; default: any that is available.")
+    ] = None,
+    like: Annotated[
+        str,
+        Parameter(help=f"Imitate how a platform sets up etcd: {', '.join(PLATFORMS)}. Needs root."),
+    ] = "",
+    rights: Annotated[
+        Rights | None,
+        Parameter(help="Turn authentication on, and provide a user with these rights."),
+    ] = None,
+    status_as: Annotated[
+        StatusVersion | None,
+        Parameter(help="With --like and etcd 3.5: report this version in Status, and no quota."),
     ] = None,
     network: Annotated[
         Literal["auto", "loopback", "namespaces"],
@@ -54,7 +69,6 @@ def up(
 ) -> int:
     """Start a cluster that runs until `lab down`."""
     from etcdscope_lab import remote
-    from etcdscope_lab.spec import Distance, LabSpec, LoadSpec
 
     spec = LabSpec(
         members=members,
@@ -64,6 +78,10 @@ def up(
         quota_bytes=_bytes(quota) if quota else None,
         load=LoadSpec(rate=load) if load else None,
         distance=Distance.read(distance, loss),
+        auth=rights is not None,
+        rights=rights or "root",
+        like=like.lower(),
+        status_as=status_as,
     )
     return _show(remote.up(spec, name=name), output, json=json)
 
@@ -73,6 +91,21 @@ def status(*, name: LabName = "default", json: Json = False, output: Output = Ou
     from etcdscope_lab import remote
 
     return _show(remote.status(name=name), output, json=json)
+
+
+def run(
+    where: Annotated[str, Parameter(help="A member, such as m1, or `elsewhere`.")],
+    /,
+    *command: Annotated[str, Parameter(help="The command, after `--`.")],
+    name: LabName = "default",
+) -> int:
+    """Run a command with the network and files of a node: `lab run m1 -- etcdscope check`."""
+    from etcdscope_lab import remote
+
+    if not command:
+        raise SettingsError(f"Name a command: etcdscope lab run {where} -- etcdscope check")
+    host = remote.host(where, name=name)
+    os.execvpe(host.prefix[0], [*host.prefix, *command], host.environment(os.environ))  # noqa: S606
 
 
 def fault(

@@ -122,7 +122,7 @@ async def _start(on: Injection, do: str, lease: str = "0") -> Process:
     """Start the clients, and wait until the fault takes effect."""
     lab = on.lab
     spec: dict[str, Any] = {**on.options, "do": do, "prefix": PREFIX, "lease": lease}
-    spec["endpoints"] = [member.client_url for member in on.targets]
+    spec["endpoints"] = [member.gateway_url for member in on.targets]
     if lab.certificates:
         spec |= {name: str(path) for name, path in asdict(lab.certificates).items()}
     program = (*await lab.network.clients(), sys.executable, "-I", "-S", client_process.__file__)
@@ -157,7 +157,7 @@ async def _revoke_all(on: Injection) -> None:
 async def gateway_watches(on: Injection) -> None:
     """Hold a watch on each target through the JSON gateway; it delays a graceful shutdown."""
     for member in on.targets:
-        on.background(_hold_watch(on, member.client_url))
+        on.background(_hold_watch(on, member.gateway_url))
     await asyncio.sleep(REWATCH_S)
 
 

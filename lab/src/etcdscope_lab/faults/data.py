@@ -135,7 +135,7 @@ async def restore(on: Injection) -> None:
     file = lab.directory / "restored.db"
     leader = lab.member(await lab.leader())
     etcdctl, restorer = await asyncio.to_thread(_snapshot_programs, leader.version)
-    at_leader = (*_credentials(leader), f"--endpoints={leader.client_url}")
+    at_leader = (*_credentials(leader), f"--endpoints={leader.grpc_url}")
     await run((*etcdctl, *at_leader, "snapshot", "save", str(file)))
     for number in range(int(on.number("writes"))):
         await lab.call("kv/put", key=encoded(b"/lab/later"), value=encoded(str(number).encode()))

@@ -110,7 +110,7 @@ async def slow_snapshot(on: Injection) -> None:
     The database must be larger than the socket buffers, about 10 MB.
     """
     for member in on.targets:
-        reader, writer = await open_stream(member.client_url, on.lab.certificates)
+        reader, writer = await open_stream(member.gateway_url, on.lab.certificates)
         on.undo.callback(writer.close)
         writer.write(SNAPSHOT_REQUEST)
         await writer.drain()
