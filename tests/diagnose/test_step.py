@@ -50,7 +50,7 @@ def swept(*events: ScenarioEvent, seconds: float) -> Sweeps:
     """Return the agent's readings of three members with these events, in ticks of equal length."""
     end = seconds + STABLE_INTERVAL_SECONDS  # readings are recorded only with their evaluation
     scenario = replace(parse(f"cluster m1 m2 m3 leader=m1\n{end}s end"), events=events)
-    with patch("tests.simulation.agent.HeartbeatSource", lambda _: None):  # as if it were shown
+    with patch("etcdscope.app.watching.HeartbeatSource", lambda _: None):  # as if it were shown
         polled = readings_of(scenario)
     readings = sorted(polled, key=lambda reading: reading.ended)
     ticks = (T0 + TICK_SECONDS * (number + 1) for number in range(round(seconds / TICK_SECONDS)))

@@ -5,30 +5,25 @@ import shutil
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager, nullcontext
 from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
 from unittest.mock import patch
 
-from tests.simulation.auxiliary_sources import AuxiliarySources
-from tests.simulation.client import SimClient
 from tests.simulation.prometheus import SimPoller
-from tests.simulation.sources import member_sources
-from tests.simulation.world import World
+from tests.simulation.wiring import connected_to
+from tests.simulation.world import LOOPBACK_URL, World
 from tests.virtual_time import T0
 
 from etcdscope.app.live import watch
 from etcdscope.app.settings import Settings
 from etcdscope.app.storage import UNKNOWN
+from etcdscope.app.watching import open_engine
 from etcdscope.diagnose.step import State
 from etcdscope.engine import Engine
 from etcdscope.etcd.settings import Access
 from etcdscope.model.incident import Event, Verdict
-from etcdscope.model.reading import Observation
-from etcdscope.model.source import SourceName
 from etcdscope.scheduling.process_budget import Demand, ProcessBudget
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.notification import Notification
-from etcdscope.sources.heartbeat import HeartbeatSource
 
 # The name of the simulated cluster in a fleet.
 NAME = "simulated"
@@ -108,6 +103,7 @@ class Agent:
     async def run(self) -> None:
         """Run until cancelled, and restart whenever the scenario says so."""
         with (
+            connected_to(self._world),
             patch("etcdscope.app.watcher_factory.open_engine", self._open_engine),
             patch("etcdscope.app.live.open_poller", self._open_poller),
         ):
@@ -139,7 +135,11 @@ class Agent:
     def _settings(self, process: Process) -> Settings:
         members = self._world.cluster.members
         names = self._scenario.settings.get("endpoints", ",".join(self._scenario.members))
-        access = Access(tuple(members[name].url for name in names.split(",")))
+        urls = tuple(members[name].url for name in names.split(","))
+        access = Access(
+            (LOOPBACK_URL,) if "beside" in self._scenario.settings else urls,
+            scrape_interval=self._scenario.amount("scrape-interval") or None,
+        )
         prometheus = self._world.prometheus
         scraped = prometheus.targets(self._name) if prometheus else None
         others = (
@@ -172,34 +172,12 @@ class Agent:
 
     @asynccontextmanager
     async def _open_engine(
-        self, settings: Settings, clock, deliver, *, start, own, budget, shown, **_
+        self, settings: Settings, *arguments, **options
     ) -> AsyncIterator[Engine | Neighbour]:
         if settings.name != self._name:
             failing = int(settings.name) <= self._scenario.amount("failing")
-            yield Neighbour(start, budget, Demand.UNEXPLAINED if failing else Demand.NONE)
+            demand = Demand.UNEXPLAINED if failing else Demand.NONE
+            yield Neighbour(options["start"], options["budget"], demand)
             return
-        world, phase = self._world, self._scenario.amount("phase")
-
-        def agent_observations() -> list[Observation]:
-            values = {(o.signal, o.key): o.value for o in own()} | world.cluster.agent_signals
-            return [Observation(signal, value, key) for (signal, key), value in values.items()]
-
-        sources = member_sources(
-            world, clock, lambda: engine.state.window, phase=phase, in_fleet=start.in_fleet
-        )
-        engine = Engine(
-            clock=clock,
-            state=start,
-            sources=sources,
-            given=()
-            if world.kubernetes and world.kubernetes.managed
-            else settings.access.endpoints,
-            deliver=deliver,
-            agent_observations=agent_observations,
-            auxiliary=AuxiliarySources(world),
-            phase=phase,
-            shown=shown,
-            budget=budget,
-            heartbeat=HeartbeatSource(partial(SimClient, world, SourceName.PROBE)),
-        )
-        yield engine
+        async with open_engine(settings, *arguments, **options) as engine:
+            yield engine

@@ -1,39 +1,51 @@
-"""The agent's connections to simulated members. They stand in for the clients in `etcd/`."""
+"""The agent's connections to simulated members. They carry the calls of its real client."""
 
 import asyncio
-from email.utils import formatdate
-from types import SimpleNamespace
 
 from tests.simulation import responses
 from tests.simulation.cluster import SimMember
+from tests.simulation.rights import denial
 from tests.simulation.world import World
-from tests.virtual_time import T0
 
-from etcdscope.etcd.answers import HashKV, Membership, ResponseHeader, Status
+from etcdscope.etcd.answers import version_of
+from etcdscope.etcd.client import EtcdClient
 from etcdscope.etcd.clients import POLL_DEADLINE_SECONDS
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.failures import etcd_error
-from etcdscope.etcd.heartbeat import HeartbeatCall, OnReply
+from etcdscope.etcd.failures import error_from_status, etcd_error
+from etcdscope.etcd.heartbeat import _REQUESTS, HeartbeatCall, OnReply
 from etcdscope.etcd.liveness import Disconnect
+from etcdscope.etcd.proto import Message, method
+from etcdscope.model.knowledge.grpc_codes import BY_METRIC_NAME
 from etcdscope.model.reading import Failure
-from etcdscope.model.records import replace
-from etcdscope.model.source import SourceName
 
 REFUSAL_SECONDS = 0.001
 # The liveness connection's TCP keepalive gives up on a silent host after this time.
 KEEPALIVE_SECONDS = 11.0
 # How long the liveness connection dials a silent port after a disconnect.
 DIAL_SECONDS = 0.2
+# The source whose failure in a scenario's `blind` applies to a call.
+_SOURCES = {
+    "Status": "status",
+    "Range": "probe",
+    "MemberList": "members",
+    "Alarm": "members",
+    "HashKV": "hashes",
+}
 
 
-class SimClient:
-    """The requests of one source to one endpoint."""
+class SimConnection:
+    """The transport of the real ``EtcdClient`` to one endpoint."""
 
-    def __init__(self, world: World, source: SourceName, endpoint: str) -> None:
+    transport, withheld = "grpc", ""
+
+    def __init__(self, world: World, endpoint: str) -> None:
         self._world, self._cluster = world, world.cluster
-        self._source, self._endpoint = source, endpoint
+        self._endpoint, self._address = endpoint, endpoint.partition("://")[2]
 
-    async def request(self, *, linearizable: bool = False) -> SimMember:
+    async def aclose(self) -> None:
+        """Nothing is held open."""
+
+    async def request(self, source: str, *, linearizable: bool = False) -> SimMember:
         """Return the member when its response arrives. Like HTTP polls, it has no deadline."""
         cluster, m = self._cluster, self._world.member_at(self._endpoint)
         if m is None or m.port_state() == "refused":
@@ -51,50 +63,59 @@ class SimClient:
         if linearizable:
             seconds += m.conditions.answers + m.conditions.reads + cluster.read_index(m)
         await asyncio.sleep(seconds)
-        if self._source in m.blind:
-            raise self._error(Failure(m.blind[self._source]), "simulated")
+        if source in m.blind:
+            raise self._error(Failure(m.blind[source]), "simulated")
         if linearizable and m.learner:
             raise self._error(Failure.UNSUPPORTED, "rpc not supported for learner")
         return m
 
-    async def _call(self, *, linearizable: bool = False) -> SimMember:
+    async def unary(self, service: str, name: str, **fields) -> Message:
+        linearizable = (
+            name == "Alarm"  # a proposal, even to list the alarms
+            or fields.get("linearizable", False)
+            or (name == "Range" and not fields.get("serializable"))
+        )
         try:
             async with asyncio.timeout(POLL_DEADLINE_SECONDS):
-                return await self.request(linearizable=linearizable)
+                m = await self.request(_SOURCES[name], linearizable=linearizable)
         except TimeoutError:
             raise self._error(Failure.TIMEOUT) from None
+        self.authorize(m, service, name)
+        if fields.get("revision", 0) > responses.header(m).revision:
+            raise self._error(Failure.REJECTED, "required revision is a future revision")
+        return method(service, name).answer(**responses.rpc_fields(self._cluster, m, name))
+
+    def authorize(self, m: SimMember, service: str, name: str) -> None:
+        if denied := denial(m.user, name):
+            m.counters.denied[f"etcdserverpb.{service}/{name}/{denied.code}"] += 1
+            raise error_from_status(BY_METRIC_NAME[denied.code].name, denied.message, self._address)
 
     def _error(self, failure: Failure, reason: str = "") -> EtcdError:
-        return etcd_error(failure, self._endpoint.partition("://")[2], reason, reason)
+        return etcd_error(failure, self._address, reason, reason)
 
-    async def status(self) -> Status:
-        return responses.status(await self._call())
 
-    async def get(self, key: bytes, *, serializable: bool = False) -> ResponseHeader:
-        return responses.header(await self._call(linearizable=not serializable))
+class SimClient(EtcdClient):
+    """The real client, except for its heartbeat, which needs an HTTP/2 connection."""
+
+    def __init__(self, world: World, endpoint: str) -> None:
+        self._world, self._connection = world, SimConnection(world, endpoint)
+        super().__init__(endpoint, call=self._connection)
+        # The first poll of Status would tell the version, unless it is denied.
+        if (m := world.member_at(endpoint)) and not denial(m.user, "Status"):
+            self._version = version_of(m.version)
 
     def heartbeat(self, call: HeartbeatCall, on_reply: OnReply) -> "SimHeartbeat":
-        return SimHeartbeat(self._world, self, call, on_reply)
-
-    async def membership(self, linearizable: bool = False) -> Membership:
-        m = await self._call(linearizable=linearizable)
-        members = replace(self._cluster.list_of(m), linearizable=linearizable)
-        return Membership(responses.header(m), members)
-
-    async def hash_kv(self, revision: int = 0, of: object = None) -> HashKV:
-        m = await self._call()
-        if revision > responses.header(m).revision:
-            raise self._error(Failure.REJECTED, "required revision is a future revision")
-        return HashKV(responses.header(m), int(m.conditions.data) + 7, 1, None)
+        return SimHeartbeat(self._world, self._connection, call, on_reply)
 
 
 class SimHeartbeat:
     """Sends one request at a time, and passes on its reply. It has no deadline."""
 
     def __init__(
-        self, world: World, client: SimClient, call: HeartbeatCall, on_reply: OnReply
+        self, world: World, connection: SimConnection, call: HeartbeatCall, on_reply: OnReply
     ) -> None:
-        self._world, self._client, self._on_reply = world, client, on_reply
+        self._world, self._connection, self._on_reply = world, connection, on_reply
+        self._service, self._method, _ = _REQUESTS[call]
         self._linearizable = call is not HeartbeatCall.STATUS
         self._waiting: asyncio.Task[None] | None = None
 
@@ -107,28 +128,17 @@ class SimHeartbeat:
 
     async def _ask(self) -> None:
         try:
-            m = await self._client.request(linearizable=self._linearizable)
+            m = await self._connection.request("probe", linearizable=self._linearizable)
+            self._connection.authorize(m, self._service, self._method)
             if self._linearizable and m.conditions.bursts:  # it waits for what is committed now
                 index = max(other.index_committed for other in self._world.cluster.listed)
                 await self._world.until(lambda: m.index_committed >= index)
-            has_leader = self._linearizable or responses.status(m).leader
+            has_leader = self._linearizable or m.lead
             reply = responses.header(m) if has_leader else EtcdError(Failure.REJECTED, "no leader")
         except EtcdError as error:
             reply = error
         self._waiting = None
         self._on_reply(reply)
-
-
-class SimVersionPage:
-    """Serves /version, of which the read probe needs only the ``Date`` header."""
-
-    def __init__(self, world: World) -> None:
-        self._world = world
-
-    async def get(self, url: str, *, max_bytes: int) -> SimpleNamespace:
-        m = await SimClient(self._world, SourceName.PROBE, url.removesuffix("/version")).request()
-        now = T0 + asyncio.get_running_loop().time() + m.conditions.clock
-        return SimpleNamespace(headers={"date": formatdate(now, usegmt=True)})
 
 
 class SimLivenessConnection:
@@ -141,7 +151,7 @@ class SimLivenessConnection:
 
     @classmethod
     async def connect(cls, world: World, endpoint: str) -> "SimLivenessConnection":
-        return cls(world, await SimClient(world, SourceName.LIVENESS, endpoint).request())
+        return cls(world, await SimConnection(world, endpoint).request("presence"))
 
     def close(self) -> None:
         """Nothing is held open."""

@@ -5,12 +5,14 @@ compares the resulting signals with recordings.
 """
 
 from bisect import bisect_left
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import Enum
 from itertools import accumulate, permutations
 
 from tests.simulation.distance import Distance
+from tests.simulation.rights import User
 
 from etcdscope.model.cluster import Member, MemberList, Role, quorum
 from etcdscope.model.reading import Histogram, Value
@@ -21,6 +23,7 @@ from etcdscope.model.values.logs import LogEvent
 
 BOUNDS = (*(0.001 * 2**i for i in range(14)), float("inf"))
 MIB = 2.0**20
+DEFAULT_QUOTA_BYTES = 2048 * MIB
 # The simulation advances in steps of this length.
 STEP_SECONDS = 0.05
 # A leader gives up its stream to a peer whose host is silent after this time. Other members,
@@ -72,6 +75,7 @@ class Counters:
     failed_proposals: float = 0.0
     calls: float = 0.0
     failed_calls: float = 0.0
+    denied: Counter[str] = field(default_factory=Counter)  # the agent's, by service/method/code
     leader_changes: float = 0.0
     keepalives: float = 0.0  # bytes received
     received: dict[str, float] = field(default_factory=dict)
@@ -94,7 +98,7 @@ class Conditions:
     behind: float = 0.0
     db: float = 30 * MIB
     in_use: float = 24 * MIB
-    quota: float = 2048 * MIB
+    quota: float = DEFAULT_QUOTA_BYTES
     certificate: float = 0.0
     clock: float = 0.0
     bursts: float = 0.0
@@ -160,6 +164,9 @@ class SimMember:
     heard_quorum: float = 0.0
     alarms: tuple[tuple[str, str], ...] = ()
     blind: dict[str, str] = field(default_factory=dict)
+    user: User = User.ROOT
+    lacks: tuple[str, ...] = ()  # the HTTP paths that its client port does not serve
+    version: str = "3.5.30"
     conditions: Conditions = field(default_factory=Conditions)
     distance: Distance = field(default_factory=Distance)
     counters: Counters = field(default_factory=Counters)
@@ -227,7 +234,9 @@ def delivered_fraction(every: float, now: float, passed: float) -> float:
 class SimCluster:
     """The members and their links. ``now`` is in seconds from the start of the scenario."""
 
-    def __init__(self, names: tuple[str, ...], leader: str, term: int, writes: float) -> None:
+    def __init__(
+        self, names: tuple[str, ...], leader: str, term: int, writes: float, index: float = 1000.0
+    ) -> None:
         self.now = 0.0
         self.writes = writes
         self.members: dict[str, SimMember] = {}
@@ -242,7 +251,8 @@ class SimCluster:
         self.count_history = CountHistory()
         self.deletions = list[KeyDeletion]()  # until a reading has reported them
         for name in names:
-            self.join(name).term = term
+            member = self.join(name)
+            member.term, member.index_committed = term, index
         for a, b in permutations(self.listed, 2):
             a.active[b.id] = True
         if leader:
@@ -251,7 +261,7 @@ class SimCluster:
     def join(self, name: str) -> SimMember:
         """Add a running member."""
         index = len(self.members)
-        member = SimMember(name, f"{0xA1 + index:x}", index, index_committed=1000.0)
+        member = SimMember(name, f"{0xA1 + index:x}", index)
         member.started_at = member.ready_at = -3600.0
         self.members[name] = member
         self.relist()

@@ -56,7 +56,7 @@ class SimPrometheus:
             Observation(signal.IS_LEADER, float(m.lead == m.id)),
             Observation(signal.DB_BYTES, float(m.conditions.db)),
             Observation(signal.DB_IN_USE_BYTES, float(m.conditions.in_use)),
-            Observation(signal.VERSION, responses.VERSION),
+            Observation(signal.VERSION, m.version),
         )
         observations = responses.with_overrides(m, SourceName.METRICS, observations, now)
         return Reading(

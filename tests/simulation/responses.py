@@ -1,17 +1,18 @@
 """What a simulated member reports about itself."""
 
-from collections.abc import Iterable, Iterator
+from collections import Counter
+from collections.abc import Iterator, Sequence
 
-from tests.simulation.cluster import Counted, SimCluster, SimMember
+from tests.simulation.cluster import DEFAULT_QUOTA_BYTES, Counted, Counters, SimCluster, SimMember
 from tests.virtual_time import T0
 
-from etcdscope.etcd.answers import ResponseHeader, Status
+from etcdscope.etcd.answers import ResponseHeader
 from etcdscope.model import signal
-from etcdscope.model.cluster import Role
+from etcdscope.model.cluster import Member, Role
 from etcdscope.model.reading import Observation
 from etcdscope.model.source import SourceName
 
-CLUSTER_ID, VERSION = "c1a5c1a5", "3.5.30"
+CLUSTER_ID = "c1a5c1a5"
 # Elections and membership changes add log entries, but no revisions.
 ENTRIES_WITHOUT_REVISION = 10
 # Every member has these series. They change only if a scenario sets them.
@@ -42,22 +43,72 @@ def header(m: SimMember) -> ResponseHeader:
     return ResponseHeader(CLUSTER_ID, m.id, revision, m.term)
 
 
-def status(m: SimMember) -> Status:
+def rpc_fields(cluster: SimCluster, m: SimMember, method: str) -> dict[str, object]:
+    """Return the fields of a gRPC response."""
+    fields: dict[str, object] = {}
+    match method:
+        case "Status":
+            fields = _status(m)
+        case "MemberList":
+            fields = {"members": [_listed(member) for member in cluster.list_of(m).members]}
+        case "HashKV":
+            fields = {"hash": int(m.conditions.data) + 7, "compact_revision": 1}
+        case "Alarm":
+            alarms = [{"memberID": int(who, 16), "alarm": kind} for kind, who in m.alarms]
+            fields = {"alarms": alarms}
+    ids = {"cluster_id": int(CLUSTER_ID, 16), "member_id": int(m.id, 16)}
+    return {"header": {**ids, "revision": header(m).revision, "raft_term": m.term}, **fields}
+
+
+def _listed(member: Member) -> dict[str, object]:
+    return {
+        "ID": int(member.id, 16),
+        "name": member.name,
+        "peerURLs": member.peer_urls,
+        "clientURLs": member.client_urls,
+        "isLearner": member.is_learner,
+    }
+
+
+def _status(m: SimMember) -> dict[str, object]:
     alarms = [f"memberID:{int(who, 16)} alarm:{kind} " for kind, who in m.alarms]
-    return Status(
-        cluster_id=CLUSTER_ID,
-        member_id=m.id,
-        revision=header(m).revision,
-        version=VERSION,
-        db_bytes=int(m.conditions.db),
-        db_in_use_bytes=int(m.conditions.in_use),
-        leader=m.lead,
-        raft_index=int(m.index_committed),
-        raft_applied_index=int(m.index_committed - m.conditions.behind),
-        raft_term=m.term,
-        is_learner=m.learner,
-        errors=(*alarms, *([] if m.lead else ["etcdserver: no leader"])),
-    )
+    # Status has the quota since 3.6.0, but the default one only since 3.6.6.
+    since = (3, 6, 6) if m.conditions.quota == DEFAULT_QUOTA_BYTES else (3, 6, 0)
+    has_quota = tuple(map(int, m.version.split("."))) >= since
+    return {
+        "version": m.version,
+        "dbSize": int(m.conditions.db),
+        "dbSizeInUse": int(m.conditions.in_use),
+        "dbSizeQuota": int(m.conditions.quota) if has_quota else 0,
+        "leader": int(m.lead or "0", 16),
+        "raftIndex": int(m.index_committed),
+        "raftAppliedIndex": _applied_index(m),
+        "raftTerm": m.term,
+        "isLearner": m.learner,
+        "errors": (*alarms, *([] if m.lead else ["etcdserver: no leader"])),
+    }
+
+
+def _applied_index(m: SimMember) -> int:
+    return int(m.index_committed - m.conditions.behind)
+
+
+def metrics_page(m: SimMember) -> str:
+    """Return the lines of /metrics that repeat Status. ``metrics`` has the others, parsed."""
+    values = {
+        "etcd_debugging_mvcc_current_revision": header(m).revision,
+        "etcd_mvcc_db_total_size_in_bytes": m.conditions.db,
+        "etcd_mvcc_db_total_size_in_use_in_bytes": m.conditions.in_use,
+        "etcd_server_has_leader": bool(m.lead),
+        f'etcd_server_id{{server_id="{m.id}"}}': 1,
+        "etcd_server_is_leader": m.lead == m.id,
+        "etcd_server_is_learner": m.learner,
+        "etcd_server_proposals_applied_total": _applied_index(m),
+        "etcd_server_proposals_committed_total": m.index_committed,
+        "etcd_server_quota_backend_bytes": m.conditions.quota,
+        f'etcd_server_version{{server_version="{m.version}"}}': 1,
+    }
+    return "".join(f"{series} {int(value)}\n" for series, value in values.items())
 
 
 def raft_status(cluster: SimCluster, m: SimMember) -> Iterator[Observation]:
@@ -65,7 +116,7 @@ def raft_status(cluster: SimCluster, m: SimMember) -> Iterator[Observation]:
     yield Observation(signal.RAFT_TERM, m.term)
     yield Observation(signal.RAFT_LEAD, m.lead)
     yield Observation(signal.RAFT_COMMIT, int(m.index_committed))
-    yield Observation(signal.RAFT_APPLIED, int(m.index_committed - m.conditions.behind))
+    yield Observation(signal.RAFT_APPLIED, _applied_index(m))
     yield Observation(signal.FLAGS, tuple(sorted(m.flags.items())))
     if m.role is Role.LEADER:
         yield Observation(signal.LEAD_TRANSFEREE, m.transferee)
@@ -92,17 +143,26 @@ def metrics(cluster: SimCluster, m: SimMember) -> Iterator[Observation]:
     yield Observation(signal.PROCESS_START, T0 + m.started_at)
     # etcd counts the keepalives of all peers as received from "0".
     yield Observation(signal.PEER_RECEIVED_BYTES, _whole(counters.keepalives), "0")
-    if counters.failed_calls:
-        method = "etcdserverpb.KV/Txn"
-        yield Observation(signal.GRPC_STARTED, _whole(counters.calls), method)
-        yield Observation(signal.GRPC_HANDLED, _whole(counters.calls - counters.failed_calls), "OK")
-        yield Observation(signal.GRPC_HANDLED, _whole(counters.failed_calls), "Unavailable")
-        yield Observation(
-            signal.GRPC_ERRORS, _whole(counters.failed_calls), f"{method}/Unavailable"
-        )
+    yield from _call_metrics(counters)
     for peer in cluster.listed:
         if peer is not m:
             yield from _peer_metrics(m, peer.id)
+
+
+def _call_metrics(counters: Counters) -> Iterator[Observation]:
+    calls, started, handled = dict(counters.denied), Counter(), Counter()
+    if counters.failed_calls or counters.denied:
+        calls["etcdserverpb.KV/Txn/OK"] = counters.calls - counters.failed_calls
+    if counters.failed_calls:
+        calls["etcdserverpb.KV/Txn/Unavailable"] = counters.failed_calls
+    for key, count in calls.items():
+        method, _, code = key.rpartition("/")
+        started[method] += count
+        handled[code] += count
+        if code != "OK":
+            yield Observation(signal.GRPC_ERRORS, _whole(count), key)
+    for name, counts in ((signal.GRPC_STARTED, started), (signal.GRPC_HANDLED, handled)):
+        yield from (Observation(name, _whole(count), key) for key, count in counts.items())
 
 
 def _peer_metrics(m: SimMember, peer: str) -> Iterator[Observation]:
@@ -121,12 +181,13 @@ def _whole(count: float) -> float:
 
 
 def with_overrides(
-    m: SimMember, source: SourceName, observations: Iterable[Observation], now: float
+    m: SimMember, source: SourceName, observations: Sequence[Observation], now: float
 ) -> tuple[Observation, ...]:
     """Replace the values of the signals that the scenario has set."""
     if not (m.overrides or m.growing):
         return tuple(observations)
     values = m.overrides | {key: _whole(counter.at(now)) for key, counter in m.growing.items()}
-    own = {key: value for key, value in values.items() if key[0].read_by is source}
+    read = {(one.signal, one.key) for one in observations}
+    own = {key: value for key, value in values.items() if key[0].read_by is source or key in read}
     kept = (one for one in observations if (one.signal, one.key) not in own)
     return (*kept, *(Observation(name, value, key) for (name, key), value in own.items()))

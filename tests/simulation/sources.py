@@ -6,94 +6,54 @@ replaced, and take their schedule from the real class.
 
 import asyncio
 from collections.abc import Callable, Iterable, Iterator
-from functools import partial
 
 from tests.simulation import responses
-from tests.simulation.client import SimClient, SimLivenessConnection, SimVersionPage
+from tests.simulation.client import SimConnection
 from tests.simulation.cluster import SimMember
+from tests.simulation.http_client import SimHttpClient
 from tests.simulation.world import World
 from tests.virtual_time import T0
 
 from etcdscope.diagnose.polling import without_own_delay
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.settings import Security
 from etcdscope.model import signal
-from etcdscope.model.protocols import Clock, KeepsConnections, Schedule, Source
+from etcdscope.model.protocols import KeepsConnections, Schedule, Source
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
-from etcdscope.model.source import FLEET_SCRAPE_SECONDS, SourceName
-from etcdscope.model.timeseries.window import Window
-from etcdscope.sources.certificates import CertificatesSource
-from etcdscope.sources.hashes import HashesSource, hash_targets
+from etcdscope.model.source import SourceName
 from etcdscope.sources.host import HostSource
-from etcdscope.sources.liveness import LivenessSource
-from etcdscope.sources.members import MembersSource
-from etcdscope.sources.metrics import MetricsSource
+from etcdscope.sources.pages import fetch_page
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.ports import PROBE_TIMEOUT_SECONDS, PortsSource
-from etcdscope.sources.probe import ProbeSource
-from etcdscope.sources.raft_status import RaftStatusSource
-from etcdscope.sources.status import StatusSource, raft_status_works
 
 # The lag of an agent that discards the durations of a poll, but trusts its timeouts.
 LATE_POLL_LAG_RATIO = 0.2
 
 
-def member_sources(
-    world: World, clock: Clock, window: Callable[[], Window], *, phase: float, in_fleet: bool
-) -> list[Source]:
-    """Return the sources that poll every member."""
-
-    def clients(name: SourceName) -> Callable[[str], SimClient]:
-        return partial(SimClient, world, name)
-
-    def peer_url(endpoint: str) -> str:
-        member = window().member(window().endpoints.get(endpoint, ""))
-        return member.peer_urls[0] if member else ""
-
-    sources = [
-        StatusSource(clients(SourceName.STATUS), lambda: raft_status_works(window())),
-        MembersSource(clients(SourceName.MEMBERS)),
-        PageSource(world, RaftStatusSource, signal.RAFT_STATUS_SECONDS, responses.raft_status),
-        _metrics(world, in_fleet=in_fleet),
-        SimPortsSource(world),
-        ProbeSource(clients(SourceName.PROBE), SimVersionPage(world)),
-        LivenessSource(
-            Security(), peer_url, lambda to, _: SimLivenessConnection.connect(world, to.url)
-        ),
-        HashesSource(
-            clients(SourceName.HASHES),
-            clock,
-            lambda: hash_targets(window()),
-            phase=phase,
-            turn=phase / FLEET_SCRAPE_SECONDS,
-            in_fleet=in_fleet,
-        ),
-        *_optional_sources(world),
-    ]
-    return [WithOverrides(source, world) for source in sources]
+def simulated(sources: Iterable[Source], world: World) -> list[Source]:
+    return [WithOverrides(one, world) for real in sources if (one := _stand_in(real, world))]
 
 
-def _metrics(world: World, *, in_fleet: bool) -> "PageSource":
-    configured = world.scenario.amount("scrape-interval") or None
-    real = MetricsSource(None, interval=configured, in_fleet=in_fleet)
-    interval = configured or real.schedule.fleet_interval
-
-    def observe(cluster, m):
-        yield from responses.metrics(cluster, m)
-        if interval:
-            yield Observation(signal.SCRAPE_INTERVAL, interval)
-
-    return PageSource(world, real, signal.METRICS_SECONDS, observe)
-
-
-def _optional_sources(world: World) -> Iterator[Source]:
-    """Yield the sources of hosts and certificates, if the scenario describes any."""
+def _stand_in(real: Source, world: World) -> Source | None:
+    """Hosts and certificates are polled only if the scenario describes any."""
     names = {name.partition("[")[0] for event in world.scenario.events for name in event.settings}
-    if any(signal.TABLE[name].read_by is SourceName.HOST for name in names & signal.TABLE.keys()):
-        yield SimHostSource()
-    if "certificate" in names:
-        yield PageSource(world, CertificatesSource, None, _certificate)
+    described = {signal.TABLE[name].read_by for name in names & signal.TABLE.keys()}
+    source: Source | None = real
+    match real.name:
+        case SourceName.RAFTVARS:
+            duration = signal.RAFT_STATUS_SECONDS
+            source = PageSource(world, real, duration, responses.raft_status, "/debug/vars")
+        case SourceName.METRICS:
+            source = SimMetricsSource(world, real)
+        case SourceName.PORTS:
+            source = SimPortsSource(world)
+        case SourceName.HOST if SourceName.HOST in described:
+            source = SimHostSource()
+        case SourceName.CERTIFICATE if "certificate" in names:
+            source = PageSource(world, real, None, _certificate)
+        case SourceName.HOST | SourceName.CERTIFICATE | SourceName.ADVERTISED:
+            source = None
+    return source
 
 
 def _certificate(_: object, m: SimMember) -> Iterator[Observation]:
@@ -110,18 +70,38 @@ class PageSource:
         real: Source,
         duration: signal.Signal | None,
         observe: Callable[..., Iterable[Observation]],
+        path: str = "",
     ) -> None:
         self.name, self.schedule = real.name, real.schedule
         self._world, self._duration, self._observe = world, duration, observe
+        self._path = path
 
     async def read(self, endpoint: str, at: float) -> Reading:
         poll = Poll(self.name, endpoint, at)
         try:
-            m = await SimClient(self._world, self.name, endpoint).request()
+            m = await SimConnection(self._world, endpoint).request(self.name)
+            if self._path in m.lacks:
+                await fetch_page(SimHttpClient(self._world), endpoint + self._path, max_bytes=100)
         except EtcdError as error:
             return poll.failed(error)
         duration = [Observation(self._duration, poll.seconds)] if self._duration else []
         return poll.result((*self._observe(self._world.cluster, m), *duration), m.id)
+
+
+class SimMetricsSource:
+    """Lets ``real`` scrape a short page, and adds the other series without parsing them."""
+
+    def __init__(self, world: World, real: Source) -> None:
+        self.name, self.schedule = real.name, real.schedule
+        self._world, self._real = world, real
+
+    async def read(self, endpoint: str, at: float) -> Reading:
+        reading = await self._real.read(endpoint, at)
+        if reading.failure:
+            return reading
+        others = responses.metrics(self._world.cluster, self._world.member_at(endpoint))
+        by_series = {(one.signal, one.key): one for one in (*reading.observations, *others)}
+        return replace(reading, observations=tuple(by_series.values()))
 
 
 class SimPortsSource:

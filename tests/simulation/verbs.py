@@ -15,6 +15,7 @@ from tests.simulation.cluster import (
 )
 from tests.simulation.kubernetes import SimKubernetes
 from tests.simulation.kubernetes_verbs import concerns, happen_there
+from tests.simulation.rights import User
 from tests.simulation.scenario import ScenarioError, ScenarioEvent, amount, value
 from tests.virtual_time import T0
 
@@ -198,6 +199,23 @@ def _readable(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     m.blind.clear()
 
 
+def _authenticates(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
+    if event.settings.get("agent") not in list(User):
+        raise ScenarioError(f"say whom etcd takes the agent for: agent={'|'.join(User)}")
+    m.user = User(event.settings["agent"])
+
+
+def _lacks(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
+    pages = ("/metrics", "/debug/vars", "/health", "/version")
+    m.lacks = {("http",): pages, ("nothing",): ()}.get(event.words, event.words)
+    if not {*m.lacks} <= {*pages}:
+        raise ScenarioError(f"a member lacks http, nothing, or some of {' '.join(pages)}")
+
+
+def _runs(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
+    m.version = event.words[0]
+
+
 def _logs(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:
     """Write a line to its log."""
     numbers = {k: amount(v) for k, v in event.settings.items() if k in _NUMBERS}
@@ -269,6 +287,9 @@ _MEMBER: Mapping[str, Callable[[SimCluster, SimMember, ScenarioEvent], None]] = 
     "alarm": _alarm,
     "blind": _blind,
     "readable": _readable,
+    "authenticates": _authenticates,
+    "lacks": _lacks,
+    "runs": _runs,
     "removed": _removed,
     "logs": _logs,
     "promoted": _promoted,

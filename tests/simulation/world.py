@@ -13,6 +13,8 @@ from tests.simulation.verbs import happen
 
 # An agent that lags for more than a second still runs this long between two stalls.
 MIN_RUN_SECONDS = 0.25
+# It leads to the member on whose host the agent runs.
+LOOPBACK_URL = "http://127.0.0.1:2379"
 
 
 class World:
@@ -29,6 +31,8 @@ class World:
             scenario.settings.get("leader", ""),
             int(scenario.amount("term", "2")),
             scenario.amount("writes", "50/s"),
+            # No member can be behind by more entries than there are.
+            index=max([1000.0, *(event.amount("behind", "0") for event in scenario.events)]),
         )
         for member in self.cluster.members.values():
             member.distance.dice.seed(f"{scenario.settings.get('seed', '')}/{member.name}")
@@ -59,14 +63,18 @@ class World:
     def step(self) -> None:
         now = self._steps * STEP_SECONDS
         self._steps += 1
+        # Faults begin and end only with an event, with a shutdown, or through Kubernetes.
+        may_change = self.kubernetes or any(m.closes_at for m in self.cluster.listed)
         while self._events and self._events[0].at <= now + 1e-9:
             self._happen(self._events.popleft())
+            may_change = True
         self.cluster.advance(now)
         if self.kubernetes:
             self.kubernetes.advance(now, STEP_SECONDS)
         if self.prometheus:
             self.prometheus.advance(now)
-        self.truth.observe()
+        if may_change:
+            self.truth.observe()
         if (lag := self.cluster.agent_lag) and now >= self._next_lag_at:
             self._next_lag_at = now + max(1.0, lag + MIN_RUN_SECONDS)
             self._stall(now, lag)
@@ -101,4 +109,6 @@ class World:
 
     def member_at(self, endpoint: str) -> SimMember | None:
         """Return the newest member with this client URL; a replacement may reuse one."""
+        if endpoint == LOOPBACK_URL:
+            return self.cluster.members.get(self.scenario.settings.get("beside", ""))
         return next((m for m in reversed(self.cluster.members.values()) if m.url == endpoint), None)

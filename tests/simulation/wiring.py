@@ -1,0 +1,61 @@
+"""Connects the engine that `app/watching.py` builds to the simulated world."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from itertools import repeat
+from unittest.mock import patch
+
+from tests.simulation.auxiliary_sources import AuxiliarySources
+from tests.simulation.client import SimClient, SimLivenessConnection
+from tests.simulation.http_client import SimHttpClient
+from tests.simulation.sources import simulated
+from tests.simulation.world import World
+
+from etcdscope.app.access import EtcdRoute
+from etcdscope.engine import Engine
+from etcdscope.model.reading import Observation
+from etcdscope.model.records import replace
+from etcdscope.model.source import FLEET_SCRAPE_SECONDS
+from etcdscope.sources.liveness import LivenessSource
+
+
+@contextmanager
+def connected_to(world: World) -> Iterator[None]:
+    """A source that uses etcd's client or the HTTP client needs no line here."""
+
+    def connect(endpoint, _security):
+        return SimLivenessConnection.connect(world, endpoint.url)
+
+    with (
+        patch("etcdscope.etcd.clients.EtcdClient", lambda url, *_, **__: SimClient(world, url)),
+        patch.multiple(
+            "etcdscope.app.watching",
+            route_to=partial(_route, world),
+            HttpClient=lambda *_: SimHttpClient(world),
+            LivenessSource=partial(LivenessSource, connect=connect),
+            Engine=partial(_engine, world),
+            _PHASES=repeat(world.scenario.amount("phase") / FLEET_SCRAPE_SECONDS),
+            _SHIFTS=repeat(0),
+        ),
+    ):
+        yield
+
+
+async def _route(world: World, settings, *_) -> EtcdRoute:
+    managed = world.kubernetes and world.kubernetes.managed
+    return EtcdRoute(replace(settings.access, endpoints=()) if managed else settings.access)
+
+
+def _engine(world: World, *, sources, agent_observations, auxiliary, **others) -> Engine:
+    def with_overrides() -> list[Observation]:
+        values = {(o.signal, o.key): o.value for o in agent_observations()}
+        values |= world.cluster.agent_signals
+        return [Observation(signal, value, key) for (signal, key), value in values.items()]
+
+    return Engine(
+        sources=simulated(sources, world),
+        agent_observations=with_overrides,
+        auxiliary=AuxiliarySources(world),
+        **others,
+    )
