@@ -17,6 +17,7 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
+from etcdscope.model.vitals import VitalSign
 
 Ending = Literal["", "recovery", "removal", "threshold"]
 
@@ -177,6 +178,7 @@ class MemberState(Struct, frozen=True):
     commit_p99: float | None = None
     peer_rtt: float | None = None
     why_not: str = ""  # why the member is unreachable
+    seen_by_peers: bool = False  # it has no address to poll, but its peers show that it works
 
 
 class Verdict(Struct, frozen=True):
@@ -196,6 +198,7 @@ class Verdict(Struct, frozen=True):
     leader: str = ""
     term: int | None = None
     members: tuple[MemberState, ...] = ()
+    vital_signs: tuple[VitalSign, ...] = ()
 
     @property
     def names(self) -> dict[str, str]:

@@ -32,6 +32,7 @@ class SourceName(StrEnum):
     ADVERTISED = "advertised", "TCP probe"
     CERTIFICATE = "certificate", "certificate", 7200.0
     HASHES = "hashes", "Maintenance.HashKV", 7200.0
+    ALARMS = "alarms", "/health or Maintenance.Alarm", 12.0
     HOST = "host", "host", 12.0
 
     LOGS = "logs", "etcd's log"
@@ -73,6 +74,7 @@ DEFAULT_SCRAPE_SECONDS = 5.0
 FLEET_SCRAPE_SECONDS = 10.0
 _AUXILIARY = frozenset(
     {
+        SourceName.ALARMS,
         SourceName.LOGS,
         SourceName.KUBERNETES,
         SourceName.APISERVER,

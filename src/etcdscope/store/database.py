@@ -21,12 +21,13 @@ _APPLICATION: Final = 0x45536370  # "EScp"
 # Of new files. A commit writes whole pages, and changes only a few bytes in most of them.
 _PAGE_BYTES: Final = 1_024
 _CHECKPOINT_BYTES: Final = 4 * 2**20
-FORMAT: Final = 4
+FORMAT: Final = 5
 # By format: the statements that convert it to the next one.
 _MIGRATIONS: Final[Mapping[int, tuple[str, ...]]] = {
     1: (),  # format 2 has the same tables, and values that older versions would skip silently
     2: (),  # so has format 3: deleted keys, downgrades, and the episodes of an incident
     3: (),  # and format 4: heartbeats, without which a healthy member would seem silent
+    4: (),  # and format 5: vital signs, and alarms that were read without Status
 }
 
 _SCHEMA: Final = """

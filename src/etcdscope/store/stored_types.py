@@ -74,6 +74,7 @@ from etcdscope.model.values.kubernetes import (
     StaticPod,
 )
 from etcdscope.model.values.logs import LogEvent, TraceStep
+from etcdscope.model.vitals import VitalSign
 
 STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "census.Cell": Cell,
@@ -141,6 +142,7 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "remedy.Procedure": Procedure,
     "remedy.Remedy": Remedy,
     "source.SourceName": SourceName,
+    "vitals.VitalSign": VitalSign,
 }
 # Names that an earlier release wrote. They are only read.
 FORMER_TYPES: Final[Mapping[str, type[Any]]] = {

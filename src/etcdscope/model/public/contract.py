@@ -28,6 +28,7 @@ from etcdscope.model.public.json_schemas import schema_of
 from etcdscope.model.public.reshaping import Moment, moment, reshape
 from etcdscope.model.records import replace
 from etcdscope.model.text.printable import json_bytes
+from etcdscope.model.vitals import VitalSign
 
 SeverityWord = Literal["info", "warning", "critical"]
 VerdictWord = Literal["ok", "warning", "critical", "unknown"]
@@ -133,7 +134,10 @@ class BlindSpotLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class MemberObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The last observed state of a member. ``why_not`` is the reason if it is unreachable."""
+    """The last observed state of a member. ``why_not`` is the reason if it is unreachable.
+
+    ``seen_by_peers``: present if it has no address to poll, but its peers show that it works.
+    """
 
     name: str
     id: str
@@ -154,6 +158,7 @@ class MemberObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     commit_p99: float | None = msgspec.field(default=None, name="commit_p99_seconds")
     peer_rtt: float | None = msgspec.field(default=None, name="peer_rtt_seconds")
     why_not: str | None = None
+    seen_by_peers: bool = False
 
 
 class VerdictLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -173,6 +178,7 @@ class VerdictLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     term: int | None = None
     version: str | None = None
     members: tuple[MemberObject, ...]
+    vital_signs: tuple[VitalSign, ...] = ()
 
 
 class ClusterObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -198,6 +204,7 @@ class CheckObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     members: tuple[MemberObject, ...]
     incidents: tuple[IncidentLine, ...]
     blind_spots: tuple[BlindSpotLine, ...]
+    vital_signs: tuple[VitalSign, ...] = ()
 
 
 Line = IncidentLine | BlindSpotLine | VerdictLine
@@ -253,6 +260,7 @@ def check_object(
             members=tuple(map(_member, verdict.members)),
             incidents=tuple(_incident_line(i, EventKind.OPENED, at, names) for i in incidents),
             blind_spots=tuple(blind_spot_line(b, at, verdict.cluster, names) for b in blind_spots),
+            vital_signs=verdict.vital_signs,
         )
     )
 

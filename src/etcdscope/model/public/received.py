@@ -13,6 +13,7 @@ def verdict(data: CheckObject) -> Verdict:
         data.cluster,
         level=Level(data.verdict),
         sentence=data.summary,
+        vital_signs=data.vital_signs,
         cluster=data.cluster.id or "",
         leader=data.cluster.leader_id or "",
         members=tuple(
