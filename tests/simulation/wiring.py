@@ -17,6 +17,7 @@ from etcdscope.engine import Engine
 from etcdscope.model.reading import Observation
 from etcdscope.model.records import replace
 from etcdscope.model.source import FLEET_SCRAPE_SECONDS
+from etcdscope.sources.hashes import HashesSource
 from etcdscope.sources.liveness import LivenessSource
 
 
@@ -34,12 +35,18 @@ def connected_to(world: World) -> Iterator[None]:
             route_to=partial(_route, world),
             HttpClient=lambda *_: SimHttpClient(world),
             LivenessSource=partial(LivenessSource, connect=connect),
+            HashesSource=_hashes_with_certificate,
             Engine=partial(_engine, world),
             _PHASES=repeat(world.scenario.amount("phase") / FLEET_SCRAPE_SECONDS),
             _SHIFTS=repeat(0),
         ),
     ):
         yield
+
+
+def _hashes_with_certificate(*arguments, **options) -> HashesSource:
+    """Otherwise every simulated cluster would have the finding auth-off."""
+    return HashesSource(*arguments, **options | {"anonymous": False})
 
 
 async def _route(world: World, settings, *_) -> EtcdRoute:
