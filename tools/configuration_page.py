@@ -9,6 +9,7 @@ from pathlib import Path
 from etcdscope.cli.access import Cluster
 from etcdscope.cli.agent_settings import Agent
 from etcdscope.cli.config_schema import Schema, config_schema, properties_of
+from etcdscope.cli.configuration.acceptances import AcceptOptions
 from etcdscope.cli.configuration.file_sd import FileSdOptions
 from etcdscope.cli.configuration.receiver_settings import KINDS, ROUTED_KINDS
 from etcdscope.cli.configuration.tables import key_of
@@ -33,6 +34,7 @@ def page() -> str:
         clusters=_table(properties_of(Cluster)),
         file_sd=_table(properties_of(FileSdOptions)),
         receivers=_table(properties_of(*ROUTED_KINDS)),
+        accept=_table(properties_of(AcceptOptions)),
         inherited=", ".join(f"`{key_of(name)}`" for name in inherited),
         need_restart=", ".join(f"`{key_of(name)}`" for name in NEED_RESTART),
         limits="\n".join(map(_thresholds, detectors)),

@@ -155,7 +155,11 @@ class ClusterWatcher:
     def _as_configured(self, state: State) -> State:
         new = self._configured or state
         return replace(
-            state, detectors=new.detectors, limits=new.limits, idle_interval=new.idle_interval
+            state,
+            detectors=new.detectors,
+            limits=new.limits,
+            accepted=new.accepted,
+            idle_interval=new.idle_interval,
         )
 
     def adopt(self, incidents: Iterable[Incident]) -> None:

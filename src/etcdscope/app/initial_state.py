@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector
 from etcdscope.diagnose.step import IDLE_INTERVAL_SECONDS, State
+from etcdscope.model.acceptance import AcceptedCauses
 from etcdscope.model.finding import Limits, NextTest
 from etcdscope.runbooks.incidents import fit_to
 
@@ -15,6 +16,7 @@ def initial_state(
     name: str = "unknown",
     detectors: tuple[Detector, ...] = DETECTORS,
     idle_interval: float = IDLE_INTERVAL_SECONDS,
+    accepted: AcceptedCauses | None = None,
 ) -> State:
     """Return an empty state with the reference lookups that the pure core cannot import."""
     return State(
@@ -22,6 +24,7 @@ def initial_state(
         limits,
         name=name,
         idle_interval=idle_interval,
+        accepted=accepted or AcceptedCauses(),
         fit_to=fit_to,
         find_test=_find_test,
     )

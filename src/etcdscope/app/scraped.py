@@ -132,7 +132,8 @@ async def check_scraped(settings: Settings) -> Checked:
     assert settings.prometheus
     assert settings.scraped
     began = time()
-    judge = ScrapedJudge(settings.scraped, initial_state(settings.limits, name=settings.name))
+    start = initial_state(settings.limits, name=settings.name, accepted=settings.accepted)
+    judge = ScrapedJudge(settings.scraped, start)
     async with PrometheusClient(settings.prometheus.access) as client:
         source = PrometheusHistory(client, settings.prometheus.scope)
         async for span in source.readings(settings.scraped, began - LATELY, began):

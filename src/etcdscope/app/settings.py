@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from etcdscope.etcd.settings import Access
+from etcdscope.model.acceptance import Acceptance, AcceptedCauses
 from etcdscope.model.finding import Limits
 
 if TYPE_CHECKING:
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
 _NOT_OF_POLLING = frozenset({
     "data_dir", "history_from", "record", "listen", "token", "write_token", "receivers",
     "external_url", "registry", "also", "prometheus", "shares", "own_health", "workers", "agents",
-    "limits", "labels", "discovers", "problems",
+    "limits", "acceptances", "labels", "discovers", "problems",
 })  # fmt: skip
 
 
@@ -79,6 +80,7 @@ class Settings:
 
     access: Access
     limits: Mapping[str, Limits] = field(default_factory=dict)
+    acceptances: tuple[Acceptance, ...] = ()
     data_dir: Path | None = None
     history_from: "PrometheusAccess | None" = None
     record: Path | None = None
@@ -114,6 +116,10 @@ class Settings:
     def clusters(self) -> tuple["Settings", ...]:
         """Return the settings of each cluster that this process monitors."""
         return tuple(one for one in (self, *self.also) if self.monitors(one.name))
+
+    @property
+    def accepted(self) -> AcceptedCauses:
+        return AcceptedCauses(self.acceptances, self.name, dict(self.labels))
 
     def polls_like(self, other: "Settings") -> bool:
         """Return whether a running cluster can take the other settings without a restart."""

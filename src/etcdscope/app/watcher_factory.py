@@ -150,6 +150,7 @@ class WatcherFactory:
         """Return the state before the first evaluation."""
         return initial_state(
             one.limits,
+            accepted=one.accepted,
             detectors=DETECTORS if self._is_first(one) else _OF_CLUSTERS,
             name=one.name or UNKNOWN,
             idle_interval=FLEET_IDLE_INTERVAL_SECONDS

@@ -96,7 +96,9 @@ async def open_engine(
         clients = route.clients(given, members=members)
         stack.push_async_callback(clients.aclose)
         counted = await counting(clients) if counting else None
-        start = start or initial_state(settings.limits, idle_interval=idle_interval)
+        start = start or initial_state(
+            settings.limits, accepted=settings.accepted, idle_interval=idle_interval
+        )
         start = _repeating_connection(start, settings, route)
         phase = next(_PHASES) % 1.0 * FLEET_SCRAPE_SECONDS
         sources = await open_sources(

@@ -8,6 +8,7 @@ from cyclopts import Parameter
 
 from etcdscope.cli.access import Cluster
 from etcdscope.cli.agent_settings import Agent
+from etcdscope.cli.configuration.acceptances import ACCEPT, AcceptOptions
 from etcdscope.cli.configuration.clusters import BY_MEMBER
 from etcdscope.cli.configuration.file_sd import FILE_SD, FileSdOptions
 from etcdscope.cli.configuration.receiver_settings import KINDS, ROUTED_KINDS
@@ -48,6 +49,7 @@ def config_schema() -> Schema:
         FILE_SD: _by_name(properties_of(FileSdOptions) | cluster),
         "receivers": _by_name({"matchers": _MATCHERS} | properties_of(*ROUTED_KINDS)),
         "limits": _table(thresholds),
+        ACCEPT: _by_name(properties_of(AcceptOptions)),
     }
     return {
         "$schema": "http://json-schema.org/draft-07/schema#",  # what TOML editors support

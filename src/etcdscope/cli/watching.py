@@ -9,6 +9,7 @@ from cyclopts import Parameter
 from etcdscope.cli import FAILED
 from etcdscope.cli.access import Cluster, Json, Output
 from etcdscope.cli.checking import print_verdict
+from etcdscope.cli.configuration.acceptances import skipped, too_severe
 from etcdscope.cli.configuration.file import read
 from etcdscope.cli.configuration.settings import limits_of, settings_of
 from etcdscope.cli.debug_pod import DebugPod
@@ -59,6 +60,14 @@ def check(
         str | None,
         Parameter(name="--for", help="Observe for this long, e.g. 10s, to measure rates."),
     ] = None,
+    skip: Annotated[
+        list[str] | None,
+        Parameter(
+            help="Cause to accept up to a warning, or CAUSE=critical; repeatable. It is shown, but"
+            " does not affect the exit code.",
+            negative="",
+        ),
+    ] = None,
     identity: IdentityFiles = None,
     prometheus: Prometheus = Prometheus(),
     cluster: Cluster = Cluster(),
@@ -73,9 +82,11 @@ def check(
     from etcdscope.inputs.age import read_identities
 
     output.open_log()
+    skips = skipped(skip or ())
     settings, notices = settings_of(cluster)
     settings = replace(settings, identities=read_identities(identity))
     settings = through(prometheus, cluster, debug_pod.allowed(settings), several=False)
+    settings = replace(settings, acceptances=(*settings.acceptances, *skips))
     if settings.scraped:
         from etcdscope.app.scraped import check_scraped
 
@@ -83,6 +94,7 @@ def check(
     else:
         seconds = 0.0 if for_ is None else parse_duration(for_, "--for", allow_zero=True)
         checked = run(check_cluster(settings, observe=seconds))
+    notices = (*notices, *too_severe(skips, checked.incidents))
     return print_verdict(checked, notices, json=json, colour=output.color)
 
 

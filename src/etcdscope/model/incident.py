@@ -19,7 +19,7 @@ from etcdscope.model.finding import (
 )
 from etcdscope.model.vitals import VitalSign
 
-Ending = Literal["", "recovery", "removal", "threshold"]
+Ending = Literal["", "recovery", "removal", "threshold", "timeout"]
 
 
 class StepRemark(Struct, frozen=True):

@@ -6,12 +6,12 @@ from datetime import tzinfo
 from rich.text import Text
 
 from etcdscope.diagnose.verdict import headline_incident
-from etcdscope.model.incident import Incident, Level, Verdict, warnings_and_critical
+from etcdscope.model.incident import Incident, Level, Verdict, needing_attention
 from etcdscope.model.public.retrospect import lasted
 from etcdscope.model.text.formatting import certainty, clock, elapsed, subject_label
 from etcdscope.surfaces.lines import fold, line
 from etcdscope.surfaces.members import margin_and_quorum
-from etcdscope.surfaces.symbols import DIM, LEVELS, OK, SEVERITIES
+from etcdscope.surfaces.symbols import DIM, LEVELS, incident_sign
 
 
 def cut(text: Text, width: int) -> Text:
@@ -50,7 +50,7 @@ def headline(verdict: Verdict, incidents: Sequence[Incident], now: float, width:
     lines = fold([line(f" {sign.shape} ", (verdict.sentence, style))], width - 1)[:2]
     lines[0].stylize(style)
     meta = [margin_and_quorum(verdict)] if verdict.voters else []
-    if found := warnings_and_critical(incidents):
+    if found := needing_attention(incidents):
         first = headline_incident(found)
         meta = [certainty(first.confidence), duration_of(first, now), *meta]
     return [*lines, cut(Text(f"   {' · '.join(meta)}", style=DIM), width)]
@@ -61,7 +61,8 @@ def duration_of(incident: Incident, now: float) -> str:
 
 
 def incident_row(incident: Incident, now: float, width: int, zone: tzinfo | None = None) -> Text:
-    sign = SEVERITIES[incident.severity] if incident.open else OK
+    sign = incident_sign(incident)
+    state = "accepted" if incident.open and incident.accepted else incident.state
     subject = (
         ""
         if incident.subject.kind == "cluster"
@@ -71,7 +72,7 @@ def incident_row(incident: Incident, now: float, width: int, zone: tzinfo | None
     text = Text(" ").append(f"{sign.shape} ", style=sign.style)
     text.append(f"{clock(incident.since, zone)} ")
     text.append(f"{incident.cause:{cause}.{cause}} ", style="bold" if incident.open else "")
-    text.append(f"{subject:{who}.{who}} {incident.state:8} ")
+    text.append(f"{subject:{who}.{who}} {state:8} ")
     text.append(f"{duration_of(incident, now):>6}  ")
     text.append(incident.summary, style="" if incident.open else DIM)
     return cut(text, width)

@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from etcdscope.model.cluster import Role
 from etcdscope.model.finding import Severity
-from etcdscope.model.incident import Level
+from etcdscope.model.incident import Incident, Level
 
 
 class Sign(Struct, frozen=True):
@@ -70,3 +70,11 @@ ASCII: Mapping[str, str] = {
 def marks(members: Iterable[str]) -> Mapping[str, Sign]:
     """Return every member's symbol. The order of the ids makes it the same in every view."""
     return {member: MARKS[i % len(MARKS)] for i, member in enumerate(sorted(members))}
+
+
+def incident_sign(incident: Incident) -> Sign:
+    """Return the sign of an incident. An accepted one keeps its shape, but has no colour."""
+    if not incident.open:
+        return OK
+    sign = SEVERITIES[incident.severity]
+    return Sign(sign.shape, DIM) if incident.accepted else sign

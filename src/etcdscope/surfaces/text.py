@@ -16,9 +16,10 @@ from etcdscope.model.incident import (
     Incident,
     Level,
     Verdict,
-    warnings_and_critical,
+    needing_attention,
 )
 from etcdscope.model.public.retrospect import lasted
+from etcdscope.model.text.accepted import acceptance_note
 from etcdscope.model.text.formatting import (
     certainty,
     clock,
@@ -41,7 +42,7 @@ from etcdscope.surfaces.lines import (
     runbook_lines,
 )
 from etcdscope.surfaces.members import DOWN, margin_and_quorum, rows
-from etcdscope.surfaces.symbols import BLIND, DIM, LEVELS, OK, SEVERITIES, Sign
+from etcdscope.surfaces.symbols import BLIND, DIM, LEVELS, OK, SEVERITIES, Sign, incident_sign
 
 # Above this confidence, alternatives are not shown.
 SURE = 0.9
@@ -70,7 +71,7 @@ def check(
 ) -> list[Text]:
     """Return what ``check`` prints. ``began``: when it started."""
     lines = [verdict_line(verdict.level, verdict.sentence), *_cluster_facts(verdict), EMPTY]
-    for incident in warnings_and_critical(incidents):
+    for incident in needing_attention(incidents):
         sign = SEVERITIES[incident.severity]
         repeated = verdict.sentence.startswith(incident.summary)
         title = [] if repeated else [_title(sign, f"{incident.summary}.", f"bold {sign.style}")]
@@ -78,8 +79,9 @@ def check(
         body = [line("  ", about), *indented(explanation(incident), 2)]
         lines += [*title, *body, EMPTY]
     lines += [*members, EMPTY] if (members := rows(verdict, incidents, width)) else []
-    notes = [i for i in incidents if i.severity is Severity.INFO]
+    notes = [i for i in incidents if i.severity is Severity.INFO and not i.accepted]
     for section in (
+        [one for i in incidents if i.accepted for one in _accepted(i)],
         [_note(i) for i in notes],
         blind_spot_lines(blind_spots, verdict.names),
         [line("  note: ", notice) for notice in notices],
@@ -118,8 +120,13 @@ def _cluster_facts(verdict: Verdict) -> list[WrappedLine]:
     return [line("  ", (text, DIM))] if text else []
 
 
+def _accepted(incident: Incident) -> list[WrappedLine]:
+    about = f"{_cause(incident)} · {acceptance_note(incident)}"
+    return [_note(incident), line("    ", (about, DIM))]
+
+
 def _note(incident: Incident) -> WrappedLine:
-    sign = SEVERITIES[Severity.INFO]
+    sign = incident_sign(incident)
     return WrappedLine(
         Text.assemble("  ", (sign.shape, sign.style), " "), Text(f"{incident.summary}.")
     )
@@ -137,6 +144,8 @@ def about_incident(
         seconds = lasted(incident, at)
         ago = f" ({elapsed(seconds)})" if seconds >= 1.0 else ""
         words.append(f"since {clock(incident.since, zone)} {zone_name(incident.since, zone)}{ago}")
+    if incident.accepted:
+        words.append(acceptance_note(incident))
     return Text(" · ".join(words), style=DIM)
 
 
@@ -305,8 +314,9 @@ class EventPrinter:
             self._down.pop(incident.id, None)
         changed = "" if event.kind is EventKind.OPENED else "update: "
         body = Text.assemble(changed, (incident.summary, "bold"))
+        word = "accepted" if incident.accepted else str(incident.severity)
         lines = [
-            self._first(event, SEVERITIES[incident.severity], str(incident.severity), body),
+            self._first(event, incident_sign(incident), word, body),
             self._continuation(about_incident(incident, event.at, self._zone)),
         ]
         if known != incident.cause and incident.severity > Severity.INFO:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from etcdscope.cli.access import Cluster
+from etcdscope.cli.configuration.acceptances import ACCEPT, read_acceptances
 from etcdscope.cli.configuration.clusters import ClusterTable, has_address, read_cluster_table
 from etcdscope.cli.configuration.discovery import Discovery, discover
 from etcdscope.cli.configuration.file_sd import FILE_SD, FileSource, read_source
@@ -25,10 +26,11 @@ from etcdscope.cli.configuration.tables import (
 )
 from etcdscope.cli.configuration.thresholds import Thresholds, overridden, read_thresholds
 from etcdscope.inputs.errors import SettingsError, reason_of
+from etcdscope.model.acceptance import Acceptance
 from etcdscope.model.records import replace
 from etcdscope.model.text.printable import truncate_middle
 
-SECTIONS: Final = ("agent", "defaults", "clusters", FILE_SD, "receivers", "limits")
+SECTIONS: Final = ("agent", "defaults", "clusters", FILE_SD, "receivers", "limits", ACCEPT)
 AGENT: Final = ("agent",)
 DEFAULTS: Final = ("defaults",)
 MAX_BYTES: Final = 4 * 2**20
@@ -50,6 +52,7 @@ class Configuration:
     sources: Mapping[str, FileSource] = field(default_factory=dict)
     discovery: Discovery = field(default_factory=Discovery)
     limits: Thresholds = field(default_factory=dict)
+    acceptances: Mapping[str, Acceptance] = field(default_factory=dict)
     agent: Table = field(default_factory=dict)
     receivers: Mapping[str, Table] = field(default_factory=dict)
     path: Path | None = None
@@ -184,6 +187,7 @@ def parse(path: Path | None) -> Configuration:
                 name: read_source(name, one) for name, one in named_tables(raw, FILE_SD).items()
             },
             limits=overridden(limits, defaults.limits),
+            acceptances=read_acceptances(named_tables(raw, ACCEPT)),
             agent=converted(raw.get("agent", {}), dict[str, Any], ("agent",)),
             receivers=named_tables(raw, "receivers"),
         )

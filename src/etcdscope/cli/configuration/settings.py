@@ -190,7 +190,14 @@ def _unusable(name: str, file: Configuration, error: str) -> "Settings":
     from etcdscope.etcd.settings import Access
 
     labels, limits = file.clusters[name].labels or {}, limits_of(file, name)
-    return Settings(access=Access(()), name=name, labels=labels, limits=limits, error=error)
+    return Settings(
+        access=Access(()),
+        name=name,
+        labels=labels,
+        limits=limits,
+        acceptances=tuple(file.acceptances.values()),
+        error=error,
+    )
 
 
 def _settings(
@@ -217,6 +224,7 @@ def _settings(
         backups=tuple(one.backups or ()),
         protected_namespaces=_patterns(one.protected_namespace or ()),
         limits=limits_of(file, name),
+        acceptances=tuple(file.acceptances.values()),
         logs=_logs(one.logs or ()),
         node_exporters=dict(map(_node_exporter, one.node_exporter or ())),
         name=name,

@@ -1,6 +1,7 @@
 """Settings that are valid, but can never take effect. They do not keep the agent from starting."""
 
 import re
+import time
 import tomllib
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -14,7 +15,7 @@ from etcdscope.clock import SystemClock
 from etcdscope.model.finding import Severity
 from etcdscope.model.public.reshaping import moment
 from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.matchers import BUILT_IN_LABELS, selects_cluster
+from etcdscope.sinks.matchers import BUILT_IN_LABELS, LabelMatcher, selects_cluster
 from etcdscope.sinks.named import NamedReceiver
 from etcdscope.sinks.receivers import ReceiverOptions
 
@@ -25,7 +26,7 @@ _PLACEHOLDER: Final = re.compile(
 
 
 def file_warnings(file: Configuration) -> Iterator[str]:
-    """Yield the warnings about placeholders, labels and thresholds."""
+    """Yield the warnings about placeholders, labels, thresholds and accepted causes."""
     for keys in dict.fromkeys(_with_placeholder(tomllib.loads(file.text), ())):
         yield (
             f"{'.'.join(keys)} contains a placeholder such as ${{VARIABLE}}, which is used as it is"
@@ -41,6 +42,17 @@ def file_warnings(file: Configuration) -> Iterator[str]:
     for where, table in tables.items():
         inherited = file.table_of(where.removeprefix("clusters.")).limits
         yield from (f"{where}.limits.{one}" for one in threshold_warnings(table.limits, inherited))
+    yield from _acceptance_warnings(file)
+
+
+def _acceptance_warnings(file: Configuration) -> Iterator[str]:
+    clusters = [KnownCluster(name, one.labels or {}) for name, one in file.clusters.items()]
+    for name, acceptance in file.acceptances.items():
+        if acceptance.until is not None and acceptance.until <= time.time():
+            yield f"accept.{name} ended at {moment(acceptance.until)}; remove or extend it."
+        matchers = [one for one in acceptance.matchers if isinstance(one, LabelMatcher)]
+        for warning in matcher_warnings(matchers, clusters or None):
+            yield f"accept.{name}: {warning}"
 
 
 def discovery_warnings(file: Configuration) -> Iterator[str]:

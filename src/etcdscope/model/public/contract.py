@@ -87,7 +87,8 @@ class IncidentLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """An incident that opened, changed or closed. Only closed incidents have ``until``.
 
     ``recovering``: the cause has ended, but its effects persist. ``merged_into``: the incident has
-    closed, but its fault continues in the incident with this id.
+    closed, but its fault continues in the incident with this id. ``accepted``: the reason, if the
+    user has accepted it. ``ended_by``: recovery, removal, threshold or timeout, if that is known.
     """
 
     at: Moment
@@ -114,6 +115,9 @@ class IncidentLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     test: NextTest | None = None
     recovering: bool = False
     merged_into: str | None = None
+    accepted: str | None = None
+    accepted_until: Moment | None = None
+    ended_by: str | None = None
 
 
 class BlindSpotLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -283,6 +287,7 @@ def _incident_line(
         since=moment(incident.since),
         until=None if until is None else moment(until),
         seconds=None if until is None else round(max(until - incident.since, 0.0), 3),
+        accepted_until=moment(incident.accepted_until) if incident.accepted_until else None,
         evidence=tuple(evidence_object(e, names) for e in incident.evidence),
     )
 

@@ -50,6 +50,7 @@ def _incident(data: IncidentLine, names: dict[str, str]) -> Incident:
             for e in data.evidence
         ),
         closed_at=None if data.until is None else parse_iso_time(data.until),
+        accepted_until=parse_iso_time(data.accepted_until) if data.accepted_until else None,
         names=names,
     )
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from rich.text import Text
 
 from etcdscope.diagnose.verdict import headline_incident
-from etcdscope.model.incident import Level, Verdict, warnings_and_critical
+from etcdscope.model.incident import Level, Verdict, needing_attention
 from etcdscope.model.text.formatting import join_with_and, share
 from etcdscope.surfaces.headline import cut, heading, spread
 from etcdscope.surfaces.sparklines import Axis, SparkPoint, bars, slowest
@@ -42,7 +42,7 @@ def _failing_together(clusters: Sequence[Cursor]) -> Iterator[str]:
     names: dict[str, list[str]] = {}
     for cursor in clusters:
         snapshot = cursor.snapshot
-        if snapshot and not snapshot.stale and (found := warnings_and_critical(snapshot.incidents)):
+        if snapshot and not snapshot.stale and (found := needing_attention(snapshot.incidents)):
             names.setdefault(headline_incident(found).cause, []).append(cursor.timeline.name)
     for cause, group in sorted(names.items(), key=lambda item: -len(item[1]))[:MOST_GROUPS]:
         if len(group) > 1:
@@ -90,7 +90,7 @@ def _row(cursor: Cursor, width: int, leader: int, *, wide: bool) -> Text:
     verdict = snapshot.verdict
     sign = LEVELS[verdict.level]
     left = Text(" ").append(f"{sign.shape} ", style=sign.style)
-    left.append(f"{name:16.16} ", style="bold" if warnings_and_critical(snapshot.incidents) else "")
+    left.append(f"{name:16.16} ", style="bold" if needing_attention(snapshot.incidents) else "")
     side = (
         Text().append_text(_margin(verdict)).append(f" {_end(_leader(verdict), leader):{leader}} ")
     )

@@ -11,7 +11,7 @@ from etcdscope.surfaces.headline import cut, incident_row
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, indented, line
 from etcdscope.surfaces.members import role
 from etcdscope.surfaces.sparklines import Axis
-from etcdscope.surfaces.symbols import DIM, OK, SEVERITIES, marks
+from etcdscope.surfaces.symbols import DIM, incident_sign, marks
 from etcdscope.surfaces.text import (
     about_incident,
     blind_spot_lines,
@@ -36,7 +36,7 @@ BEFORE = 30.0  # seconds of charts before the first symptom of an incident
 def incident(cursor: Cursor, shown: Incident, width: int) -> list[Row]:
     """Return an incident: timeline, charts, evidence, impact, runbook."""
     room = min(width - 2, READABLE)
-    sign = SEVERITIES[shown.severity] if shown.open else OK
+    sign = incident_sign(shown)
     style = f"bold {sign.style}"
     lines = [WrappedLine(Text(f" {sign.shape} ", style), Text(f"{shown.summary}.", style))]
     lines.append(line("   ", about_incident(shown, cursor.at, cursor.zone)))

@@ -133,7 +133,7 @@ class Timeline:
 
 def _without_numbers(snapshot: ClusterSnapshot) -> tuple[object, ...]:
     members = tuple((m.id, m.role, m.reachable) for m in snapshot.verdict.members)
-    opened = tuple((i.id, i.cause, i.severity) for i in snapshot.incidents)
+    opened = tuple((i.id, i.cause, i.severity, i.accepted) for i in snapshot.incidents)
     return snapshot.verdict.level, snapshot.verdict.leader, members, opened
 
 

@@ -9,7 +9,7 @@ from etcdscope.detect.facts.database import size_history
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import headline_incident
 from etcdscope.model.finding import BlindSpot
-from etcdscope.model.incident import Incident, MemberState, Verdict, warnings_and_critical
+from etcdscope.model.incident import Incident, MemberState, Verdict, needing_attention
 from etcdscope.model.public.contract import (
     BlindSpotLine,
     IncidentLine,
@@ -132,7 +132,7 @@ class ClusterPresenter:
         else:
             full, since = self._cached_forecast(state), self._leader_since(state)
         trouble = "" if past else self.watched.trouble()
-        serious = [] if trouble else warnings_and_critical(state.incidents)
+        serious = [] if trouble else needing_attention(state.incidents)
         return {
             "key": self.watched.key,
             "name": self.watched.name or self.watched.key,
@@ -237,8 +237,13 @@ def latency(window: Window) -> tuple[float | None, ...]:
 
 
 def counts(incidents: Iterable[Incident]) -> CountsObject:
-    found = Counter(str(incident.severity) for incident in incidents)
-    return CountsObject(critical=found["critical"], warning=found["warning"], info=found["info"])
+    found = Counter("accepted" if one.accepted else str(one.severity) for one in incidents)
+    return CountsObject(
+        critical=found["critical"],
+        warning=found["warning"],
+        info=found["info"],
+        accepted=found["accepted"],
+    )
 
 
 def incident_lines(incidents: Iterable[Incident]) -> tuple[IncidentLine, ...]:

@@ -27,12 +27,13 @@ UnitWord = Literal["s", "B", "B/s", "1/s", "ratio", "count"]
 ProgressWord = Literal["replicate", "probe", "snapshot"]
 
 
-class CountsObject(Struct, frozen=True, kw_only=True):
-    """The number of open incidents by severity."""
+class CountsObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The number of open incidents by severity. Accepted ones count only as ``accepted``."""
 
     critical: int
     warning: int
     info: int
+    accepted: int = 0
 
 
 class QuotaFullObject(Struct, frozen=True, kw_only=True):

@@ -10,6 +10,7 @@ from etcdscope.model.public.contract import evidence_object, subject_object
 from etcdscope.model.public.reshaping import reshape
 from etcdscope.model.records import replace
 from etcdscope.model.signal import LOG_EVENT
+from etcdscope.model.text.accepted import acceptance_note
 from etcdscope.model.text.formatting import certainty, elapsed, subject_label
 from etcdscope.model.values.logs import LogEvent
 from etcdscope.surfaces.view.shapes import LogObject, MomentObject, SimilarObject
@@ -87,6 +88,8 @@ def _changes(
         changes.append(f"the cause is now {after.cause}, {certainty(after.confidence)}")
     if after.severity != before.severity:
         changes.append(f"the severity is now {after.severity}")
+    if after.accepted != before.accepted:
+        changes.append(acceptance_note(after) if after.accepted else "it is no longer accepted")
     if after.subject != before.subject:
         changes.append(f"the incident now affects {subject_label(after.subject, after.names)}")
     if kind is EventKind.CHANGED and (changes or after.summary != before.summary):

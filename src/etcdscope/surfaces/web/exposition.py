@@ -55,6 +55,17 @@ class _Agent(Collector):
                 for i in state.incidents
             ),
         )
+        yield _gauge(
+            "etcdscope_incident_accepted",
+            "1 for each open incident that the configuration accepts.",
+            ("cluster", "cause", "severity", "subject"),
+            (
+                ((name, i.cause, str(i.severity), _subject(i)), 1.0)
+                for name, state in self.states.items()
+                for i in state.incidents
+                if i.accepted
+            ),
+        )
         yield from _own_health(self.states.values())
         yield from _dropped(self.states.values(), openmetrics=self.openmetrics)
         yield from PROCESS_COLLECTOR.collect()

@@ -39,6 +39,7 @@ class FleetIncident(Struct, frozen=True, kw_only=True):
     since: float
     until: float | None
     of_agent: bool
+    accepted: str | None = None
 
 
 class FleetIncidentsObject(Struct, frozen=True, kw_only=True):

@@ -15,18 +15,23 @@ export function silenceOf(data, cluster, id) {
   return data?.silences.findLast((silence) => silence.incidents.some(holds));
 }
 
+/** The matcher, if one is needed, that lets an incident through once it is more severe. */
+const upTo = (severity) => ({ info: ['severity="info"'], warning: ['severity!="critical"'] })[severity] ?? [];
+
 /** Matchers that select an incident. A cluster without a configured name is known by its id. */
 export function matchersOf(cluster, incident) {
   const named = cluster !== "default" && /^[\w.-]+$/.test(cluster);
   const labels = { ...(named ? { cluster } : { cluster_id: incident.cluster }), cause: incident.cause, member: incident.subject.member };
-  return Object.entries(labels).filter(([, value]) => value).map(([name, value]) => `${name}=${JSON.stringify(value)}`).join(", ");
+  const matchers = Object.entries(labels).filter(([, value]) => value).map(([name, value]) => `${name}=${JSON.stringify(value)}`);
+  return [...matchers, ...upTo(incident.severity)].join(", ");
 }
 
 /** Matchers that select one cause in several clusters. */
 export function matchersOfAll(clusters, cause) {
   const named = clusters.every((one) => /^[\w.-]+$/.test(one.key));
   const values = clusters.map((one) => (named ? one.key : one.cluster_id)).filter(Boolean);
-  return `${named ? "cluster" : "cluster_id"}=~"${values.join("|").replaceAll(".", "[.]")}", cause="${cause}"`;
+  const matchers = `${named ? "cluster" : "cluster_id"}=~"${values.join("|").replaceAll(".", "[.]")}", cause="${cause}"`;
+  return [matchers, ...upTo(clusters.some((one) => one.level === "critical") ? "critical" : "warning")].join(", ");
 }
 
 /** `secret`: the write token, if it is not the token of the page. */

@@ -11,23 +11,26 @@ const RANK = { critical: 0, warning: 1, info: 2 };
 /** Open ones first, by severity, then closed ones; the newest first. */
 export function ordered(incidents) {
   return [...incidents].sort(
-    (a, b) => isOver(a) - isOver(b) || (isOver(a) ? 0 : RANK[a.severity] - RANK[b.severity]) || unix(b.since) - unix(a.since),
+    (a, b) => isOver(a) - isOver(b) || (isOver(a) ? 0 : RANK[levelOf(a)] - RANK[levelOf(b)]) || unix(b.since) - unix(a.since),
   );
 }
 
 export const isOver = (incident) => Boolean(incident.until) || incident.event === "closed";
 
+/** An accepted incident needs no attention, so it looks like a note. */
+export const levelOf = (incident) => (incident.accepted ? "info" : incident.severity);
+
 const IncidentRow = memo(({ incident, cluster, at, silenced, owner }) => {
   const over = isOver(incident);
   const ending = incident.merged_into ? "merged" : "resolved";
   const since = unix(incident.since);
-  return html`<li class=${over ? `inc is-over was-${incident.severity}` : `inc is-${incident.severity}`}>
+  return html`<li class=${over ? `inc is-over was-${incident.severity}` : `inc is-${levelOf(incident)}`}>
     <a class="row-link inc-link" href=${link(["c", cluster, "incident", incident.incident], { at })} data-incident=${incident.incident}>
-      <${Level} level=${over ? "over" : incident.severity} />
+      <${Level} level=${over ? "over" : levelOf(incident)} />
       <span class="tnum inc-at">${when(since)}</span>
       <span class="inc-say">${owner && html`<b class="inc-owner">${owner}</b> `}${prose(incident.summary)}</span>
       <span class="inc-cause">${incident.cause}<span class="faint"> · ${subject(incident.subject)}</span></span>
-      <span class="inc-state tnum">${over ? `${incident.severity === "info" ? ending : `was ${incident.severity}, ${ending}`} after ${elapsed(incident.seconds ?? unix(incident.until) - since)}` : silenced ? "open, silenced" : "open"}${incident.effects?.length ? html`<span class="faint"> · ${plural(incident.effects.length, "effect")}</span>` : ""}</span>
+      <span class="inc-state tnum">${over ? `${incident.severity === "info" ? ending : `was ${incident.severity}, ${ending}`} after ${elapsed(incident.seconds ?? unix(incident.until) - since)}` : incident.accepted ? `${incident.severity}, accepted` : silenced ? "open, silenced" : "open"}${incident.effects?.length ? html`<span class="faint"> · ${plural(incident.effects.length, "effect")}</span>` : ""}</span>
     </a>
   </li>`;
 });

@@ -51,7 +51,7 @@ export function View({ params, query }) {
   }
   if (!cluster) return html`<div class="wrap"><${Loading} rows=${7} what="Loading the cluster" /></div>`;
   const open = ordered(incidents.filter((one) => !isOver(one)));
-  const serious = cluster.stale ? [] : open.filter((one) => one.severity !== "info");
+  const serious = cluster.stale ? [] : open.filter((one) => one.severity !== "info" && !one.accepted);
   const worst = serious.find((one) => one.incident === cluster.headline_incident?.id) ?? serious[0];
   return html`<div class="wrap cluster" data-level=${cluster.level}>
     <${Headline} cluster=${cluster} incident=${worst} at=${at} />

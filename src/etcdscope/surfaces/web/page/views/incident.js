@@ -9,7 +9,7 @@ import { useStore } from "../lib/store.js";
 import { Chart } from "../parts/chart.js";
 import { Command } from "../parts/copy.js";
 import { Cause, Evidence } from "../parts/evidence.js";
-import { isOver } from "../parts/incidents.js";
+import { isOver, levelOf } from "../parts/incidents.js";
 import { Notified } from "../parts/notified.js";
 import { prose } from "../parts/prose.js";
 import { Level } from "../parts/sign.js";
@@ -54,10 +54,11 @@ export function View({ params, query }) {
 function Head({ incident, cluster, at }) {
   const over = isOver(incident);
   const since = unix(incident.since);
-  return html`<header class=${`headline is-${over ? "over" : incident.severity}`}>
+  return html`<header class=${`headline is-${over ? "over" : levelOf(incident)}`}>
     <div class="headline-say">
-      <h1><${Level} level=${over ? "over" : incident.severity} size=${30} /><span>${over && (incident.merged_into ? "Continues in another incident: " : "Resolved: ")}${prose(incident.summary.replace(/\.?$/, "."))}</span></h1>
+      <h1><${Level} level=${over ? "over" : levelOf(incident)} size=${30} /><span>${over && (incident.merged_into ? "Continues in another incident: " : (incident.ended_by ?? "recovery") === "recovery" ? "Resolved: " : "Closed: ")}${prose(incident.summary.replace(/\.?$/, "."))}</span></h1>
       ${incident.impact && html`<p class="headline-rest">${over && "At that time: "}${prose(incident.impact.replace(/\.?$/, "."))}</p>`}
+      ${incident.accepted && html`<p class="headline-rest" data-accepted><b>Accepted${incident.accepted_until && ` until ${new Date(incident.accepted_until).toLocaleString()}`}:</b> ${incident.accepted}</p>`}
     </div>
     <div class="headline-about">
       <p class="headline-facts">
@@ -68,7 +69,7 @@ function Head({ incident, cluster, at }) {
         <span class="tnum">${over ? `${when(since)} to ${when(incident.until, since)}, ${elapsed(incident.seconds ?? unix(incident.until) - since)}` : html`since ${when(since)} <${Since} since=${since} />`}</span>
       </p>
       <p class="headline-do"><a class="button" href=${link(["c", cluster], { at: at ?? since.toFixed(1) })}>Show the cluster at that time</a>
-        ${!over && html`<${SilenceButton} cluster=${cluster} incident=${incident} />`}</p>
+        ${!over && !incident.accepted && html`<${SilenceButton} cluster=${cluster} incident=${incident} />`}</p>
     </div>
   </header>`;
 }
