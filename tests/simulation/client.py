@@ -15,7 +15,6 @@ from etcdscope.etcd.failures import error_from_status, etcd_error
 from etcdscope.etcd.heartbeat import _REQUESTS, HeartbeatCall, OnReply
 from etcdscope.etcd.liveness import Disconnect
 from etcdscope.etcd.proto import Message, method
-from etcdscope.model.knowledge.grpc_codes import BY_METRIC_NAME
 from etcdscope.model.reading import Failure
 
 REFUSAL_SECONDS = 0.001
@@ -80,15 +79,14 @@ class SimConnection:
                 m = await self.request(_SOURCES[name], linearizable=linearizable)
         except TimeoutError:
             raise self._error(Failure.TIMEOUT) from None
-        self.authorize(m, service, name)
+        self.authorize(m, name)
         if fields.get("revision", 0) > responses.header(m).revision:
             raise self._error(Failure.REJECTED, "required revision is a future revision")
         return method(service, name).answer(**responses.rpc_fields(self._cluster, m, name))
 
-    def authorize(self, m: SimMember, service: str, name: str) -> None:
+    def authorize(self, m: SimMember, name: str) -> None:
         if denied := denial(m.user, name):
-            m.counters.denied[f"etcdserverpb.{service}/{name}/{denied.code}"] += 1
-            raise error_from_status(BY_METRIC_NAME[denied.code].name, denied.message, self._address)
+            raise error_from_status(denied.code, denied.message, self._address)
 
     def _error(self, failure: Failure, reason: str = "") -> EtcdError:
         return etcd_error(failure, self._address, reason, reason)
@@ -115,7 +113,7 @@ class SimHeartbeat:
         self, world: World, connection: SimConnection, call: HeartbeatCall, on_reply: OnReply
     ) -> None:
         self._world, self._connection, self._on_reply = world, connection, on_reply
-        self._service, self._method, _ = _REQUESTS[call]
+        _, self._method, _ = _REQUESTS[call]
         self._linearizable = call is not HeartbeatCall.STATUS
         self._waiting: asyncio.Task[None] | None = None
 
@@ -129,7 +127,7 @@ class SimHeartbeat:
     async def _ask(self) -> None:
         try:
             m = await self._connection.request("probe", linearizable=self._linearizable)
-            self._connection.authorize(m, self._service, self._method)
+            self._connection.authorize(m, self._method)
             if self._linearizable and m.conditions.bursts:  # it waits for what is committed now
                 index = max(other.index_committed for other in self._world.cluster.listed)
                 await self._world.until(lambda: m.index_committed >= index)

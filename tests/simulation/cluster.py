@@ -5,7 +5,6 @@ compares the resulting signals with recordings.
 """
 
 from bisect import bisect_left
-from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import Enum
@@ -75,7 +74,6 @@ class Counters:
     failed_proposals: float = 0.0
     calls: float = 0.0
     failed_calls: float = 0.0
-    denied: Counter[str] = field(default_factory=Counter)  # the agent's, by service/method/code
     leader_changes: float = 0.0
     keepalives: float = 0.0  # bytes received
     received: dict[str, float] = field(default_factory=dict)
@@ -165,6 +163,7 @@ class SimMember:
     alarms: tuple[tuple[str, str], ...] = ()
     blind: dict[str, str] = field(default_factory=dict)
     user: User = User.ROOT
+    failure_code: str = "Unavailable"  # of its clients' calls that fail
     lacks: tuple[str, ...] = ()  # the HTTP paths that its client port does not serve
     version: str = "3.5.30"
     conditions: Conditions = field(default_factory=Conditions)

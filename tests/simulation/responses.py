@@ -1,9 +1,8 @@
 """What a simulated member reports about itself."""
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from tests.simulation.cluster import DEFAULT_QUOTA_BYTES, Counted, Counters, SimCluster, SimMember
+from tests.simulation.cluster import DEFAULT_QUOTA_BYTES, Counted, SimCluster, SimMember
 from tests.virtual_time import T0
 
 from etcdscope.etcd.answers import ResponseHeader
@@ -143,26 +142,20 @@ def metrics(cluster: SimCluster, m: SimMember) -> Iterator[Observation]:
     yield Observation(signal.PROCESS_START, T0 + m.started_at)
     # etcd counts the keepalives of all peers as received from "0".
     yield Observation(signal.PEER_RECEIVED_BYTES, _whole(counters.keepalives), "0")
-    yield from _call_metrics(counters)
+    yield from _call_metrics(m)
     for peer in cluster.listed:
         if peer is not m:
             yield from _peer_metrics(m, peer.id)
 
 
-def _call_metrics(counters: Counters) -> Iterator[Observation]:
-    calls, started, handled = dict(counters.denied), Counter(), Counter()
-    if counters.failed_calls or counters.denied:
-        calls["etcdserverpb.KV/Txn/OK"] = counters.calls - counters.failed_calls
-    if counters.failed_calls:
-        calls["etcdserverpb.KV/Txn/Unavailable"] = counters.failed_calls
-    for key, count in calls.items():
-        method, _, code = key.rpartition("/")
-        started[method] += count
-        handled[code] += count
-        if code != "OK":
-            yield Observation(signal.GRPC_ERRORS, _whole(count), key)
-    for name, counts in ((signal.GRPC_STARTED, started), (signal.GRPC_HANDLED, handled)):
-        yield from (Observation(name, _whole(count), key) for key, count in counts.items())
+def _call_metrics(m: SimMember) -> Iterator[Observation]:
+    """Yield the clients' calls. The agent subtracts its own, so they are not counted."""
+    method, calls, failed = "etcdserverpb.KV/Txn", m.counters.calls, m.counters.failed_calls
+    if failed:
+        yield Observation(signal.GRPC_STARTED, _whole(calls), method)
+        yield Observation(signal.GRPC_HANDLED, _whole(calls - failed), "OK")
+        yield Observation(signal.GRPC_HANDLED, _whole(failed), m.failure_code)
+        yield Observation(signal.GRPC_ERRORS, _whole(failed), f"{method}/{m.failure_code}")
 
 
 def _peer_metrics(m: SimMember, peer: str) -> Iterator[Observation]:

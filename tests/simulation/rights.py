@@ -14,7 +14,7 @@ class User(StrEnum):
 
 
 class Denial(NamedTuple):
-    """A gRPC code as etcd's metrics spell it, and the message."""
+    """A gRPC status."""
 
     code: str
     message: str
@@ -26,9 +26,9 @@ def denial(user: User, method: str) -> Denial | None:
     anonymous = user is User.ANONYMOUS
     reason = "user name is empty" if anonymous else "permission denied"
     if method == "HashKV":
-        return Denial("Unknown", f"auth: {reason}")
+        return Denial("UNKNOWN", f"auth: {reason}")
     if anonymous:
-        return Denial("InvalidArgument", f"etcdserver: {reason}")
+        return Denial("INVALID_ARGUMENT", f"etcdserver: {reason}")
     if method == "Status" or (method == "Range" and user is User.ROLELESS):
-        return Denial("PermissionDenied", f"etcdserver: {reason}")
+        return Denial("PERMISSION_DENIED", f"etcdserver: {reason}")
     return None

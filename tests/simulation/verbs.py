@@ -203,6 +203,8 @@ def _authenticates(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> N
     if event.settings.get("agent") not in list(User):
         raise ScenarioError(f"say whom etcd takes the agent for: agent={'|'.join(User)}")
     m.user = User(event.settings["agent"])
+    if event.settings.get("clients") == User.ANONYMOUS:
+        m.conditions.fails, m.failure_code = 1.0, "InvalidArgument"
 
 
 def _lacks(cluster: SimCluster, m: SimMember, event: ScenarioEvent) -> None:

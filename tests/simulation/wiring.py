@@ -16,9 +16,12 @@ from etcdscope.app.access import EtcdRoute
 from etcdscope.engine import Engine
 from etcdscope.model.reading import Observation
 from etcdscope.model.records import replace
-from etcdscope.model.source import FLEET_SCRAPE_SECONDS
+from etcdscope.model.source import FLEET_SCRAPE_SECONDS, SourceName
 from etcdscope.sources.hashes import HashesSource
 from etcdscope.sources.liveness import LivenessSource
+
+# Simulated members have no keys.
+_READ_KEYS = (SourceName.DELETIONS, SourceName.CHANGES, SourceName.SCOPES, SourceName.REGISTRY)
 
 
 @contextmanager
@@ -60,9 +63,15 @@ def _engine(world: World, *, sources, agent_observations, auxiliary, **others) -
         values |= world.cluster.agent_signals
         return [Observation(signal, value, key) for (signal, key), value in values.items()]
 
+    described = AuxiliarySources(world)
+
+    def auxiliary_sources():
+        real = {key: one for key, one in auxiliary().items() if one.name not in _READ_KEYS}
+        return {**real, **described()}
+
     return Engine(
         sources=simulated(sources, world),
         agent_observations=with_overrides,
-        auxiliary=AuxiliarySources(world),
+        auxiliary=auxiliary_sources,
         **others,
     )
