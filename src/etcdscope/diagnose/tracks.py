@@ -63,6 +63,10 @@ class Track(Struct, frozen=True):
         """Return how long the finding has lasted."""
         return self.last - self.since
 
+    @property
+    def is_critical_symptom(self) -> bool:
+        return self.finding.detector in SYMPTOMS and self.finding.severity is Severity.CRITICAL
+
     def present(self, now: float) -> bool:
         """Return whether the finding was seen within its hold time."""
         return now - self.last <= self.hold_seconds
@@ -82,8 +86,7 @@ class Group(Struct, frozen=True):
         return [
             track
             for track in self.tracks.values()
-            if not detector_of(track, catalog).momentary
-            or (track.finding.detector in SYMPTOMS and track.finding.severity is Severity.CRITICAL)
+            if not detector_of(track, catalog).momentary or track.is_critical_symptom
         ]
 
     def is_due(self, catalog: Mapping[str, Detector]) -> bool:
@@ -195,10 +198,18 @@ def group_by_root_cause(
     for key, track in tracks.items():
         if track.present(now):
             root = _root(track, tracks, now, catalog, reported)
+            if _would_hide(root, track, now, reported):
+                root = track
             groups.setdefault(root.finding.key, {})[key] = track
     candidates = [Group(tracks[root], members) for root, members in groups.items()]
     # Drop a group if its root cause has ended and only one-off events remain in it.
     return [g for g in candidates if g.ongoing_tracks(catalog) or g.root.present(now)]
+
+
+def _would_hide(root: Track, effect: Track, now: float, reported: Collection[Key]) -> bool:
+    """A cause that is over opens no incident, so it must not keep a critical symptom from one."""
+    is_forgotten = not root.present(now) and root.finding.key not in reported
+    return is_forgotten and effect.is_critical_symptom and effect.last == now
 
 
 def _root(
