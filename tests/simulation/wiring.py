@@ -33,6 +33,7 @@ def connected_to(world: World) -> Iterator[None]:
 
     with (
         patch("etcdscope.etcd.clients.EtcdClient", lambda url, *_, **__: SimClient(world, url)),
+        patch.object(EtcdRoute, "page_fetcher", lambda *_: SimHttpClient(world)),
         patch.multiple(
             "etcdscope.app.watching",
             route_to=partial(_route, world),

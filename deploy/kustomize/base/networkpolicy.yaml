@@ -22,6 +22,7 @@ spec:
         - {port: 2379, protocol: TCP} # clients
         - {port: 2380, protocol: TCP} # peers: to check reachability and certificate expiry
         - {port: 2381, protocol: TCP} # metrics, if they are served on a separate port
+        - {port: 2383, protocol: TCP} # metrics and Raft status on Talos
     - ports:
         - {port: 443, protocol: TCP} # the API server through its Service
         - {port: 6443, protocol: TCP} # each API server directly

@@ -14,6 +14,7 @@ from msgspec import Struct
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.clients import Clients
 from etcdscope.etcd.errors import EtcdError
+from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.settings import DEFAULT_ENDPOINTS, Access, Security
 from etcdscope.etcd.tls import client_context
@@ -23,6 +24,8 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import host_of, is_loopback
 from etcdscope.model.values.kubernetes import ETCD, StaticPod
 from etcdscope.net.endpoint import parse_endpoint
+from etcdscope.sources.listeners import ListenerSearch
+from etcdscope.sources.pages import PageFetcher, UrlLookup, UrlTemplates
 from etcdscope.sources.tcp_probe import probe_port
 from etcdscope.store.locations import EtcdLocations
 
@@ -52,7 +55,7 @@ class EtcdRoute(Struct, frozen=True):
     """How etcd is reached. ``found``: by Kubernetes. ``through``: by its pods only.
 
     ``logs``: returns those of the members by endpoint, where they can be read. ``place``: how etcd
-    runs on this machine, as in ``model/knowledge/place.py``.
+    runs on this machine, as in ``model/knowledge/place.py``. ``local``: what its files say.
     """
 
     access: Access
@@ -61,6 +64,28 @@ class EtcdRoute(Struct, frozen=True):
     through: "PodAccess | None" = None
     logs: "Callable[[], Mapping[str, MemberLog]] | None" = None
     place: str = ""
+    local: "DiscoveredEtcd | None" = None
+
+    @property
+    def http_urls(self) -> UrlLookup:
+        """The members' HTTP listeners, where settings or discovery name one."""
+        found = self.found or self.local
+        return UrlTemplates(self.access.http_urls, found.pages if found else {})
+
+    @property
+    def metrics_urls(self) -> UrlLookup:
+        found = self.found or self.local
+        otherwise = UrlTemplates(self.access.http_urls, found.metrics if found else {})
+        return UrlTemplates(self.access.metrics_urls, otherwise)
+
+    def page_fetcher(
+        self, stack: AsyncExitStack, member_at: Callable[[str], str] = lambda _: ""
+    ) -> PageFetcher:
+        """Return a client of the members' HTTP pages, which the stack closes."""
+        security = self.access.security
+        search = ListenerSearch(stack.push_async_exit(HttpClient(security)), security, member_at)
+        stack.push_async_callback(search.aclose)
+        return search
 
     def clients(
         self, given: Iterable[str], seconds: float = 1.0, members: Iterable[str] = ()
@@ -155,7 +180,9 @@ async def _of_this_node(access: Access) -> EtcdRoute:
         log.warning("%s", found.missing)
     if not found or not found.endpoints:
         return EtcdRoute(access)
-    return EtcdRoute(_completed(access, found), logs=lambda: found.logs, place=found.place)
+    return EtcdRoute(
+        _completed(access, found), logs=lambda: found.logs, place=found.place, local=found
+    )
 
 
 async def _found_here() -> "DiscoveredEtcd | None":

@@ -9,7 +9,6 @@ from etcdscope.app.settings import Settings
 from etcdscope.etcd.admin import PROPOSAL_SECONDS, Admin, GrpcAdmin
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.identity import MemberIdentity, WrongMemberError
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.protocols import Clock
@@ -41,7 +40,7 @@ class ClusterSession:
         self._stack = stack
         self._clients = route.clients(given, READ_SECONDS)
         stack.push_async_callback(self._clients.aclose)
-        self._http = stack.push_async_exit(HttpClient(route.access.security))
+        self._http = route.page_fetcher(stack)
         self._admins: dict[tuple[str, str], Admin] = {}
         self.observer = ClusterObserver(given, self._clients, self._metrics, min_wait_seconds)
 
@@ -97,9 +96,9 @@ class ClusterSession:
         return GrpcAdmin(self._stack.push_async_exit(caller), identity)
 
     async def _metrics(self, endpoint: str) -> bytes:
-        through, found = self._route.through, self._route.found
+        through = self._route.through
         if through is None:
-            url = page_url(endpoint, "/metrics", found.metrics if found else {})
+            url = page_url(endpoint, "/metrics", self._route.metrics_urls)
             return (await fetch_page(self._http, url, MAX_BYTES)).body
         if (port := await through.metrics_port(endpoint)) is None:
             raise EtcdError(Failure.UNSUPPORTED, f"no pod can read the metrics of {endpoint}.")

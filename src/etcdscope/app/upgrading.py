@@ -21,7 +21,6 @@ from etcdscope.etcd.bolt.file import FileError
 from etcdscope.etcd.client import EtcdClient
 from etcdscope.etcd.clients import Clients
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.settings import Security
 from etcdscope.etcd.stored_members import stored_members
 from etcdscope.model.commands.upgrade import (
@@ -42,7 +41,7 @@ from etcdscope.model.values.kubernetes import ETCD, BackupJob, BackupSnapshot
 from etcdscope.reference import places, step
 from etcdscope.runbooks.advice import advise
 from etcdscope.sources.hashes import AUTH_FAILURES
-from etcdscope.sources.pages import page_url
+from etcdscope.sources.pages import PageFetcher, page_url
 from etcdscope.sources.procfs.files import Files
 from etcdscope.sources.start_options import (
     LocalMember,
@@ -167,17 +166,18 @@ async def _of_members(settings: Settings, facts: UpgradeFacts) -> UpgradeFacts:
         )
         if route.through:  # nothing else answers there: the flags are those of the pods
             return facts
-        http = await stack.enter_async_context(HttpClient(route.access.security))
+        ids = {member.endpoint: member.id for member in members}
+        http = route.page_fetcher(stack, lambda endpoint: ids.get(endpoint, ""))
         return await _of_pages(facts, members, http, route)
 
 
 async def _of_pages(
-    facts: UpgradeFacts, members: Sequence[MemberState], http: HttpClient, route: EtcdRoute
+    facts: UpgradeFacts, members: Sequence[MemberState], http: PageFetcher, route: EtcdRoute
 ) -> UpgradeFacts:
     """Add flags and v2 keys from the members' HTTP pages, and whether auth is on."""
 
     def url(member: MemberState, path: str) -> str:
-        return page_url(member.endpoint, path, route.found.pages if route.found else {})
+        return page_url(member.endpoint, path, route.http_urls)
 
     options = await gather(*(fetch_start_options(http, url(m, "/debug/vars")) for m in members))
     v2_keys = await gather(*(fetch_v2_keys(http, url(m, "/v2/keys/")) for m in members))

@@ -38,14 +38,13 @@ from etcdscope.sources.host import HostSource
 from etcdscope.sources.liveness import LivenessSource
 from etcdscope.sources.members import MembersSource
 from etcdscope.sources.metrics import MetricsSource
-from etcdscope.sources.pages import UrlTemplates
+from etcdscope.sources.pages import PageFetcher
 from etcdscope.sources.ports import AdvertisedSource, PortsSource
 from etcdscope.sources.probe import ProbeSource
 from etcdscope.sources.raft_status import RaftStatusSource
 from etcdscope.sources.status import StatusSource, raft_status_works
 
 if TYPE_CHECKING:
-    from etcdscope.sources.kubernetes.discovery import DiscoveredEtcd
     from etcdscope.sources.logs.opened import Logs
     from etcdscope.sources.registry.source import RegistrySource
     from etcdscope.store.locations import EtcdLocations
@@ -175,8 +174,8 @@ async def open_sources(
     )
     if route.through:
         return (*route.through.sources(clients, plain), *beside)
-    http = await stack.enter_async_context(HttpClient(security))
-    members = _of_members(route.access, clients, http, window, route.found, in_fleet=in_fleet)
+    http = route.page_fetcher(stack, lambda endpoint: window().endpoints.get(endpoint, ""))
+    members = _of_members(route, clients, http, window, in_fleet=in_fleet)
     if not liveness:
         return (*members, *beside)
     held = LivenessSource(security, partial(_peer_url, window))
@@ -212,24 +211,17 @@ def _auxiliary(
 
 
 def _of_members(
-    access: Access,
+    route: EtcdRoute,
     clients: Clients,
-    http: HttpClient,
+    http: PageFetcher,
     window: Callable[[], Window],
-    found: "DiscoveredEtcd | None",
     *,
     in_fleet: bool,
 ) -> tuple[Source, ...]:
-    """Return the sources of every member, in the order in which their first polls start.
-
-    ``found``: where Kubernetes says that their pages are, if not at the client URLs.
-    """
+    """Return the sources of every member, in the order in which their first polls start."""
+    access, pages, metrics = route.access, route.http_urls, route.metrics_urls
     peer = partial(_peer_url, window)
     extra = partial(_extra_time_of_probes, _extra_time(access), window)
-    pages = UrlTemplates(access.http_urls, found.pages if found else {})
-    metrics = UrlTemplates(
-        access.metrics_urls, UrlTemplates(access.http_urls, found.metrics if found else {})
-    )
     return (
         StatusSource(clients, lambda: raft_status_works(window())),
         MembersSource(clients, extra),

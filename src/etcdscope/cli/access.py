@@ -102,7 +102,7 @@ class Cluster:
     http_url: Annotated[
         list[str] | None,
         Parameter(
-            help="Where members with --listen-client-http-urls serve HTTP: https://{host}:2382 for"
+            help="Where members with --listen-client-http-urls serve HTTP: https://{host}:2383 for"
             " all, or HOST[:PORT]=URL for one. Repeatable."
         ),
     ] = None

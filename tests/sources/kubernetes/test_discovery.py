@@ -111,6 +111,17 @@ def test_metrics_are_read_where_others_reach_them() -> None:
     assert discover_etcd([far], ()).metrics == {url: "http://10.0.0.1:2381"}
 
 
+@pytest.mark.parametrize(("host", "everywhere"), [("10.0.0.1", "0.0.0.0"), ("[fd00::1]", "[::]")])
+def test_a_listener_on_all_addresses_is_used_if_the_client_port_has_no_http(host, everywhere):
+    url = f"https://{host}:2379"
+    flags = {"advertise_client_urls": url, "listen_metrics_urls": f"https://{everywhere}:9978"}
+    split = etcd("n1", listen_client_http_urls=f"https://{everywhere}:2381", **flags)
+
+    assert discover_etcd([split], ()).pages == {url: f"https://{host}:2381"}
+    assert discover_etcd([split], ()).metrics == {url: f"https://{host}:2381"}
+    assert discover_etcd([etcd("n1", **flags)], ()).metrics == {}
+
+
 def test_without_pods_of_etcd_it_is_what_the_api_servers_dial() -> None:
     """A loopback of theirs is their node, as seen from here."""
     found = discover_etcd(

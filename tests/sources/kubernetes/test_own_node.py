@@ -51,7 +51,9 @@ client-transport-security:
   key-file: PKI/server-client.key
   trusted-ca-file: PKI/server-ca.crt
 initial-cluster: cp-1-0f3c=https://10.0.0.1:2380
+listen-client-http-urls: https://127.0.0.1:2382
 listen-client-urls: https://127.0.0.1:2379,https://10.0.0.1:2379
+listen-metrics-urls: http://127.0.0.1:2381
 name: cp-1-0f3c
 """
 # As the template of its cluster-etcd-operator.
@@ -73,6 +75,8 @@ spec:
         --key-file=/etc/kubernetes/static-pod-certs/secrets/etcd-all-certs/etcd-serving-cp-1.key \
         --trusted-ca-file=/etc/kubernetes/static-pod-certs/configmaps/etcd-serving-ca/ca.crt \
         --advertise-client-urls=https://${NODE_cp_1_IP}:2379 \
+        --listen-client-http-urls=https://0.0.0.0:2381 \
+        --listen-metrics-urls=https://0.0.0.0:9978 \
         --listen-client-urls=https://${LISTEN_ON_ALL_IPS}:2379 || exit 1
 """
 MANIFESTS = "etc/kubernetes/manifests"
@@ -120,6 +124,43 @@ def test_etcd_and_its_certificates_are_found_where_each_distribution_has_them(
     assert found.endpoints == (endpoint,)
     used = str(found.security.cert) if found.security else found.locked
     assert certificate.replace("PKI", str(pki)) in used
+
+
+@pytest.mark.parametrize(
+    ("files", "http", "metrics"),
+    [
+        pytest.param(
+            {f"{RANCHER}/k3s/server/db/etcd/config": K3S},
+            "https://127.0.0.1:2382",
+            "http://127.0.0.1:2381",
+            id="k3s",
+        ),
+        pytest.param(
+            {
+                f"{RANCHER}/rke2/agent/pod-manifests/etcd.yaml": RKE2,
+                f"{RANCHER}/rke2/server/db/etcd/config": K3S,
+            },
+            "https://127.0.0.1:2382",
+            "http://127.0.0.1:2381",
+            id="RKE2",
+        ),
+        pytest.param(
+            {f"{MANIFESTS}/etcd-pod.yaml": OPENSHIFT},
+            "https://127.0.0.1:2381",
+            "https://127.0.0.1:2381",
+            id="OpenShift",
+        ),
+    ],
+)
+def test_the_listeners_of_the_local_member_are_used(tmp_path, files, http, metrics):
+    for file, text in files.items():
+        (tmp_path / file).parent.mkdir(parents=True)
+        (tmp_path / file).write_text(text)
+
+    found = discover_local_etcd(tmp_path)
+
+    (endpoint,) = found.endpoints
+    assert (found.pages, found.metrics) == ({endpoint: http}, {endpoint: metrics})
 
 
 def test_the_peers_are_known_where_this_member_is_down(tmp_path: Path) -> None:

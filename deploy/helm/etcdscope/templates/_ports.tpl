@@ -26,7 +26,7 @@
     {{- end -}}
   {{- end -}}
 {{- end -}}
-{{- without (include "etcdscope.urlPorts" (join " " $urls) | splitList " ") "2379" "2380" "2381" | join " " -}}
+{{- without (include "etcdscope.urlPorts" (join " " $urls) | splitList " ") "2379" "2380" "2381" "2383" | join " " -}}
 {{- end -}}
 
 {{/* The ports of the proxies in `env`. */}}

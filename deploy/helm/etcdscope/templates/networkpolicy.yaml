@@ -32,6 +32,7 @@ spec:
         - {port: 2379, protocol: TCP} # clients
         - {port: 2380, protocol: TCP} # peers: to check reachability and certificate expiry
         - {port: 2381, protocol: TCP} # metrics, if they are served on a separate port
+        - {port: 2383, protocol: TCP} # metrics and Raft status on Talos
         {{- range include "etcdscope.memberPorts" $ | splitList " " | compact }}
         - {port: {{ . }}, protocol: TCP} # from the settings of a cluster
         {{- end }}

@@ -21,6 +21,7 @@ from etcdscope.sources.logs.stopped import MemberLog
 
 # kubeadm's certificate for etcd's probes has the fewest permissions.
 _HEALTHCHECK_CERT_NAME = "healthcheck-client"
+_HTTP_URLS = "listen-client-http-urls"
 MANAGED_NOTICE = (
     "Kubernetes shows no etcd, as in a managed control plane or without permission to list its"
     " pods. etcdscope reads only the API servers; use --endpoints if etcd is yours."
@@ -60,8 +61,13 @@ class DiscoveredEtcd:
     missing: str = ""
 
 
-def discover_etcd(pods: Sequence[StaticPod], servers: Sequence[Node]) -> DiscoveredEtcd:
-    """Discover etcd from its pods, the API servers' --etcd-servers, or node roles, in order."""
+def discover_etcd(
+    pods: Sequence[StaticPod], servers: Sequence[Node], *, local: bool = False
+) -> DiscoveredEtcd:
+    """Discover etcd from its pods, the API servers' --etcd-servers, or node roles, in order.
+
+    ``local``: the pods run on this machine, so that their loopback listeners can be used.
+    """
     members = [p for p in pods if p.kind == ETCD]
     urls = [url for p in members for url in _client_urls(p)]
     method = f"{len(members)} static pods of etcd"
@@ -76,7 +82,7 @@ def discover_etcd(pods: Sequence[StaticPod], servers: Sequence[Node]) -> Discove
         return DiscoveredEtcd(
             missing=KINE_NOTICE if any(n.place == K3S for n in servers) else MANAGED_NOTICE
         )
-    metrics, pages = _other_listeners(members)
+    metrics, pages = _other_listeners(members, local=local)
     notices = [f"found etcd by {method}: {', '.join(endpoints)}"]
     member_pods = pods_by_endpoint(members)
     result = DiscoveredEtcd(endpoints, None, metrics, pages, member_pods, notices=tuple(notices))
@@ -133,28 +139,35 @@ def _endpoints_by_role(servers: Sequence[Node]) -> list[str]:
     return [*filter(is_endpoint, urls)]
 
 
-def _other_listeners(members: Iterable[StaticPod]) -> tuple[dict[str, str], dict[str, str]]:
+def _other_listeners(
+    members: Iterable[StaticPod], *, local: bool
+) -> tuple[dict[str, str], dict[str, str]]:
     metrics: dict[str, str] = {}
     pages: dict[str, str] = {}
-    for pod in members:
-        for url in _client_urls(pod):
-            endpoint = normalise_url(url)
-            for flag, listeners in (
-                ("listen-metrics-urls", metrics),
-                ("listen-client-http-urls", pages),
-            ):
-                urls = [u for u in pod.flag(flag).split(",") if is_endpoint(u)]
-                # Only the node's kubelet can use a loopback listener.
-                usable = [u for u in urls if _is_reachable(u, url)]
-                if usable:
-                    listeners[endpoint] = usable[0]
+    for endpoint, pod in pods_by_endpoint(members).items():
+        host = host_of(endpoint)
+        if http := _listener(pod, _HTTP_URLS, host, local=local):
+            pages[endpoint] = http
+            metrics[endpoint] = http
+        listener = _listener(pod, "listen-metrics-urls", host, local=local)
+        # With TLS, it drops a client whose certificate does not name the client's address.
+        only_way = pod.flag(_HTTP_URLS) and not http
+        if listener.startswith("http:") or (listener and only_way):
+            metrics[endpoint] = listener
     return metrics, pages
 
 
-def _is_reachable(listener: str, endpoint: str) -> bool:
-    if not is_loopback(host_of(listener)):
-        return not is_unspecified(host_of(listener))
-    return host_of(listener) == host_of(endpoint)
+def _listener(pod: StaticPod, flag: str, host: str, *, local: bool) -> str:
+    """Return the flag's first URL that can be used from here. ``host``: of the member."""
+    for url in filter(is_endpoint, pod.flag(flag).split(",")):
+        address = host_of(url)
+        if is_unspecified(address):
+            # If the client port has the metrics too, it is more likely to pass a firewall.
+            if pod.flag(_HTTP_URLS):
+                return f"{split_url(url).scheme}://{host_port(host, split_url(url).port)}"
+        elif local or address == host or not is_loopback(address):
+            return url
+    return ""
 
 
 def _candidate_certificates(pods: Sequence[StaticPod]) -> list[Security]:

@@ -52,11 +52,15 @@ def discover_local_etcd(root: Path = Path("/")) -> DiscoveredEtcd | None:
 
     The result has no endpoints if Kubernetes runs here without etcd.
     """
-    pods = [p for directory in _MANIFEST_DIRS for p in _static_pods(root / directory)]
+    pods = [
+        _with_config(p, root)
+        for directory in _MANIFEST_DIRS
+        for p in _static_pods(root / directory)
+    ]
     pods += [
         _pod_from_config(config) for file in _CONFIG_FILES if (config := _read_yaml(root / file))
     ]
-    discovered = discover_etcd(pods, ())
+    discovered = discover_etcd(pods, (), local=True)
     if not discovered.endpoints:
         return DiscoveredEtcd(missing=KINE_NOTICE) if os.path.exists(root / _SQLITE) else None  # noqa: PTH110
     local_url = discovered.endpoints[0]
@@ -110,6 +114,13 @@ def _pod_from_config(config: Mapping[str, Any]) -> StaticPod:
     security = config.get("client-transport-security")
     flags = {**config, **(security if isinstance(security, dict) else {})}
     return StaticPod(ETCD, ETCD, "", _LOCALHOST, flags=tuple((k, str(v)) for k, v in flags.items()))
+
+
+def _with_config(pod: StaticPod, root: Path) -> StaticPod:
+    """Return the pod with the settings of its --config-file, if that can be read."""
+    file = pod.flag("config-file").lstrip("/")
+    config = _read_yaml(root / file) if file and pod.kind == ETCD else {}
+    return replace(pod, flags=_pod_from_config(config).flags) if config else pod
 
 
 def _read_yaml(file: Path) -> Mapping[str, Any]:
