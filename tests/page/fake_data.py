@@ -175,6 +175,17 @@ class Cluster:
             "judged_at": self.now,
         }
 
+    def vital_signs(self) -> list[Json]:
+        reasons = {
+            "quorum": "a linearizable read succeeded",
+            "voters": f"all {self.members} voters respond",
+            "writes": "no alarm, and requests succeed",
+            "space": "the largest database is at 60 % of its quota",
+        }
+        if self.level == "unknown":
+            return [{"name": name, "state": "unknown", "reason": "no answer"} for name in reasons]
+        return [{"name": name, "state": "good", "reason": text} for name, text in reasons.items()]
+
     def counts(self) -> Json:
         return {
             word: sum(i["severity"] == word for i in self.incidents)
@@ -196,6 +207,7 @@ class Cluster:
             "members": self.rows,
             "links": self.links(),
             "traffic": TRAFFIC,
+            "vital_signs": self.vital_signs(),
             "incidents": self.counts(),
             "blind_spots": len(self.spots()),
         }
@@ -206,6 +218,7 @@ class Cluster:
             "members": self.rows,
             "links": self.links(),
             "traffic": TRAFFIC,
+            "vital_signs": self.vital_signs(),
             "counts": self.counts(),
             "incidents": [one for one in self.incidents if "until" not in one],
             "planned": [],

@@ -43,7 +43,7 @@ async def test_nothing_is_green_once_the_agent_has_stopped(pages):
             await look.go("#/fleet")
             await look.sees("Both clusters are healthy.")
             await look.go("#/c/a")
-            await look.sees("840/s", "Tolerates the failure of 1 voter.")
+            await look.sees("840/s", "no alarm, and requests succeed")
             assert await green.count() > 0
 
         await look.sees("No data since", "margin ?")

@@ -22,7 +22,7 @@ log = logging.getLogger(__name__)
 # The page's word for a moment: unix seconds of when something could first be seen.
 WATCH = """() => {
   const firsts = (window.firsts = {});
-  const crowned = () => document.querySelector(".node.is-leader")?.getAttribute("aria-label");
+  const crowned = () => document.querySelector(".node.is-leader")?.getAttribute("href");
   const before = crowned();
   const elections = document.querySelectorAll("[data-mark=election]").length;
   const signs = {

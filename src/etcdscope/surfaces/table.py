@@ -83,11 +83,14 @@ def rows(
 
 def marked(member: MemberState, sign: Sign) -> Text:
     row = Text(" ").append(f"{sign.shape} ", style=sign.style)
-    return row.append(f"{member.name:7.7} ", style="" if member.reachable else "strike")
+    works = member.reachable or member.seen_by_peers
+    return row.append(f"{member.name:7.7} ", style="" if works else "strike")
 
 
 def _row(member: MemberState, sign: Sign, down: str, width: int) -> Text:
     row = marked(member, sign)
+    if member.seen_by_peers and not down:
+        return row.append("not reachable from here; its peers see it", DIM)
     if not member.reachable:
         return row.append(f"{down or 'no response':{ROLE + 1}} ", "red").append(member.why_not, DIM)
     if down:

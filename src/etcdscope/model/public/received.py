@@ -25,7 +25,7 @@ def verdict(data: CheckObject) -> Verdict:
 
 def incidents(data: CheckObject) -> tuple[Incident, ...]:
     names = {m.id: m.name for m in data.members}
-    return tuple(_incident(line, names) for line in data.incidents)
+    return tuple(incident(line, names) for line in data.incidents)
 
 
 def blind_spots(data: CheckObject) -> tuple[BlindSpot, ...]:
@@ -35,7 +35,7 @@ def blind_spots(data: CheckObject) -> tuple[BlindSpot, ...]:
     )
 
 
-def _incident(data: IncidentLine, names: dict[str, str]) -> Incident:
+def incident(data: IncidentLine, names: dict[str, str]) -> Incident:
     ids = {name: member_id for member_id, name in names.items()}
     return reshape(
         Incident,

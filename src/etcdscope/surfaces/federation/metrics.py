@@ -7,7 +7,7 @@ from typing import Final
 from etcdscope.surfaces.view.handle import ONLY
 
 _UP: Final = "etcdscope_agent_up"
-# A cluster has 20.
+# A cluster has about 35.
 _MOST_LINES: Final = 150_000
 _FAMILY: Final = re.compile(r"^# HELP ", re.MULTILINE)
 _LABEL: Final = re.compile(r'[{,]([a-zA-Z]\w*)="[^"\\\n]*+(?>(?:\\[\\"n][^"\\\n]*+)*)"', re.ASCII)

@@ -26,7 +26,7 @@ from etcdscope.surfaces.registry.objects import DiffObject, RegistryObject
 from etcdscope.surfaces.tui.keyspace import KeyspaceStatus
 from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline
 from etcdscope.surfaces.view.handle import ONLY
-from etcdscope.surfaces.view.shapes import TrafficObject
+from etcdscope.surfaces.view.shapes import IncidentsObject, TrafficObject
 
 INTERVAL: Final = 1.0  # seconds
 TRAFFIC_INTERVAL: Final = 5.0  # as often as the agent scrapes
@@ -34,6 +34,8 @@ TIMEOUT: Final = 5.0
 MOST_BYTES: Final = 16 << 20
 # Growth is shown for a day, or else for an hour. Counts are about an hour apart.
 GROWTH_PERIODS: Final = (24 * 3600.0, 3300.0)
+# Incidents that ended within this many seconds before the start are listed too.
+RECENT: Final = 3600.0
 _BASE: Final = "/api/v1"
 
 
@@ -84,6 +86,8 @@ class AgentClient:
                     traffic, traffic_at = await self._traffic(timeline.name), began
                 answer = await self.get(f"{self.clusters[timeline.name]}/check")
                 if answer.status == HTTPStatus.OK:
+                    if timeline.now is None:
+                        timeline.add_events(await self._earlier_events(timeline.name, answer.body))
                     before = _updated(timeline, answer.body, before, traffic)
                     timeline.trouble = ""
                 else:
@@ -91,6 +95,25 @@ class AgentClient:
             except (AgentError, EtcdError, ValueError) as error:
                 timeline.trouble = f"no data from the agent: {_reason(error)}"
             await asyncio.sleep(max(began + INTERVAL - time.monotonic(), INTERVAL / 2))
+
+    async def _earlier_events(self, name: str, first_state: bytes) -> list[Event]:
+        """Return the start and end of recently closed incidents, if the agent has them."""
+        state = contract.parse_check(first_state)
+        since = max(parse_iso_time(state.at) - RECENT, 0.0)
+        try:
+            answer = await self.get(f"{self.clusters[name]}/incidents?state=closed&from={since:.3f}")
+            lines = msgspec.json.decode(answer.body, type=IncidentsObject).incidents
+        except (AgentError, EtcdError, ValueError):
+            return []  # a broken history must not hide the present
+        names = {member.id: member.name for member in state.members}
+        still_open = {line.incident for line in state.incidents}
+        events = []
+        for one in (received.incident(line, names) for line in lines):
+            if one.closed_at is not None and one.id not in still_open:
+                opened = replace(one, closed_at=None, note="")
+                events.append(Event(EventKind.OPENED, one.opened_at, one.cluster, incident=opened))
+                events.append(Event(EventKind.CLOSED, one.closed_at, one.cluster, incident=one))
+        return sorted(events, key=lambda event: event.at)
 
     async def _traffic(self, name: str) -> TrafficObject | None:
         """Return None from an agent that is too old to have this route."""

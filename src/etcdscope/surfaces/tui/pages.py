@@ -136,7 +136,8 @@ def member(
     """Return a member: its state, charts, incidents and blind spots."""
     sign = marks(snapshot.verdict.names)[shown.id]
     lead = Text(" ").append(f"{sign.shape} {shown.name}", style=f"bold {sign.style}")
-    lead.append(f"  {role(shown) if shown.reachable else 'no response'}", style="bold")
+    silence = "not reachable from here" if shown.seen_by_peers else "no response"
+    lead.append(f"  {role(shown) if shown.reachable else silence}", style="bold")
     rows = plain(cut(lead, width))
     rows += plain(*fold(_facts(shown), min(width - 2, READABLE)), Text())
     rows += plain(*_charts(cursor, snapshot, shown.id, span, width))

@@ -25,6 +25,7 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.timeseries.trend import forecast_quota
 from etcdscope.model.timeseries.window import Window
+from etcdscope.model.vitals import VitalSign
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.view.members import chips, links, members
 from etcdscope.surfaces.view.promises import promises
@@ -88,6 +89,7 @@ class ClusterPresenter:
             members=members(state, sources=False),
             links=links(state),
             traffic=self.traffic(),
+            vital_signs=self._vital_signs(state),
             incidents=counts(state.incidents),
             blind_spots=len(state.judged.blind_spots),
         )
@@ -107,6 +109,7 @@ class ClusterPresenter:
             members=members(state),
             links=links(state),
             traffic=self.traffic() if as_of is None else traffic(state),
+            vital_signs=self._vital_signs(state, past=as_of is not None),
             counts=counts(state.incidents),
             incidents=incident_lines(i for i in state.incidents if i.cause not in PLANNED),
             planned=incident_lines(i for i in state.incidents if i.cause in PLANNED),
@@ -121,6 +124,12 @@ class ClusterPresenter:
             as_of=as_of,
             rebuilt_from=rebuilt_from,
         )
+
+    def _vital_signs(self, state: State, *, past: bool = False) -> tuple[VitalSign, ...]:
+        signs = state.verdict.vital_signs if state.verdict else ()
+        if past or not self.watched.trouble():
+            return signs
+        return tuple(VitalSign(sign.name, "unknown", "no current data") for sign in signs)
 
     def _common(self, state: State, *, past: bool = False) -> dict[str, Any]:
         """Return the fields that all three objects share."""

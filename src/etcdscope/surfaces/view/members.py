@@ -83,6 +83,7 @@ def chips(verdict: Verdict | None) -> tuple[ChipObject, ...]:
             role=s.role.value,
             learner=s.is_learner,
             reachable=s.reachable,
+            seen_by_peers=s.seen_by_peers,
         )
         for s in states
     )

@@ -18,6 +18,7 @@ from etcdscope.model.public.contract import (
     SubjectObject,
     VerdictWord,
 )
+from etcdscope.model.vitals import VitalSign
 
 MemberWord = Literal["ok", "frozen", "down", "isolated", "unreachable", "stopped", "never-started"]
 LinkWord = Literal["ok", "slow", "lossy", "saturated", "one-way", "cut", "unknown"]
@@ -52,6 +53,7 @@ class ChipObject(Struct, frozen=True, kw_only=True):
     role: RoleWord
     learner: bool
     reachable: bool
+    seen_by_peers: bool = False
 
 
 class TrafficObject(Struct, frozen=True, kw_only=True):
@@ -206,6 +208,7 @@ class LiveObject(ClusterFields, frozen=True, kw_only=True):
     incidents: CountsObject
     blind_spots: int
     traffic: TrafficObject = TrafficObject()
+    vital_signs: tuple[VitalSign, ...] = ()
 
 
 class ClusterView(ClusterFields, frozen=True, kw_only=True):
@@ -221,6 +224,7 @@ class ClusterView(ClusterFields, frozen=True, kw_only=True):
     forecast: ForecastObject | None
     quorum_say: str
     traffic: TrafficObject = TrafficObject()
+    vital_signs: tuple[VitalSign, ...] = ()
     as_of: float | None = None
     rebuilt_from: Rebuilt | None = None
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from typing import get_args
 
 from prometheus_client import PROCESS_COLLECTOR
 from prometheus_client.exposition import choose_encoder
@@ -19,6 +20,7 @@ from etcdscope.diagnose.step import State
 from etcdscope.model.incident import Incident, Level, Verdict
 from etcdscope.model.signal import LOOP_LAG, SINK_DROPPED, SINK_FAILING, STORE_FAILING, Signal
 from etcdscope.model.text.printable import replace_unprintable
+from etcdscope.model.vitals import VitalState
 
 Rows = Iterable[tuple[tuple[str, ...], float]]
 
@@ -81,6 +83,17 @@ def _verdicts(states: Mapping[str, State]) -> Iterator[Metric]:
             ((name, level.value), float(level is verdict.level))
             for name, verdict in judged.items()
             for level in Level
+        ),
+    )
+    yield _gauge(
+        "etcdscope_vital_sign",
+        "1 for the current state of a vital sign, 0 for the others.",
+        ("cluster", "sign", "state"),
+        (
+            ((name, sign.name, state), float(state == sign.state))
+            for name, verdict in judged.items()
+            for sign in verdict.vital_signs
+            for state in get_args(VitalState)
         ),
     )
     yield _gauge(

@@ -1,7 +1,7 @@
 // The state of one cluster, live or at a past time.
 import { get, path } from "./api.js";
 import { useEffect, useMemo, useState } from "./dom.js";
-import { outdated, setIncidents, useStore } from "./store.js";
+import { outdated, setIncidents, unknownSigns, useStore } from "./store.js";
 
 // Seconds between two requests for links, forecasts and promises, which the event stream lacks.
 const WHOLE_SECONDS = 10;
@@ -53,10 +53,9 @@ function useLive(key, on) {
   const cluster = useMemo(() => {
     const newest = merged(data, summary);
     if (!newest) return null;
-    const shown = link === "lost" ? outdated(newest) : newest;
-    // The promises were judged for another state of the cluster, and are being loaded again.
-    const fit = shown.level === data.level && shown.margin === data.margin;
-    return fit ? shown : { ...shown, promises: shown.promises?.map(({ id }) => ({ id, kept: "unknown", say: "No current data." })) };
+    if (link === "lost") return outdated(newest);
+    // A summary without vital signs has changed the verdict, and they are being loaded again.
+    return summary?.vital_signs || newest.level === data.level ? newest : { ...newest, vital_signs: unknownSigns(newest) };
   }, [data, summary, link]);
   const list = useMemo(() => [...incidents.values()], [incidents]);
   return { cluster, incidents: list, error: whole.error, loading: !cluster && !whole.error };

@@ -4,6 +4,7 @@ import { palette } from "./palette.js";
 
 const FONT = '11px system-ui, -apple-system, "Segoe UI", sans-serif';
 const NAME_ROOM = 13; // pixels between two names
+const NAME_LETTERS = 12;
 
 /** Draws the limit line and tints the area above it. */
 export function drawLimit(u, limit) {
@@ -77,6 +78,11 @@ export function drawGaps(u, stretches) {
   }
 }
 
+/** The pixels that the names need to the right of a chart. */
+export function widthOfNames(lines) {
+  return Math.max(46, ...lines.map((line) => 5 + 6 * Math.min(line.name.length, NAME_LETTERS)));
+}
+
 /** Draws the names at the right end of the lines, without overlaps. */
 export function drawNames(u, lines) {
   const { ctx, bbox } = u;
@@ -97,7 +103,7 @@ export function drawNames(u, lines) {
   ctx.textAlign = "left";
   for (const { line, y } of ends) {
     ctx.fillStyle = palette().members[line.mark % 7];
-    ctx.fillText(short(line.name, 6), bbox.left + bbox.width + 5 * scale, y, 41 * scale);
+    ctx.fillText(short(line.name, NAME_LETTERS), bbox.left + bbox.width + 5 * scale, y, (widthOfNames(lines) - 5) * scale);
   }
   ctx.restore();
 }

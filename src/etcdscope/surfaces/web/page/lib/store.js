@@ -68,7 +68,11 @@ export function setLink(word, why = "") {
 export function outdated(cluster) {
   if (cluster.stale) return cluster;
   const headline = `No data${cluster.judged_at ? ` since ${when(cluster.judged_at)}` : ""}. Before: ${cluster.headline}`;
-  return { ...cluster, stale: true, level: "unknown", headline, headline_incident: null, margin: null, traffic: null };
+  return { ...cluster, stale: true, level: "unknown", headline, headline_incident: null, margin: null, traffic: null, vital_signs: unknownSigns(cluster) };
+}
+
+export function unknownSigns(cluster) {
+  return cluster.vital_signs?.map(({ name }) => ({ name, state: "unknown", reason: "no current data" }));
 }
 
 /** `renewed`: other loaded data may be stale too. */

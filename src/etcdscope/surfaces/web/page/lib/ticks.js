@@ -13,7 +13,14 @@ export function ticks(from, to, width) {
     const left = ((at - from) / (to - from)) * width;
     if (left > 24 && left < width - 24) found.push({ at, text: called(at, step) });
   }
-  return found;
+  return found.length > 1 || width < ROOM + 48 ? found : nearEnds(from, to, width);
+}
+
+/** Two ticks for an axis that has no room for two round times. */
+function nearEnds(from, to, width) {
+  const inset = ((to - from) * 24) / width;
+  const span = to - from - 2 * inset;
+  return [from + inset, to - inset].map((at) => ({ at, text: called(at, span < 600 ? 1 : span) }));
 }
 
 function called(at, step) {

@@ -4,7 +4,7 @@ import { html, memo, names, useEffect, useRef, useState } from "../lib/dom.js";
 import { everySecond, now } from "../lib/clock.js";
 import { known, value, when } from "../lib/format.js";
 import { palette } from "../lib/palette.js";
-import { drawGaps, drawLimit, drawMoments, drawNames, gaps, heights, patience } from "../lib/plot.js";
+import { drawGaps, drawLimit, drawMoments, drawNames, gaps, heights, patience, widthOfNames } from "../lib/plot.js";
 import { go, here, link } from "../lib/route.js";
 import { Series } from "../lib/series.js";
 import { zoom, zoomOut } from "../lib/span.js";
@@ -14,7 +14,6 @@ import { Mark } from "./sign.js";
 
 const HEIGHT = 150;
 const LEFT = 58;
-const RIGHT = 46;
 // Seconds between updates. All charts update in the same second, with a single request.
 const FOLLOW_SECONDS = 5;
 // Maximum values below the title, and in the tooltip.
@@ -227,7 +226,7 @@ class Plot {
     return {
       width: this.width,
       height: this.height,
-      padding: [6, RIGHT, 0, 0],
+      padding: [6, widthOfNames(this.series.lines), 0, 0],
       legend: { show: false },
       cursor: {
         sync: { key: "time", setSeries: false },

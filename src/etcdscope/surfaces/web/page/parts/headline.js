@@ -25,7 +25,7 @@ export const Headline = memo(({ cluster, incident, at }) => {
     <div class="margin" title=${cluster.quorum_say}>
       <span class="margin-label">quorum</span>
       <${Pips} cluster=${cluster} />
-      <span class="margin-say"><strong class="tnum">margin ${cluster.margin ?? "?"}</strong><span>${marginText(cluster.margin)}</span></span>
+      <span class="margin-say"><strong class="tnum">margin ${cluster.margin ?? "?"}</strong>${!/tolerates/i.test(cluster.headline) && html`<span>${marginText(cluster.margin)}</span>`}</span>
     </div>
     ${incident && html`<${About} incident=${incident} cluster=${cluster.key} at=${at} />`}
     <${Announced} text=${cluster.headline} news=${`${cluster.level} ${incident?.cause}`} silent=${Boolean(at)} />

@@ -48,7 +48,7 @@ function arrows(event, table) {
 }
 
 function Row({ member, cluster, judged, time, first }) {
-  const dead = (member.state && member.state !== "ok") || !member.reachable;
+  const dead = !member.seen_by_peers && ((member.state && member.state !== "ok") || !member.reachable);
   return html`<tr class=${names(dead && "is-dead")} data-member=${member.id}>
     <th scope="row"><${Name} member=${member} href=${link(["c", cluster, "member", member.id], time)} /></th>
     <td><${Role} member=${member} /></td>

@@ -21,7 +21,7 @@ export const Ring = memo(({ cluster, time }) => {
   const rows = [...places.values()].map((place) => place.y);
   const [top, bottom] = [Math.min(CENTRE[1], ...rows) - R - 34, Math.max(CENTRE[1], ...rows) + R + 20];
   const aside = places.size < 5 ? 36 : 0; // fewer members leave room at the sides
-  return html`<svg class="ring" viewBox="${aside} ${top} ${W - 2 * aside} ${bottom - top}" role="group" aria-label="Members and the links between them">
+  return html`<svg class=${names("ring", places.size < 4 && "is-few")} viewBox="${aside} ${top} ${W - 2 * aside} ${bottom - top}" role="group" aria-label="Members and the links between them">
     <g class="links">${links.map((one) => html`<${Link} key=${one.from + one.to} one=${one} places=${places} few=${places.size < 5} cluster=${cluster} />`)}</g>
     ${[...places.values()].map((place) => html`<${Node} key=${place.member.id} place=${place} cluster=${cluster} time=${time} alone=${places.size === 1} />`)}
   </svg>`;
@@ -119,7 +119,7 @@ function Node({ place, cluster, time, alone }) {
     onClick: (event) => (event.preventDefault(), hide(), go(to)),
   };
   const text = 0 + side * (R + 14);
-  return html`<a href=${to} class=${names("node", `is-${role}`)} transform="translate(${x} ${y})" aria-label=${`${member.name}: ${roleText(member)}`} style=${{ color: colour(member.mark) }} ...${on}>
+  return html`<a href=${to} class=${names("node", `is-${role}`)} transform="translate(${x} ${y})" style=${{ color: colour(member.mark) }} ...${on}>
     <circle class="arc-ground" r=${R + 5} />
     <circle class="arc" r=${R + 5} transform="rotate(-90)" stroke-dasharray="${FULL * filled(member.lag)} ${FULL}" />
     ${role === "learner" ? html`<path class="disc" d="M0-30 30 0 0 30-30 0Z" />` : html`<circle class="disc" r=${R} />`}
@@ -129,7 +129,7 @@ function Node({ place, cluster, time, alone }) {
     ${role === "gone" && html`<path class="strike" d="M-21 21 21-21" />`}
     <path class=${names("crown", leads && "is-on")} d=${CROWN} transform="translate(0 ${-R - 14}) scale(1.05)" />
     <text class="who" x=${alone ? 0 : text} y=${alone ? R + 24 : -3} text-anchor=${alone ? "middle" : side > 0 ? "start" : "end"}>${short(member.name, 10)}</text>
-    <text class="what" x=${alone ? 0 : text} y=${alone ? R + 40 : 13} text-anchor=${alone ? "middle" : side > 0 ? "start" : "end"}>${roleText(member)}${behind(member, leads)}</text>
+    <text class="what" x=${alone ? 0 : text} y=${alone ? R + 40 : 13} text-anchor=${alone ? "middle" : side > 0 ? "start" : "end"}>${member.seen_by_peers ? "seen by peers" : roleText(member)}${behind(member, leads)}</text>
   </a>`;
 }
 

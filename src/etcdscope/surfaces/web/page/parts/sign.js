@@ -69,7 +69,7 @@ export function roleOf(member) {
 export function roleText(member) {
   const role = roleOf(member);
   if (role === "gone") return member.state.replace("-", " ");
-  if (role === "unreachable") return "unreachable";
+  if (role === "unreachable") return member.seen_by_peers ? "not reachable from here" : "unreachable";
   return member.state === "isolated" ? `${role}, isolated` : role;
 }
 

@@ -7,8 +7,8 @@ const tourOf = (state) => state.tour;
 export function Tour() {
   const tour = useStore(tourOf);
   if (!tour?.title) return null;
-  return html`<aside class="tour" role="status" aria-label="Tour">
-    <div class="wrap">
+  return html`<aside class="tour" aria-label="Tour">
+    <div class="wrap" role="status" aria-label="Tour">
       ${tour.step > 0 && html`<span class="tour-step tnum">${tour.step} of ${tour.steps}</span>`}
       <p><strong>${tour.title}</strong> ${tour.text}</p>
     </div>

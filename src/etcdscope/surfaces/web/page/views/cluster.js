@@ -13,7 +13,6 @@ import { Headline } from "../parts/headline.js";
 import { IncidentList, isOver, ordered } from "../parts/incidents.js";
 import { Lanes, LanesLegend } from "../parts/lanes.js";
 import { Members } from "../parts/members.js";
-import { Promises } from "../parts/promises.js";
 import { prose } from "../parts/prose.js";
 import { Ring } from "../parts/ring.js";
 import { roleOf } from "../parts/sign.js";
@@ -21,6 +20,8 @@ import { Space } from "../parts/space.js";
 import { Failed, Loading } from "../parts/states.js";
 import { Timebar } from "../parts/timebar.js";
 import { Traffic } from "../parts/traffic.js";
+import { Validation } from "../parts/validation.js";
+import { VitalSigns } from "../parts/vitals.js";
 
 // Seconds between two requests for the roles; events bring the changes in between.
 const LANES_SECONDS = 10;
@@ -60,13 +61,14 @@ export function View({ params, query }) {
     ${at && lanes && html`<${Near} cluster=${key} marks=${lanes.marks} at=${at} />`}
     <section class="raft" aria-label="Raft now">
       <div class="raft-ring"><${Ring} cluster=${cluster} time=${time} /></div>
-      <div class="raft-rows"><${Members} cluster=${cluster} time=${time} /><${Promises} promises=${cluster.promises} cluster=${key} /></div>
+      <div class="raft-rows"><${Members} cluster=${cluster} time=${time} /><${VitalSigns} signs=${cluster.vital_signs} level=${cluster.level} /></div>
     </section>
     <section class="when" aria-labelledby="h-roles"><div class="family-head"><h2 id="h-roles">Roles</h2><${LanesLegend} at=${shown.to} /></div>
       <${Lanes} cluster=${key} members=${useMembers(cluster)} data=${lanes} from=${shown.from} to=${shown.to} at=${at} />
     </section>
     <${Charts} cluster=${key} from=${shown.live ? 0 : shown.from} to=${shown.live ? 0 : shown.to} live=${shown.live} seconds=${shown.seconds} at=${at} />
     <${Space} cluster=${cluster} at=${at} refuses=${open.some((one) => one.cause === "quota-exhausted" && !one.recovering)} />
+    <${Validation} cluster=${cluster} />
     <${Bar} shown=${shown} at=${at} marks=${lanes?.marks ?? NONE} />
   </div>`;
 }

@@ -41,9 +41,9 @@ export function View({ params, query }) {
 function NotCounted({ why }) {
   return html`<div class="state">
     <svg class="lock" width="40" height="28" viewBox="0 0 40 28" aria-hidden="true"><rect x="1" y="1" width="22" height="26" rx="2" /><rect x="25" y="1" width="14" height="15" rx="2" /><rect x="25" y="18" width="14" height="9" rx="2" /></svg>
-    <h1>No key-space count yet.</h1>
+    <h1>No key-space count.</h1>
     <p>${prose(why)}</p>
-    <p>After the first count, this view shows the size of each resource and namespace, their growth, and the largest objects. <code>etcdscope registry</code> counts immediately.</p>
+    <p>To count the keys of any etcd now, run <code>etcdscope registry</code>.</p>
   </div>`;
 }
 

@@ -1,0 +1,18 @@
+// The vital signs, each with its evidence or the reason why it is unknown.
+import { html, memo } from "../lib/dom.js";
+import { prose } from "./prose.js";
+import { Level } from "./sign.js";
+
+const TITLES = { quorum: "Quorum", voters: "Voters", writes: "Writes", space: "Space", apiservers: "API servers" };
+
+export const VitalSigns = memo(({ signs, level }) => {
+  if (!signs?.length) return null;
+  const levels = { good: "ok", bad: level === "critical" ? "critical" : "warning" };
+  return html`<dl class="vitals" aria-label="Vital signs">
+    ${signs.map((sign) => html`<div key=${sign.name} class="vital" data-sign=${sign.name} data-state=${sign.state}>
+      <dt><${Level} level=${levels[sign.state]} size=${13} quiet />${TITLES[sign.name] ?? sign.name}<span class="unseen">: ${sign.state}</span></dt>
+      <dd>${prose(sign.reason)}</dd>
+      ${sign.fix && html`<dd class="vital-fix">${prose(sign.fix)}</dd>`}
+    </div>`)}
+  </dl>`;
+});

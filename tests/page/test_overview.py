@@ -1,0 +1,57 @@
+"""The first screen of a cluster: vital signs, members and charts."""
+
+import time
+
+import pytest
+from tests.page import fake_data
+from tests.page.fake_agent import FakeAgent
+
+pytestmark = [pytest.mark.browser, pytest.mark.slow, pytest.mark.asyncio(loop_scope="session")]
+
+LAPTOP = (1440, 900)
+FEWEST_TICKS = """async () => {
+  const app = document.querySelector("script[type=module]").src;
+  const { ticks } = await import(new URL("lib/ticks.js", app));
+  let fewest = Infinity;
+  for (let span = 20; span < 3e6; span *= 1.1) {
+    for (const width of [120, 150, 200, 400]) {
+      const labels = ticks(1.8e9 - span, 1.8e9, width).map((tick) => tick.text);
+      fewest = Math.min(fewest, new Set(labels).size);
+    }
+  }
+  return fewest;
+}"""
+
+
+class PartlySeen(fake_data.Cluster):
+    def vital_signs(self):
+        space = {"name": "space", "state": "unknown", "reason": "<b>m3</b>", "fix": "open a tunnel"}
+        return [*super().vital_signs()[:3], space]
+
+
+async def test_the_first_screen_has_the_vital_signs_and_a_whole_chart(pages):
+    fake = FakeAgent({"a": fake_data.Cluster("a", time.time())})
+    async with fake.open() as url, pages.at(url, "#/c/a", size=LAPTOP) as look:
+        await look.page.locator(".lane-names").wait_for()
+        chart = await look.page.locator(".charts canvas").first.bounding_box()
+        bar = await look.page.locator(".timebar").bounding_box()
+
+        assert chart["y"] + chart["height"] <= bar["y"] < LAPTOP[1]
+        assert await look.page.locator(".vital[data-state=good]").count() == 4
+        assert (await look.text()).lower().count("tolerates") == 1
+
+
+async def test_an_unknown_sign_shows_its_fix_and_a_member_that_peers_see_is_not_lost(pages):
+    cluster = PartlySeen("a", time.time())
+    cluster.rows[2] |= {"reachable": False, "seen_by_peers": True, "state": "unreachable"}
+    async with FakeAgent({"a": cluster}).open() as url, pages.at(url, "#/c/a") as look:
+        await look.sees("<b>m3</b>", "open a tunnel", "not reachable from here")
+
+        assert await look.page.locator("[data-sign=space] .level.is-unknown").count() == 1
+        assert await look.page.locator(".is-lost, .is-dead").count() == 0
+        assert await look.barriers() == []
+
+
+async def test_a_time_axis_has_at_least_two_labels(pages):
+    async with FakeAgent({}).open() as url, pages.at(url) as look:
+        assert await look.page.evaluate(FEWEST_TICKS) == 2
