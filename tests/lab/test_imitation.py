@@ -4,7 +4,7 @@ import pytest
 
 from etcdscope_lab.children import run
 from etcdscope_lab.cluster import Lab, LabSpec
-from etcdscope_lab.imitation.hosts import prepare_host
+from etcdscope_lab.hosts import prepare_host
 
 pytestmark = pytest.mark.etcd
 

@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from etcdscope_lab.cluster import Lab
-from etcdscope_lab.imitation.hosts import prepare_host
+from etcdscope_lab.hosts import prepare_host
 from etcdscope_lab.remote import socket_path
 from etcdscope_lab.spec import LabError, LabSpec, LoadSpec
 from etcdscope_lab.status import fault_status, lab_status

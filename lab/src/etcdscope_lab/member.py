@@ -12,8 +12,9 @@ from typing import Final
 from etcdscope.model.records import replace
 from etcdscope_lab.certificates import Certificates
 from etcdscope_lab.children import end, spawn
-from etcdscope_lab.imitation.node import GRPC_TUNNEL_PORT, HTTP_TUNNEL_PORT, Node
 from etcdscope_lab.network import CLIENT_PORT, METRICS_PORT, PEER_PORT
+from etcdscope_lab.node import GRPC_TUNNEL_PORT, HTTP_TUNNEL_PORT, Node
+from etcdscope_lab.platforms import Platform
 from etcdscope_lab.programs import Program
 from etcdscope_lab.spec import SIGNING_KEY, LabError, LabSpec
 
@@ -127,10 +128,21 @@ class LabMember:
                 f"{self.name} was added to the member list only: it has no etcd to start"
             )
         if self.spec.platform:
-            await self._start_on(Node(self.spec.platform, self), self.program)
+            await self._start_on(self.node(self.spec.platform), self.program)
             return
         argv = (*self.inside, *self._environment(), *self.program.argv, *self._arguments())
         self.process = await spawn(argv, lab_id=self.lab_id, log=self.log_path)
+
+    def node(self, platform: Platform) -> Node:
+        return Node(
+            platform,
+            self.name,
+            self.address,
+            self.root,
+            self.version,
+            self.spec.status_as,
+            self.flags.certificates,
+        )
 
     async def _start_on(self, node: Node, program: Program) -> None:
         await self._relay_ended()

@@ -21,7 +21,7 @@ import msgspec
 
 from etcdscope.model.records import replace
 from etcdscope_lab import cleanup
-from etcdscope_lab.imitation.hosts import Host
+from etcdscope_lab.hosts import Host
 from etcdscope_lab.spec import LabError, LabSpec, LoadSpec
 from etcdscope_lab.status import FaultStatus, LabStatus
 

@@ -6,7 +6,7 @@ from dataclasses import asdict, dataclass, fields
 from pathlib import Path
 from typing import Any, Final, Literal, get_args
 
-from etcdscope_lab.imitation.platforms import PLATFORMS, Platform
+from etcdscope_lab.platforms import PLATFORMS, Platform
 
 NetworkKind = Literal["auto", "loopback", "namespaces"]
 Rights = Literal["root", "read-only", "no-role"]

@@ -8,7 +8,7 @@ from cyclopts import Parameter
 
 from etcdscope.cli.access import Output
 from etcdscope.etcd.errors import SettingsError
-from etcdscope_lab.imitation.platforms import PLATFORMS
+from etcdscope_lab.platforms import PLATFORMS
 from etcdscope_lab.spec import Distance, LabSpec, LoadSpec, Rights, StatusVersion
 
 if TYPE_CHECKING:

@@ -6,9 +6,8 @@ from pathlib import Path
 from typing import Final
 
 from etcdscope.model.text.addresses import hosts, is_address, is_local
-from etcdscope_lab.imitation.node import Node
-from etcdscope_lab.imitation.platforms import Platform
 from etcdscope_lab.network import CLIENT_PORT
+from etcdscope_lab.platforms import Platform
 from etcdscope_lab.running import LabCluster
 from etcdscope_lab.spec import LabError
 
@@ -20,7 +19,7 @@ _WITH_FILES: Final = """
 for path in /etc /var/lib; do
     [ ! -d "$0$path" ] || mount -n -t overlay -o "lowerdir=$0$path:$path" overlay $path || exit
 done
-for pid in $1; do mount -n -t tmpfs hidden /proc/$pid; done
+for pid in $1; do [ ! -d /proc/$pid ] || mount -n -t tmpfs hidden /proc/$pid; done
 shift
 exec "$@"
 """
@@ -80,7 +79,7 @@ def _connection(lab: LabCluster, endpoint: str) -> dict[str, str]:
 def _write_host_names(lab: LabCluster, platform: Platform, path: Path) -> None:
     lines = ["127.0.0.1 localhost\n"]
     for member in lab.members:
-        urls = Node(platform, member).flags.get("advertise-client-urls", "").split(",")
+        urls = member.node(platform).flags.get("advertise-client-urls", "").split(",")
         lines += [f"{member.address} {name}\n" for name in hosts(urls) if not is_address(name)]
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text("".join(lines))

@@ -3,20 +3,18 @@
 import json
 import sys
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from urllib.parse import urlsplit
 
 import yaml
 
-from etcdscope_lab.imitation import relay_process
-from etcdscope_lab.imitation.platforms import Platform
+from etcdscope_lab import relay_process
+from etcdscope_lab.certificates import Certificates
 from etcdscope_lab.network import CLIENT_PORT
+from etcdscope_lab.platforms import Platform
 from etcdscope_lab.programs import numbers
-
-if TYPE_CHECKING:
-    from etcdscope_lab.member import LabMember
 
 # Tunnels from a member's address to its listeners, which may be on its loopback interface.
 GRPC_TUNNEL_PORT: Final = 12379
@@ -28,29 +26,34 @@ _TLS_FILES: Final = ("trusted-ca-file", "cert-file", "key-file")
 _TLS_SECTIONS: Final = {"": "client-transport-security", "peer-": "peer-transport-security"}
 
 
+@dataclass(frozen=True, slots=True)
 class Node:
-    """The node of a member. Its files are below the member's `root`."""
+    """The node of a member. Its files are below `root`."""
 
-    def __init__(self, platform: Platform, member: "LabMember") -> None:
-        self._platform = platform
-        self._member = member
+    platform: Platform
+    name: str
+    address: str
+    root: Path
+    version: str
+    status_as: str | None
+    certificates: Certificates | None
 
     @property
     def flags(self) -> dict[str, str]:
         """The platform's flags that this version of etcd knows."""
-        flags = {name: self._filled(value) for name, value in self._platform.flags.items()}
-        version = numbers(self._member.version)
+        flags = {name: self._filled(value) for name, value in self.platform.flags.items()}
+        version = numbers(self.version)
         if version < (3, 4, 26) or (3, 5) <= version < (3, 5, 8):
             flags.pop(_HTTP_URLS, None)
         return flags
 
     def install(self, program: Sequence[str], flags: Mapping[str, str]) -> list[str]:
         """Write the files of the node, and return the command that starts etcd."""
-        platform = self._platform
+        platform = self.platform
         flags = {**flags, **self._link_certificates()}
         if platform.manifest:
             self._path(platform.manifest).write_text(self._manifest(flags))
-        if self._member.spec.status_as:
+        if self.status_as:
             urls = flags["listen-client-urls"]
             flags["listen-client-urls"] = urls.replace(f":{CLIENT_PORT}", f":{_MOVED_PORT}")
         if platform.passed_in == "file":
@@ -65,39 +68,39 @@ class Node:
         return [*program, *_arguments(flags)]
 
     def relay_command(self) -> list[str]:
-        member, flags = self._member, self.flags
+        flags = self.flags
         http_port = urlsplit(flags.get(_HTTP_URLS, "")).port or CLIENT_PORT
         relays: list[dict[str, Any]] = [
-            {"hosts": [member.address], "port": GRPC_TUNNEL_PORT, "to": CLIENT_PORT},
-            {"hosts": [member.address], "port": HTTP_TUNNEL_PORT, "to": http_port},
+            {"hosts": [self.address], "port": GRPC_TUNNEL_PORT, "to": CLIENT_PORT},
+            {"hosts": [self.address], "port": HTTP_TUNNEL_PORT, "to": http_port},
         ]
-        if member.spec.status_as:
+        if self.status_as:
             if http_port == CLIENT_PORT:  # the gateway must see the caller's own certificate
                 relays[1]["to"] = _MOVED_PORT
-            files = member.flags.certificates
+            files = self.certificates
             urls = flags["listen-client-urls"].split(",")
             relays.append(
                 {
                     "hosts": [urlsplit(url).hostname for url in urls],
                     "port": CLIENT_PORT,
                     "to": _MOVED_PORT,
-                    "versions": (member.version, member.spec.status_as),
+                    "versions": (self.version, self.status_as),
                     "tls": asdict(files) if files else None,
                 }
             )
         return [sys.executable, "-I", "-S", relay_process.__file__, json.dumps(relays, default=str)]
 
     def _filled(self, template: str) -> str:
-        return template.format(address=self._member.address, name=self._member.name)
+        return template.format(address=self.address, name=self.name)
 
     def _path(self, on_node: str) -> Path:
-        path = self._member.root / self._filled(on_node).lstrip("/")
+        path = self.root / self._filled(on_node).lstrip("/")
         path.parent.mkdir(parents=True, exist_ok=True)
         return path
 
     def _link_certificates(self) -> dict[str, str]:
         """Return the flags that name the links."""
-        files, paths = self._member.flags.certificates, self._platform.tls
+        files, paths = self.certificates, self.platform.tls
         if not files or not paths:
             return {}
         links = [self._path(path) for path in paths]
@@ -107,21 +110,20 @@ class Node:
         return dict(zip(_TLS_FILES, map(str, links), strict=True))
 
     def _manifest(self, flags: Mapping[str, str]) -> str:
-        platform, member = self._platform, self._member
+        platform = self.platform
         if platform.passed_in == "file":
             flags = {"config-file": platform.config_file}
-        command = ["etcd", *(word.replace(str(member.root), "") for word in _arguments(flags))]
+        command = ["etcd", *(word.replace(str(self.root), "") for word in _arguments(flags))]
         if platform.passed_in == "script":
             command = ["/bin/sh", "-c", self._openshift_script(command)]
-        container = {"name": "etcd", "image": f"etcd:{member.version}", "command": command}
+        container = {"name": "etcd", "image": f"etcd:{self.version}", "command": command}
         pod = {"metadata": {"name": "etcd"}, "spec": {"containers": [container]}}
         return yaml.safe_dump({"apiVersion": "v1", "kind": "Pod", **pod})
 
     def _openshift_script(self, command: Sequence[str]) -> str:
         """Its script names neither the node's address nor the peers, and has the pod's paths."""
-        member = self._member
         script = " \\\n  ".join(w for w in command if not w.startswith("--initial-cluster"))
-        script = script.replace(f"//{member.address}:", f"//${{NODE_{member.name}_IP}}:")
+        script = script.replace(f"//{self.address}:", f"//${{NODE_{self.name}_IP}}:")
         return "exec " + script.replace("static-pod-resources/etcd-certs", "static-pod-certs")
 
 
