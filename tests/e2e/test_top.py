@@ -219,6 +219,8 @@ async def test_it_shows_what_a_running_agent_sees_and_says_when_it_is_gone(lab: 
             top.press("\x1b")
             await lab.heal()
             await top.until(lambda s: "Healthy:" in s and "member-down" in s)
+            async with terminal("top", "--agent", served.url) as later:
+                await later.until(lambda s: "Healthy:" in s and "member-down" in s)
 
             await served.run.end(signal.SIGTERM)
             await top.until(lambda s: "no data from the agent" in s and "last seen" in s)

@@ -129,10 +129,10 @@ class Cluster:
 
     @property
     def headline(self) -> str:
-        lead = f"m{self.leader + 1}"
+        lead, margin = f"m{self.leader + 1}", (self.members - 1) // 2
         return {
             "ok": f"Healthy: {self.members} of {self.members} members up, leader {lead}. "
-            "Tolerates 1 more failure.",
+            f"Tolerates {margin} more failure{'' if margin == 1 else 's'}.",
             "warning": "The database of m2 is near its quota: 1.7 GiB of 2.0 GiB.",
             "critical": "Writes are slow: m1 waits 412 ms for its WAL disk. "
             "The other disks are fine (and 1 more).",

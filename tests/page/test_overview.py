@@ -24,6 +24,11 @@ FEWEST_TICKS = """async () => {
 
 
 class PartlySeen(fake_data.Cluster):
+    @property
+    def rows(self):
+        *others, last = super().rows
+        return [*others, last | {"reachable": False, "seen_by_peers": True, "state": "unreachable"}]
+
     def vital_signs(self):
         space = {"name": "space", "state": "unknown", "reason": "<b>m3</b>", "fix": "open a tunnel"}
         return [*super().vital_signs()[:3], space]
@@ -43,7 +48,6 @@ async def test_the_first_screen_has_the_vital_signs_and_a_whole_chart(pages):
 
 async def test_an_unknown_sign_shows_its_fix_and_a_member_that_peers_see_is_not_lost(pages):
     cluster = PartlySeen("a", time.time())
-    cluster.rows[2] |= {"reachable": False, "seen_by_peers": True, "state": "unreachable"}
     async with FakeAgent({"a": cluster}).open() as url, pages.at(url, "#/c/a") as look:
         await look.sees("<b>m3</b>", "open a tunnel", "not reachable from here")
 

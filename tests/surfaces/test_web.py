@@ -29,6 +29,8 @@ from etcdscope.model.signal import LOOP_LAG, SINK_DROPPED, SINK_FAILING
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
+from etcdscope.model.vitals import VitalSign
+from etcdscope.surfaces.federation.metrics import merged
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.web import assets
 from etcdscope.surfaces.web.exposition import exposition
@@ -132,6 +134,19 @@ def test_the_verdict_the_margin_and_the_members() -> None:
     assert verdicts == {"ok": 1.0, "warning": 0.0, "critical": 0.0, "unknown": 0.0}
     reachable = [s[1]["member_id"] for s in found if s[0] == "etcdscope_member_reachable"]
     assert reachable == list(IDS[:3])
+
+
+def test_each_vital_sign_has_one_state_also_behind_workers() -> None:
+    signs = (VitalSign("quorum", "good", "m1 leads"), VitalSign("space", "unknown", "no quota"))
+    own = text({"c1": replace(state(), verdict=replace(healthy(), vital_signs=signs))})
+
+    for shown in (own, merged({"worker-0": own.encode()})):
+        lines = [line for line in shown.splitlines() if line.startswith("etcdscope_vital_sign")]
+        assert len(lines) == 6
+        assert [line for line in lines if line.endswith(" 1.0")] == [
+            'etcdscope_vital_sign{cluster="c1",sign="quorum",state="good"} 1.0',
+            'etcdscope_vital_sign{cluster="c1",sign="space",state="unknown"} 1.0',
+        ]
 
 
 def test_without_a_margin_there_is_no_series_of_it() -> None:

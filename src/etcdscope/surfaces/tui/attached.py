@@ -101,7 +101,9 @@ class AgentClient:
         state = contract.parse_check(first_state)
         since = max(parse_iso_time(state.at) - RECENT, 0.0)
         try:
-            answer = await self.get(f"{self.clusters[name]}/incidents?state=closed&from={since:.3f}")
+            answer = await self.get(
+                f"{self.clusters[name]}/incidents?state=closed&from={since:.3f}"
+            )
             lines = msgspec.json.decode(answer.body, type=IncidentsObject).incidents
         except (AgentError, EtcdError, ValueError):
             return []  # a broken history must not hide the present

@@ -119,7 +119,7 @@ function Node({ place, cluster, time, alone }) {
     onClick: (event) => (event.preventDefault(), hide(), go(to)),
   };
   const text = 0 + side * (R + 14);
-  return html`<a href=${to} class=${names("node", `is-${role}`)} transform="translate(${x} ${y})" style=${{ color: colour(member.mark) }} ...${on}>
+  return html`<a href=${to} class=${names("node", `is-${role}`, member.seen_by_peers && "is-seen")} transform="translate(${x} ${y})" style=${{ color: colour(member.mark) }} ...${on}>
     <circle class="arc-ground" r=${R + 5} />
     <circle class="arc" r=${R + 5} transform="rotate(-90)" stroke-dasharray="${FULL * filled(member.lag)} ${FULL}" />
     ${role === "learner" ? html`<path class="disc" d="M0-30 30 0 0 30-30 0Z" />` : html`<circle class="disc" r=${R} />`}

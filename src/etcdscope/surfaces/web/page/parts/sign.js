@@ -87,7 +87,7 @@ const ROLES = {
 
 export function Role({ member, size = 15, words = true }) {
   const role = roleOf(member);
-  return html`<span class=${names("role", `is-${role}`)}>
+  return html`<span class=${names("role", `is-${role}`, member.seen_by_peers && "is-seen")}>
     <svg class="role-sign" width=${size} height=${size} viewBox="-11 -11 22 22" aria-hidden="true">${ROLES[role] ?? ROLES.unknown}</svg>
     ${words && html`<span>${roleText(member)}</span>`}
   </span>`;

@@ -46,6 +46,7 @@ export function View({ params, query }) {
   const lanes = useLanes(key, whole, cluster, incidents, at);
   const shown = sinceFirstData(whole, query, useFirstData(key, lanes));
   const time = useMemo(() => timeOf(query), [query]);
+  const listed = useLoad(path(["clusters", key, "charts"]));
 
   if (!cluster && error) {
     return html`<div class="wrap"><${Failed} error=${error} />${at && html`<${Bar} shown=${shown} at=${at} marks=${lanes?.marks ?? NONE} />`}</div>`;
@@ -54,6 +55,7 @@ export function View({ params, query }) {
   const open = ordered(incidents.filter((one) => !isOver(one)));
   const serious = cluster.stale ? [] : open.filter((one) => one.severity !== "info" && !one.accepted);
   const worst = serious.find((one) => one.incident === cluster.headline_incident?.id) ?? serious[0];
+  const charts = (clients) => html`<${Charts} clients=${clients} data=${listed.data} error=${listed.error} cluster=${key} from=${shown.live ? 0 : shown.from} to=${shown.live ? 0 : shown.to} live=${shown.live} seconds=${shown.seconds} at=${at} />`;
   return html`<div class="wrap cluster" data-level=${cluster.level}>
     <${Headline} cluster=${cluster} incident=${worst} at=${at} />
     <${Traffic} cluster=${cluster} time=${time} />
@@ -63,10 +65,11 @@ export function View({ params, query }) {
       <div class="raft-ring"><${Ring} cluster=${cluster} time=${time} /></div>
       <div class="raft-rows"><${Members} cluster=${cluster} time=${time} /><${VitalSigns} signs=${cluster.vital_signs} level=${cluster.level} /></div>
     </section>
+    ${charts(true)}
     <section class="when" aria-labelledby="h-roles"><div class="family-head"><h2 id="h-roles">Roles</h2><${LanesLegend} at=${shown.to} /></div>
       <${Lanes} cluster=${key} members=${useMembers(cluster)} data=${lanes} from=${shown.from} to=${shown.to} at=${at} />
     </section>
-    <${Charts} cluster=${key} from=${shown.live ? 0 : shown.from} to=${shown.live ? 0 : shown.to} live=${shown.live} seconds=${shown.seconds} at=${at} />
+    ${charts(false)}
     <${Space} cluster=${cluster} at=${at} refuses=${open.some((one) => one.cause === "quota-exhausted" && !one.recovering)} />
     <${Validation} cluster=${cluster} />
     <${Bar} shown=${shown} at=${at} marks=${lanes?.marks ?? NONE} />
@@ -205,9 +208,9 @@ const Incidents = memo(({ incidents, above, cluster, at, blind }) => {
 });
 
 /** Live charts move by themselves: `from` and `to` are 0 then, so that they are not drawn twice. */
-const Charts = memo(({ cluster, from, to, live, seconds, at }) => {
-  const { data, error } = useLoad(path(["clusters", cluster, "charts"]));
-  const families = useMemo(() => grouped(data?.charts ?? []), [data]);
+const Charts = memo(({ clients, data, error, cluster, from, to, live, seconds, at }) => {
+  const families = useMemo(() => grouped(data?.charts ?? []).filter(([family]) => (family === "clients") === clients), [data]);
+  if (!data && !clients) return null;
   if (error && !data) return html`<section class="charts"><${Failed} error=${error} /></section>`;
   if (!data) return html`<section class="charts"><${Loading} rows=${6} what="Loading the charts" /></section>`;
   const one = (chart) => html`<${Chart} key=${chart.id} cluster=${cluster} chart=${chart} from=${from} to=${to} live=${live} seconds=${seconds} at=${at} />`;
