@@ -40,6 +40,7 @@ from etcdscope.scheduling.urgency import (
 )
 from etcdscope.sources.discover import choose_from_window, normalise_url, proxy_notices
 from etcdscope.sources.heartbeat import HeartbeatSource
+from etcdscope.sources.precedence import Precedence
 
 log = logging.getLogger(__name__)
 
@@ -118,6 +119,7 @@ class Engine:
         self._heartbeats = Heartbeats(
             heartbeat, clock, self._pacer, phase, self._on_heartbeat, self._on_surprise
         )
+        self._precedence = Precedence()
         self._inbox: list[Reading] = []
         self._has_unusual_reading = False
         self._state_changed = TimedEvent(clock)
@@ -228,10 +230,12 @@ class Engine:
     @property
     def complete(self) -> bool:
         """Return whether every target was polled at least once."""
-        skipped = self._event_driven
-        return bool(self._polls) and all(
-            key in self.state.window.targets for key in self._polls if key[0] not in skipped
-        )
+        return bool(self._polls) and not self.unread
+
+    @property
+    def unread(self) -> list[TargetKey]:
+        """Return the targets whose first poll has not been evaluated."""
+        return [key for key in self._polls if self._awaits_first(key)]
 
     def evaluate(self, now: float) -> None:
         """Evaluate the new readings and deliver the events."""
@@ -340,10 +344,10 @@ class Engine:
         for name, endpoint in ending.keys() - self._polls.keys():
             if isinstance(source := by_name.get(name), KeepsConnections):
                 source.leave(endpoint)
-        if self._close_endpoint is None:
-            return
         for endpoint in {e for _, e in ending} - {e for _, e in self._polls}:
-            await self._close_endpoint(endpoint)
+            self._precedence.leave(endpoint)
+            if self._close_endpoint:
+                await self._close_endpoint(endpoint)
 
     async def _keep_polling(self, source: Source, endpoint: str) -> None:
         previous: Reading | None = None
@@ -360,7 +364,7 @@ class Engine:
             lag_ratio = (self._clock.late() - lag_before) / duration
             peers_respond = self._only_peers_respond(endpoint)
             if trusted := without_own_delay(reading, lag_ratio, peers_respond=peers_respond):
-                self._enqueue(trusted, previous)
+                self._enqueue(self._precedence.apply(trusted), previous)
             previous = reading
             self._sample_lag(started)
             if reading.failure is Failure.BUG:  # an event-driven source would fail in a tight loop

@@ -30,13 +30,14 @@ from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT
 from etcdscope.runbooks.connection import DirectConnection, DiscoveredConnection
 from etcdscope.runbooks.incidents import fit_to
 from etcdscope.scheduling.process_budget import ProcessBudget
+from etcdscope.sources.alarms import AlarmsSource
 from etcdscope.sources.certificates import CertificatesSource
 from etcdscope.sources.deletions import DeletionSource
 from etcdscope.sources.hashes import HashesSource, HashTargets, hash_targets
 from etcdscope.sources.heartbeat import HeartbeatSource
 from etcdscope.sources.host import HostSource
 from etcdscope.sources.liveness import LivenessSource
-from etcdscope.sources.members import MembersSource
+from etcdscope.sources.members import MembersSource, member_profile
 from etcdscope.sources.metrics import MetricsSource
 from etcdscope.sources.pages import PageFetcher
 from etcdscope.sources.ports import AdvertisedSource, PortsSource
@@ -116,6 +117,7 @@ async def open_engine(
         )
         direct = None if route.through else clients
         changed = change_sources(settings, direct, clock, lambda: engine.state) if changes else dict
+        alarms = _alarms(route, clients, window, stack)
         engine: Engine = Engine(
             phase=phase + next(_SHIFTS) * FLEET_SCRAPE_SECONDS,
             clock=clock,
@@ -129,9 +131,10 @@ async def open_engine(
             shown=shown,
             budget=budget,
             heartbeat=HeartbeatSource(clients),
-            auxiliary=lambda: {**auxiliary(), **deletions.when_needed(), **changed()},
+            auxiliary=lambda: {**auxiliary(), **deletions.when_needed(), **changed(), **alarms()},
             extra_time=_extra_time(route.access),
         )
+        clients.use_profiles(lambda endpoint: member_profile(window(), endpoint))
         if route.place:
             engine.receive(Observation(PLACE, route.place))
         if counted:
@@ -226,11 +229,26 @@ def _of_members(
         StatusSource(clients, lambda: raft_status_works(window())),
         MembersSource(clients, extra),
         RaftStatusSource(http, pages),
-        MetricsSource(http, metrics, access.scrape_interval, in_fleet=in_fleet),
+        MetricsSource(
+            http, metrics, access.scrape_interval, in_fleet=in_fleet, own_calls=clients.counts
+        ),
         PortsSource(access.security, peer, extra, lambda e: in_fleet and _is_silent(window, e)),
-        ProbeSource(clients, http, pages, extra),
+        ProbeSource(
+            clients, http, pages, extra, lambda e: member_profile(window(), e).has_linearizable_list
+        ),
         CertificatesSource(access.security, peer),
     )
+
+
+def _alarms(
+    route: EtcdRoute, clients: Clients, window: Callable[[], Window], stack: AsyncExitStack
+) -> Callable[[], Mapping[str, Source]]:
+    """Return what gives the sources of alarms, for the members that deny Status."""
+    if route.through:
+        return dict
+    http = route.page_fetcher(stack, lambda endpoint: window().endpoints.get(endpoint, ""))
+    source = AlarmsSource(clients, http, route.metrics_urls)
+    return lambda: source.when_needed(window())
 
 
 def _extra_time(access: Access) -> float:

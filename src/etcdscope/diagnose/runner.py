@@ -7,6 +7,7 @@ from etcdscope.detect.detector import Detector
 from etcdscope.model.finding import SELF, BlindSpot, Finding, Limits, Severity
 from etcdscope.model.incident import DetectionResult
 from etcdscope.model.records import replace
+from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 
 DETECTOR_FAILED = "detector-failed"
@@ -39,13 +40,22 @@ def run_detectors(
                 if isinstance(result, Finding):
                     findings.append(result)
                 else:
-                    hides = (
-                        d.id for d in detectors if any(result.source == n.read_by for n in d.needs)
-                    )
+                    hides = (d.id for d in detectors if _is_hidden(d, result, window))
                     blind_spots.append(replace(result, hides=result.hides or tuple(hides)))
         except Exception:  # noqa: BLE001 - a bug in one detector must not blind the others
             findings.append(_crash_finding(detector))
     return DetectionResult(tuple(findings), tuple(blind_spots))
+
+
+def _is_hidden(detector: Detector, spot: BlindSpot, window: Window) -> bool:
+    """Return whether the detector needs a signal of that source, which no other one provides."""
+    member = spot.subject.name
+    replaced = spot.source == SourceName.STATUS and window.denies_status(member)
+    return any(
+        signal.read_by == spot.source
+        and not ((replaced or signal.fallbacks) and window.fresh(member, signal))
+        for signal in detector.needs
+    )
 
 
 def _run_with_hysteresis(

@@ -9,9 +9,10 @@ import re
 from msgspec import Struct
 
 from etcdscope.etcd.proto import Message
-from etcdscope.model.cluster import Member, MemberList
+from etcdscope.model.cluster import Alarm, Member, MemberList
 
 _VERSION = re.compile(r"(\d{1,9})\.(\d{1,9})")
+_ALARM_TYPES = {1: "NOSPACE", 2: "CORRUPT"}
 
 
 class ResponseHeader(Struct, frozen=True):
@@ -118,6 +119,13 @@ def membership(message: Message, *, linearizable: bool) -> Membership:
         for row in message.members
     )
     return Membership(header(message), MemberList(members, linearizable))
+
+
+def alarms(message: Message) -> tuple[Alarm, ...]:
+    raised = sorted((row.alarm, row.memberID) for row in message.alarms)
+    return tuple(
+        Alarm(_ALARM_TYPES.get(kind, str(kind)), hex_id(member)) for kind, member in raised
+    )
 
 
 def hash_kv(message: Message, version: tuple[int, int]) -> HashKV:

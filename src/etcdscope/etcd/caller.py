@@ -15,6 +15,7 @@ from functools import cache
 from typing import Self, TypeVar
 
 from etcdscope.etcd.answers import hex_id
+from etcdscope.etcd.call_counts import CallCounts
 from etcdscope.etcd.channel import Channel, Metadata, as_etcd_errors
 from etcdscope.etcd.errors import EtcdError, PasswordWithheldError
 from etcdscope.etcd.failures import etcd_error
@@ -36,6 +37,8 @@ from etcdscope.net.http2 import Http2Connection
 GATEWAY_FALLBACK_SECONDS = 300.0
 # The minimum deadline of a login, and how long calls wait for a stalled login.
 LOGIN_SECONDS = 5.0
+# A busy member needs this long to check a password.
+SLOW_LOGIN_SECONDS = 0.9
 # Failures that need further diagnosis. The cause may be a proxy that supports only HTTP/1.1.
 _AMBIGUOUS_FAILURES = {
     Failure.CLOSED,
@@ -73,7 +76,9 @@ class Caller:
         max_bytes: int,
         policy: PasswordPolicy | None = None,
         dial_seconds: float | None = None,
+        counts: CallCounts | None = None,
     ) -> None:
+        self.counts = counts or CallCounts()
         self.withheld = ""
         self._endpoint = endpoint
         self._security = security
@@ -292,12 +297,15 @@ class Caller:
         self, attempt: Callable[[], Awaitable[_T]], deadline: float
     ) -> _T:
         """Try a read without a token: many releases need none for Status and MemberList."""
-        try:
-            return await attempt()
-        except EtcdError as error:
-            if error.failure not in _AUTH_FAILURES:
-                raise
-            code = error.code
+        code = ""
+        # Without a token, etcd takes a certificate's name for a user, and logs that it is none.
+        if not self._security.cert or self._login.age >= SLOW_LOGIN_SECONDS:
+            try:
+                return await attempt()
+            except EtcdError as error:
+                if error.failure not in _AUTH_FAILURES:
+                    raise
+                code = error.code
         await self._login.wait(min(deadline / 2, max(LOGIN_SECONDS, deadline) - self._login.age))
         if not self._login.stalled:
             return await self._call_after_login(attempt)
@@ -315,6 +323,14 @@ class Caller:
                 raise
 
     async def _send(self, rpc: Method, request: Message, deadline: float) -> Message:
+        self.counts.started[rpc.path] += 1
+        try:
+            return await self._send_by_transport(rpc, request, deadline)
+        except EtcdError:
+            self.counts.failed[rpc.path] += 1
+            raise
+
+    async def _send_by_transport(self, rpc: Method, request: Message, deadline: float) -> Message:
         if self.transport == "gateway":
             return await self._send_gateway(rpc, request, deadline)
         try:

@@ -1,10 +1,13 @@
 """A read-only client for one etcd endpoint."""
 
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Protocol, Self
+
+from msgspec import Struct
 
 from etcdscope.etcd import answers, mvcc
 from etcdscope.etcd.answers import HashKV, Membership, ResponseHeader, Status
+from etcdscope.etcd.call_counts import CallCounts
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.channel import MAX_RESPONSE_BYTES
 from etcdscope.etcd.errors import EtcdError
@@ -14,8 +17,10 @@ from etcdscope.etcd.history import old_values
 from etcdscope.etcd.identity import MemberIdentity
 from etcdscope.etcd.mvcc import KeyMetadata, RangePage
 from etcdscope.etcd.password_policy import PasswordPolicy
+from etcdscope.etcd.probe_key import is_permission_error
 from etcdscope.etcd.proto import Message
 from etcdscope.etcd.settings import Security
+from etcdscope.model.cluster import Alarm
 from etcdscope.model.reading import Failure
 from etcdscope.net.endpoint import parse_endpoint
 
@@ -24,6 +29,19 @@ _NO_SECURITY = Security()
 MAX_MEMBERS = 32
 # A status takes about 100 bytes, plus 100 per alarm. The agent keeps hundreds of them in memory.
 _MAX_STATUS_BYTES = 8 << 10
+_LINEARIZABLE_LIST_SINCE = (3, 5)
+_NOT_FOR_LEARNERS = "etcdserver: rpc not supported for learner"
+
+
+class MemberProfile(Struct, frozen=True):
+    """What others know about the member behind an endpoint. An unknown version is (0, 0)."""
+
+    is_learner: bool = False
+    version: tuple[int, int] = (0, 0)
+
+    @property
+    def has_linearizable_list(self) -> bool:
+        return self.version >= _LINEARIZABLE_LIST_SINCE and not self.is_learner
 
 
 class RpcTransport(Protocol):
@@ -49,6 +67,8 @@ class EtcdClient:
     ``max_bytes``: the maximum size of a response.
     ``policy``: decides whether the password is sent to the endpoint. By default it is.
     ``call``: a transport to use instead of a direct connection.
+    ``profile``: prevents calls that the member would refuse, and count as errors.
+    ``counts``: where the calls of a direct connection are counted.
 
     Errors: SettingsError for an invalid endpoint, EtcdError from every call.
     """
@@ -63,11 +83,15 @@ class EtcdClient:
         policy: PasswordPolicy | None = None,
         call: RpcTransport | None = None,
         dial_seconds: float | None = None,
+        profile: Callable[[], MemberProfile] = MemberProfile,
+        counts: CallCounts | None = None,
     ) -> None:
         self.endpoint = parse_endpoint(endpoint, tls=bool(security.files))
         self._call = call or Caller(
-            self.endpoint, security, deadline_seconds, max_bytes, policy, dial_seconds
+            self.endpoint, security, deadline_seconds, max_bytes, policy, dial_seconds, counts
         )
+        self._profile = profile
+        self._status_denied = False
         self._is_proxy = False
         self._version: tuple[int, int] | None = None
 
@@ -96,7 +120,8 @@ class EtcdClient:
 
     async def membership(self, linearizable: bool = False) -> Membership:
         """Return the member list as this member sees it, or as a quorum does (since 3.5)."""
-        confirmed = linearizable and await self._known_version() >= (3, 5)
+        self._refuse_learner()
+        confirmed = linearizable and await self._known_version() >= _LINEARIZABLE_LIST_SINCE
         response = await self._call.unary("Cluster", "MemberList", linearizable=confirmed)
         # The gRPC proxy lists itself, without an id and peer URLs, and without a header.
         is_member = response.header.member_id or any(
@@ -115,6 +140,7 @@ class EtcdClient:
         With authentication enabled, this needs the root role. If ``of`` is given and another member
         responds, WrongMemberError is raised.
         """
+        self._refuse_learner()
         version = await self._known_version()
         response = await self._call.unary("Maintenance", "HashKV", revision=revision)
         if of and not of.matches(answers.header(response)):
@@ -125,9 +151,19 @@ class EtcdClient:
         return answers.hash_kv(response, version)
 
     async def _known_version(self) -> tuple[int, int]:
-        if self._version is None:
-            await self.status()
-        return self._version or (0, 0)
+        if self._version is None and not self._status_denied:
+            try:
+                await self.status()
+            except EtcdError as error:
+                if not is_permission_error(error):
+                    raise
+                self._status_denied = True
+        return self._version or self._profile().version
+
+    async def alarms(self) -> tuple[Alarm, ...]:
+        """List the active alarms. This changes nothing, but it is a raft proposal."""
+        response = await self._call.unary("Maintenance", "Alarm", action="GET")
+        return answers.alarms(response)
 
     async def leases(self) -> tuple[str, ...]:
         """Return the hex ids of all leases."""
@@ -136,6 +172,8 @@ class EtcdClient:
 
     async def get(self, key: bytes, *, serializable: bool = False) -> ResponseHeader:
         """Read a key, and return only the response header."""
+        if not serializable:
+            self._refuse_learner()
         response = await self._call.unary(
             "KV", "Range", key=key, serializable=serializable, keys_only=True
         )
@@ -190,6 +228,12 @@ class EtcdClient:
             yield from keys
         except mvcc.MalformedMessageError as error:
             raise self._malformed_error(error) from None
+
+    def _refuse_learner(self) -> None:
+        """Fail as a learner would: it serves only Status and serializable reads."""
+        if self._profile().is_learner:
+            address = self.endpoint.address
+            raise etcd_error(Failure.UNSUPPORTED, address, _NOT_FOR_LEARNERS, _NOT_FOR_LEARNERS)
 
     def _refuse_proxy(self) -> None:
         if self._is_proxy:

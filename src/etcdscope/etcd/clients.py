@@ -2,9 +2,10 @@
 
 from collections.abc import Callable
 
+from etcdscope.etcd.call_counts import CallCounts
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.channel import MAX_RESPONSE_BYTES
-from etcdscope.etcd.client import EtcdClient, RpcTransport
+from etcdscope.etcd.client import EtcdClient, MemberProfile, RpcTransport
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.settings import Access
 from etcdscope.net.endpoint import parse_endpoint
@@ -36,6 +37,16 @@ class Clients:
         self._deadline = access.deadline(deadline_seconds)
         self._dial = access.dial_timeout if access.dial_timeout_given else None
         self._clients: dict[str, EtcdClient] = {}
+        self._counts: dict[str, CallCounts] = {}
+        self._profile: Callable[[str], MemberProfile] = lambda _: MemberProfile()
+
+    def use_profiles(self, profile: Callable[[str], MemberProfile]) -> None:
+        """Let the pooled clients look up what is known about their endpoints."""
+        self._profile = profile
+
+    def counts(self, endpoint: str) -> CallCounts:
+        """Return the running count of all calls to an endpoint."""
+        return self._counts.setdefault(endpoint, CallCounts())
 
     def __call__(self, endpoint: str) -> EtcdClient:
         """Return the endpoint's client. Errors: SettingsError, for an invalid endpoint."""
@@ -48,6 +59,8 @@ class Clients:
                 policy=self._policy,
                 dial_seconds=self._dial,
                 call=self._transport_for(endpoint) if self._transport_for else None,
+                profile=lambda: self._profile(endpoint),
+                counts=self.counts(endpoint),
             )
         return self._clients[endpoint]
 
@@ -59,6 +72,7 @@ class Clients:
             deadline_seconds=deadline_seconds,
             policy=self._policy,
             dial_seconds=self._dial,
+            counts=self.counts(endpoint),
         )
 
     def caller(self, endpoint: str, deadline_seconds: float) -> Caller:
@@ -69,6 +83,7 @@ class Clients:
         )
 
     async def leave(self, endpoint: str) -> None:
+        self._counts.pop(endpoint, None)
         if client := self._clients.pop(endpoint, None):
             await client.aclose()
 

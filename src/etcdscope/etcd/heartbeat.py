@@ -91,6 +91,7 @@ class PrebuiltRequest:
             self._on_reply(error)
             return
         self._pending = connection, stream
+        self._caller.counts.started[self._rpc.path] += 1
         connection.flush()
 
     def cancel(self) -> None:
@@ -107,6 +108,7 @@ class PrebuiltRequest:
             reply = etcd_error(Failure.CLOSED, self._address) if error else self._header(stream)
         except EtcdError as rejection:
             reply = rejection
+            self._caller.counts.failed[self._rpc.path] += 1
         self._on_reply(reply)
 
     def _header(self, stream: _BeatStream) -> ResponseHeader:

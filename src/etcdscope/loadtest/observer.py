@@ -17,6 +17,7 @@ from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
+from etcdscope.sources.precedence import Precedence
 
 _INTERVALS: Final = {
     SourceName.STATUS: 0.5,
@@ -44,6 +45,7 @@ class LoadObserver:
         self.window = window
         self._polls = [(s, url) for s in sources if s.name in _INTERVALS for url in endpoints]
         self._on_reading = on_reading
+        self._precedence = Precedence()
         self._readings: deque[Reading] = deque()
 
     async def run(self) -> None:
@@ -81,7 +83,7 @@ class LoadObserver:
         at, timeout = time.time(), 4 * source.schedule.timeout  # slow responses are the evidence
         try:
             async with asyncio.timeout(timeout):
-                reading = await source.read(endpoint, at)
+                reading = self._precedence.apply(await source.read(endpoint, at))
         except TimeoutError:
             reading = Reading.failed(source.name, endpoint, at, Failure.TIMEOUT, "timeout", timeout)
         self._readings.append(reading)

@@ -95,7 +95,9 @@ def _too_large(plan: LoadPlan) -> Iterator[str]:
     adds, smaller = f"It would add {size(growth)}", "Lower --rate, --duration or --value-size"
     for member in (one for one in plan.verdict.members if one.reachable):
         free = (window.number(member.id, FS_FREE, key) for key in window.keys(member.id, FS_FREE))
-        if member.db_bytes is None:
+        if window.denies_status(member.id):  # it shows elections and alarms during the test
+            yield f"{member.name} denies permission to read its status. Use the role root."
+        elif member.db_bytes is None:
             poll = window.targets_of(member.id).get(SourceName.STATUS)
             yield f"The database size of {member.name} is unknown. {poll.detail if poll else ''}"
         elif member.id not in plan.quotas:

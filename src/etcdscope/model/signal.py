@@ -54,6 +54,7 @@ class Signal:
     ``source``: the metrics page, RPC or probe, as shown with evidence.
     ``fresh``: the seconds until a value is stale.
     ``scraped``: equivalent metrics, for members that are monitored only through Prometheus.
+    ``fallbacks``: the sources that are used, in this order, where ``read_by`` lacks the value.
     """
 
     name: str
@@ -71,6 +72,12 @@ class Signal:
     source: str = ""
     fresh: float = 0.0
     scraped: tuple[str, ...] = ()
+    fallbacks: tuple[SourceName, ...] = ()
+
+    @property
+    def sources(self) -> tuple[SourceName, ...]:
+        """Return all sources of the signal, the preferred one first."""
+        return self.read_by, *self.fallbacks
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -116,25 +123,28 @@ RETENTION_15M_SECONDS = 960.0  # 15 minutes plus a few slow scrapes of /metrics
 
 # --- status: Maintenance.Status ------------------------------------------------------------------
 _status = partial(declare, SourceName.STATUS)
+_status_or_metric = partial(_status, fallbacks=(SourceName.METRICS,))
+_status_or_alarms = partial(_status, fallbacks=(SourceName.ALARMS,))
 CLUSTER_ID = _status(WORD, "cluster_id")
-VERSION = _status(WORD, "version")
+VERSION = _status_or_metric(WORD, "version")
 DOWNGRADE_TARGET = _status(WORD, "downgrade_target", first=(3, 6, 0))
 LEADER = _status(WORD, "leader")
 APPLIED_TERM = _status(NUMBER, "applied_term")
-COMMITTED_INDEX = _status(
+COMMITTED_INDEX = _status_or_metric(
     ENTRIES, "committed_index", scraped=("etcd_server_proposals_committed_total",)
 )
-APPLIED_INDEX = _status(
+APPLIED_INDEX = _status_or_metric(
     ENTRIES, "applied_index", first=(3, 4, 0), scraped=("etcd_server_proposals_applied_total",)
 )
+# No fallback: members are compared by revision and index, which a scrape reads at different times.
 REVISION = _status(NUMBER, "revision", scraped=("etcd_debugging_mvcc_current_revision",))
-DB_BYTES = _status(
+DB_BYTES = _status_or_metric(
     BYTES,
     "db_bytes",
     keep=RETENTION_15M_SECONDS,
     scraped=("etcd_mvcc_db_total_size_in_bytes", "etcd_debugging_mvcc_db_total_size_in_bytes"),
 )
-DB_IN_USE_BYTES = _status(
+DB_IN_USE_BYTES = _status_or_metric(
     BYTES,
     "db_in_use_bytes",
     keep=RETENTION_15M_SECONDS,
@@ -142,8 +152,9 @@ DB_IN_USE_BYTES = _status(
     scraped=("etcd_mvcc_db_total_size_in_use_in_bytes",),
 )
 IS_LEARNER = _status(FLAG, "is_learner", first=(3, 4, 0), scraped=("etcd_server_is_learner",))
-STATUS_ERRORS = _status(FACT, "status_errors")
+STATUS_ERRORS = _status_or_alarms(FACT, "status_errors")
 STATUS_SECONDS = _status(SECONDS, "status_seconds")
+STATUS_DENIED = _status(WORD, "status_denied")
 PASSWORD_WITHHELD = _status(WORD, "password_withheld")
 
 # --- raftvars: /debug/vars -------------------------------------------------------------------
@@ -160,7 +171,7 @@ RAFT_STATUS_SECONDS = _raftvars(SECONDS, "raftvars_seconds")
 
 # --- members, alarms -------------------------------------------------------------------------
 MEMBER_LIST = declare(SourceName.MEMBERS, FACT, "member_list", keep=RETENTION_15M_SECONDS)
-ALARMS = _status(FACT, "alarms")
+ALARMS = _status_or_alarms(FACT, "alarms")
 
 # --- probe and liveness --------------------------------------------------------------------------
 _probe = partial(declare, SourceName.PROBE)
@@ -197,7 +208,9 @@ PROPOSALS_COMMITTED = _metric(
 )
 PROPOSALS_PENDING = _number("proposals_pending", "etcd_server_proposals_pending")
 PROPOSALS_FAILED = _counter("proposals_failed", "etcd_server_proposals_failed_total")
-QUOTA_BYTES = _bytes("quota_bytes", "etcd_server_quota_backend_bytes")
+QUOTA_BYTES = _bytes(
+    "quota_bytes", "etcd_server_quota_backend_bytes", fallbacks=(SourceName.STATUS, SourceName.HOST)
+)
 WAL_FSYNC = _durations("wal_fsync", "etcd_disk_wal_fsync_duration_seconds")
 BACKEND_COMMIT = _durations("backend_commit", "etcd_disk_backend_commit_duration_seconds")
 DEFRAG_INFLIGHT = _metric_15m(FLAG, "defrag_inflight", "etcd_disk_defrag_inflight")

@@ -14,6 +14,11 @@ from etcdscope.model.text.addresses import host_of, is_loopback, is_unspecified
 from etcdscope.model.timeseries.window import Window
 from etcdscope.net.endpoint import parse_endpoint
 
+_SHARED_LOOPBACK = (
+    "Several members advertise the same loopback URL. To see all of them, run etcdscope on each"
+    " host, or name their endpoints with --endpoints."
+)
+
 
 class EndpointChoice(Struct, frozen=True):
     """The endpoints to poll.
@@ -104,11 +109,20 @@ def choose_endpoints(
     for member in members:
         if member.id in chosen.values() or not member.started:
             continue
+        if _shares_loopback(member, shared):
+            notices.append(_SHARED_LOOPBACK)
+            continue
         urls, url_notices = _check_advertised(member, id_by_url, local=local)
         notices += url_notices
         if urls:
             chosen[min(urls, key=rank)] = member.id  # the first URL wins a tie
-    return EndpointChoice(chosen, tuple(notices))
+    return EndpointChoice(chosen, tuple(dict.fromkeys(notices)))
+
+
+def _shares_loopback(member: Member, shared: set[str]) -> bool:
+    """Return whether its URLs lead to whichever member runs on the client's own host, as in k0s."""
+    urls = [normalise_url(url) for url in member.client_urls]
+    return bool(urls) and all(url in shared and is_loopback(host_of(url)) for url in urls)
 
 
 def _choose_configured(

@@ -29,6 +29,7 @@ class _Page(Struct):
     """The layout of an endpoint's last scrape, and the observations parsed from it."""
 
     member: str = ""
+    version: str = ""
     # A 64-bit hash of each line detects changes in a fifth of the memory that the text needs.
     hashes: "array[int]" = field(default_factory=lambda: array("q"))
     # The metric name and labels of each line. Empty if any change to the line needs a full parse.
@@ -95,6 +96,11 @@ class IncrementalParser:
         """Return the hex id of the member that sent the last body, empty if it has none."""
         return self._page.member
 
+    @property
+    def version(self) -> str:
+        """Return the version of etcd in the last body, empty if it has none."""
+        return self._page.version
+
     def read(self, body: bytes) -> tuple[Observation, ...]:
         """Return the observations of the wanted series. Errors: MalformedError.
 
@@ -121,6 +127,7 @@ class IncrementalParser:
             if sample is None:
                 continue
             page.member = sample.member or page.member
+            page.version = sample.version or page.version
             if not sample.uses or sample.series in parsed_series:
                 continue  # like Prometheus, keep only the first of duplicate series
             parsed_series.add(sample.series)

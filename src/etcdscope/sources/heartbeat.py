@@ -5,7 +5,7 @@ the log. A term has one leader, so a reply with the same term also confirms the 
 """
 
 from collections.abc import Callable
-from typing import Final, Protocol
+from typing import Protocol
 
 from msgspec import Struct
 
@@ -13,7 +13,6 @@ from etcdscope.etcd.answers import ResponseHeader
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.heartbeat import HeartbeatCall, OnReply
 from etcdscope.etcd.probe_key import is_permission_error
-from etcdscope.model.knowledge.version import version_of
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import (
     APPLIED_TERM,
@@ -24,12 +23,10 @@ from etcdscope.model.signal import (
     RAFT_LEAD,
     RAFT_STATE,
     RAFT_TERM,
-    VERSION,
 )
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
-
-_LINEARIZABLE_LIST_SINCE: Final = (3, 5, 0)
+from etcdscope.sources.members import member_profile
 
 
 class RepeatedRequest(Protocol):
@@ -88,9 +85,9 @@ class HeartbeatSource:
         if not (term and leader and cluster):
             return None
         identity = cluster, member.id, term
-        if member.is_learner:
+        if member.is_learner and not window.denies_status(member.id):
             return ExpectedReply(endpoint, HeartbeatCall.STATUS, identity, confirms)
-        call = self._linearizable_call(window, member.id)
+        call = self._linearizable_call(window, endpoint)
         if call is None or window.number(member.id, LINEARIZABLE_OK) != 1:
             return None
         return ExpectedReply(
@@ -106,9 +103,8 @@ class HeartbeatSource:
         if is_permission_error(error):
             self._may_read_keys = False
 
-    def _linearizable_call(self, window: Window, member: str) -> HeartbeatCall | None:
+    def _linearizable_call(self, window: Window, endpoint: str) -> HeartbeatCall | None:
         if self._may_read_keys:
             return HeartbeatCall.READ
-        version = version_of(window.string(member, VERSION))
-        supported = version is not None and version >= _LINEARIZABLE_LIST_SINCE
+        supported = member_profile(window, endpoint).has_linearizable_list
         return HeartbeatCall.MEMBER_LIST if supported else None

@@ -93,7 +93,7 @@ class ListenerSearch:
                 return answer
         if not (listener := self._found[endpoint].serving(parts.path)):
             detail = f"{parts.netloc} serves only gRPC, and no other port answers from here."
-            raise EtcdError(Failure.CLOSED, detail)
+            raise EtcdError(Failure.UNSUPPORTED, detail)
         try:
             moved = listener + url.removeprefix(endpoint)
             return await self._http.get(moved, max_bytes=max_bytes, headers=headers)

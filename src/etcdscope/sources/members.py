@@ -5,15 +5,18 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Protocol
 
-from etcdscope.etcd.answers import Membership, ResponseHeader
+from etcdscope.etcd.answers import Membership, ResponseHeader, version_of
+from etcdscope.etcd.client import MemberProfile
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.probe_key import PROBE_KEY, is_permission_error
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
-from etcdscope.model.signal import MEMBER_LIST
+from etcdscope.model.signal import IS_LEARNER, MEMBER_LIST, VERSION
 from etcdscope.model.source import SourceName
+from etcdscope.model.timeseries.window import Window
+from etcdscope.sources.backoff import Backoff
 from etcdscope.sources.poll import Poll
 
 # If the linearizable request takes longer than this, the member's local list is used.
@@ -52,6 +55,7 @@ class MembersSource:
     ) -> None:
         self._extra_time = extra_time
         self._client = client
+        self._backoff = Backoff(is_permission_error)
         # The number of consecutive failed confirmations of each working endpoint.
         self._failures: dict[str, int] = {}
 
@@ -59,7 +63,8 @@ class MembersSource:
         poll = Poll(self.name, endpoint, at)
         client = self._client(endpoint)
         try:
-            response = await client.membership()
+            with self._backoff.attempt(endpoint, at):
+                response = await client.membership()
         except EtcdError as error:
             self._failures.pop(endpoint, None)
             return poll.failed(error)
@@ -78,6 +83,7 @@ class MembersSource:
 
     def leave(self, endpoint: str) -> None:
         """Forget an endpoint, so that another one confirms the list."""
+        self._backoff.forget(endpoint)
         self._failures.pop(endpoint, None)
 
 
@@ -103,3 +109,13 @@ async def _list_after_linearizable_read(client: MemberListReader) -> MemberList:
         if not is_permission_error(error):
             raise
     return replace((await client.membership()).list, linearizable=True)
+
+
+def member_profile(window: Window, endpoint: str) -> MemberProfile:
+    """Return what the window shows about the calls that an endpoint serves."""
+    member = window.member(window.endpoints.get(endpoint, ""))
+    if member is None:
+        return MemberProfile()
+    version = window.string(member.id, VERSION, within=VERSION.keep)
+    promoted = member.is_learner and window.number(member.id, IS_LEARNER) == 0
+    return MemberProfile(member.is_learner and not promoted, version_of(version or ""))

@@ -1,20 +1,27 @@
 """Reads a member's ``/metrics``."""
 
+from collections.abc import Callable
+
 from etcdscope.budget import CpuBudget
+from etcdscope.etcd.call_counts import CallCounts
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
-    BY_METRIC,
+    IS_LEADER,
     METRICS_SECONDS,
     PROCESS_AT,
     PROCESS_START,
     SCRAPE_INTERVAL,
-    SECONDARY_SIGNALS,
+    TABLE,
+    VERSION,
+    Signal,
+    by_metric,
 )
 from etcdscope.model.source import DEFAULT_SCRAPE_SECONDS, FLEET_SCRAPE_SECONDS, SourceName
 from etcdscope.sources.exposition import IncrementalParser
+from etcdscope.sources.own_calls import OwnCallFilter
 from etcdscope.sources.pages import PageFetcher, UrlLookup, fetch_page, page_url
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.samples import MalformedError, SeriesCache, TooLargeError
@@ -27,14 +34,24 @@ MAX_OBSERVATIONS = 2_000
 # The CPU budget for parsing one endpoint's scrapes, as a fraction of a core and a burst. A scrape
 # takes 0.3 ms to parse, or 10 ms if it has new series.
 CPU_BUDGET_RATIO, CPU_BURST_SECONDS = 0.01, 0.5
+
+
+def _metric_names(signal: Signal) -> tuple[str, ...]:
+    """Return a signal's metrics, including those that replace a denied Status."""
+    replaces_status = SourceName.METRICS in signal.fallbacks or signal is IS_LEADER
+    return signal.names if replaces_status else signal.metrics
+
+
+_SIGNALS = [signal for signal in TABLE.values() if SourceName.METRICS in signal.sources]
 # Shared by the members of all clusters.
-_SERIES_CACHE = SeriesCache(SeriesNames(BY_METRIC, SECONDARY_SIGNALS))
+_SERIES_CACHE = SeriesCache(SeriesNames(*by_metric(_SIGNALS, _metric_names)))
 
 
 class MetricsSource:
     """Scrapes ``/metrics`` of one member, and keeps the series that map to signals.
 
     ``urls`` has the metrics URLs of members with a separate listener (``--listen-metrics-urls``).
+    ``own_calls`` returns etcdscope's calls to an endpoint, which are taken out of its counters.
 
     Returns: a Reading with counters, gauges and complete histograms.
     Errors: never raised; the reading fails with NOT_ETCD if the response has no etcd metrics.
@@ -58,6 +75,7 @@ class MetricsSource:
         interval: float | None = None,
         *,
         in_fleet: bool = False,
+        own_calls: Callable[[str], CallCounts] | None = None,
     ) -> None:
         if interval:
             self.schedule = replace(self.schedule, interval=interval)
@@ -70,6 +88,8 @@ class MetricsSource:
         self._urls: UrlLookup = {} if urls is None else urls
         self._parsers: dict[str, IncrementalParser] = {}
         self._budgets: dict[str, CpuBudget] = {}
+        self._own_calls = own_calls
+        self._filters: dict[str, OwnCallFilter] = {}
 
     async def read(self, endpoint: str, at: float) -> Reading:
         poll = Poll(self.name, endpoint, at)
@@ -93,6 +113,9 @@ class MetricsSource:
             return poll.failure(Failure.NOT_ETCD, f"{url} returns no metrics: {error}.")
         if not any(is_etcd_metric(observation) for observation in observations):
             return poll.failure(Failure.NOT_ETCD, f"{url} returns metrics, but none of etcd.")
+        observations = self._without_own_calls(endpoint, observations)
+        if parser.version:
+            observations += (Observation(VERSION, parser.version),)
         # The start time is keyed by endpoint, to detect two processes with the same member id.
         start_times = [
             Observation(PROCESS_AT, o.value, endpoint)
@@ -106,7 +129,17 @@ class MetricsSource:
             (*observations, *start_times, duration, *self._interval), parser.member, response.begins
         )
 
+    def _without_own_calls(
+        self, endpoint: str, observations: tuple[Observation, ...]
+    ) -> tuple[Observation, ...]:
+        if self._own_calls is None:
+            return observations
+        if endpoint not in self._filters:
+            self._filters[endpoint] = OwnCallFilter(self._own_calls(endpoint))
+        return self._filters[endpoint].apply(observations)
+
     def leave(self, endpoint: str) -> None:
+        self._filters.pop(endpoint, None)
         self._parsers.pop(endpoint, None)
         self._budgets.pop(endpoint, None)
 

@@ -1,13 +1,14 @@
 """Measures a member's read latency and clock offset."""
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from functools import partial
 from time import perf_counter
 from typing import Protocol
 
 from msgspec import Struct
 
-from etcdscope.etcd.answers import ResponseHeader
+from etcdscope.etcd.answers import Membership, ResponseHeader
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.probe_key import PROBE_KEY, is_permission_error
 from etcdscope.model.protocols import Schedule
@@ -19,6 +20,7 @@ from etcdscope.model.signal import (
     SERIALIZABLE_SECONDS,
 )
 from etcdscope.model.source import SourceName
+from etcdscope.sources.backoff import Backoff
 from etcdscope.sources.clock import ClockOffset
 from etcdscope.sources.pages import PageFetcher, UrlLookup, page_url
 from etcdscope.sources.poll import Poll
@@ -36,6 +38,12 @@ class KeyReader(Protocol):
     """The part of ``EtcdClient`` that is used here. Errors: EtcdError."""
 
     async def get(self, key: bytes, *, serializable: bool = False) -> ResponseHeader: ...
+
+    async def membership(self, linearizable: bool = False) -> Membership: ...
+
+
+# Makes one read. Its argument is whether the read is serializable.
+_Read = Callable[[bool], Awaitable[ResponseHeader]]
 
 
 class _ReadResult(Struct, frozen=True):
@@ -58,6 +66,7 @@ class ProbeSource:
 
     ``client``: returns the client of an endpoint.
     ``extra_time``: returns the seconds to add to the timeouts of a high-latency endpoint.
+    ``has_linearizable_list``: returns whether an endpoint's member list can replace a denied read.
 
     Returns: a Reading within the poll's timeout, even if requests hang.
     Errors: never raised.
@@ -73,7 +82,10 @@ class ProbeSource:
         http: PageFetcher,
         urls: UrlLookup | None = None,
         extra_time: Callable[[str], float] = lambda _: 0.0,
+        has_linearizable_list: Callable[[str], bool] = lambda _: False,
     ) -> None:
+        self._has_linearizable_list = has_linearizable_list
+        self._backoff = Backoff(is_permission_error)
         self._urls: UrlLookup = urls or {}
         self._extra_time = extra_time
         self._client = client
@@ -83,17 +95,13 @@ class ProbeSource:
 
     async def read(self, endpoint: str, at: float) -> Reading:
         poll = Poll(self.name, endpoint, at)
-        client, timeout_seconds = (
-            self._client(endpoint),
-            REQUEST_TIMEOUT_SECONDS + self._extra_time(endpoint),
-        )
+        read = partial(self._read_once, endpoint, at)
+        timeout_seconds = REQUEST_TIMEOUT_SECONDS + self._extra_time(endpoint)
         if at < self._clock_checked_at.get(endpoint, 0.0) + CLOCK_INTERVAL_SECONDS:
-            return await self._probe_linearizable(poll, client, timeout_seconds)
+            return await self._probe_linearizable(poll, read, timeout_seconds)
         async with asyncio.TaskGroup() as group:
-            local_read = group.create_task(_timed_read(client, timeout_seconds, serializable=True))
-            quorum_read = group.create_task(
-                _timed_read(client, timeout_seconds, serializable=False)
-            )
+            local_read = group.create_task(_timed_read(read, timeout_seconds, serializable=True))
+            quorum_read = group.create_task(_timed_read(read, timeout_seconds, serializable=False))
             clock = group.create_task(
                 self._measure_clock_offset(endpoint, at, poll, timeout_seconds)
             )
@@ -101,20 +109,27 @@ class ProbeSource:
         clock_observations = () if offset is None else (Observation(CLOCK_OFFSET, offset),)
         return _build_reading(poll, local_read.result(), quorum_read.result(), clock_observations)
 
-    async def _probe_linearizable(
-        self, poll: Poll, client: KeyReader, timeout_seconds: float
-    ) -> Reading:
+    async def _read_once(self, endpoint: str, at: float, serializable: bool) -> ResponseHeader:
+        client = self._client(endpoint)
+        if not self._has_linearizable_list(endpoint):  # a denied read proves the quorum too
+            return await client.get(PROBE_KEY, serializable=serializable)
+        if self._backoff.refusal(endpoint, at):
+            return (await client.membership(linearizable=not serializable)).header
+        with self._backoff.attempt(endpoint, at):
+            return await client.get(PROBE_KEY, serializable=serializable)
+
+    async def _probe_linearizable(self, poll: Poll, read: _Read, timeout_seconds: float) -> Reading:
         """Do a linearizable read, and add a serializable read only if it is slow or fails."""
         local_read: asyncio.Task[_ReadResult] | None = None
 
         def start_local_read() -> None:
             nonlocal local_read
-            local_read = group.create_task(_timed_read(client, timeout_seconds, serializable=True))
+            local_read = group.create_task(_timed_read(read, timeout_seconds, serializable=True))
 
         async with asyncio.TaskGroup() as group:
             timer = asyncio.get_running_loop().call_later(FAST_READ_SECONDS, start_local_read)
             try:
-                quorum_read = await _timed_read(client, timeout_seconds, serializable=False)
+                quorum_read = await _timed_read(read, timeout_seconds, serializable=False)
             finally:
                 timer.cancel()
             if local_read is None and not quorum_read.succeeded:
@@ -122,6 +137,7 @@ class ProbeSource:
         return _build_reading(poll, local_read.result() if local_read else None, quorum_read)
 
     def leave(self, endpoint: str) -> None:
+        self._backoff.forget(endpoint)
         self._offsets.pop(endpoint, None)
         self._clock_checked_at.pop(endpoint, None)
 
@@ -141,13 +157,11 @@ class ProbeSource:
         return offset.update(response.headers.get("date", ""), sent_at, at + poll.seconds)
 
 
-async def _timed_read(
-    client: KeyReader, timeout_seconds: float, *, serializable: bool
-) -> _ReadResult:
+async def _timed_read(read: _Read, timeout_seconds: float, *, serializable: bool) -> _ReadResult:
     started = perf_counter()
     try:
         async with asyncio.timeout(timeout_seconds):
-            response = await client.get(PROBE_KEY, serializable=serializable)
+            response = await read(serializable)
     except EtcdError as error:
         return _ReadResult(perf_counter() - started, error=error)
     except TimeoutError:

@@ -25,6 +25,8 @@ _ESCAPE = re.compile(rb'\\([\\"n])')
 _UNESCAPED = {b"\\": b"\\", b'"': b'"', b"n": b"\n"}
 # A label of this metric holds the id of the scraped member.
 _SERVER_ID_METRIC = b"etcd_server_id"
+_VERSION_METRIC = b"etcd_server_version"
+_MAX_VERSION_LENGTH = 64
 # etcd has 1,800 lines; a host with hundreds of disks and containers has tens of thousands.
 MAX_LINES = 100_000
 # Members share about 1,800 series. The limit keeps high-churn series from filling memory.
@@ -50,13 +52,15 @@ class SeriesUse(Struct, frozen=True):
 class SeriesLine(Struct, frozen=True):
     """A parsed line without its value.
 
-    ``head`` is the text before the value. ``member`` is set only for ``etcd_server_id``.
+    ``head`` is the text before the value. ``member`` is set only for ``etcd_server_id``, and
+    ``version`` for ``etcd_server_version``.
     """
 
     head: bytes
     series: tuple[bytes, frozenset[tuple[str, str]]]
     uses: tuple[SeriesUse, ...] = ()
     member: str = ""
+    version: str = ""
 
 
 class SeriesCache:
@@ -82,7 +86,7 @@ class SeriesCache:
 
     def _parse_series(self, match: re.Match[bytes], line_index: int) -> SeriesLine:
         name, parts = match[1], self._names.parts.get(match[1], ())
-        if not parts and name != _SERVER_ID_METRIC:
+        if not parts and name not in (_SERVER_ID_METRIC, _VERSION_METRIC):
             return SeriesLine(match[0], (name, frozenset()))
         labels = parse_labels(match[2] or b"", line_index)
         uses = tuple(
@@ -95,7 +99,9 @@ class SeriesCache:
             if matches_labels(part.signal, labels)
         )
         member = labels.get("server_id", "") if name == _SERVER_ID_METRIC else ""
-        return SeriesLine(match[0], (name, frozenset(labels.items())), uses, member)
+        version = labels.get("server_version", "") if name == _VERSION_METRIC else ""
+        series = name, frozenset(labels.items())
+        return SeriesLine(match[0], series, uses, member, version[:_MAX_VERSION_LENGTH])
 
 
 def match_sample(line: bytes, line_index: int) -> re.Match[bytes] | None:

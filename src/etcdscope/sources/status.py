@@ -3,11 +3,13 @@
 from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol
 
-from etcdscope.etcd.answers import Status, hex_id
+from etcdscope.etcd.answers import Membership, ResponseHeader, Status, hex_id
 from etcdscope.etcd.errors import EtcdError, PasswordWithheldError
+from etcdscope.etcd.probe_key import PROBE_KEY, is_permission_error
 from etcdscope.model.cluster import Alarm
+from etcdscope.model.knowledge.version import DEFAULT_QUOTA_BYTES
 from etcdscope.model.protocols import Schedule
-from etcdscope.model.reading import CONNECTION_FAILURES, Observation, Reading, TargetHealth
+from etcdscope.model.reading import CONNECTION_FAILURES, Failure, Observation, Reading, TargetHealth
 from etcdscope.model.signal import (
     ALARMS,
     APPLIED_INDEX,
@@ -22,6 +24,7 @@ from etcdscope.model.signal import (
     PASSWORD_WITHHELD,
     QUOTA_BYTES,
     REVISION,
+    STATUS_DENIED,
     STATUS_ERRORS,
     STATUS_SECONDS,
     VERSION,
@@ -29,6 +32,7 @@ from etcdscope.model.signal import (
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.numbers import parse_uint
 from etcdscope.model.timeseries.window import Window
+from etcdscope.sources.backoff import Backoff
 from etcdscope.sources.poll import Poll
 
 
@@ -36,6 +40,10 @@ class StatusReader(Protocol):
     """The part of ``EtcdClient`` that is used here. Errors: EtcdError."""
 
     async def status(self) -> Status: ...
+
+    async def membership(self, linearizable: bool = False) -> Membership: ...
+
+    async def get(self, key: bytes, *, serializable: bool = False) -> ResponseHeader: ...
 
 
 # Every member is polled twice a second, so that an unresponsive one is detected quickly. If the
@@ -46,6 +54,9 @@ WITH_RAFT_STATUS = Schedule(interval=2.0, timeout=1.0, fast_interval=0.5)
 
 class StatusSource:
     """Reads Maintenance.Status from one member.
+
+    Some releases answer it only to root. The header of another call then shows that the member
+    responds, with its ids and its term, and other sources provide the rest.
 
     ``client``: returns the client of an endpoint.
     ``raft_status_available``: returns whether the raft status source is polling every member, which
@@ -64,6 +75,8 @@ class StatusSource:
     ) -> None:
         self._client = client
         self._raft_status_available = raft_status_available
+        self._status_backoff = Backoff(is_permission_error)
+        self._header_backoff = Backoff(is_permission_error)
 
     @property
     def schedule(self) -> Schedule:
@@ -72,13 +85,46 @@ class StatusSource:
     async def read(self, endpoint: str, at: float) -> Reading:
         poll = Poll(self.name, endpoint, at)
         try:
-            status = await self._client(endpoint).status()
+            with self._status_backoff.attempt(endpoint, at):
+                status = await self._client(endpoint).status()
         except PasswordWithheldError as error:
             return poll.failed(error, [Observation(PASSWORD_WITHHELD, error.why)])
         except EtcdError as error:
+            if is_permission_error(error):
+                return await self._read_header(endpoint, at + poll.seconds, error)
             return poll.failed(error)
         duration = Observation(STATUS_SECONDS, poll.seconds)
         return poll.result((*parse(status), duration), status.member_id)
+
+    async def _read_header(self, endpoint: str, at: float, denial: EtcdError) -> Reading:
+        poll = Poll(self.name, endpoint, at)
+        denied = Observation(STATUS_DENIED, denial.failure.value)
+        try:
+            with self._header_backoff.attempt(endpoint, at):
+                header = await _any_header(self._client(endpoint))
+        except EtcdError as error:
+            return poll.failed(error, [denied])
+        observations = (
+            denied,
+            Observation(CLUSTER_ID, header.cluster_id),
+            Observation(APPLIED_TERM, header.raft_term),
+            Observation(STATUS_SECONDS, poll.seconds),
+        )
+        return poll.result(observations, header.member_id)
+
+    def leave(self, endpoint: str) -> None:
+        self._status_backoff.forget(endpoint)
+        self._header_backoff.forget(endpoint)
+
+
+async def _any_header(client: StatusReader) -> ResponseHeader:
+    """The member list needs no role and no quorum, but a learner does not serve it."""
+    try:
+        return (await client.membership()).header
+    except EtcdError as error:
+        if error.failure is not Failure.UNSUPPORTED:
+            raise
+    return await client.get(PROBE_KEY, serializable=True)
 
 
 def raft_status_works(window: Window) -> bool:
@@ -117,7 +163,8 @@ def parse(status: Status) -> Iterator[Observation]:
     for signal, value in (
         (APPLIED_INDEX, status.raft_applied_index),
         (DB_IN_USE_BYTES, status.db_in_use_bytes),
-        (QUOTA_BYTES, status.db_quota),  # available sooner than from /metrics
+        # etcd 3.6.0 to 3.6.5 report the flag as it is, where 0 stands for the default.
+        (QUOTA_BYTES, DEFAULT_QUOTA_BYTES if status.db_quota == 0 else status.db_quota),
     ):
         if value is not None:
             yield Observation(signal, value)

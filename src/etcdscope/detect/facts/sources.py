@@ -7,6 +7,10 @@ from etcdscope.model.timeseries.window import Window
 DENIED = frozenset({Failure.PERMISSION_DENIED, Failure.UNAUTHENTICATED})
 # A single failure is retried at once, so it takes this many in a row.
 MIN_CONSECUTIVE_FAILURES = 2
+METRICS_REMEDY = (
+    "set --metrics-url to etcd's --listen-metrics-urls or, on k3s and RKE2, set"
+    " etcd-expose-metrics: true"
+)
 _NOT_FOR_LEARNERS = (SourceName.MEMBERS, SourceName.HASHES)
 _TLS_FAILURES = (
     Failure.TLS_EXPIRED,
@@ -20,6 +24,12 @@ def fails_handshake(window: Window, member: str) -> bool:
     """Return whether the member runs, but TLS fails between it and etcdscope."""
     poll = window.targets_of(member).get(SourceName.STATUS)
     return poll is not None and poll.failure in _TLS_FAILURES
+
+
+def rejects_polls(window: Window, member: str) -> bool:
+    """Return whether the member runs, but rejects etcdscope's certificate, user or request."""
+    poll = window.targets_of(member).get(SourceName.STATUS)
+    return poll is not None and poll.failure in (*_TLS_FAILURES, *DENIED, Failure.REJECTED)
 
 
 def refused_as_learner(window: Window, target: TargetHealth) -> bool:

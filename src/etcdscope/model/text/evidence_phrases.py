@@ -83,7 +83,7 @@ PHRASES: Final[Mapping[str, str]] = {
     "sent_bytes_per_s": "sends {}/s",
     "silence": "no response for {}",
     "slow_watchers": "{} slow watchers",
-    "status_errors": "Status reports {}",
+    "status_errors": "etcd reports {}",
     "takes_part": "available for the quorum: {}",
     "terms_raised_alone": "raised its term by {}",
     "unknown_for": "the state has been unknown for {}",

@@ -25,7 +25,9 @@ from etcdscope.model.signal import (
     LOOP_LAG,
     POD_POLL_INTERVAL,
     RAFT_TERM,
+    REVISION,
     SCRAPE_INTERVAL,
+    STATUS_DENIED,
     Signal,
     Unit,
 )
@@ -224,14 +226,29 @@ class Window(Struct, frozen=True):
 
     def scrape_interval(self, member: str, signal: Signal) -> float:
         """Return the --scrape-interval if it is set and applies to the signal, otherwise 0."""
-        if signal.read_by is not SourceName.METRICS or (member, SCRAPE_INTERVAL) not in self.series:
+        is_set = (member, SCRAPE_INTERVAL) in self.series
+        if not is_set or self.source_of(member, signal) is not SourceName.METRICS:
             return 0.0
         return max(_numbers(self.columns(member, SCRAPE_INTERVAL).values[-1:]), default=0.0)
+
+    def denies_status(self, member: str) -> bool:
+        """Return whether the member has denied Status since it last answered it."""
+        if (member, STATUS_DENIED) not in self.series:
+            return False
+        denial, answer = (self.columns(member, s).newest for s in (STATUS_DENIED, REVISION))
+        return denial.at > answer.at
+
+    def source_of(self, member: str, signal: Signal) -> SourceName:
+        """Return the source that replaces a denied Status for the signal, or its usual one."""
+        replaceable = signal.fallbacks and signal.read_by is SourceName.STATUS
+        return signal.fallbacks[0] if replaceable and self.denies_status(member) else signal.read_by
 
     def _slow_poll_max_age(self, member: str, signal: Signal, within: float | None = None) -> float:
         """Return the maximum age of a fresh value that is scraped or polled through a pod."""
         if not within and (scrape_interval := self.scrape_interval(member, signal)):
             return STALE_AFTER_SCRAPES * scrape_interval
+        if not within and signal.fallbacks and self.denies_status(member):
+            return self.source_of(member, signal).fresh
         polled_through_pod = not within and (member, POD_POLL_INTERVAL) in self.series
         return POD_POLL_STALE_SECONDS if polled_through_pod else STALE_AFTER_SCRAPES * self.interval
 
@@ -414,6 +431,8 @@ class Window(Struct, frozen=True):
         it contradicts the finding.
         """
         source = SourceName.METRICS.reads if self.interval else signal.source
+        if (actual := self.source_of(member, signal)) is not signal.read_by:
+            source = actual.reads
         unit = signal.unit if unit is None else unit
         return Evidence(name or signal.name, value, unit.value, limit, source, member, for_, says)
 

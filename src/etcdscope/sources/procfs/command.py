@@ -1,13 +1,16 @@
-"""Finds etcd's data directory from its command line, environment and configuration file."""
+"""Finds etcd's data directory and quota from its flags, environment and configuration file."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from posixpath import basename
 
 from msgspec import Struct
 
+from etcdscope.model.knowledge.version import DEFAULT_QUOTA_BYTES
 from etcdscope.sources.procfs.files import Files
 
 _DATA_DESCRIPTION = "data directory"
+_QUOTA = "quota-backend-bytes"
 _SETTING = rb"^\s*%s\s*:\s*[\"']?([^\"'#\n]+?)[\"']?\s*$"
 # k3s keeps etcd's data below its own data directory (pkg/etcd in k3s).
 _K3S_DATA_DIR = "/var/lib/rancher/k3s/server/db/etcd"
@@ -21,23 +24,43 @@ class ConfiguredDirectories(Struct, frozen=True):
 
 
 def configured_directories(files: Files, pid: int) -> ConfiguredDirectories:
-    argv = [word.decode(errors="replace") for word in files.of(pid, "cmdline").split(b"\0")]
-    settings = parse_flags(argv)
-    environ = files.of(pid, "environ", _DATA_DESCRIPTION) if "data-dir" not in settings else b""
-    variables = _variables(environ)
-    config = settings.get("config-file", variables.get("config-file", ""))
-    if config:  # with a configuration file, etcd ignores flags and environment
-        text = files.read(
-            f"{files.proc}/{pid}/root{_absolute(files, pid, config)}", _DATA_DESCRIPTION
-        )
-        names = ("data-dir", "wal-dir", "name")
-        settings = {name: value for name in names if (value := _setting(text, name))}
-    else:
-        settings = {**variables, **settings}
+    argv = _command_line(files, pid)
+    settings = _settings(files, pid, argv, ("data-dir", "wal-dir", "name"))
     default = _K3S_DATA_DIR if "k3s" in argv[0] else f"{settings.get('name', 'default')}.etcd"
     data = _absolute(files, pid, settings.get("data-dir", default))
     wal = settings.get("wal-dir", "")
     return ConfiguredDirectories(data, _absolute(files, pid, wal) if wal else f"{data}/member/wal")
+
+
+def configured_quota(files: Files, pid: int) -> float | None:
+    """Return the quota of an etcd process in bytes, or None unless its settings leave no doubt."""
+    argv = _command_line(files, pid)
+    if basename(argv[0]) != "etcd" or not {"gateway", "grpc-proxy"}.isdisjoint(argv):
+        return None
+    files = type(files)(files.proc, files.sys)  # with no denials yet
+    settings = _settings(files, pid, argv, (_QUOTA,))
+    if _QUOTA not in settings:
+        # A file may set it in a form that is not recognized here.
+        return None if files.denied or "config-file" in settings else DEFAULT_QUOTA_BYTES
+    if not re.fullmatch(r"0|-?[1-9][0-9]{0,18}", settings[_QUOTA]):
+        return None
+    return float(settings[_QUOTA]) or DEFAULT_QUOTA_BYTES
+
+
+def _command_line(files: Files, pid: int) -> list[str]:
+    return [word.decode(errors="replace") for word in files.of(pid, "cmdline").split(b"\0")]
+
+
+def _settings(files: Files, pid: int, argv: list[str], names: Sequence[str]) -> Mapping[str, str]:
+    """Return at least these settings. The environment is read unless a flag sets the first."""
+    flags = parse_flags(argv)
+    environ = files.of(pid, "environ", _DATA_DESCRIPTION) if names[0] not in flags else b""
+    settings = {**_variables(environ), **flags}
+    if not (config := settings.get("config-file")):
+        return settings
+    # With a configuration file, etcd ignores flags and environment.
+    text = files.read(f"{files.proc}/{pid}/root{_absolute(files, pid, config)}", _DATA_DESCRIPTION)
+    return {"config-file": config} | {n: value for n in names if (value := _setting(text, n))}
 
 
 def parse_flags(argv: list[str]) -> dict[str, str]:

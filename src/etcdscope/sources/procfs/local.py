@@ -4,8 +4,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from threading import Lock
 
 from etcdscope.model.reading import Observation
-from etcdscope.model.signal import HOST_UNREADABLE, HOST_VIEW, PROC_PID, PROC_STATE
+from etcdscope.model.signal import HOST_UNREADABLE, HOST_VIEW, PROC_PID, PROC_STATE, QUOTA_BYTES
 from etcdscope.sources.procfs.cgroup import cgroup_observations
+from etcdscope.sources.procfs.command import configured_quota
 from etcdscope.sources.procfs.files import Files
 from etcdscope.sources.procfs.machine import (
     Disk,
@@ -43,6 +44,7 @@ class LocalProcesses:
         self._machine: tuple[float, tuple[Observation, ...], Mapping[str, Disk], set[str]] = (
             float("-inf"), (), {}, set(),
         )  # fmt: skip
+        self._quotas: dict[int, float | None] = {}  # by process id
         self._leftovers: dict[str, tuple[float, tuple[Observation, ...]]] = {}
 
     def is_known_remote(self, addresses: Sequence[Address], port: int, now: float) -> bool:
@@ -67,6 +69,8 @@ class LocalProcesses:
         if match.alive:
             yield from process_observations(files, match.pid, match.state)
             yield from network_observations(files, match.pid)
+            if quota := self._quota(files, match.pid):
+                yield Observation(QUOTA_BYTES, quota)
             if not match.place.data:
                 files.denied.add(DIRECTORY)
         else:
@@ -85,6 +89,14 @@ class LocalProcesses:
             files.denied.add(DEVICE)
         for description in sorted(files.denied):
             yield Observation(HOST_UNREADABLE, 1.0, description)
+
+    def _quota(self, files: Files, pid: int) -> float | None:
+        """Read the quota once for each process, since an edit takes effect only at a restart."""
+        quotas = self._quotas
+        if pid not in quotas:
+            running = {other: quotas[other] for other in self._matcher.pids() if other in quotas}
+            quotas = self._quotas = running | {pid: configured_quota(files, pid)}
+        return quotas[pid]
 
     def _read_machine(
         self, files: Files, now: float, *, refresh: bool

@@ -8,6 +8,7 @@ from etcdscope.detect.facts.apiservers import kubernetes_only_reasons
 from etcdscope.detect.facts.liveness import is_up
 from etcdscope.detect.facts.sources import (
     DENIED,
+    METRICS_REMEDY,
     MIN_CONSECUTIVE_FAILURES,
     fails_handshake,
     refused_as_learner,
@@ -25,15 +26,18 @@ from etcdscope.model.signal import (
     PASSWORD_WITHHELD,
     SINK_DROPPED,
     SINK_FAILING,
+    STATUS_DENIED,
     STORE_FAILING,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.text.formatting import duration
+from etcdscope.model.text.formatting import duration, host
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT
 
 # The period over which the agent's lag is evaluated, and for which a pause stays reported.
 LAG_WINDOW_SECONDS = 10.0
+# A member that responds this soon after the start was up when its first polls failed.
+FIRST_RESPONSE_SECONDS = 5.0
 
 
 @detector(
@@ -179,20 +183,29 @@ def store_failing(window: Window, limits: Limits) -> Iterator[Finding]:
 def _failing_targets(window: Window) -> Iterator[TargetHealth]:
     """Yield the failing targets of members that respond to other sources."""
     for target in window.targets.values():
-        if target.failure is None or target.failures < MIN_CONSECUTIVE_FAILURES:
+        if target.failure is None:
             continue
         member = target.member
         runs = member and (is_up(window, member) or fails_handshake(window, member))
         if not runs or target.at < window.now - 30.0:
             continue
-        if target.at > responding_since(window, member) and not refused_as_learner(window, target):
+        since = responding_since(window, member)
+        never_read = target.last_ok is None and since < window.began + FIRST_RESPONSE_SECONDS
+        keeps_failing = target.failures >= MIN_CONSECUTIVE_FAILURES and target.at > since
+        if (never_read or keeps_failing) and not refused_as_learner(window, target):
             yield target
 
 
 def _blind_spot(target: TargetHealth, remedy: str = "") -> BlindSpot:
     member = target.member
     subject = Subject.member(member) if member else Subject.endpoint(target.endpoint)
-    return BlindSpot(target.source, subject, target.detail or str(target.failure), remedy)
+    reason = target.detail or str(target.failure)
+    if member and target.failure in (
+        *DENIED,
+        Failure.UNSUPPORTED,
+    ):  # without the address, all members share one line
+        reason = reason.replace(f"{host(target.endpoint)} ", "etcd ", 1)
+    return BlindSpot(target.source, subject, reason, remedy)
 
 
 _HTTP_URL_REMEDY = "set --http-url to the member's --listen-client-http-urls if it has that flag"
@@ -210,9 +223,7 @@ def metrics_unreachable(window: Window, limits: Limits) -> Iterator[BlindSpot]:
     """
     for target in _failing_targets(window):
         if target.source is SourceName.METRICS and target.failure not in DENIED:
-            yield _blind_spot(
-                target, f"{_HTTP_URL_REMEDY}, or --metrics-url to its --listen-metrics-urls"
-            )
+            yield _blind_spot(target, f"{_HTTP_URL_REMEDY}; otherwise {METRICS_REMEDY}")
 
 
 @detector("monitor-permission-denied", impact="Checks that need the refused call do not run.")
@@ -227,7 +238,8 @@ def monitor_permission_denied(window: Window, limits: Limits) -> Iterator[BlindS
     """
     if kubernetes_only_reasons(window) is not None:  # etcd-unseen reports it once for all members
         return
-    for target in window.targets.values():
+    for poll in window.targets.values():
+        target = _with_denial_of_status(window, poll)
         if not target.source.auxiliary and target.failure in DENIED and target.failures >= 1:
             withheld = window.string(target.member or target.endpoint, PASSWORD_WITHHELD)
             rule = missing_rule(target.detail)  # set if Kubernetes denied access to etcd's pod
@@ -237,6 +249,20 @@ def monitor_permission_denied(window: Window, limits: Limits) -> Iterator[BlindS
                 else _authentication_remedy(target)
             )
             yield _blind_spot(target, _ADDRESS_REMEDY if withheld else remedy)
+
+
+def _with_denial_of_status(window: Window, poll: TargetHealth) -> TargetHealth:
+    """Return a poll of Status as failed if it has succeeded only through another call."""
+    if (
+        poll.source is not SourceName.STATUS
+        or poll.failure
+        or not window.denies_status(poll.member)
+    ):
+        return poll
+    anonymous = window.string(poll.member, STATUS_DENIED) == Failure.UNAUTHENTICATED
+    failure = Failure.UNAUTHENTICATED if anonymous else Failure.PERMISSION_DENIED
+    detail = "permission denied, so the members' revisions and data are not compared"
+    return replace(poll, failure=failure, failures=1, detail=detail)
 
 
 def _authentication_remedy(target: TargetHealth) -> str:

@@ -1,0 +1,65 @@
+"""Removes etcdscope's own calls from a member's gRPC counters, so that they show its clients."""
+
+from collections import Counter
+from collections.abc import Iterable, Mapping
+
+from etcdscope.etcd.call_counts import CallCounts
+from etcdscope.model.reading import Observation
+from etcdscope.model.signal import GRPC_ERRORS, GRPC_STARTED, Signal
+
+
+class _ClientCounter:
+    """The series of one signal, without our calls.
+
+    They count from the first scrape on. If they began at etcd's totals, which include the calls of
+    the previous run, a restart of the agent would look like a burst of requests.
+    """
+
+    def __init__(self, own: Counter[str]) -> None:
+        self._own = own
+        self._own_before: Counter[str] = Counter()
+        self._in_flight: Counter[str] = Counter()  # ours, but not yet in the last scrape
+        self._scraped: Mapping[str, float] | None = None
+        self._totals: dict[str, float] = {}
+
+    def advance(self, scraped: Mapping[str, float]) -> Mapping[str, float]:
+        """Return the clients' totals by key, given those of etcd."""
+        before = scraped if self._scraped is None else self._scraped
+        if any(scraped.get(key, 0.0) < value for key, value in before.items()):  # etcd restarted
+            before, self._totals = {}, {}
+        new = self._own - self._own_before
+        unmatched = new + self._in_flight
+        # We do not learn which code etcd records for a call that times out. Our errors are few,
+        # so they are taken from a method's rarest codes first.
+        increases = sorted((value - before.get(key, 0.0), key) for key, value in scraped.items())
+        for increase, key in increases:
+            path = "/" + "/".join(key.split("/")[:2])
+            ours = min(unmatched[path], int(increase))
+            unmatched[path] -= ours
+            self._totals[key] = self._totals.get(key, 0.0) + increase - ours
+        self._in_flight = unmatched & new  # an older call has never arrived
+        self._scraped, self._own_before = scraped, self._own.copy()
+        return self._totals
+
+
+class OwnCallFilter:
+    """Corrects the successive scrapes of one endpoint."""
+
+    def __init__(self, own: CallCounts) -> None:
+        self._counters = {
+            GRPC_STARTED: _ClientCounter(own.started),
+            GRPC_ERRORS: _ClientCounter(own.failed),
+        }
+
+    def apply(self, observations: Iterable[Observation]) -> tuple[Observation, ...]:
+        kept: list[Observation] = []
+        scraped: dict[Signal, dict[str, float]] = {signal: {} for signal in self._counters}
+        for one in observations:
+            if one.signal in scraped and isinstance(one.value, (int, float)) and one.in_bounds:
+                scraped[one.signal][one.key] = one.value
+            else:
+                kept.append(one)
+        for signal, counter in self._counters.items():
+            totals = counter.advance(scraped[signal])
+            kept += (Observation(signal, totals[key], key) for key in scraped[signal])
+        return tuple(kept)
