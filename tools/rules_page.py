@@ -5,6 +5,7 @@ import inspect
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
+from etcdscope.diagnose.holding.rules import RULES as HOLDING_RULES
 from etcdscope.diagnose.lifecycle import changing, joining, notifying, opening
 from etcdscope.model.decision import Action
 
@@ -15,7 +16,7 @@ Rule = Callable[..., object]
 INTRODUCTION = """\
 # The rules of an incident
 
-`make docs` generates this document from `src/etcdscope/diagnose/lifecycle/`. Each evaluation groups
+`make docs` generates this document from `src/etcdscope/diagnose/`. Each evaluation groups
 the findings by their cause, and applies these lists. In each list, the first rule that applies
 decides. `etcdscope replay --verbose` prints its name. A *note* is an incident of severity info, and
 a *page* is a more severe one.
@@ -45,8 +46,16 @@ def decisions(rule: Rule) -> Iterator[tuple[str, str]]:
                 yield _CHANGE_OR_SEPARATE, str(reason)
 
 
+def holding_section() -> str:
+    rows = [f"| `{rule.__name__.replace('_', '-')}` | {rule.__doc__} |\n" for rule in HOLDING_RULES]
+    return (
+        "## Is a fault over that is no longer detected?\n\nIt is, unless one of these rules holds it."
+        f"\n\n| rule | holds it if |\n|---|---|\n{''.join(rows)}"
+    )
+
+
 def page() -> str:
-    parts = [INTRODUCTION]
+    parts = [INTRODUCTION, holding_section()]
     for question, actor, rules in LISTS:
         rows = [
             f"| `{rule.__name__.replace('_', '-')}` | {action} | {reason} |\n"

@@ -8,13 +8,16 @@ from etcdscope.detect.detector import Detector
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Finding
 from etcdscope.model.reading import Failure, Histogram, TargetHealth, Value
-from etcdscope.model.signal import Signal
+from etcdscope.model.signal import ALARMS, DB_BYTES, GRPC_HANDLED, QUOTA_BYTES, Signal
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.series import Columns, Point, Series
 from etcdscope.model.timeseries.window import Window
 
 NOW = 1_795_330_000.0
 BOUNDS = (*(0.001 * 2**i for i in range(14)), float("inf"))
+
+# What a healthy member reports, beside its leader, to prove its vital signs.
+VITAL = {ALARMS: (), DB_BYTES: 2.0**20, QUOTA_BYTES: 2.0**31, GRPC_HANDLED: 100.0}
 
 
 @dataclass(frozen=True)

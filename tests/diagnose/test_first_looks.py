@@ -1,6 +1,7 @@
 """What is said of a cluster of which not every member was reached yet."""
 
 import pytest
+from tests.detect.windows import VITAL
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State, step
@@ -33,6 +34,11 @@ def raftvars(member: str, at: float = 0.0) -> Reading:
     return Reading(SourceName.RAFTVARS, url(member), T0 + at, 0.0, member, seen)
 
 
+def metrics(member):
+    seen = tuple(Observation(signal, value) for signal, value in VITAL.items())
+    return Reading(SourceName.METRICS, url(member), T0, 0.0, member, seen)
+
+
 def members(member: str) -> Reading:
     return Reading(
         SourceName.MEMBERS, url(member), T0, 0.0, member, (Observation(MEMBER_LIST, LISTED),)
@@ -52,8 +58,8 @@ def after(*evaluations: tuple[float, list[Reading]]) -> tuple[State, list[str]]:
     return state, reported
 
 
-FIRST = [status("a1"), raftvars("a1"), members("a1")]
-OTHERS = [status("a2"), raftvars("a2"), status("a3"), raftvars("a3")]
+FIRST = [status("a1"), raftvars("a1"), members("a1"), metrics("a1")]
+OTHERS = [status("a2"), raftvars("a2"), status("a3"), raftvars("a3"), metrics("a2"), metrics("a3")]
 
 
 def test_cluster_is_not_healthy_before_all_members_were_polled() -> None:
@@ -89,7 +95,9 @@ def test_failed_first_poll_does_not_delay_the_verdict() -> None:
 
     fresh = [one(m, 1.0) for m in ("a1", "a2") for one in (status, raftvars)]
 
-    state, reported = after((0.0, FIRST), (0.25, OTHERS[:2]), (1.25, [*late, *fresh]))
+    state, reported = after(
+        (0.0, FIRST), (0.25, [*OTHERS[:2], metrics("a2")]), (1.25, [*late, *fresh])
+    )
 
     assert state.verdict
     assert state.verdict.sentence.startswith("2 of 3 members up")

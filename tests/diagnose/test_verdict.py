@@ -1,7 +1,7 @@
 """The words of a verdict."""
 
 import pytest
-from tests.detect.windows import Away, ago, look, refused, timing_out, window
+from tests.detect.windows import VITAL, Away, ago, look, refused, timing_out, window
 
 from etcdscope.detect.facts.voters import voters
 from etcdscope.diagnose.lifecycle.phases import Phase
@@ -61,14 +61,14 @@ def test_verdict_reports_the_fault_tolerance(seen: Window, says: str) -> None:
 )
 def test_nothing_is_healthy_without_a_leader_that_all_follow(follows: str, says: str) -> None:
     leads = zip(("m1", "m2", "m3"), follows.split(), strict=True)
-    seen = window({member: {RAFT_LEAD: lead.strip("-")} for member, lead in leads})
+    seen = window({member: VITAL | {RAFT_LEAD: lead.strip("-")} for member, lead in leads})
 
     assert verdict(seen, ()).sentence.startswith(says)
     assert voters_agree(seen) is says.startswith("Healthy")
 
 
 def test_leader_is_known_by_status_where_debug_vars_cannot_be_read() -> None:
-    seen = window({member: {LEADER: "m1"} for member in ("m1", "m2", "m3")})
+    seen = window({member: VITAL | {LEADER: "m1"} for member in ("m1", "m2", "m3")})
 
     assert verdict(seen, ()).sentence.startswith("Healthy: 3 of 3 members up, leader m1.")
 

@@ -1,7 +1,7 @@
 """`check`: polls every member, and returns the verdict."""
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 
 from msgspec import Struct
@@ -24,16 +24,18 @@ from etcdscope.detect.facts.place import detect_platform
 from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.detect.facts.unreadable import missing_from_etcd
+from etcdscope.detect.families.agent.unseen import vital_sign_unknown
 from etcdscope.detect.families.consensus.quorum import (
     UNREACHABLE_AFTER_SECONDS,
     cluster_unreachable,
 )
+from etcdscope.detect.families.kubernetes.apiservers import apiserver_unready
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import in_doubt, is_unobserved, unpolled_members
 from etcdscope.diagnose.verdict import verdict as verdict_of
 from etcdscope.engine import Engine
 from etcdscope.etcd.settings import DEFAULT_ENDPOINTS
-from etcdscope.model.finding import BlindSpot, Severity
+from etcdscope.model.finding import BlindSpot, Limits, Severity, Subject
 from etcdscope.model.incident import Event, Incident, Level, MemberState, Verdict
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure
@@ -87,6 +89,7 @@ async def check(
     Where something is suspect it goes on, for at most ``TIMEOUT`` seconds, until it is sure.
     ``awaits``: whether the caller needs data that is still missing; see ``AWAITED_TIMEOUT``.
     """
+    settings = _without_restart_grace(settings)
     clock = SystemClock()
     began = clock.now()
 
@@ -112,11 +115,25 @@ async def check(
         return Checked(
             verdict,
             incidents,
-            state.judged.blind_spots,
+            (*state.judged.blind_spots, *_unfinished_polls(engine)),
             (*engine.notices, *_other_ways(settings, state.window)),
             clock.now(),
             clock.now() - began,
         )
+
+
+def _without_restart_grace(settings: Settings) -> Settings:
+    """Report an unready API server at once: `check` cannot know for how long it has been so."""
+    at_once = Limits(dict.fromkeys(apiserver_unready.limits.values, 0.0))
+    return replace(settings, limits={**settings.limits, apiserver_unready.id: at_once})
+
+
+def _unfinished_polls(engine: Engine) -> Iterator[BlindSpot]:
+    """Yield the sources of responding members whose first poll has not ended."""
+    window = engine.state.window
+    for source, endpoint in engine.unread:
+        if (member := window.endpoints.get(endpoint)) and is_up(window, member):
+            yield BlindSpot(source, Subject.member(member), "no answer yet", "add --for 10s")
 
 
 def _incidents(state: State, observe: float) -> tuple[Incident, ...]:
@@ -135,9 +152,15 @@ def _incidents(state: State, observe: float) -> tuple[Incident, ...]:
 
 async def _final_verdict(engine: Engine, incidents: tuple[Incident, ...], now: float) -> Verdict:
     state = engine.state
-    verdict = state.verdict if incidents == state.incidents else verdict_of(state.window, incidents)
+    verdict = (
+        state.verdict
+        if incidents == state.incidents
+        else verdict_of(state.window, incidents, state.limits)
+    )
     assert verdict is not None
-    if verdict.level is Level.OK and in_doubt(state.window, incidents):
+    if verdict.level is Level.OK and (
+        in_doubt(state.window, incidents) or _unexplained_signs(state)
+    ):
         verdict = replace(verdict, level=Level.UNKNOWN)  # the time was too short to say why
     if _through_kubernetes(state.window):
         return verdict
@@ -237,6 +260,7 @@ def _sure(engine: Engine, elapsed: float, observe: float) -> bool:
     pending = any(
         f.severity > Severity.INFO and f.key not in opened and f.detector not in explained
         for f in state.judged.findings
+        if f.detector != vital_sign_unknown.id
     )
     named = {i.subject.name for i in state.incidents}
     lone = any(
@@ -248,10 +272,18 @@ def _sure(engine: Engine, elapsed: float, observe: float) -> bool:
         for target in state.window.targets.values()
     )
     # Where members disagree about the leader, a detector needs seconds to say why.
-    doubt = not opened and in_doubt(state.window, state.incidents)
+    doubt = (not opened and in_doubt(state.window, state.incidents)) or _unexplained_signs(state)
     unproven = window.unknown_since is not None and bool(missing_evidence(window))
     answers = any(is_up(window, m.id) for m in window.members)
     return not (pending or lone or doubt or (unproven and answers))
+
+
+def _unexplained_signs(state: State) -> list[str]:
+    """Return the bad vital signs, unless an incident reports a fault or planned work."""
+    planned = {detector.id for detector in state.detectors if detector.planned}
+    explained = any(i.severity > Severity.INFO or i.cause in planned for i in state.incidents)
+    signs = state.verdict.vital_signs if state.verdict and not explained else ()
+    return [sign.name for sign in signs if sign.state == "bad"]
 
 
 def _longer_timeout(state: State) -> float | None:
@@ -263,6 +295,8 @@ def _longer_timeout(state: State) -> float | None:
     is_critical = any(incident.severity is Severity.CRITICAL for incident in state.incidents)
     if not is_critical and requests_may_fail(state.window, unless_known=True):
         return REQUESTS_TIMEOUT
+    if "apiservers" in _unexplained_signs(state):
+        return KUBERNETES_TIMEOUT  # a refused connection is tried once more
     return WRITE_TIMEOUT if _awaits_a_write(state) else None
 
 

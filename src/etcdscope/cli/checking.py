@@ -49,7 +49,12 @@ def check_plainly(flags: Mapping[str, str]) -> int:
 
 
 def print_verdict(
-    checked: "Checked", notices: Sequence[str], *, json: bool, colour: Colour = "auto"
+    checked: "Checked",
+    notices: Sequence[str],
+    *,
+    json: bool,
+    colour: Colour = "auto",
+    strict: bool = False,
 ) -> int:
     """Print the result, and return the exit code."""
     found = (checked.verdict, checked.incidents, checked.blind_spots)
@@ -65,4 +70,4 @@ def print_verdict(
         write(
             lambda width: text.check(*found, notices=notes, at=at, began=began, width=width), colour
         )
-    return checked.verdict.level.exit_code
+    return checked.verdict.exit_code(strict=strict)

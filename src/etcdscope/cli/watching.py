@@ -68,6 +68,9 @@ def check(
             negative="",
         ),
     ] = None,
+    strict: Annotated[
+        bool, Parameter(help="Exit with 3 instead of 0 if a vital sign is unknown.", negative="")
+    ] = False,
     identity: IdentityFiles = None,
     prometheus: Prometheus = Prometheus(),
     cluster: Cluster = Cluster(),
@@ -76,7 +79,7 @@ def check(
 ) -> int:
     """Check every member once, and print the cluster's health with the evidence.
 
-    Exit codes: 0 healthy, 1 warning, 2 critical, 3 unknown.
+    Exit codes: 0 no fault found, 1 warning, 2 critical, 3 unknown.
     """
     from etcdscope.app.checking import check as check_cluster
     from etcdscope.inputs.age import read_identities
@@ -95,7 +98,7 @@ def check(
         seconds = 0.0 if for_ is None else parse_duration(for_, "--for", allow_zero=True)
         checked = run(check_cluster(settings, observe=seconds))
     notices = (*notices, *too_severe(skips, checked.incidents))
-    return print_verdict(checked, notices, json=json, colour=output.color)
+    return print_verdict(checked, notices, json=json, colour=output.color, strict=strict)
 
 
 def watch(

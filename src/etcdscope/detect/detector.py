@@ -11,7 +11,9 @@ from etcdscope.model.finding import BlindSpot, Finding, Limits, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.records import replace
 from etcdscope.model.signal import Signal
+from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window, cached_per_window
+from etcdscope.model.vitals import VitalName
 
 T = TypeVar("T")
 DetectorFunction = Callable[[Window, Limits], Iterator[Finding | BlindSpot]]
@@ -47,6 +49,9 @@ class Detector(Struct, frozen=True):
     """One kind of fault, and how to detect it.
 
     ``needs``: the signals without which a member cannot be evaluated.
+    ``depends_on``: the sources without which the end of the fault cannot be seen. By default, this
+        is the source of the first needed signal.
+    ``vital_sign``: the sign that is bad during the fault, and must be good for it to resolve.
     ``opens_after``: the seconds that a finding must last to open an incident. Symptoms wait longer,
         so that their cause is found first.
     ``closes_after``: the seconds without the finding until it counts as resolved.
@@ -86,6 +91,8 @@ class Detector(Struct, frozen=True):
     etcd_impact: str = ""
     impact_if: Mapping[Situation, str] = field(default_factory=dict)
     advice_by_subject: Mapping[str, Advice] = field(default_factory=dict)
+    depends_on: tuple[SourceName, ...] = ()
+    vital_sign: VitalName | None = None
 
     def about(self, subject: Subject) -> "Detector":
         """Return the detector with the impact and the runbook that apply to this subject."""
@@ -145,6 +152,8 @@ class DetectorOptions(TypedDict, total=False):
     """The optional arguments of ``@detector``, which are documented on ``Detector``."""
 
     needs: tuple[Signal, ...]
+    depends_on: tuple[SourceName, ...]
+    vital_sign: VitalName
     opens_after: float
     closes_after: float
     momentary: bool

@@ -19,6 +19,7 @@ from etcdscope.detect.facts.liveness import (
     port_state,
     silence_duration,
 )
+from etcdscope.detect.facts.out_of_reach import is_out_of_reach
 from etcdscope.detect.facts.recovery import is_catching_up
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age
 from etcdscope.model.source import SourceName
@@ -30,6 +31,7 @@ class MemberPhase(Enum):
     """Where a member is in its life."""
 
     NEVER_STARTED = "never started"
+    OUT_OF_REACH = "out of reach"  # it has no address that etcdscope could poll
     JOINING = "joining"  # it is new, and has not responded yet
     STOPPED = "stopped"  # it shut down gracefully, and its grace has not ended
     STARTING = "starting"  # its port has opened again, but it does not respond yet
@@ -86,6 +88,8 @@ def observed(window: Window, member: str) -> ObservedMember:
 def _phase(window: Window, member: str) -> MemberPhase:
     if has_never_started(window, member):
         return MemberPhase.NEVER_STARTED
+    if is_out_of_reach(window, member):
+        return MemberPhase.OUT_OF_REACH
     if is_joining(window, member):
         return MemberPhase.JOINING
     if _responds(window, member):

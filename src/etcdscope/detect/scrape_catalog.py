@@ -88,6 +88,7 @@ _UNCHANGED: Final = (
     space.db_size_uneven,
     space.quota_near,
     unseen.cluster_unobserved,
+    unseen.vital_sign_unknown,
     upkeep.defrag_blocking,
     upkeep.read_transaction_long,
     versions.version_known_bad,

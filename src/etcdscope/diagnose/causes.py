@@ -17,6 +17,7 @@ from etcdscope.model.finding import CLUSTER, Subject
 
 INDEPENDENT_FAULTS = frozenset(d.id for d in DETECTORS if d.independent_fault)
 ONE_INCIDENT_PER_CLUSTER = frozenset(d.id for d in DETECTORS if d.one_incident_per_cluster)
+VITAL_SIGN_OF = {d.id: d.vital_sign for d in DETECTORS if d.vital_sign}
 NETWORK = causes_with(Trait.NETWORK)
 STORAGE = causes_with(Trait.STORAGE)
 CUT = causes_with(Trait.CUT)

@@ -7,7 +7,7 @@ from etcdscope.detect.facts.hashes import confirmed_minority, latest_hash_compar
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.nodes import bindings
 from etcdscope.detect.facts.voters import CATCH_UP_ENTRIES, voters
-from etcdscope.diagnose.verdict import member_state
+from etcdscope.diagnose.member_state import member_state
 from etcdscope.model.cluster import Alarm, Member
 from etcdscope.model.incident import MemberState
 from etcdscope.model.plan import ClusterState, MemberFacts

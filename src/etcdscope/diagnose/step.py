@@ -20,6 +20,8 @@ from etcdscope.detect.scrape_catalog import scrape_detectors
 from etcdscope.diagnose.accepting import mark_accepted
 from etcdscope.diagnose.causes import LOSSY
 from etcdscope.diagnose.description import Context, render_plain_steps
+from etcdscope.diagnose.holding.rules import present_faults
+from etcdscope.diagnose.holding.wrong_data import members_with_wrong_data
 from etcdscope.diagnose.impact import kubernetes_impact, writes_are_stopped
 from etcdscope.diagnose.lifecycle.follow import follow
 from etcdscope.diagnose.lifecycle.grace import updated_grace
@@ -44,8 +46,6 @@ from etcdscope.diagnose.triage import (
     run_affected_detectors,
     with_rationing_noted,
 )
-from etcdscope.diagnose.unobserved import awaiting_scrape, unobserved_findings
-from etcdscope.diagnose.unresolved import unresolved_findings, without_full_listen_queues
 from etcdscope.diagnose.verdict import (
     cluster_id,
     is_unobserved,
@@ -53,7 +53,6 @@ from etcdscope.diagnose.verdict import (
     unpolled_members,
     verdict,
 )
-from etcdscope.diagnose.wrong_data import members_with_wrong_data, with_known_wrong_data
 from etcdscope.model.acceptance import AcceptedCauses
 from etcdscope.model.cluster import tolerance
 from etcdscope.model.finding import SELF, BlindSpot, Finding, Limits, Severity, Subject
@@ -217,7 +216,7 @@ def step(state: State, readings: Sequence[Reading], now: float) -> tuple[State, 
     cached = replace(window, memo=memo)
     try:
         if not changed and _can_skip_detectors(state, cached):
-            current = verdict(cached, state.incidents)
+            current = verdict(cached, state.incidents, state.limits)
             return replace(state, window=window, verdict=current, verdict_at=now), []
         persisted = persist(_restored_state(readings) or window.persisted, cached)
         since = _unknown_since(state, cached)
@@ -285,14 +284,10 @@ def _evaluate(state: State, window: Window) -> tuple[State, list[Event]]:
     catalog = {d.id: d for d in detectors}
     visible = bool(window.members) or not missing_evidence(window)
     before = state.tracking if visible else _hold_restored_incidents(state.tracking, now)
-    results = replace(
-        results, findings=without_full_listen_queues(window, before, results.findings)
-    )
-    findings = with_load(window, before.tracks, results.findings)
-    findings = with_known_wrong_data(window, before, findings)
-    findings = (*findings, *awaiting_scrape(window, before, findings))
-    blind = unobserved_findings(window, before, findings)
-    blind += unresolved_findings(window, before, (*findings, *blind))
+    found = with_load(window, before.tracks, results.findings)
+    findings, blind = present_faults(window, before, found, catalog)
+    kept = {finding.key for finding in findings}
+    results = replace(results, findings=tuple(f for f in results.findings if f.key in kept))
     tracking, events = follow(before, findings, now, catalog, context, blind)
     tracking, events = mark_accepted(tracking, events, state.accepted, state.verdict)
     spots, blind_spot_events = _blind_spots(state.blind, results.blind_spots, now, context)
@@ -309,7 +304,7 @@ def _evaluate(state: State, window: Window) -> tuple[State, list[Event]]:
     )
     since = {t: state.triggers.get(t, now) for t in (*triggers(window), *_fault_triggers(new))}
     fast = any(now - at < TRIGGER_LIFETIME_SECONDS for at in since.values())
-    current = verdict(window, new.incidents)
+    current = verdict(window, new.incidents, state.limits)
     previous = state.triggers.keys(), previous_keys, state.blind.keys()
     changed = previous != (since.keys(), {f.key for f in results.findings}, spots.keys())
     changed_at = now if changed else state.changed_at
@@ -382,6 +377,9 @@ def _should_report(
         return _lacks_scrapes(state) and (previous is None or _differ(previous, current))
     if current.level is Level.UNKNOWN and _may_be_transient(state, window, current):
         return False
+    bad_sign = any(sign.state == "bad" for sign in current.vital_signs)
+    if bad_sign and current.level is Level.OK and state.unexplained and not planned:
+        return False  # an incident is about to open
     if state.reported is None:
         complete = bool(current.members) and not unpolled_members(window)
         return complete or window.now - window.began > FIRST_VERDICT_SECONDS
@@ -409,7 +407,8 @@ def _differ(first: Verdict, second: Verdict) -> bool:
 
 def _without_numbers(v: Verdict) -> tuple[object, ...]:
     members = tuple((m.id, m.role, m.reachable, m.is_learner) for m in v.members)
-    return v.level, v.cluster, v.margin, v.leader, v.voters, members
+    signs = [sign.name for sign in v.vital_signs if sign.state != "good" and v.level is Level.OK]
+    return v.level, v.cluster, v.margin, v.leader, v.voters, members, signs
 
 
 def _blind_spots(

@@ -1,16 +1,15 @@
-"""The state of the whole cluster in one sentence, and of every member in one row.
+"""The state of the whole cluster in one sentence, with its vital signs.
 
 The margin is the number of further voters that can fail before the quorum is lost.
 ``window.interval`` is non-zero if the cluster is observed through Prometheus.
 """
 
-from collections.abc import Sequence
-from functools import partial
-from math import isfinite
+from collections.abc import Mapping, Sequence
 
 from etcdscope.detect.facts.apiservers import (
     APISERVER_LOOKBACK_SECONDS,
     SINGLE_OBJECT_OPERATIONS,
+    any_apiserver_ready,
     health,
     kubernetes_only_reasons,
 )
@@ -18,16 +17,18 @@ from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.leader import leader, leader_reported_by
 from etcdscope.detect.facts.liveness import has_never_started, is_up, silence_duration
 from etcdscope.detect.facts.nodes import apiservers, uses_kine
-from etcdscope.detect.facts.round_trips import peer_rtt
+from etcdscope.detect.facts.out_of_reach import is_out_of_reach, is_seen_by_peers
 from etcdscope.detect.facts.scrapes import (
     DELAYED,
     scrape_problem,
     scrapes_overdue,
     unscraped_members,
 )
-from etcdscope.detect.facts.unknown import rejected_login
-from etcdscope.detect.facts.voters import VOTER_TIMEOUT_SECONDS, voters
-from etcdscope.detect.families.agent.unseen import cluster_unobserved
+from etcdscope.detect.facts.unknown import describe_unknown, rejected_login
+from etcdscope.detect.facts.vitals import vital_signs
+from etcdscope.detect.facts.voters import VOTER_TIMEOUT_SECONDS, read_proves_quorum, voters
+from etcdscope.detect.families.agent.unseen import cluster_unobserved, vital_sign_unknown
+from etcdscope.detect.families.database.space import quota_near
 from etcdscope.detect.families.workload.clients import errors_rising
 from etcdscope.diagnose.causes import (
     ABSENT,
@@ -36,49 +37,36 @@ from etcdscope.diagnose.causes import (
     ISOLATED,
     STOPS_WRITES,
     UNREACHABLE,
+    VITAL_SIGN_OF,
 )
+from etcdscope.diagnose.member_state import member_state, role
 from etcdscope.model.cluster import Member, Role, tolerance
-from etcdscope.model.finding import Severity
+from etcdscope.model.finding import Limits, Severity
 from etcdscope.model.incident import (
     Incident,
     Level,
-    MemberState,
     Verdict,
     needing_attention,
     warnings_and_critical,
 )
 from etcdscope.model.signal import (
-    APPLIED_INDEX,
-    APPLIED_TERM,
-    BACKEND_COMMIT,
     CLUSTER_ID,
-    COMMITTED_INDEX,
-    DB_BYTES,
-    DB_IN_USE_BYTES,
-    LEADER,
-    QUOTA_BYTES,
     RAFT_LEAD,
-    RAFT_STATE,
-    RAFT_STATUS_SECONDS,
-    RAFT_TERM,
-    SERIALIZABLE_SECONDS,
-    STATUS_SECONDS,
-    VERSION,
-    WAL_FSYNC,
-    Signal,
 )
 from etcdscope.model.signal_kubernetes import APISERVER_ETCD_SECONDS
 from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
 from etcdscope.model.text.formatting import duration, join_with_and
 from etcdscope.model.timeseries.measurements import Measurements
-from etcdscope.model.timeseries.window import POD_POLL_STALE_SECONDS, Window
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.vitals import VitalSign
 
 _LEVELS = {
     Severity.INFO: Level.OK,
     Severity.WARNING: Level.WARNING,
     Severity.CRITICAL: Level.CRITICAL,
 }
-_ROLES = frozenset(role.value for role in Role)
+# These warnings say what is unknown, and do not change the state of the cluster.
+_ABOUT_UNKNOWNS = frozenset({cluster_unobserved.id, vital_sign_unknown.id})
 # After a start all members are polled within this time: the member list takes up to 2.5 s, a first
 # poll 1.25 s. A member without usable URL is never polled, and a notice reports it.
 FIRST_POLLS_SECONDS = 4.0
@@ -96,11 +84,14 @@ def cluster_id(window: Window) -> str:
     return max(votes, key=lambda c: (votes[c], c)) if votes else ""
 
 
-def verdict(window: Window, incidents: Sequence[Incident]) -> Verdict:
+def verdict(
+    window: Window, incidents: Sequence[Incident], limits: Mapping[str, Limits] | None = None
+) -> Verdict:
     """Return the verdict at the window's moment. Only this function calls a cluster healthy."""
     missing = missing_evidence(window)
-    if missing:  # the state is unknown, and the warning about that does not change it
-        incidents = [incident for incident in incidents if incident.cause != cluster_unobserved.id]
+    ignored = _ABOUT_UNKNOWNS if missing else {vital_sign_unknown.id}
+    incidents = [incident for incident in incidents if incident.cause not in ignored]
+    signs = _vital_signs(window, incidents, limits or {})
     states = tuple(member_state(window, m) for m in window.members)
     responding = any(s.reachable for s in states)
     leader_id = _leader(window) if responding else ""
@@ -114,11 +105,13 @@ def verdict(window: Window, incidents: Sequence[Incident]) -> Verdict:
         level = Level.UNKNOWN
     known = all_down or (responding and not starting)
     margin = _margin(window, incidents) if known else None
-    sentence = apiserver_summary or _summarize(window, level, incidents, leader_id, margin)
+    sentence = apiserver_summary or _summarize(window, level, incidents, leader_id, margin, signs)
     if level is Level.OK and margin is not None and margin < 0:
         level = Level.UNKNOWN  # the next polls show whether the quorum is lost
     elif level is Level.OK and missing:
         level, margin = Level.UNKNOWN, None
+    elif level is Level.OK and _all_apiservers_unready(window, incidents, signs):
+        level = Level.UNKNOWN  # it may be a restart, so there is no incident yet
     if level is Level.OK and (delay := scrape_problem(window, DELAYED)):
         sentence += f" {delay.capitalize()}."
     versions = sorted({s.version for s in states if s.version})
@@ -133,7 +126,34 @@ def verdict(window: Window, incidents: Sequence[Incident]) -> Verdict:
         leader=leader_id or "",
         term=next((s.term for s in states if s.id == leader_id), None),
         members=states,
+        vital_signs=signs,
     )
+
+
+def _vital_signs(
+    window: Window, incidents: Sequence[Incident], limits: Mapping[str, Limits]
+) -> tuple[VitalSign, ...]:
+    """Return the measured signs, but none as good while an incident reports its fault."""
+    faults = {
+        VITAL_SIGN_OF.get(incident.cause): incident.summary
+        for incident in warnings_and_critical(incidents)
+        if not incident.recovering
+    }
+    full_share = limits.get(quota_near.id, quota_near.limits)["warning"]
+    return tuple(
+        VitalSign(sign.name, "bad", faults[sign.name])
+        if sign.state == "good" and sign.name in faults
+        else sign
+        for sign in vital_signs(window, full_share)
+    )
+
+
+def _all_apiservers_unready(
+    window: Window, incidents: Sequence[Incident], signs: Sequence[VitalSign]
+) -> bool:
+    unready = any((sign.name, sign.state) == ("apiservers", "bad") for sign in signs)
+    accepted = any(VITAL_SIGN_OF.get(incident.cause) == "apiservers" for incident in incidents)
+    return unready and not accepted and not any_apiserver_ready(window)
 
 
 def is_unobserved(window: Window, incidents: Sequence[Incident]) -> bool:
@@ -149,12 +169,13 @@ def is_unobserved(window: Window, incidents: Sequence[Incident]) -> bool:
     )
 
 
-def _margin(window: Window, incidents: Sequence[Incident]) -> int:
+def _margin(window: Window, incidents: Sequence[Incident]) -> int | None:
     available = set(voters(window).available) - _still_absent(window, incidents)
     # An isolation incident opens before the leaderless voter is unavailable, so subtract it here.
     if leader(window) and any(incident.cause in ISOLATED for incident in incidents):
         available -= set(_voters_not_following(window))
-    return len(available) - window.quorum
+    margin = len(available) - window.quorum
+    return None if margin < 0 and read_proves_quorum(window) else margin
 
 
 def _still_absent(window: Window, incidents: Sequence[Incident]) -> set[str]:
@@ -168,7 +189,8 @@ def _still_absent(window: Window, incidents: Sequence[Incident]) -> set[str]:
     return {
         member
         for member, since in reported.items()
-        if not is_up(window, member) or (window.last_response_at(member) or 0.0) < since
+        if (not is_up(window, member) or (window.last_response_at(member) or 0.0) < since)
+        and not is_seen_by_peers(window, member)
     }
 
 
@@ -180,13 +202,19 @@ def unpolled_members(window: Window) -> tuple[str, ...]:
         m.id
         for m in window.members
         if not has_never_started(window, m.id)
-        and not all(source in window.targets_of(m.id) for source in _fastest_sources(window, m))
+        and not is_out_of_reach(window, m.id)
+        and not all(source in window.targets_of(m.id) for source in _first_sources(window, m))
     )
 
 
-def _fastest_sources(window: Window, member: Member) -> Sequence[SourceName]:
-    """Return the sources that detect a failure first. Through a pod, only Status is available."""
-    return (SourceName.STATUS,) if window.through_pod(member.id) else FAST_POLL_SOURCES
+def _first_sources(window: Window, member: Member) -> Sequence[SourceName]:
+    """Return the sources that the first verdict waits for. A pod may offer only Status."""
+    if window.through_pod(member.id):
+        return (SourceName.STATUS,)
+    if not is_up(window, member.id):
+        return FAST_POLL_SOURCES
+    needs_alarms = window.denies_status(member.id) and not member.is_learner
+    return *FAST_POLL_SOURCES, SourceName.METRICS, *([SourceName.ALARMS] if needs_alarms else [])
 
 
 def _all_voters_down(window: Window, incidents: Sequence[Incident]) -> bool:
@@ -206,6 +234,7 @@ def _summarize(
     incidents: Sequence[Incident],
     leader_id: str | None,
     margin: int | None,
+    signs: Sequence[VitalSign],
 ) -> str:
     up, total = sum(is_up(window, m.id) for m in window.members), len(window.members)
     if level is Level.UNKNOWN:
@@ -217,18 +246,22 @@ def _summarize(
     missing = _missing_members(window)
     responding = len([m for m in window.members if m.started]) - len(missing)
     members = f"{responding} of {total} members up"
-    if missing:
+    if not all(is_out_of_reach(window, m.id) for m in missing):
         return (
             f"{members}{_leader_clause(window, missing, leader_id, margin)}."
             f" {_explain_missing(window, incidents, missing)}."
         )
-    return _summarize_all_up(window, members, leader_id, margin)
+    return _summarize_all_up(window, members, leader_id, margin, signs)
 
 
 def _summarize_all_up(
-    window: Window, members: str, leader_id: str | None, margin: int | None
+    window: Window,
+    members: str,
+    leader_id: str | None,
+    margin: int | None,
+    signs: Sequence[VitalSign],
 ) -> str:
-    """Return "Healthy" only if all voters follow one leader and none of them lags."""
+    """Return "Healthy" only if all voters follow one leader and all vital signs are good."""
     not_following = _voters_not_following(window)
     if leader_id == "" or leader_id in not_following:
         return f"No leader at present: {members}, election in progress."
@@ -238,11 +271,15 @@ def _summarize_all_up(
         return f"{status} {window.labels(not_following)} {follow} another leader or none."
     if missing := missing_evidence(window):
         return f"Cluster state unknown: {members}, but {missing}."
-    full_margin = margin == tolerance(len(window.voters))
-    healthy = f"{'Healthy: ' if full_margin else ''}{status} {_describe_tolerance(window, margin)}"
-    states = [report for e in apiservers(window) if (report := health(window, e))]
-    ready = sum(report.ready for report in states)
-    return f"{healthy} {ready} of {len(states)} API servers ready." if states else healthy
+    status += f" {_describe_tolerance(window, margin)}"
+    if bad := [sign.reason for sign in signs if sign.state == "bad"]:
+        return f"Not healthy: {'; '.join(bad)}. {status}"
+    status += "".join(f" {s.reason}." for s in signs if (s.name, s.state) == ("apiservers", "good"))
+    if unknown := [sign for sign in signs if sign.state == "unknown"]:
+        fixes = "; ".join(dict.fromkeys(sign.fix for sign in unknown if sign.fix))
+        advice = f" To change that, {fixes}." if fixes else ""
+        return f"No fault found, but {describe_unknown(unknown)}.{advice} {status}"
+    return f"Healthy: {status}" if margin == tolerance(len(window.voters)) else status
 
 
 def _leader_clause(
@@ -280,6 +317,7 @@ def _leader(window: Window) -> str | None:
         for m in window.members
         if (leader_name := leader_reported_by(window, m.id)) is not None
     ]
+    reported = reported or [m.id for m in window.voters if role(window, m.id) is Role.LEADER]
     return max(reported, key=reported.count, default=None)
 
 
@@ -292,7 +330,11 @@ def _missing_members(window: Window) -> tuple[Member, ...]:
         if silence_duration(window, m) > VOTER_TIMEOUT_SECONDS
     }
     return tuple(
-        m for m in window.members if m.started and (m.id in unresponsive or not is_up(window, m.id))
+        m
+        for m in window.members
+        if m.started
+        and (m.id in unresponsive or not is_up(window, m.id))
+        and not is_seen_by_peers(window, m.id)
     )
 
 
@@ -410,99 +452,3 @@ def _summarize_apiservers(window: Window, incidents: Sequence[Incident]) -> str:
         else "etcdscope cannot see etcd's quorum, members and disks."
     )
     return f"{ready} of {len(states)} API servers ready. {latency}{caveat}"
-
-
-def member_state(window: Window, member: Member) -> MemberState:
-    """Return the present state of one member."""
-    number = partial(_integer, window, member.id)
-    committed, applied = number(COMMITTED_INDEX), number(APPLIED_INDEX)
-    fsync = Measurements(window, member.id).quantile(WAL_FSYNC, 0.99, over=15.0)
-    commit = Measurements(window, member.id).quantile(BACKEND_COMMIT, 0.99, over=15.0)
-    reachable = is_up(window, member.id)
-    term = number(RAFT_TERM)
-    return MemberState(
-        id=member.id,
-        name=member.label,
-        endpoint=window.polled_url(member.id),
-        role=role(window, member.id) if reachable else Role.UNKNOWN,
-        is_learner=member.is_learner,
-        reachable=reachable,
-        version=window.string(member.id, VERSION, within=900.0),
-        term=term if term is not None else number(APPLIED_TERM),
-        committed_index=committed,
-        applied_index=applied,
-        lag_entries=_lag(window, member.id),
-        db_bytes=number(DB_BYTES),
-        db_in_use_bytes=number(DB_IN_USE_BYTES),
-        quota_bytes=number(QUOTA_BYTES),
-        answer_seconds=_response_time(window, member.id),
-        fsync_p99=fsync.value if fsync else None,
-        commit_p99=commit.value if commit else None,
-        peer_rtt=peer_rtt(window, leader(window), member.id),
-        why_not="" if reachable else _unreachable_reason(window, member),
-    )
-
-
-def _lag(window: Window, member: str) -> int | None:
-    """Return by how many entries the member was behind the others when it was polled.
-
-    Members are polled at different times, so entries committed in between do not count as lag.
-    """
-    committed = _integer(window, member, COMMITTED_INDEX)
-    if committed is None or window.interval:  # scrapes are many seconds apart
-        return None
-    if member == leader(window):
-        return 0
-    polled_at = window.columns(member, COMMITTED_INDEX).newest.at
-    highest = float(committed)
-    for other in window.members:
-        if window.fresh(other.id, COMMITTED_INDEX):
-            samples = window.samples(other.id, COMMITTED_INDEX, over=POD_POLL_STALE_SECONDS)
-            nearest = [sample for sample in samples if sample.at <= polled_at][-1:] or samples[:1]
-            highest = max(
-                [highest, *(sample.value for sample in nearest if isfinite(sample.value))]
-            )
-    return int(highest) - committed
-
-
-def role(window: Window, member: str) -> Role:
-    """Return the member's raft role, from Status if /debug/vars is unavailable."""
-    raft_state = window.string(member, RAFT_STATE)
-    if raft_state:
-        return Role(raft_state) if raft_state in _ROLES else Role.UNKNOWN
-    leader_id = window.string(member, LEADER)
-    if leader_id is None:
-        return Role.UNKNOWN
-    return Role.LEADER if leader_id == member else Role.FOLLOWER
-
-
-def _response_time(window: Window, member: str) -> float | None:
-    """Return the shortest recent response time, since a first call also connects.
-
-    Return None for a member that is polled through its pod, where etcdctl's start-up dominates.
-    """
-    if window.through_pod(member):
-        return None
-    return min(
-        (
-            t
-            for s in (STATUS_SECONDS, RAFT_STATUS_SECONDS, SERIALIZABLE_SECONDS)
-            for t in window.numbers(member, s, over=3.0)
-        ),
-        default=None,
-    )
-
-
-def _integer(window: Window, member: str, signal: Signal) -> int | None:
-    value = window.number(member, signal)
-    return int(value) if value is not None and isfinite(value) else None
-
-
-def _unreachable_reason(window: Window, member: Member) -> str:
-    if has_never_started(window, member.id):
-        return "has never started"
-    targets = window.targets_of(member.id)
-    for source in (*FAST_POLL_SOURCES, SourceName.PROBE, SourceName.METRICS):
-        if (target := targets.get(source)) and target.failure:
-            return target.detail or str(target.failure)
-    return "no answer"

@@ -200,6 +200,11 @@ class Verdict(Struct, frozen=True):
     members: tuple[MemberState, ...] = ()
     vital_signs: tuple[VitalSign, ...] = ()
 
+    def exit_code(self, *, strict: bool = False) -> int:
+        """Return the exit code of ``check``. ``strict``: 0 needs all vital signs to be known."""
+        unproven = strict and any(sign.state == "unknown" for sign in self.vital_signs)
+        return (Level.UNKNOWN if unproven and self.level is Level.OK else self.level).exit_code
+
     @property
     def names(self) -> dict[str, str]:
         """Return the members' names by hex id."""

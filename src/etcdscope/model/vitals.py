@@ -12,8 +12,8 @@ VitalState = Literal["good", "bad", "unknown"]
 TOPICS: Final[Mapping[VitalName, str]] = {
     "quorum": "the quorum",
     "voters": "the state of some voters",
-    "writes": "whether writes succeed",
     "space": "free space",
+    "writes": "the success of writes",
     "apiservers": "the state of the API servers",
 }
 

@@ -48,7 +48,7 @@ def rows(verdict: Verdict, incidents: Sequence[Incident], width: int | None) -> 
     ordered = verdict.members_by_name
     subjects = [incident.subject for incident in warnings_and_critical(incidents)]
     involved = [m for m in ordered if not _healthy(m) or any(s.touches(m.id) for s in subjects)]
-    all_healthy = verdict.level is Level.OK and not involved
+    all_healthy = verdict.level is Level.OK and all(m.seen_by_peers for m in involved)
     shown = ordered if all_healthy else involved
     lines = _table([_cells(m, signs[m.id], verdict) for m in shown], width)
     healthy = [m for m in ordered if m not in shown]
@@ -61,6 +61,12 @@ def _healthy(member: MemberState) -> bool:
 
 def _cells(member: MemberState, sign: Sign, verdict: Verdict) -> list[Cell]:
     name = (f"{sign.shape} {truncate_middle(member.name, NAME)}", sign.style)
+    if member.seen_by_peers:
+        return [
+            name,
+            (f"{CROWN} leader" if member.id == verdict.leader else "up", ""),
+            (member.why_not, DIM),
+        ]
     if not member.reachable:
         return [name, ("no response", "red"), (host(member.endpoint), ""), (member.why_not, "")]
     uniform = len({m.version for m in verdict.members if m.version}) < 2

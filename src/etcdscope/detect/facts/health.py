@@ -77,14 +77,17 @@ def _reads_fail(window: Window, members: list[str]) -> bool:
     since = max(
         (read.at - UNREACHABLE_AFTER_SECONDS for read in reads if read.value == 0), default=0.0
     )
-    overloaded = (
-        sum(window.numbers("", LOOP_LAG, over=OVERLOAD_LOOKBACK_SECONDS)) > OVERLOAD_LAG_SECONDS
+    max_age = (
+        OVERLOADED_READ_MAX_AGE_SECONDS if is_overloaded(window) else UNREACHABLE_AFTER_SECONDS
     )
-    since = max(
-        since,
-        window.now - (OVERLOADED_READ_MAX_AGE_SECONDS if overloaded else UNREACHABLE_AFTER_SECONDS),
-    )
+    since = max(since, window.now - max_age)
     return bool(reads) and not any(read.value == 1 and read.at > since for read in reads)
+
+
+@cached_per_window
+def is_overloaded(window: Window) -> bool:
+    """Return whether the agent lags so much that it may poll less often."""
+    return sum(window.numbers("", LOOP_LAG, over=OVERLOAD_LOOKBACK_SECONDS)) > OVERLOAD_LAG_SECONDS
 
 
 def _may_read(window: Window, member: str) -> bool:

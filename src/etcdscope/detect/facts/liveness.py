@@ -51,7 +51,9 @@ def port_state(window: Window, member: str, port: str = "client") -> PortState:
     if latest in {state.value for state in PortState}:
         return PortState(latest)
     recent = (t for t in window.targets_of(member).values() if t.at > window.now - 3.0)
-    refused = any(t.failure is Failure.REFUSED for t in recent)
+    # A refusal that began before the last response is outdated, or comes from another listener.
+    responded_at = window.last_response_at(member) or 0.0
+    refused = any(t.failure is Failure.REFUSED and t.since >= responded_at for t in recent)
     return PortState.REFUSED if refused else PortState.UNKNOWN
 
 

@@ -1,9 +1,13 @@
 """Why the state of a cluster is unknown."""
 
+from collections.abc import Sequence
+
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.source import SourceName
+from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.window import Window
+from etcdscope.model.vitals import TOPICS, VitalSign
 
 # Receivers get one notification for all clusters with the same reason, so these name no address.
 _REASONS = {
@@ -50,3 +54,12 @@ def rejected_login(window: Window) -> TargetHealth | None:
         return None
     rejected = (t for t in polls if t.failure is Failure.UNAUTHENTICATED)
     return next((t for t in rejected if t.last_ok or "authentication failed" in t.detail), None)
+
+
+def describe_unknown(signs: Sequence[VitalSign]) -> str:
+    """Return a clause such as "free space is unknown: …", with each reason once."""
+    names = {sign.name for sign in signs}
+    topics = [topic for name, topic in TOPICS.items() if name in names]
+    reasons = "; ".join(dict.fromkeys(sign.reason for sign in signs))
+    others = f", and so is {join_with_and(topics[1:])}" if topics[1:] else ""
+    return f"{topics[0]} is unknown{others}: {reasons}"

@@ -4,7 +4,13 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from etcdscope.detect.facts.leader import leader, quorum_excluding, stays_leaderless
+from etcdscope.detect.facts.leader import (
+    has_quorum,
+    leader,
+    leader_reported_by,
+    quorum_excluding,
+    stays_leaderless,
+)
 from etcdscope.detect.facts.liveness import (
     PortState,
     accepts_connections,
@@ -16,6 +22,7 @@ from etcdscope.detect.facts.liveness import (
     silence_duration,
     still_listed,
 )
+from etcdscope.detect.facts.out_of_reach import is_out_of_reach, peer_connections
 from etcdscope.detect.facts.reachability import peer_reachability
 from etcdscope.detect.facts.scrapes import (
     RESTART_GRACE_SECONDS,
@@ -26,7 +33,7 @@ from etcdscope.detect.facts.scrapes import (
     scrape_failure_seconds,
     scrape_state,
 )
-from etcdscope.detect.facts.sources import fails_handshake
+from etcdscope.detect.facts.sources import rejects_polls
 from etcdscope.model.signal import (
     LINEARIZABLE_OK,
     LINEARIZABLE_SECONDS,
@@ -79,6 +86,8 @@ def _state(  # noqa: PLR0911 - one return per case is easiest to read
         return "unavailable"
     if window.interval:
         return _state_from_scrapes(window, member)
+    if is_out_of_reach(window, member):
+        return _state_from_peers(window, member, leader_id)
     refused = refused_since(window, member)
     if port_state(window, member) is PortState.REFUSED and (
         refused is not None
@@ -104,6 +113,13 @@ def _state(  # noqa: PLR0911 - one return per case is easiest to read
     )
 
 
+def _state_from_peers(window: Window, member: str, leader_id: str) -> str:
+    peers = peer_connections(window, member)
+    if peers.reached:
+        return "lagging" if _needs_snapshot(window, leader_id, member) else "available"
+    return "unavailable" if peers.lost else "unsure"
+
+
 def _is_frozen(window: Window, member: str) -> bool:
     """Return whether an unresponsive member accepts connections and has had time to respond.
 
@@ -111,7 +127,7 @@ def _is_frozen(window: Window, member: str) -> bool:
     """
     polls = (t for source, t in window.targets_of(member).items() if source in FAST_POLL_SOURCES)
     polled = window.last_response_at(member) is not None or any(poll.failure for poll in polls)
-    return polled and accepts_connections(window, member) and not fails_handshake(window, member)
+    return polled and accepts_connections(window, member) and not rejects_polls(window, member)
 
 
 def _others_cannot_elect(window: Window, member: str) -> bool:
@@ -231,6 +247,17 @@ def served_read_since(window: Window, member: str, since: float) -> bool:
     # Compare the send time. From a distant member, the response to a read from before the failure
     # can arrive after the refused connection that reveals the failure.
     return point.at - (window.number(member, LINEARIZABLE_SECONDS) or 0.0) > since
+
+
+def read_proves_quorum(window: Window) -> bool:
+    """Return whether linearizable reads have succeeded since the missing voters last responded."""
+    states = voters(window)
+    missing = (*states.unavailable, *states.unsure)
+    since = max((failed_by(window, m) for m in missing if window.last_response_at(m)), default=0.0)
+    return any(
+        has_quorum(window, member, since) and leader_reported_by(window, member) != ""
+        for member in states.available
+    )
 
 
 def quorum_loss_summary(window: Window, missing: Sequence[str]) -> str:

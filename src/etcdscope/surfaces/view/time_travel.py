@@ -22,7 +22,7 @@ from etcdscope.model.persisted import PersistedState
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
-from etcdscope.model.signal import MEMBER_LIST, PERSISTED, TABLE, Kind, Signal
+from etcdscope.model.signal import ALARMS, MEMBER_LIST, PERSISTED, REVISION, TABLE, Kind, Signal
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
@@ -167,7 +167,7 @@ def _as_then(start: State, window: Window, incidents: Sequence[Incident]) -> Sta
         window=window,
         tracking=Tracking(open=followed),
         blind={},
-        verdict=verdict(window, incidents),
+        verdict=verdict(window, incidents, start.limits),
     )
 
 
@@ -201,12 +201,20 @@ async def sampled(
         await _words(archive, name, span, known, seen)
         if seen:
             readings = [
-                Reading(SourceName.STATUS, urls[member], at, 0.0, member, tuple(observations))
+                Reading(
+                    SourceName.STATUS, urls[member], at, 0.0, member, _with_alarms(observations)
+                )
                 for member, observations in sorted(seen.items())
                 if _is_reachable(member, members)
             ]
             return Sampled(readings, members)
     return None
+
+
+def _with_alarms(observations: Sequence[Observation]) -> tuple[Observation, ...]:
+    """Alarms are not sampled. If Status was read, the incidents of that time show them."""
+    was_read = any(one.signal is REVISION for one in observations)
+    return (*observations, Observation(ALARMS, ())) if was_read else tuple(observations)
 
 
 def _persisted_members(persisted: PersistedState) -> list[MemberState]:

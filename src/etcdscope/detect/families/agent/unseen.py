@@ -8,11 +8,13 @@ from etcdscope.detect.facts.apiservers import (
     apiserver_subject,
     kubernetes_only_reasons,
 )
+from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.nodes import uses_kine
 from etcdscope.detect.facts.sources import DENIED
-from etcdscope.detect.facts.unknown import why_unknown
+from etcdscope.detect.facts.unknown import describe_unknown, why_unknown
 from etcdscope.detect.facts.unreadable import why_unreadable
-from etcdscope.model.finding import CLUSTER, SELF, BlindSpot, Evidence, Finding, Limits
+from etcdscope.detect.facts.vitals import vital_signs
+from etcdscope.model.finding import CLUSTER, SELF, BlindSpot, Evidence, Finding, Limits, Severity
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.rbac import missing_rule
 from etcdscope.model.reading import TargetHealth
@@ -159,6 +161,39 @@ def cluster_unobserved(window: Window, limits: Limits) -> Iterator[Finding]:
             (
                 Evidence("reason", reason, source=source),
                 Evidence("unknown_for", round(seconds), "s", limits["warning"], source),
+            ),
+            confidence=1.0,
+        )
+
+
+@detector(
+    "vital-sign-unknown",
+    # Longer than a restart of whatever serves the missing data.
+    opens_after=300.0,
+    closes_after=30.0,
+    impact="No fault is known, but etcdscope would not report one of this kind.",
+    runbook=(
+        Step("See what cannot be read, and apply the fix that is printed.", "etcdscope check"),
+        Step("If that is not possible, accept this cause in the configuration."),
+    ),
+)
+def vital_sign_unknown(window: Window, limits: Limits) -> Iterator[Finding]:
+    """A vital sign has been unknown for five minutes, and a setting or a permission would fix that.
+
+    Signal:  vital signs for which no source has data, while the cluster has a quorum.
+    Source:  etcdscope.
+    Means:   The cluster is not called healthy. Its verdict and the exit code do not change.
+    Not:     a sign that nobody can make known, as in a managed control plane.
+    """
+    fixable = [sign for sign in vital_signs(window) if sign.state == "unknown" and sign.fix]
+    if fixable and not missing_evidence(window):
+        source = SourceName.SELF.reads
+        yield Finding(
+            SELF,
+            Severity.WARNING,
+            f"Health is not proven, because {describe_unknown(fixable)}",
+            tuple(
+                Evidence(sign.name, sign.state, source=source, says=sign.fix) for sign in fixable
             ),
             confidence=1.0,
         )

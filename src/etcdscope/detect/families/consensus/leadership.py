@@ -36,6 +36,7 @@ FLAPPING_RESOLVE_SECONDS = 12.0
 
 @detector(
     "leader-missing",
+    vital_sign="quorum",
     traits=Trait.SYMPTOM | Trait.STOPS_WRITES,
     needs=(RAFT_LEAD,),
     # A normal election after the loss of a leader takes 1 to 2 s.

@@ -23,6 +23,7 @@ from etcdscope.detect.facts.voters import (
     closed_since,
     may_be_paused,
     quorum_loss_summary,
+    read_proves_quorum,
     seconds_without_leader,
     served_read_since,
     voters,
@@ -54,6 +55,7 @@ _DO_NOT_RESTORE_HINT = "if it has a leader, the cluster still serves there. Do n
 
 @detector(
     "quorum-lost",
+    vital_sign="quorum",
     traits=Trait.OUTAGE | Trait.STOPS_WRITES | Trait.NEEDS_MEMBERS_BACK,
     closes_after=1.0,
     explains=(
@@ -104,7 +106,7 @@ def quorum_lost(window: Window, limits: Limits) -> Iterator[Finding]:
     # unreachable only for etcdscope.
     missing = [m.id for m in all_voters if m.id not in up]
     lost_at = max((closed_since(window, m) for m in missing), default=0.0)
-    if any(served_read_since(window, m, lost_at) for m in up):
+    if read_proves_quorum(window) or any(served_read_since(window, m, lost_at) for m in up):
         return
     leaderless = [
         m
@@ -345,6 +347,7 @@ def _all_members_unresponsive(window: Window) -> bool:
 
 @detector(
     "quorum-margin-zero",
+    vital_sign="voters",
     traits=Trait.SYMPTOM,
     # Wait, so that the failure of the voter is detected first.
     opens_after=3.0,

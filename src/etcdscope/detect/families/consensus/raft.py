@@ -37,6 +37,7 @@ from etcdscope.model.signal import (
     SNAPSHOT_SENDS,
     SNAPSHOTS_SENT,
 )
+from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.measurements import Unknown
 from etcdscope.model.timeseries.window import Window
 
@@ -347,6 +348,7 @@ STORM_RESOLVE_SECONDS = 30.0
 
 @detector(
     "snapshot-storm",
+    depends_on=(SourceName.METRICS, SourceName.RAFTVARS),
     needs=(RAFT_STATE,),
     limits={"warning": STORM_SNAPSHOT_COUNT - 1},
     opens_after=1.0,

@@ -9,6 +9,7 @@ from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import DB_IN_USE_BYTES
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_BACKUP_JOBS
+from etcdscope.model.source import SourceName
 from etcdscope.model.text.cron import DAY_SECONDS, HOUR_SECONDS, cron_period_seconds
 from etcdscope.model.text.formatting import rough_duration
 from etcdscope.model.timeseries.window import Window
@@ -25,6 +26,7 @@ MAX_CLOCK_SKEW_SECONDS = HOUR_SECONDS
 
 @detector(
     "backup-stale",
+    depends_on=(SourceName.BACKUP, SourceName.KUBERNETES),
     # This allows a daily backup to be two hours late.
     limits={"hours": 26.0},
     hysteresis={"hours": 1.0},  # a failed run stays reported while the next one runs

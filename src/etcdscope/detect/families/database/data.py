@@ -224,6 +224,7 @@ def _last_hash_time(window: Window, members: Sequence[str]) -> float:
 
 @detector(
     "alarm-corrupt",
+    vital_sign="writes",
     traits=Trait.STOPS_WRITES,
     needs=(STATUS_ERRORS,),
     closes_after=1.0,

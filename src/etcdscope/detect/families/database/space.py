@@ -40,6 +40,7 @@ SHRUNK_QUOTA_RATIO = 0.6
 
 @detector(
     "quota-exhausted",
+    vital_sign="writes",
     traits=Trait.STOPS_WRITES,
     needs=(STATUS_ERRORS,),
     closes_after=1.0,
@@ -191,6 +192,7 @@ def _alarms(window: Window, member: str) -> tuple[Alarm, ...]:
 
 @detector(
     "quota-near",
+    vital_sign="space",
     needs=(DB_BYTES, QUOTA_BYTES),
     # At 80 % the fix can wait for working hours. At 95 % it cannot.
     limits={"warning": thresholds.QUOTA_NEAR_SHARE, "critical": 0.95},

@@ -29,6 +29,7 @@ from etcdscope.model.signal import (
     WRITER,
     WRITER_RATE,
 )
+from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import duration, size
 from etcdscope.model.timeseries.measurements import Unknown
 from etcdscope.model.timeseries.window import Window
@@ -50,6 +51,7 @@ class DiskContention(Struct, frozen=True):
 
 @detector(
     "disk-shared",
+    depends_on=(SourceName.METRICS, SourceName.HOST),
     traits=Trait.EPISODIC,
     needs=(WAL_FSYNC, DISK_WRITES),
     limits={

@@ -30,6 +30,7 @@ from etcdscope.model.signal import (
     LEFTOVER_FILES,
     QUOTA_BYTES,
 )
+from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import mib
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.logs import DISK_FULL, SERVER_READY
@@ -52,6 +53,7 @@ class Shortage(Struct, frozen=True):
 
 @detector(
     "disk-full",
+    depends_on=(SourceName.HOST, SourceName.LOGS),
     needs=(FS_FREE,),
     limits={
         # etcd allocates each WAL segment of 64 MiB as a whole (SegmentSizeBytes in

@@ -23,6 +23,7 @@ from etcdscope.model.signal_kubernetes import (
     APISERVER_DB_BYTES,
     APISERVER_OBJECTS,
 )
+from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import join_with_and, mib
 from etcdscope.model.timeseries.measurements import Measurements, Quantile
 from etcdscope.model.timeseries.series import Point
@@ -80,6 +81,7 @@ def _overridden_resources(window: Window) -> frozenset[tuple[str, str]]:
 
 @detector(
     "apiserver-view-differs",
+    depends_on=(SourceName.APISERVER,),
     closes_after=35.0,
     explained_by=(on_any_subject("cluster-id-mixed", "revision-rewound", within=60),),
     impact="Kubernetes and etcd dashboards disagree. Kubernetes may show objects that this etcd"
@@ -292,6 +294,7 @@ def _uncounted_resources(window: Window, endpoint: str) -> list[str]:
 
 @detector(
     "watch-cache-lagging",
+    depends_on=(SourceName.APISERVER,),
     traits=Trait.SYMPTOM,
     # If enabled, etcd's progress notifications arrive every 5 s. Twice that age counts as lag.
     limits={

@@ -55,6 +55,8 @@ _NEWEST_CONTAINER = "$(crictl ps -aq --name kube-apiserver | head -1)"
 
 @detector(
     "apiserver-unready",
+    depends_on=(SourceName.APISERVER,),
+    vital_sign="apiservers",
     traits=Trait.OUTAGE | Trait.EXPLAINS_SILENCE | Trait.SYMPTOM,
     # A restart takes 20 to 60 s, and up to 120 s are harmless while other API servers are ready. A
     # failing etcd check is not part of a restart, so it is reported sooner. It still gets a grace
@@ -180,6 +182,7 @@ def _is_pod_unready(window: Window, endpoint: str) -> bool:
 
 @detector(
     "apiserver-etcd-slow",
+    depends_on=(SourceName.APISERVER,),
     traits=Trait.SYMPTOM,
     # The Kubernetes SLO for an entire single-object request is 1 s.
     limits={"warning": 1.0, "critical": 5.0},
@@ -327,6 +330,8 @@ def _describe_etcd_latency(window: Window, wait_seconds: float, etcd_seconds: fl
 
 @detector(
     "apiserver-writes-failing",
+    depends_on=(SourceName.APISERVER,),
+    vital_sign="apiservers",
     traits=Trait.SYMPTOM,
     # Client retries hide failure rates of up to 5 %. A failure rate of 50 % is an outage.
     limits={"warning": 0.05, "critical": 0.5},
@@ -400,6 +405,7 @@ def apiserver_writes_failing(window: Window, limits: Limits) -> Iterator[Finding
 
 @detector(
     "storage-override-sick",
+    depends_on=(SourceName.APISERVER,),
     limits={"warning": 1.0, "share": 0.1},
     closes_after=35.0,
     impact="Only events are slow or lost: kubectl describe and alerts on events miss them.",

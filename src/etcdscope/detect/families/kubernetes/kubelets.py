@@ -29,6 +29,7 @@ from etcdscope.model.signal_kubernetes import (
     KUBE_NODES,
     KUBERNETES,
 )
+from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import elapsed
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.kubernetes import Health, Leases, Node, NodeLease
@@ -57,6 +58,7 @@ KUBELET_RECONNECT_SECONDS = 120.0
 
 @detector(
     "node-leases-stale",
+    depends_on=(SourceName.KUBERNETES,),
     traits=Trait.SYMPTOM,
     # A gap of 20 s means that every node has missed two renewals, which points to a common cause.
     # The threshold for a single node is 120 s, because its lease expires after 40 s and the node
@@ -206,6 +208,7 @@ def _single_node_finding(window: Window, lease: NodeLease, stale_count: int, tot
 
 @detector(
     "node-not-ready",
+    depends_on=(SourceName.KUBERNETES,),
     traits=Trait.SYMPTOM,
     closes_after=12.0,
     impact="Kubernetes starts no pods there, and after five minutes moves its pods to other nodes.",

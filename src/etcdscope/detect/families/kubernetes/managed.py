@@ -14,6 +14,7 @@ from etcdscope.model.timeseries.window import Window
 
 @detector(
     "storage-writes-failing",
+    vital_sign="writes",
     # Writes that an election interrupts time out within 7 s, so the failures must last longer.
     limits={"seconds": 9.0, "writes": 2.0},
     closes_after=12.0,

@@ -7,6 +7,7 @@ from etcdscope.detect.facts.nodes import kubernetes_evidence, kubernetes_fact
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.signal_kubernetes import KUBE_APIS, KUBE_NAMESPACES
+from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import rough_duration
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.kubernetes import Apis, Leaving, Namespaces
@@ -18,6 +19,7 @@ _REMAINING_CONDITIONS = ("NamespaceFinalizersRemaining", "NamespaceContentRemain
 
 @detector(
     "namespace-stuck",
+    depends_on=(SourceName.KUBERNETES,),
     # Deleting a namespace with many objects takes minutes. An hour indicates a fault.
     limits={"info": 600.0, "warning": 3600.0},
     closes_after=12.0,

@@ -24,6 +24,7 @@ from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import MEMBER_LIST
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBE_PODS, KUBERNETES
+from etcdscope.model.source import SourceName
 from etcdscope.model.text.addresses import hosts, is_address
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.window import Window
@@ -49,6 +50,7 @@ def _recently_had_node(window: Window, member: Member) -> bool:
 
 @detector(
     "member-without-node",
+    depends_on=(SourceName.KUBERNETES,),
     closes_after=10.0,
     explains=(on_same_subject("member-down", "member-unreachable", before=UNLIMITED_SECONDS),),
     kubernetes="no margin",
@@ -115,6 +117,7 @@ def _server_node_names(known_nodes: Nodes | None) -> str:
 
 @detector(
     "node-without-member",
+    depends_on=(SourceName.KUBERNETES,),
     closes_after=10.0,
     kubernetes="no margin",
     impact="The control plane tolerates fewer failures than its number of nodes suggests.",
@@ -206,6 +209,7 @@ def _describe_pod_state(pod: StaticPod | None) -> str:
 
 @detector(
     "member-address-differs",
+    depends_on=(SourceName.KUBERNETES,),
     closes_after=10.0,
     impact="It works until the member restarts or renews its certificate. Then the peers may not"
     " find each other.",
@@ -267,6 +271,7 @@ def member_address_differs(window: Window, limits: Limits) -> Iterator[Finding]:
 
 @detector(
     "etcd-pod-missing",
+    depends_on=(SourceName.KUBERNETES,),
     closes_after=10.0,
     impact="etcd runs, but no kubelet manages it: nobody restarts it after an exit, and upgrades of"
     " the control plane skip it.",

@@ -103,5 +103,8 @@ def changes_unread(window: Window, limits: Limits) -> Iterator[BlindSpot]:
     for target in window.targets.values():
         if target.source in (SourceName.CHANGES, SourceName.SCOPES) and target.failure:
             hides = (namespace_deleted.id, crd_deleted.id) * (target.source is SourceName.SCOPES)
-            remedy = "connect to etcd directly, as a user with a role that may read all keys"
+            remedy = (
+                "connect to etcd directly, as a user with a role that may read all keys; if this is"
+                " not the etcd of a Kubernetes cluster, set --no-registry"
+            )
             yield BlindSpot(target.source, CLUSTER, target.detail, remedy, hides)

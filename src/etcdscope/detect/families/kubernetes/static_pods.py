@@ -9,6 +9,7 @@ from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import PROCESS_START, QUOTA_BYTES
 from etcdscope.model.signal_kubernetes import KUBE_PODS, KUBERNETES
+from etcdscope.model.source import SourceName
 from etcdscope.model.text.addresses import hosts, is_loopback
 from etcdscope.model.text.formatting import elapsed, join_with_and, mib
 from etcdscope.model.timeseries.window import Window
@@ -102,6 +103,7 @@ def _uses_local_etcd(window: Window, pod: StaticPod) -> bool:
 
 @detector(
     "flags-drift",
+    depends_on=(SourceName.KUBERNETES,),
     closes_after=10.0,
     # This matches the cluster-wide finding of db-size-uneven, which reports different quotas.
     explains=(on_same_subject("db-size-uneven"),),
@@ -188,6 +190,7 @@ def _is_rollout_finished(window: Window) -> bool:
 
 @detector(
     "liveness-kill-loop",
+    depends_on=(SourceName.KUBERNETES,),
     # An operator may restart etcd twice. Three restarts in 15 minutes indicate a loop.
     limits={"restarts": 3},
     closes_after=30.0,

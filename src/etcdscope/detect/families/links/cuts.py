@@ -49,6 +49,7 @@ from etcdscope.model.signal import (
     WAL_FSYNC,
     Unit,
 )
+from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 
 # rafthttp marks a peer as inactive 5 s after its last message. A restarted peer reconnects
@@ -70,6 +71,7 @@ LAG_CHECK_OFFSETS_SECONDS = range(0, 31, 5)
 
 @detector(
     "link-one-way",
+    depends_on=(SourceName.METRICS, SourceName.RAFTVARS),
     traits=Trait.NETWORK | Trait.CUT | Trait.DURING_RECOVERY | Trait.EPISODIC,
     closes_after=2.0,
     independent_fault=True,

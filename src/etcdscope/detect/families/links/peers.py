@@ -10,6 +10,7 @@ from etcdscope.detect.facts.starts import failed_starts
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import LOG_EVENT
+from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.logs import (
@@ -100,6 +101,7 @@ def peer_name_unresolvable(window: Window, limits: Limits) -> Iterator[Finding]:
 
 @detector(
     "member-removed-running",
+    depends_on=(SourceName.LOGS,),
     # The thresholds are in seconds. After a planned removal, the operator normally stops the member
     # within a minute.
     limits={"info": 10.0, "warning": 60.0},

@@ -41,6 +41,7 @@ from etcdscope.model.signal import (
     RAFT_LEAD,
     SNAPSHOT_SENDS,
 )
+from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import size
 from etcdscope.model.timeseries.measurements import Unknown
 from etcdscope.model.timeseries.window import Window
@@ -55,6 +56,7 @@ MIN_TRAFFIC_IMBALANCE_RATIO = 1.5
 
 @detector(
     "link-saturated",
+    depends_on=(SourceName.METRICS, SourceName.RAFTVARS),
     traits=Trait.NETWORK | Trait.DURING_RECOVERY,
     needs=(RAFT_LEAD, PEER_SENT_BYTES),
     limits={

@@ -11,6 +11,7 @@ from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge import thresholds
 from etcdscope.model.signal import FDS_LIMIT, FDS_USED, PROC_FDS, PROC_FDS_LIMIT, Signal
+from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 
 # etcd limits client connections to the descriptor limit minus this reserve for peers and files
@@ -39,6 +40,7 @@ class DescriptorUsage(Struct, frozen=True):
 
 @detector(
     "file-descriptors-exhausted",
+    depends_on=(SourceName.METRICS, SourceName.HOST),
     needs=(FDS_USED,),
     # etcd's own log warns at 80 % (monitorFileDescriptor in server/etcdserver/metrics.go), but
     # checks only every ten minutes.

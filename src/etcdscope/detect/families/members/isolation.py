@@ -31,6 +31,7 @@ from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Alternative, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import LEADER, LINEARIZABLE_OK, RAFT_LEAD, RAFT_STATE
+from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 
 # A member learns of a new leader from its first message. If it reports no leader in two polls while
@@ -45,6 +46,7 @@ STEP_DOWN_SECONDS = 6.0
 
 @detector(
     "member-isolated",
+    depends_on=(SourceName.RAFTVARS,),
     traits=Trait.NETWORK
     | Trait.CUT
     | Trait.ISOLATED

@@ -37,6 +37,7 @@ from etcdscope.detect.facts.liveness import (
     still_listed,
 )
 from etcdscope.detect.facts.nodes import bindings
+from etcdscope.detect.facts.out_of_reach import peer_connections
 from etcdscope.detect.facts.reachability import peer_evidence, peer_reachability
 from etcdscope.detect.facts.recovery import was_unresponsive
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age, shutdown_log_pending
@@ -48,6 +49,7 @@ from etcdscope.model.incident import Step
 from etcdscope.model.reading import CONNECTION_FAILURES, Failure, TargetHealth
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
+    ACTIVE_PEERS,
     MEMBER_LIST,
     OOM_KILLS,
     PORT_STATE,
@@ -96,12 +98,15 @@ def member_down(window: Window, limits: Limits) -> Iterator[Finding]:
     """The member's process or its whole host is down.
 
     Signal:  its client port refuses connections (the host is up, the process is not); or nothing on
-             the host answers, not even its kubelet, and its peers have lost it too.
+             the host answers, not even its kubelet, and its peers have lost it too. A member
+             without an address to poll is judged by its peers alone.
     Source:  liveness connection and TCP probes; peers' received bytes, progress and active_peers.
     Means:   One more voter is missing. The cluster tolerates one failure less.
     """
     for member in window.members:
         view = observed(window, member.id)
+        if view.phase is MemberPhase.OUT_OF_REACH:
+            yield from _check_peer_connections(window, member.id)
         if view.phase not in FAILING:
             continue
         state = port_state(window, member.id)
@@ -119,6 +124,26 @@ def member_down(window: Window, limits: Limits) -> Iterator[Finding]:
             yield _starting_finding(window, member.id)
         elif window.through_pod(member.id) and view.silent_for > SILENCE_THRESHOLD_SECONDS:
             yield from _check_node_down(window, member.id)
+
+
+def _check_peer_connections(window: Window, member: str) -> Iterator[Finding]:
+    peers, states = peer_connections(window, member), voters(window)
+    if peers.reached or not peers.lost or still_listed(window, member, window.began) is False:
+        return
+    if len(window.voters) - len(states.unavailable) < window.quorum:
+        return  # quorum-lost reports all of them
+    name = window.label(member)
+    yield Finding(
+        Subject.member(member),
+        loss_severity(window),
+        f"{name} is down or cut off: it has no connection to {window.labels(peers.lost)}",
+        tuple(
+            window.evidence(peer, ACTIVE_PEERS, 0.0, says=f"not connected to {name}")
+            for peer in peers.lost
+        ),
+        confidence=0.75,
+        next_test=f"Run `sudo etcdscope check` on the host of {name}.",
+    )
 
 
 def _starting_finding(window: Window, member: str) -> Finding:

@@ -36,6 +36,7 @@ DEFAULT_MAX_REQUEST_BYTES = 1.5 * 2**20
 
 @detector(
     "errors-rising",
+    vital_sign="writes",
     traits=Trait.SYMPTOM | Trait.SPREADS,
     needs=(GRPC_HANDLED,),
     # A client that retries once a second stays below these rates. The etcd-mixin alerts at 5 %.

@@ -3,11 +3,11 @@
 import pytest
 from tests.detect.windows import NOW, look, refused, timing_out, window
 
+from etcdscope.detect.catalog import DETECTORS
+from etcdscope.diagnose.holding.rules import present_faults
 from etcdscope.diagnose.lifecycle.phases import Phase
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
-from etcdscope.diagnose.tracks import Track
-from etcdscope.diagnose.unobserved import awaiting_scrape, unobserved_findings
-from etcdscope.diagnose.unresolved import unresolved_findings
+from etcdscope.diagnose.tracks import NO_DETECTOR, Track
 from etcdscope.model.finding import Evidence, Finding, Severity, Subject
 from etcdscope.model.incident import Incident
 from etcdscope.model.reading import Failure, TargetHealth
@@ -18,6 +18,7 @@ from etcdscope.model.signal import (
     LOG_EVENT,
     LOOP_LAG,
     PROC_STATE,
+    TABLE,
     WAL_FSYNC,
     Signal,
 )
@@ -42,6 +43,13 @@ def opened(signal: Signal, *, restored: bool = False, held: bool = False) -> Tra
         incident, frozenset({finding.key}), Phase.RESTORED if restored else Phase.ACTIVE
     )
     return Tracking({} if restored else {finding.key: track}, (one,))
+
+
+def faults(seen, tracking, found=()):
+    """Apply the rules. The detector "ill" needs the signal of its evidence."""
+    needs = tuple(TABLE[evidence.signal] for evidence in tracking.open[0].incident.evidence)
+    catalog = {"ill": replace(NO_DETECTOR, needs=needs)} | {one.id: one for one in DETECTORS}
+    return present_faults(seen, tracking, found, catalog)
 
 
 SINCE = "m2 is ill (not observed since 06:46:10 UTC: {} cannot be read)"
@@ -129,7 +137,7 @@ RESTART = "m2 is ill (not observed since the restart: {} cannot be read)"
 def test_incident_stays_open_while_its_source_is_blind(
     seen: Window, tracking: Tracking, says: str
 ) -> None:
-    assert [finding.text for finding in unobserved_findings(seen, tracking, ())] == (
+    assert [finding.text for finding in faults(seen, tracking).unobserved] == (
         [says] if says else []
     )
 
@@ -145,7 +153,7 @@ def test_incident_stays_open_while_its_source_is_blind(
 def test_finding_waits_for_the_next_scrape(signal: Signal, scraped: float, goes_on: bool) -> None:
     seen = window(targets=[replace(look("metrics", "m2"), at=NOW - scraped)])
 
-    assert bool(awaiting_scrape(seen, opened(signal), ())) == goes_on
+    assert bool(faults(seen, opened(signal)).detected) == goes_on
 
 
 @pytest.mark.parametrize(
@@ -169,6 +177,6 @@ def test_a_silent_member_stays_down_until_it_responds(
     seen = window({"": {LOOP_LAG: lag}}, away={"m2": timing_out(silent_for)})
     found = [replace(down, detector=other)] if other else []
 
-    held = unresolved_findings(seen, tracking, found)
+    held = faults(seen, tracking, found).unobserved
 
     assert [finding.key for finding in held] == [down.key] * goes_on

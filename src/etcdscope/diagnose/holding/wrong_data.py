@@ -10,8 +10,8 @@ from typing import Final
 
 from etcdscope.detect.facts.sources import responding_since
 from etcdscope.diagnose.causes import ABSENT, BY_MAJORITY, WRONG_DATA
+from etcdscope.diagnose.holding.case import Held, Undetected
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
-from etcdscope.diagnose.unobserved import last_known_finding
 from etcdscope.model.finding import CLUSTER, Finding
 from etcdscope.model.incident import Incident
 from etcdscope.model.signal import APPLIED_INDEX, HASHED
@@ -23,52 +23,45 @@ RECOMPARE_SECONDS: Final = 45.0
 
 def members_with_wrong_data(window: Window, tracking: Tracking) -> tuple[str, ...]:
     """Return the names of the members that have an open incident for their data."""
-    entries = (entry for entry in _incidents(window, tracking) if not entry.cause_is_over)
+    entries = (e for e in tracking.open if _has_wrong_data(window, e) and not e.cause_is_over)
     return tuple(sorted({window.label(entry.incident.subject.name) for entry in entries}))
 
 
-def with_known_wrong_data(
-    window: Window, tracking: Tracking, findings: Sequence[Finding]
-) -> tuple[Finding, ...]:
-    """Add the last known finding of each such member whose data cannot be checked at present."""
-    detected = {finding.key for finding in findings}
-    held = []
-    superseded = set()
-    for entry in _incidents(window, tracking):
-        if entry.cause in detected:
-            continue
-        incident = entry.incident
-        name = window.label(incident.subject.name)
-        if _is_down(window, tracking, entry, findings):
-            caveat = f"{name} no longer responds, but stopping it does not repair its data"
-        elif incident.cause in BY_MAJORITY and _lacks_majority(window, incident, findings):
-            caveat = f"{name} has not been compared with a majority again"
-            # The detector now reports the same difference without knowing which member is wrong.
-            superseded.add((incident.cause, CLUSTER))
-        else:
-            continue
-        held.append(last_known_finding(incident, tracking.tracks.get(entry.cause), caveat))
-    return (*(finding for finding in findings if finding.key not in superseded), *held)
+def damaged_member_stopped(case: Undetected) -> Held | None:
+    """A member with wrong data does not respond."""
+    window = case.window
+    if not _has_wrong_data(window, case.open) or not _is_down(case):
+        return None
+    name = window.label(case.incident.subject.name)
+    caveat = f"{name} no longer responds, but stopping it does not repair its data"
+    return Held(caveat, as_detected=True)
 
 
-def _incidents(window: Window, tracking: Tracking) -> list[OpenIncident]:
-    return [
-        entry
-        for entry in tracking.open
-        if entry.incident.cause in WRONG_DATA and window.member(entry.incident.subject.name)
-    ]
+def not_compared_again(case: Undetected) -> Held | None:
+    """A member's data differed from that of a majority, and too few members can be compared."""
+    window, incident = case.window, case.incident
+    if not _has_wrong_data(window, case.open) or incident.cause not in BY_MAJORITY:
+        return None
+    if not _lacks_majority(window, incident, case.findings):
+        return None
+    caveat = f"{window.label(incident.subject.name)} has not been compared with a majority again"
+    # The detector now reports the same difference without knowing which member is wrong.
+    return Held(caveat, as_detected=True, replaces=(incident.cause, CLUSTER))
 
 
-def _is_down(
-    window: Window, tracking: Tracking, entry: OpenIncident, findings: Sequence[Finding]
-) -> bool:
-    subject = entry.incident.subject
-    causes = {finding.detector for finding in findings if finding.subject == subject}
+def _has_wrong_data(window: Window, entry: OpenIncident) -> bool:
+    incident = entry.incident
+    return incident.cause in WRONG_DATA and window.member(incident.subject.name) is not None
+
+
+def _is_down(case: Undetected) -> bool:
+    subject = case.incident.subject
+    causes = {finding.detector for finding in case.findings if finding.subject == subject}
     if causes & ABSENT:
         return True
     # Right after a restart of the agent, the first poll of a running member may still be pending.
-    was_polled = bool(causes) or entry.cause in tracking.tracks
-    return was_polled and not window.reachable(subject.name)
+    was_polled = bool(causes) or case.track is not None
+    return was_polled and not case.window.reachable(subject.name)
 
 
 def _lacks_majority(window: Window, incident: Incident, findings: Sequence[Finding]) -> bool:

@@ -1,0 +1,251 @@
+"""Evaluates the vital signs. Each is good only on evidence, and unknown without any."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from etcdscope.detect.facts.apiservers import (
+    apiserver_never_responded,
+    health,
+    kubernetes_only_reasons,
+)
+from etcdscope.detect.facts.health import is_overloaded, missing_evidence
+from etcdscope.detect.facts.liveness import is_up
+from etcdscope.detect.facts.nodes import apiserver_name, apiservers, pods, uses_kine
+from etcdscope.detect.facts.out_of_reach import is_out_of_reach
+from etcdscope.detect.facts.refusals import requests_may_fail
+from etcdscope.detect.facts.sources import DENIED, METRICS_REMEDY
+from etcdscope.detect.facts.storage_writes import (
+    WRITE_MAX_AGE_SECONDS,
+    any_apiserver_writes,
+    last_write,
+    writes_since_success,
+)
+from etcdscope.detect.facts.voters import seconds_without_leader, voters
+from etcdscope.model.cluster import Alarm
+from etcdscope.model.knowledge.thresholds import QUOTA_NEAR_SHARE
+from etcdscope.model.reading import Value
+from etcdscope.model.signal import (
+    ALARMS,
+    DB_BYTES,
+    GRPC_HANDLED,
+    LINEARIZABLE_OK,
+    QUOTA_BYTES,
+    Signal,
+)
+from etcdscope.model.signal_kubernetes import APISERVER_HEALTH, KUBERNETES
+from etcdscope.model.source import SourceName
+from etcdscope.model.text.formatting import join_with_and, share, size
+from etcdscope.model.timeseries.window import Window, cached_per_window
+from etcdscope.model.values.kubernetes import APISERVER
+from etcdscope.model.vitals import VitalName, VitalSign
+
+# A value is evidence for this long, which allows for a lost poll. An overloaded agent polls up to
+# six times less often.
+MAX_AGE_SECONDS: Final = 12.0
+OVERLOADED_MAX_AGE_SECONDS: Final = 40.0
+
+_ALARMS_FIX: Final = "set --user, or --metrics-url to a listener that serves /health"
+_KEEP_FIX: Final = "keep that in metric_relabel_configs and in remote write"
+_ROLE_FIX: Final = "check the kubeconfig, and give its account the role in docs/kubernetes.md"
+
+
+@cached_per_window
+def vital_signs(window: Window, full_share: float = QUOTA_NEAR_SHARE) -> tuple[VitalSign, ...]:
+    """Return the signs that apply.
+
+    ``full_share``: above this share of a quota, space is bad.
+    """
+    if kubernetes_only_reasons(window) is not None:
+        return (*_without_etcd(window), _apiservers(window))
+    quorum = _quorum(window)
+    of_etcd = quorum, _voters(window), _writes(window, quorum), _space(window, full_share)
+    under_kubernetes = (SourceName.KUBERNETES, KUBERNETES) in window.targets or apiservers(window)
+    return (*of_etcd, _apiservers(window)) if under_kubernetes else of_etcd
+
+
+def _recent(window: Window, member: str, signal: Signal, key: str = "") -> Value | None:
+    point = window.last(member, signal, key)
+    if point is None:
+        max_age = OVERLOADED_MAX_AGE_SECONDS if is_overloaded(window) else MAX_AGE_SECONDS
+        point = window.last(member, signal, key, within=max_age)
+    return point.value if point else None
+
+
+def _responding(window: Window) -> list[str]:
+    return [member.id for member in window.members if is_up(window, member.id)]
+
+
+def _not_scraped(
+    window: Window, name: VitalName, members: Sequence[str], *signals: Signal
+) -> VitalSign:
+    """Return a sign that is unknown for lack of these metrics."""
+    labels, metrics = window.labels(members), join_with_and([s.names[0] for s in signals])
+    if window.interval:
+        return VitalSign(name, "unknown", f"Prometheus lacks {metrics} of {labels}", _KEEP_FIX)
+    scrapes = [window.targets_of(member).get(SourceName.METRICS) for member in members]
+    if all(scrape and not scrape.failure for scrape in scrapes):
+        return VitalSign(name, "unknown", f"no recent scrape of {labels} has {metrics}")
+    direct = not any(map(window.through_pod, members))
+    fix = METRICS_REMEDY if direct else "connect to etcd directly, with --cacert, --cert and --key"
+    return VitalSign(name, "unknown", f"the metrics of {labels} cannot be read", fix)
+
+
+# --- quorum and voters ---------------------------------------------------------------------------
+
+
+def _quorum(window: Window) -> VitalSign:
+    states, total = voters(window), len(window.voters)
+    if missing := missing_evidence(window):
+        too_few = total and total - len(states.unavailable) < window.quorum
+        lost = too_few or seconds_without_leader(window) is not None
+        return VitalSign("quorum", "bad" if lost else "unknown", missing)
+    if any(window.number(voter.id, LINEARIZABLE_OK) == 1 for voter in window.voters):
+        return VitalSign("quorum", "good", "linearizable reads succeed")
+    return VitalSign("quorum", "good", "a majority of the voters has a leader")
+
+
+def _voters(window: Window) -> VitalSign:
+    states, total = voters(window), len(window.voters)
+    if not total:
+        return VitalSign("voters", "unknown", "the member list cannot be read")
+    if absent := states.unavailable + states.lagging:
+        reason = f"the cluster lacks the vote of {window.labels(absent)}"
+        return VitalSign("voters", "bad", reason)
+    if states.unsure:
+        reason = f"nothing shows the state of {window.labels(states.unsure)}"
+        needs_peers = _responding(window) and any(is_out_of_reach(window, m) for m in states.unsure)
+        return VitalSign("voters", "unknown", reason, METRICS_REMEDY if needs_peers else "")
+    return VitalSign("voters", "good", f"{total} of {total} present")
+
+
+# --- writes --------------------------------------------------------------------------------------
+
+
+def _writes(window: Window, quorum: VitalSign) -> VitalSign:
+    parts = _alarms(window), _requests(window)
+    if bad := [part for part in parts if part.state == "bad"]:
+        return bad[0]
+    if quorum.state != "good":
+        return VitalSign("writes", quorum.state, "writes need a quorum")
+    if unknown := [part for part in parts if part.state == "unknown"]:
+        return unknown[0]
+    return VitalSign("writes", "good", ", and ".join(part.reason for part in parts))
+
+
+def _alarms(window: Window) -> VitalSign:
+    """Return the part of the sign "writes" that is about alarms. Every member knows all of them."""
+    members = _responding(window)
+    if not members:
+        return VitalSign("writes", "unknown", "no member answers")
+    if window.interval:  # no metric shows an alarm
+        if any(_usage(window, member) for member in members):
+            return VitalSign("writes", "good", "the metrics show no sign of an alarm")
+        return _not_scraped(window, "writes", members, DB_BYTES, QUOTA_BYTES)
+    lists = [found for m in members if isinstance(found := _recent(window, m, ALARMS), tuple)]
+    if not lists:
+        denied = all(map(window.denies_status, members))
+        fix = _ALARMS_FIX if denied else ""
+        return VitalSign("writes", "unknown", "the alarms cannot be read", fix)
+    if kinds := sorted({a.kind for alarms in lists for a in alarms if isinstance(a, Alarm)}):
+        return VitalSign("writes", "bad", f"etcd has raised {join_with_and(kinds)}")
+    return VitalSign("writes", "good", "no alarm is raised")
+
+
+def _requests(window: Window) -> VitalSign:
+    if requests_may_fail(window):
+        return VitalSign("writes", "bad", "most requests fail")
+    members = _responding(window)
+    counted = any(
+        _recent(window, member, GRPC_HANDLED, code) is not None
+        for member in members
+        for code in window.keys(member, GRPC_HANDLED)
+    )
+    if counted:
+        return VitalSign("writes", "good", "requests succeed")
+    if any_apiserver_writes(window):
+        return VitalSign("writes", "good", "the API servers' writes succeed")
+    return _not_scraped(window, "writes", members, GRPC_HANDLED)
+
+
+# --- space ---------------------------------------------------------------------------------------
+
+
+def _usage(window: Window, member: str) -> tuple[float, float] | None:
+    """Return the size of the database and its quota, which is negative if there is none."""
+    used, quota = _recent(window, member, DB_BYTES), _recent(window, member, QUOTA_BYTES)
+    if isinstance(used, (int, float)) and isinstance(quota, (int, float)) and used and quota:
+        return used, quota
+    return None
+
+
+def _space(window: Window, full_share: float) -> VitalSign:
+    """One full member stops all writes, and files and quotas can differ, so each one counts."""
+    responding = _responding(window)
+    usage = {member: known for member in responding if (known := _usage(window, member))}
+    measured = "no member answers"
+    if usage:
+        fullest = max(usage, key=lambda member: usage[member][0] / usage[member][1])
+        measured = _describe_usage(window.label(fullest), *usage[fullest])
+        if usage[fullest][0] / usage[fullest][1] > full_share:
+            return VitalSign("space", "bad", measured)
+    if unmeasured := [member for member in responding if member not in usage]:
+        first = unmeasured[0]
+        missing = (s for s in (DB_BYTES, QUOTA_BYTES) if _recent(window, first, s) in (None, 0))
+        return _not_scraped(window, "space", unmeasured, *missing)
+    if unreachable := [member for member in voters(window).available if member not in usage]:
+        reason = f"{window.labels(unreachable)} cannot be reached from here ({measured})"
+        return VitalSign("space", "unknown", reason)
+    return VitalSign("space", "good" if usage else "unknown", measured)
+
+
+def _describe_usage(name: str, used: float, quota: float) -> str:
+    if quota < 0:
+        return f"{name} uses {size(used)}, and has no quota"
+    return f"{name} uses {share(used, quota)} of its quota"
+
+
+# --- Kubernetes ----------------------------------------------------------------------------------
+
+
+def _without_etcd(window: Window) -> Iterator[VitalSign]:
+    """Yield the signs of etcd where only API servers are visible."""
+    if uses_kine(window):
+        yield _apiserver_writes(window)
+        return
+    reason = "etcdscope cannot see etcd itself"
+    yield VitalSign("quorum", "unknown", reason)
+    yield VitalSign("voters", "unknown", reason)
+    yield _apiserver_writes(window)
+    yield VitalSign("space", "unknown", reason)
+
+
+def _apiserver_writes(window: Window) -> VitalSign:
+    if (writes := writes_since_success(window)) and writes.failed:
+        return VitalSign("writes", "bad", "the API servers' writes fail")
+    if window.now - last_write(window) > WRITE_MAX_AGE_SECONDS:
+        return VitalSign("writes", "unknown", "no recent write was seen")
+    return VitalSign("writes", "good", "the API servers' writes succeed")
+
+
+def _apiservers(window: Window) -> VitalSign:
+    states = {apiserver_name(window, e): _is_ready(window, e) for e in apiservers(window)}
+    count = f"{sum(map(bool, states.values()))} of {len(states)} API servers ready"
+    if False in states.values():
+        return VitalSign("apiservers", "bad", count)
+    if not states or None in states.values():
+        names = join_with_and(sorted(name for name, ready in states.items() if ready is None))
+        reason = f"/readyz of {names} cannot be read" if names else "Kubernetes cannot be read"
+        return VitalSign("apiservers", "unknown", reason, _ROLE_FIX)
+    return VitalSign("apiservers", "good", count)
+
+
+def _is_ready(window: Window, endpoint: str) -> bool | None:
+    """Return what /readyz says, which includes a read from etcd, or else what the kubelet says."""
+    poll = window.targets[SourceName.APISERVER, endpoint]
+    if poll.failure in DENIED or apiserver_never_responded(window, endpoint):
+        name = apiserver_name(window, endpoint)
+        by_kubelet = next((pod.ready for pod in pods(window, APISERVER) if pod.node == name), None)
+        return report.ready if (report := health(window, endpoint)) else by_kubelet
+    if poll.failure and window.columns(endpoint, APISERVER_HEALTH).newest.at < poll.at:
+        return False
+    return report.ready if (report := health(window, endpoint)) else None

@@ -1,0 +1,71 @@
+"""A fault is over when its detector no longer finds it, and none of these rules holds it.
+
+A detector also finds nothing when it lacks data, so its silence alone is no recovery.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from etcdscope.detect.detector import Detector
+from etcdscope.diagnose.holding import sources, vitals, wrong_data
+from etcdscope.diagnose.holding.case import Held, Undetected
+from etcdscope.diagnose.lifecycle.state import Tracking
+from etcdscope.diagnose.tracks import NO_DETECTOR
+from etcdscope.model.finding import Finding
+from etcdscope.model.timeseries.window import Window
+
+# The first rule that applies decides. Each sees the findings that the earlier ones have held.
+RULES: Final[Sequence[Callable[[Undetected], Held | None]]] = (
+    wrong_data.damaged_member_stopped,
+    wrong_data.not_compared_again,
+    sources.scrape_pending,
+    sources.source_unreadable,
+    vitals.member_still_missing,
+    vitals.outage_continues,
+    vitals.alarm_not_cleared,
+    vitals.size_not_measured,
+    vitals.vital_sign_not_good,
+    vitals.vital_sign_still_unknown,
+)
+
+
+class PresentFaults(NamedTuple):
+    """The findings that count as detected, and those that no source can check at present."""
+
+    detected: list[Finding]
+    unobserved: list[Finding]
+
+
+def present_faults(
+    window: Window, tracking: Tracking, findings: Sequence[Finding], catalog: Mapping[str, Detector]
+) -> PresentFaults:
+    """Add to the findings the causes of the open incidents that a rule holds."""
+    detected, unobserved = list(findings), list[Finding]()
+    for rule in RULES if tracking.open else ():
+        present = (*detected, *unobserved)
+        keys = {finding.key for finding in present}
+        for entry in (entry for entry in tracking.open if entry.cause not in keys):
+            detector = catalog.get(entry.incident.cause, NO_DETECTOR)
+            case = Undetected(window, tracking, entry, detector, present)
+            if held := rule(case):
+                detected = [finding for finding in detected if finding.key != held.replaces]
+                (detected if held.as_detected else unobserved).append(_last_finding(case, held))
+    return PresentFaults(detected, unobserved)
+
+
+def _last_finding(case: Undetected, held: Held) -> Finding:
+    incident, track = case.incident, case.track
+    if track and not held.caveat:
+        return track.finding
+    return Finding(
+        incident.subject,
+        track.finding.severity if track else incident.severity,
+        held.summary or incident.cause_summary or incident.summary,
+        incident.evidence,
+        incident.ruled_out,
+        incident.confidence,
+        incident.next_test,
+        incident.cause,
+        alternatives=incident.alternatives,
+        caveat=held.caveat,
+    )

@@ -1,0 +1,184 @@
+"""Holds a fault of a vital sign until there is evidence that the sign is good again.
+
+These faults are diagnosed from what the responding members see. When those fail too, the detectors
+find nothing, which does not mean that the fault is over.
+"""
+
+from etcdscope.detect.facts.health import missing_evidence
+from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS, is_up, refused_since
+from etcdscope.detect.facts.out_of_reach import is_out_of_reach, is_seen_by_peers
+from etcdscope.detect.facts.scrapes import failing_target
+from etcdscope.detect.facts.vitals import vital_signs
+from etcdscope.detect.families.agent.unseen import vital_sign_unknown
+from etcdscope.detect.families.consensus.quorum import cluster_unreachable, quorum_lost
+from etcdscope.detect.families.database.data import alarm_corrupt
+from etcdscope.detect.families.database.space import quota_exhausted
+from etcdscope.detect.families.members.member import member_down, member_frozen
+from etcdscope.detect.observed import observed
+from etcdscope.diagnose.causes import (
+    ABSENT,
+    ONE_INCIDENT_PER_CLUSTER,
+    UNREACHABLE,
+    VITAL_SIGN_OF,
+    explanations_for,
+)
+from etcdscope.diagnose.holding.case import Held, Undetected
+from etcdscope.diagnose.lifecycle.rules import RECOVERY_SECONDS
+from etcdscope.diagnose.lifecycle.state import OpenIncident
+from etcdscope.model.finding import Finding, Severity
+from etcdscope.model.reading import Failure
+from etcdscope.model.signal import ALARMS, DB_BYTES, QUOTA_BYTES
+from etcdscope.model.text.formatting import elapsed
+from etcdscope.model.timeseries.window import Window
+
+_MISSING = ABSENT | UNREACHABLE
+_OUTAGES = (quorum_lost.id, cluster_unreachable.id)
+_ALARMS = (quota_exhausted.id, alarm_corrupt.id)  # they outlast a restart of all members
+_NOBODY_RESPONDS = "no member has responded since"
+_STILL_SILENT = "it has not responded since"
+_QUEUE_IS_FULL = "its port is now silent too: its listen queue is full, or its host is down"
+_NO_LEADER_YET = "no member has had a leader since"
+
+
+def member_still_missing(case: Undetected) -> Held | None:
+    """A member has not responded since it was reported, and no newer finding says why."""
+    if not _is_still_missing(case):
+        return None
+    window, subject = case.window, case.incident.subject
+    frozen = case.incident.cause == member_frozen.id
+    # The kernel queues the connections to a frozen member, and ignores new ones when that queue is
+    # full. The host then looks dead.
+    may_be_full = frozen and _has_refused_nothing(window, subject.name)
+    misread = (member_down.id, subject) if may_be_full else None
+    if any(_supersedes(finding, case.open) for finding in case.findings if finding.key != misread):
+        return None
+    full = may_be_full and observed(window, subject.name).host_is_silent
+    return Held(
+        _QUEUE_IS_FULL if full else _STILL_SILENT,
+        replaces=misread,
+        summary=_frozen_summary(window, subject.name) if frozen else "",
+    )
+
+
+def outage_continues(case: Undetected) -> Held | None:
+    """The quorum was lost, and no member has had a leader since."""
+    window, track, cause = case.window, case.track, case.incident.cause
+    if cause not in _OUTAGES or track is None or not case.was_present:
+        return None
+    if leader(window) or not missing_evidence(window):
+        return None
+    if any(_succeeds_outage(finding, case.open) for finding in case.findings):
+        return None
+    up = sum(is_up(window, voter.id) for voter in window.voters)
+    if cause == cluster_unreachable.id:
+        continues = bool(window.voters) and not up
+    else:  # if a quorum responds but elects no leader, that becomes the cause
+        continues = up < window.quorum or window.now - track.observed < RECOVERY_SECONDS
+    return Held(_NO_LEADER_YET) if continues else None
+
+
+def alarm_not_cleared(case: Undetected) -> Held | None:
+    """An alarm was raised, and no source has shown that it is disarmed."""
+    if case.incident.cause not in _ALARMS or not _needs_proof(case):
+        return None
+    window = case.window
+    if not any(
+        is_up(window, m.id) and observed(window, m.id).silent_for < SILENCE_THRESHOLD_SECONDS
+        for m in window.members
+    ):
+        return Held(_NOBODY_RESPONDS)
+    # Through Prometheus, only size and quota show NOSPACE.
+    inputs = (DB_BYTES, QUOTA_BYTES) if window.interval else (ALARMS,)
+    is_read = any(all(window.fresh(m.id, signal) for signal in inputs) for m in window.members)
+    return None if is_read else Held("the alarms cannot be read at present")
+
+
+def size_not_measured(case: Undetected) -> Held | None:
+    """A member's database was too large, and its size or quota cannot be read."""
+    needs, window = case.detector.needs, case.window
+    if DB_BYTES not in needs or not _needs_proof(case):
+        return None
+    cited = {evidence.member for evidence in case.incident.evidence}
+    unmeasured = [
+        member.id
+        for member in window.members
+        if member.id in cited and not all(window.fresh(member.id, signal) for signal in needs)
+    ]
+    return Held(f"{window.labels(unmeasured)} cannot be measured now") if unmeasured else None
+
+
+def vital_sign_not_good(case: Undetected) -> Held | None:
+    """The fault's vital sign is not good again, and no other finding reports that."""
+    name, cause = case.detector.vital_sign, case.incident.cause
+    # The rules above have checked these faults on the members that they concern.
+    if name in (None, "space") or cause in _ALARMS or not _needs_proof(case):
+        return None
+    sign = next((sign for sign in vital_signs(case.window) if sign.name == name), None)
+    if sign is None or sign.state == "good" or any(_takes_over(f, case) for f in case.findings):
+        return None
+    return Held(f"not seen to be over: {sign.reason}")
+
+
+def vital_sign_still_unknown(case: Undetected) -> Held | None:
+    """A vital sign was reported as unknown, and an outage hides whether that was fixed."""
+    if case.incident.cause != vital_sign_unknown.id or not case.is_about_to_end:
+        return None
+    window = case.window
+    polled = (m.id for m in window.voters if not is_out_of_reach(window, m.id))
+    return Held() if missing_evidence(window) or not all(is_up(window, m) for m in polled) else None
+
+
+def _needs_proof(case: Undetected) -> bool:
+    """Return whether a page would resolve, and does not go on with another subject."""
+    goes_on = any(finding.detector == case.incident.cause for finding in case.findings)
+    return case.is_about_to_end and case.incident.severity > Severity.INFO and not goes_on
+
+
+def _takes_over(finding: Finding, case: Undetected) -> bool:
+    cause = case.incident.cause
+    same_sign = VITAL_SIGN_OF.get(finding.detector) == case.detector.vital_sign
+    return same_sign or bool(explanations_for(finding.detector, cause))
+
+
+def _frozen_summary(window: Window, member: str) -> str:
+    """Return a summary with the present length of the silence, if that is known."""
+    if (responded_at := window.last_response_at(member)) is None:
+        return ""
+    return f"{window.label(member)} is frozen: no answer for {elapsed(window.now - responded_at)}"
+
+
+def _is_still_missing(case: Undetected) -> bool:
+    window, track, member = case.window, case.track, case.incident.subject.name
+    if case.incident.cause not in _MISSING or window.member(member) is None:
+        return False
+    if is_out_of_reach(window, member):
+        return case.is_about_to_end and not is_seen_by_peers(window, member)
+    responded_at = window.last_response_at(member)
+    if track is None or not track.observed:  # the previous run has found it
+        return responded_at is None and not case.open.cause_is_over
+    return (responded_at or 0.0) < track.observed and not is_up(window, member)
+
+
+def _has_refused_nothing(window: Window, member: str) -> bool:
+    """Return False also if that cannot be known: polls through a pod do not probe its ports."""
+    if window.through_prometheus:
+        scrape = failing_target(window, member)
+        return scrape is not None and scrape.failure is Failure.TIMEOUT
+    return not window.through_pod(member) and refused_since(window, member) is None
+
+
+def _supersedes(finding: Finding, entry: OpenIncident) -> bool:
+    """Return whether a finding is a newer diagnosis of why the member is missing."""
+    cause, subject = entry.cause
+    if finding.subject != subject:
+        return finding.detector == cause and cause in ONE_INCIDENT_PER_CLUSTER
+    return finding.detector in _MISSING or bool(explanations_for(finding.detector, cause))
+
+
+def _succeeds_outage(finding: Finding, entry: OpenIncident) -> bool:
+    """Return whether a finding shows a total outage, or a restore that has ended the outage."""
+    explanations = explanations_for(finding.detector, entry.incident.cause)
+    return finding.detector == cluster_unreachable.id or any(
+        explanation.only_past_effects for explanation in explanations
+    )
