@@ -58,6 +58,14 @@ def test_an_incident_that_opened_before_its_summary_is_reported_once_more():
     }
 
 
+def test_a_step_says_to_stop_the_named_writer():
+    following = Following()
+
+    following.see(named(1, 2))
+
+    assert following.told[-1].incident.runbook[0].say.startswith("Stop or throttle a,")
+
+
 def test_a_summary_can_be_stored():
     summary = summary_of([*each_second(3), (b"/a", None)])
 

@@ -54,6 +54,17 @@ def test_a_second_fault_ends_the_grace(other, planned):
 
 
 @pytest.mark.parametrize(
+    ("changes", "planned"),
+    [({}, False), ({"since": NOW - 75}, True), ({"accepted": "a slow node"}, True)],
+)
+def test_a_symptom_that_began_before_the_stop_or_is_accepted_leaves_the_grace(changes, planned):
+    symptom = opened("apiserver-etcd-slow", Subject("apiserver", "cp-2"), 29)
+    symptom = replace(symptom, incident=replace(symptom.incident, **changes))
+
+    assert is_planned(30, symptom) is planned
+
+
+@pytest.mark.parametrize(
     "harm",
     [
         {"members": "m1"},

@@ -1,16 +1,19 @@
 """What an incident means in Kubernetes: said where it is looked at, with what is measured."""
 
+from math import inf
+
 from tests.detect.windows import NOW, Signals, ago, window
 
 from etcdscope.diagnose.impact import kubernetes_impact
 from etcdscope.diagnose.verdict import verdict
 from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.incident import Level
-from etcdscope.model.reading import TargetHealth
+from etcdscope.model.reading import Histogram, TargetHealth
 from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import (
     APISERVER_HEALTH,
     APISERVER_REQUESTS,
+    APISERVER_SECONDS,
     APISERVER_START,
     KUBE_LEASES,
     KUBE_NODES,
@@ -126,3 +129,18 @@ def test_configured_etcd_that_does_not_answer_stays_unknown() -> None:
     said = verdict(Window(now=NOW, series=base.series, targets=named), ())
 
     assert said.level is Level.UNKNOWN
+
+
+def test_slow_writes_are_not_blamed_on_a_fault_that_refuses_them():
+    def measured(count):
+        return Histogram((1.0, 60.0, inf), (0.0, count, count), 40.0 * count)
+
+    slow = {
+        APISERVER_HEALTH: READY,
+        APISERVER_START: ago((40, 5.0), (1, 5.0)),
+        APISERVER_SECONDS: {"POST": ago((10, measured(0.0)), (1, measured(500.0)))},
+    }
+    after = window({AT: slow}, targets=targets(("kubernetes", KUBERNETES), ("apiserver", AT)))
+
+    assert "(p99)" in kubernetes_impact(after, finding("wal-fsync-slow"))
+    assert "(p99)" not in kubernetes_impact(after, finding("quota-exhausted"))

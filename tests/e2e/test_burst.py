@@ -41,7 +41,7 @@ class SlowChat:
 
     def _read(self, text):
         title, *groups = re.split(r"^\d+ ([a-z ]+): ", text, flags=re.MULTILINE)
-        groups = groups or ["resolved" if title.startswith("*Resolved") else "new", title]
+        groups = groups or ["resolved" if "] Resolved: " in title else "new", title]
         for state, lines in zip(groups[::2], groups[1::2], strict=True):
             names = {*re.findall(r"site-\d+", lines)}
             if state in ("new", "started and resolved"):

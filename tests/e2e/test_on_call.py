@@ -114,7 +114,10 @@ async def test_a_fault_is_one_start_and_one_end_through_outages_and_a_crash(tmp_
     # On a busy machine the fault lasts a minute, after which the trigger is repeated.
     assert {one["event_action"] for one in pager.accepted[:-1]} == {"trigger"}
     assert len({one["dedup_key"] for one in pager.accepted}) == 1
-    assert [card_lines(one)[0].split(":")[0] for one in channel.accepted] == ["warning", "Resolved"]
+    assert [card_lines(one)[0].split(":")[0].partition("] ")[2] for one in channel.accepted] == [
+        "warning",
+        "Resolved",
+    ]
     start, end = mailbox.accepted
     assert end["In-Reply-To"] == start["Message-ID"]
     assert switch.accepted

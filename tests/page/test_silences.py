@@ -1,7 +1,8 @@
 """A silence is created and ended in Chromium, on a real agent with a real incident."""
 
 import pytest
-from tests.e2e.agents import agent
+from tests.e2e.agents import agent, configured
+from tests.e2e.test_accepted import ACCEPT, EXPIRING, REASON, with_tls
 from tests.e2e.test_on_call import THREE, sees_members
 from tests.page.conftest import PHONE
 
@@ -30,7 +31,7 @@ async def test_an_incident_is_silenced_and_the_silence_is_expired(pages, token):
         if token:
             await page.get_by_label("Write token").fill(token)
             await page.get_by_role("button", name="Create silence").click()
-        await look.sees(COMMENT, 'cause="member-down"', "Silenced:")
+        await look.sees(COMMENT, 'cause="member-down"', 'severity!="critical"', "Silenced:")
         assert not await look.barriers()
         await page.set_viewport_size({"width": PHONE[0], "height": PHONE[1]})
         assert await look.sideways() <= 0
@@ -45,3 +46,17 @@ async def test_an_incident_is_silenced_and_the_silence_is_expired(pages, token):
 
         (silence,) = (await served.ask("/silences"))["silences"]
         assert (silence["state"], silence["comment"]) == ("expired", COMMENT)
+
+
+async def test_an_accepted_incident_is_shown_with_its_reason(pages, tmp_path):
+    config = tmp_path / "etcdscope.toml"
+    async with Lab.start(EXPIRING) as lab:
+        config.write_text(with_tls(lab) + ACCEPT)
+        async with configured("--config", config) as served, pages.at(served.url + "/") as look:
+            await look.sees("warning, accepted")
+            assert "certificate" not in await look.page.locator("h1").inner_text()
+
+            await look.page.locator(".inc-link", has_text="accepted").click()
+
+            await look.sees("Accepted until", REASON)
+            assert not await look.barriers()

@@ -41,7 +41,7 @@ async def test_a_summary_does_not_call_merged_incidents_resolved():
         await sleep(20)
         outbox.put(event(closed, name, merged_into="other") for name in NAMES)
 
-    assert chat.titles[-1] == "warning: 60 merged, wal-fsync-slow"
+    assert chat.titles[-1] == "[60 clusters] warning: 60 merged, wal-fsync-slow"
 
 
 @simulated
@@ -52,11 +52,11 @@ async def test_an_outage_with_updates_and_recovery_is_five_messages():
             await sleep(pause)
 
     assert chat.titles == [
-        "warning: m1's disk is slow",
-        "warning: 59 firing, wal-fsync-slow",
-        "warning: 60 firing, wal-fsync-slow",
-        "Resolved: m1's disk is slow",
-        "Resolved: 59 incidents, wal-fsync-slow",
+        "[prod-00] warning: m1's disk is slow",
+        "[59 clusters] warning: 59 firing, wal-fsync-slow",
+        "[60 clusters] warning: 60 firing, wal-fsync-slow",
+        "[prod-00] Resolved: m1's disk is slow",
+        "[59 clusters] Resolved: 59 incidents, wal-fsync-slow",
     ]
 
 
@@ -85,6 +85,7 @@ async def test_a_summary_names_what_the_clusters_share(host, peer, shared):
         f"In common: member=m1, {shared}, zone=eu-1b (57 of them)",
         *(f"• {', '.join(NAMES[start : start + 10])}" for start in range(1, 60, 10)),
         "For example prod-01: m1's disk is slow",
+        "Impact: writes wait",
         "First step: Move the leader.",
         "etcdctl move-leader a1",
     ]
@@ -108,7 +109,10 @@ async def test_a_lost_quorum_does_not_wait_for_the_next_summary():
         outbox.put(event(opened, name) for name in NAMES[30:])
         outbox.put([event(changed, NAMES[7], **LOST)])
 
-    assert (chat.times, chat.titles[2]) == ([0, 10, 15, 40], "critical: Quorum lost")
+    assert (chat.times, chat.titles[2]) == (
+        [0, 10, 15, 40],
+        "[prod-07] Update, critical: Quorum lost",
+    )
 
 
 @simulated

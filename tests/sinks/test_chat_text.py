@@ -64,7 +64,7 @@ def test_a_summary_that_is_too_long_counts_the_clusters_that_it_leaves_out():
 
     lines = fitting_lines(summary, lambda lines: len("\n".join(lines)) <= 2000)
 
-    assert (lines[-4], lines[-1]) == ("• and 900 more", "etcdctl move-leader a1")
+    assert (lines[-5], lines[-1]) == ("• and 900 more", "etcdctl move-leader a1")
 
 
 @pytest.mark.parametrize("message", [HUGE[0], Summary(tuple(burst(n * 9 for n in NAMES)))])

@@ -52,7 +52,10 @@ def title(request: Request) -> str:
 async def test_a_page_is_over_when_only_a_note_is_left(options: Options) -> None:
     requests = await sent(options, [opened(PAGE), changed(NOTE), changed(NOTE), closed(NOTE)])
 
-    assert [*map(title, requests)] == ["warning: m1's disk is slow", "Resolved: m1's disk is slow"]
+    assert [*map(title, requests)] == [
+        "[c1] warning: m1's disk is slow",
+        "[c1] Resolved: m1's disk is slow",
+    ]
     assert b"Only a note is left: m1 restarts." in requests[-1].body
 
 
@@ -60,14 +63,18 @@ async def test_a_page_is_over_when_only_a_note_is_left(options: Options) -> None
 async def test_a_merged_incident_is_not_called_resolved(options: Options) -> None:
     requests = await sent(options, [opened(PAGE), closed(incident(merged_into="other"))])
 
-    assert title(requests[-1]) == "Continues in another incident: m1's disk is slow"
+    assert title(requests[-1]) == "[c1] Continues in another incident: m1's disk is slow"
 
 
 @pytest.mark.parametrize("options", CHATS)
 async def test_a_note_that_becomes_a_page_says_what_to_do(options: Options) -> None:
     requests = await sent(options, [opened(NOTE), changed(PAGE), changed(WORSE), closed(WORSE)])
 
-    assert [title(one).split(":")[0] for one in requests] == ["warning", "critical", "Resolved"]
+    assert [title(one).split(":")[0] for one in requests] == [
+        "[c1] warning",
+        "[c1] Update, critical",
+        "[c1] Resolved",
+    ]
     assert [b"move-leader" in one.body for one in requests] == [True, True, False]
 
 
@@ -87,7 +94,9 @@ async def test_every_page_ends_once(
 ) -> None:
     requests = await sent(lambda url: SlackOptions(slack=(url,)), events, resumed)
 
-    assert [title(one).split(":")[0] for one in requests] == expected.split()
+    assert [title(one).split(":")[0] for one in requests] == [
+        f"[c1] {word}" for word in expected.split()
+    ]
 
 
 async def test_a_webhook_gets_the_events_as_they_are() -> None:

@@ -22,10 +22,10 @@ async def test_open_incidents_are_repeated_together_until_they_end():
         outbox.put([event(closed, "b")])
 
     assert [*zip(chat.times, chat.titles, strict=True)][2:] == [
-        (300, "warning: 2 firing, wal-fsync-slow"),
-        (320, "Resolved: m1's disk is slow"),
-        (600, "warning, still open: m1's disk is slow"),
-        (620, "Resolved: m1's disk is slow"),
+        (300, "[2 clusters] warning: 2 firing, wal-fsync-slow"),
+        (320, "[a] Resolved: m1's disk is slow"),
+        (600, "[b] warning, still open: m1's disk is slow"),
+        (620, "[b] Resolved: m1's disk is slow"),
     ]
 
 

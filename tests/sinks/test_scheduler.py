@@ -28,7 +28,8 @@ async def test_a_lost_quorum_passes_a_rejected_message(summarizes, error, kind, 
         await sleep(200)
         outbox.put([event(kind, cluster, **LOST)])
 
-    assert (chat.titles, chat.times) == (["critical: Quorum lost"], [200])
+    assert chat.times == [200]
+    assert chat.titles[0].endswith(" critical: Quorum lost")
 
 
 @pytest.mark.parametrize("error", [RefusedError, RejectedError])

@@ -110,7 +110,8 @@ def _template(
         .issuer_name(issuer)
         .public_key(key)
         .serial_number(x509.random_serial_number())
-        .not_valid_before(min(now, end) - timedelta(days=1))
+        # One that ends soon is an old certificate, not a short-lived one.
+        .not_valid_before(min(now - timedelta(days=1), end - timedelta(days=365)))
         .not_valid_after(end)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key), critical=False)
         .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(signer), critical=False)

@@ -120,6 +120,7 @@ async def _audit(
         policy,
         now=time.time(),
         expiry_days=thresholds["warning_days"],
+        expiry_share=thresholds["warning_share"],
         kubernetes=secrets is not None or bool(policy.kubernetes_ca),
     )
     checks = [one for own in await asyncio.gather(*map(auditor.checks, targets)) for one in own]

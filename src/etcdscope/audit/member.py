@@ -14,6 +14,7 @@ from etcdscope.audit.policy import AuditPolicy
 from etcdscope.audit.probes import PortFacts, PortProber
 from etcdscope.audit.report import Assessment, AuditCheck, check_of, unknown
 from etcdscope.audit.targets import AuditTarget
+from etcdscope.model.knowledge.certificates import WARNING_SHARE
 from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import host_of, is_loopback
 from etcdscope.net.endpoint import Endpoint
@@ -29,6 +30,7 @@ class MemberAuditor:
     """``prober``: None if etcdscope has no connection to the members.
 
     ``expiry_days``: how long certificates must stay valid. ``kubernetes``: it uses this cluster.
+    ``expiry_share``: how much of its life a short-lived certificate must have left.
     """
 
     prober: PortProber | None
@@ -36,6 +38,7 @@ class MemberAuditor:
     now: float
     expiry_days: float
     kubernetes: bool
+    expiry_share: float = WARNING_SHARE
 
     async def checks(self, target: AuditTarget) -> list[AuditCheck]:
         host = await in_thread(partial(host_facts, target.pid)) if target.pid else HostFacts()
@@ -53,7 +56,7 @@ class MemberAuditor:
             "tls-version": [ports.refuses_old_tls(p, self.policy.min_tls) for p in secured],
             "key-strength": [ports.strong_key(p) for p in secured],
             "certificate-expiry": [
-                ports.stays_valid(p, self.now, self.expiry_days) for p in secured
+                ports.stays_valid(p, self.now, self.expiry_days, self.expiry_share) for p in secured
             ],
             "authentication": await asyncio.gather(*(self._anonymous(target, p) for p in client)),
             "pprof": [await self._pprof(target, flags)],

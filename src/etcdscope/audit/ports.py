@@ -11,6 +11,7 @@ from etcdscope.audit.authorities import is_issued_by
 from etcdscope.audit.probes import DENIED, PortFacts
 from etcdscope.audit.report import Assessment, passes_if, unknown
 from etcdscope.etcd.errors import EtcdError
+from etcdscope.model.knowledge.certificates import notice_seconds
 from etcdscope.model.reading import Failure
 
 RSA_BITS: Final = 2048
@@ -67,7 +68,7 @@ def strong_key(port: PortFacts) -> Assessment:
     return unknown(f"the certificate of {port.url} uses an unknown algorithm")
 
 
-def stays_valid(port: PortFacts, now: float, days: float) -> Assessment:
+def stays_valid(port: PortFacts, now: float, days: float, share: float) -> Assessment:
     if port.certificate is None:
         return unknown(port.problem)
     start, end = port.certificate.not_valid_before_utc, port.certificate.not_valid_after_utc
@@ -75,7 +76,8 @@ def stays_valid(port: PortFacts, now: float, days: float) -> Assessment:
     if today < start:
         return Assessment("fail", f"{subject} is not valid before {start:%Y-%m-%d %H:%M} UTC")
     verb = "expires" if today < end else "expired"
-    return passes_if(end - today > timedelta(days=days), f"{subject} {verb} on {end:%Y-%m-%d}")
+    notice = timedelta(seconds=notice_seconds((end - start).total_seconds(), days, share))
+    return passes_if(end - today > notice, f"{subject} {verb} on {end:%Y-%m-%d}")
 
 
 def authenticates(url: str, error: EtcdError | None) -> Assessment:

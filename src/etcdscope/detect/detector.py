@@ -68,6 +68,7 @@ class Detector(Struct, frozen=True):
     ``impact``: what is true in every state of the cluster. ``etcd_impact``: the same without its
         part about Kubernetes, if it has one. ``impact_if``: what holds only in one situation.
     ``advice_by_subject``: replaces the impact and the runbook, by the kind of a finding's subject.
+    ``runbook_variants``: for the findings for which the usual steps cannot work.
     """
 
     id: str
@@ -93,6 +94,7 @@ class Detector(Struct, frozen=True):
     advice_by_subject: Mapping[str, Advice] = field(default_factory=dict)
     depends_on: tuple[SourceName, ...] = ()
     vital_sign: VitalName | None = None
+    runbook_variants: Mapping[str, tuple[Step, ...]] = field(default_factory=dict)
 
     def about(self, subject: Subject) -> "Detector":
         """Return the detector with the impact and the runbook that apply to this subject."""
@@ -170,6 +172,7 @@ class DetectorOptions(TypedDict, total=False):
     etcd_impact: str
     impact_if: Mapping[Situation, str]
     advice_by_subject: Mapping[str, Advice]
+    runbook_variants: Mapping[str, tuple[Step, ...]]
 
 
 def detector(

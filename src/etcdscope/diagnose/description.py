@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.traits import Trait
 from etcdscope.diagnose.causes import DISTURBING, STOPS_WRITES, UNREACHABLE
+from etcdscope.diagnose.load import LOUDEST_WRITER
 from etcdscope.diagnose.placeholders import (
     Values,
     evidence_values,
@@ -15,11 +16,14 @@ from etcdscope.diagnose.placeholders import (
 )
 from etcdscope.diagnose.ranking import FindTest, no_test, rank_alternatives
 from etcdscope.diagnose.tracks import Group, detector_of
+from etcdscope.model.commands.change_wording import UNKNOWN_WRITER
 from etcdscope.model.finding import BlindSpot, Finding
 from etcdscope.model.incident import Incident, Step
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Remedy
 from etcdscope.model.text.formatting import join_with_and
+
+_FILLS_QUOTA = frozenset({"quota-exhausted", "quota-forecast", "quota-near"})
 
 # Renders a detector's runbook, given the values of its placeholders.
 RunbookRenderer = Callable[[tuple[Step, ...], Values], tuple[Step, ...]]
@@ -62,23 +66,36 @@ def describe_incident(
     ranking = rank_alternatives(root, others, context.unseen, context.find_test)
     shell_values = shell_safe_values(values)
     test = ranking.test and replace(ranking.test, run=ranking.test.run.format_map(shell_values))
+    runbook = detector.runbook_variants.get(root.variant, detector.runbook)
+    effects = tuple(sorted({f.detector for f in others}))
     return replace(
         incident,
         cause_summary=root.summary,
         evidence=(*root.evidence, *ranking.against),
-        effects=tuple(sorted({f.detector for f in others})),
+        effects=effects,
         ruled_out=root.ruled_out,
         next_test=root.next_test or (str(test) if test else ""),
         alternatives=ranking.alternatives,
         test=test,
-        impact=_impact(detector, root, context),
+        impact=_impact(detector, root, effects, context),
         runbook=(
             *_wrong_data_warning(detector, context),
-            *context.render(detector.runbook, values),
+            *_with_writer(context.render(runbook, values), root),
         ),
         # Members that were removed meanwhile keep their names.
         names={**incident.names, **context.names},
     )
+
+
+def _with_writer(steps: tuple[Step, ...], root: Finding) -> tuple[Step, ...]:
+    """Begin the manual steps for a full database with the writer that fills it, if it is known."""
+    writer = next((e.value for e in root.evidence if e.signal == LOUDEST_WRITER), None)
+    if writer is None or root.detector not in _FILLS_QUOTA:
+        return steps
+    who = "the client that writes the keys in the summary" if writer == UNKNOWN_WRITER else writer
+    stop = Step(f"Stop or throttle {who}, unless its writes are intended: they fill the database.")
+    position = 1 if steps and steps[0].offers_fix else 0
+    return (*steps[:position], stop, *steps[position:])
 
 
 def _wrong_data_warning(detector: Detector, context: Context) -> tuple[Step, ...]:
@@ -95,7 +112,7 @@ def _wrong_data_warning(detector: Detector, context: Context) -> tuple[Step, ...
     )
 
 
-def _impact(detector: Detector, root: Finding, context: Context) -> str:
+def _impact(detector: Detector, root: Finding, effects: tuple[str, ...], context: Context) -> str:
     """Return the impact in the present state. Measurements replace the text on Kubernetes."""
     measured = context.also(root) if detector.kubernetes else ""
     parts = [detector.etcd_impact if measured and detector.etcd_impact else detector.impact]
@@ -105,6 +122,8 @@ def _impact(detector: Detector, root: Finding, context: Context) -> str:
     elif context.has_quorum:
         if len(context.names) > 1:  # these sentences are about the other members
             parts.append(detector.impact_if.get("the cluster serves", ""))
+        if "quorum-margin-zero" in effects and detector.id not in STOPS_WRITES:
+            parts.append("One more failure loses the quorum.")
         if context.leader:
             leads = root.subject.name == context.leader
             parts.append(detector.impact_if.get("it leads" if leads else "it follows", ""))

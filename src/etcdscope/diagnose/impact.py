@@ -72,6 +72,8 @@ _IMPACT = {d.id: d.kubernetes for d in DETECTORS if d.kubernetes}
 
 # These sentences are true only while the cluster serves.
 _WHILE_SERVING = ("one API server", "no margin", "writes are slow")
+# A write is measured when it ends. With any other impact, a slow one is left from another fault.
+_DELAYS_WRITES = ("one API server", "writes are slow", "reads wait", "overload")
 # An ordinary election is over before anybody reads of it.
 _ELECTION = (leader_missing.id, CLUSTER)
 
@@ -106,7 +108,7 @@ def kubernetes_impact(window: Window, root: Finding, *, writes_stopped: bool = F
     elif impact == "one API server":
         parts.extend(_pinned_apiservers(window, root))
     if impact and root.severity > Severity.INFO:
-        parts.extend(_measurements(window, writes_stopped=impact == "writes stop"))
+        parts.extend(_measurements(window, impact))
     return " ".join(parts)
 
 
@@ -124,7 +126,7 @@ def _pinned_apiservers(window: Window, root: Finding) -> Iterator[str]:
         )
 
 
-def _measurements(window: Window, *, writes_stopped: bool) -> Iterator[str]:
+def _measurements(window: Window, impact: KubernetesImpact) -> Iterator[str]:
     """Yield measurements of the worst API server, and of the node leases."""
     endpoints = [e for e in apiservers(window) if is_single_process(window, e)]
     failing = [
@@ -149,7 +151,7 @@ def _measurements(window: Window, *, writes_stopped: bool) -> Iterator[str]:
         )
         and p99.value > 1
     ]
-    if latencies:
+    if latencies and impact in _DELAYS_WRITES:
         seconds, endpoint = max(latencies)
         yield (
             f"Measured: writes through {apiserver_name(window, endpoint)} take"
@@ -160,6 +162,6 @@ def _measurements(window: Window, *, writes_stopped: bool) -> Iterator[str]:
         renewal_age = window.now - leases.newest
         if renewal_age > 15.0:
             yield f"Measured: no node lease renewed for {renewal_age:.0f} s."
-        elif not writes_stopped:  # otherwise the renewals are from before the fault
+        elif impact != "writes stop":  # otherwise the renewals are from before the fault
             fresh = leases.total - leases.expired
             yield f"Measured: {fresh} of {leases.total} nodes renew their leases."

@@ -31,7 +31,7 @@ WRITE_CAUSES: Final = frozenset(
     }
 )
 READ_CAUSES: Final = frozenset({"list-storm"})
-_LOUDEST: Final = "loudest_writer"  # the name of the evidence
+LOUDEST_WRITER: Final = "loudest_writer"  # the name of the evidence
 # A summary from longer before the findings began is about another problem.
 _EARLIER_SECONDS: Final = 15.0
 # The API servers list some hundred objects in a quiet minute.
@@ -64,7 +64,7 @@ def with_load(
 
 def names_new_writer(before: Sequence[Evidence], after: Sequence[Evidence]) -> bool:
     """Return whether the summary has arrived since a notification, or names someone else."""
-    earlier, now = ({e.value for e in one if e.signal == _LOUDEST} for one in (before, after))
+    earlier, now = ({e.value for e in one if e.signal == LOUDEST_WRITER} for one in (before, after))
     return bool(now - earlier)
 
 
@@ -80,7 +80,9 @@ def _writers(window: Window, tracks: Iterable[Track]) -> Iterator[_Load]:
     extent += f" {count(summary.from_revision + 1)} to {count(summary.to_revision)}"
     evidence = [
         _named(
-            _LOUDEST, loudest.writer, f"{describe_keys(loudest)}: {size(loudest.bytes)} {extent}"
+            LOUDEST_WRITER,
+            loudest.writer,
+            f"{describe_keys(loudest)}: {size(loudest.bytes)} {extent}",
         )
     ]
     evidence += (

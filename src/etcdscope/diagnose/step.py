@@ -20,6 +20,7 @@ from etcdscope.detect.scrape_catalog import scrape_detectors
 from etcdscope.diagnose.accepting import mark_accepted
 from etcdscope.diagnose.causes import LOSSY
 from etcdscope.diagnose.description import Context, render_plain_steps
+from etcdscope.diagnose.endings import with_endings
 from etcdscope.diagnose.holding.rules import present_faults
 from etcdscope.diagnose.holding.wrong_data import members_with_wrong_data
 from etcdscope.diagnose.impact import kubernetes_impact, writes_are_stopped
@@ -289,6 +290,7 @@ def _evaluate(state: State, window: Window) -> tuple[State, list[Event]]:
     kept = {finding.key for finding in findings}
     results = replace(results, findings=tuple(f for f in results.findings if f.key in kept))
     tracking, events = follow(before, findings, now, catalog, context, blind)
+    tracking, events = with_endings(before, tracking, events, window, catalog, state.limits)
     tracking, events = mark_accepted(tracking, events, state.accepted, state.verdict)
     spots, blind_spot_events = _blind_spots(state.blind, results.blind_spots, now, context)
     new = replace(

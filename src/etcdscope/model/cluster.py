@@ -69,7 +69,7 @@ class Certificate(Struct, frozen=True):
 
     ``names``: its DNS names and IP addresses (SANs).
     ``authority``: the issuer's key identifier in hex, or the issuer's name if there is none.
-    ``not_after``: the expiry time in Unix seconds.
+    ``not_after``: the expiry time in Unix seconds. ``not_before`` is 0 in older recordings.
     ``self_signed``: true for certificates such as those that ``--auto-tls`` creates.
     """
 
@@ -81,6 +81,7 @@ class Certificate(Struct, frozen=True):
     names: tuple[str, ...]
     not_after: float
     self_signed: bool = False
+    not_before: float = 0.0
 
 
 def quorum(voters: int) -> int:

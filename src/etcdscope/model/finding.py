@@ -128,6 +128,7 @@ class Finding(Struct, frozen=True):
         explain a symptom.
     ``caveat``: why the finding cannot be confirmed at present.
     ``names_others``: the summary already lists the other members that have the same fault.
+    ``variant``: selects one of the detector's ``runbook_variants``.
     """
 
     subject: Subject
@@ -144,6 +145,7 @@ class Finding(Struct, frozen=True):
     latent: bool = False
     caveat: str = ""
     names_others: bool = False
+    variant: str = ""
 
     @property
     def text(self) -> str:

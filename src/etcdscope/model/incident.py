@@ -88,6 +88,7 @@ class Incident(Struct, frozen=True):
     ``accepted``: the reason, if the user has accepted the incident. It then affects no verdict and
         no receiver. ``accepted_until``: when that ends, if it does.
     ``ended_by``: what closed the incident, if that is known.
+    ``outage_began_at``: when a warning turned into an outage, which is later than ``since``.
     """
 
     id: str
@@ -121,6 +122,7 @@ class Incident(Struct, frozen=True):
     accepted: str = ""
     accepted_until: float | None = None
     ended_by: Ending = ""
+    outage_began_at: float | None = None
 
     @property
     def open(self) -> bool:

@@ -1,8 +1,12 @@
 """References from runbooks to shared procedures, which ``runbooks.advice`` expands into steps."""
 
 from enum import StrEnum
+from typing import Final
 
 from etcdscope.model.incident import Step
+
+# Ends the offer of `etcdscope fix` wherever the whole runbook is shown.
+MANUAL_STEPS_FOLLOW: Final = " The manual steps follow."
 
 
 class Procedure(StrEnum):

@@ -1,12 +1,13 @@
 """Turns a written runbook into printed steps: the procedures that it names become their plans."""
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final
 
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.defrag_defects import defrag_defects
 from etcdscope.model.plan import ClusterState, Manual, MemberFacts, Plan, Promote, RemoveMember
 from etcdscope.model.records import replace
-from etcdscope.model.remedy import Remedy
+from etcdscope.model.remedy import MANUAL_STEPS_FOLLOW, Remedy
 from etcdscope.model.text.printable import shell_word
 from etcdscope.runbooks.platforms import DEFAULT, PlatformAdapter, platform_entry
 from etcdscope.runbooks.values import fill
@@ -16,7 +17,7 @@ UNKNOWN_MEMBER: Final = MemberFacts()
 CLUSTER_OF_ONE: Final = ClusterState(members=(MemberFacts(),), complete=True)
 _OFFER: Final = (
     "Let etcdscope {}. It takes the connection flags of `check`, shows its plan, and asks before it"
-    " changes anything. The manual steps follow."
+    f" changes anything.{MANUAL_STEPS_FOLLOW}"
 )
 
 
@@ -76,8 +77,20 @@ def _expanded(
         say = ""
     if plan.refusal:
         yield Step(plan.refusal + " Resolve that before you go on." * bool(blocked))
-    yield from map(Step, plan.warnings if plan.actions else plan.notes)
-    yield from render_actions(plan.actions, cluster, adapter, say)
+    steps = [*render_actions(plan.actions, cluster, adapter, say)]
+    yield from _with_remarks(steps, plan.warnings if plan.actions else plan.notes, cluster)
+
+
+def _with_remarks(
+    steps: Sequence[Step], remarks: Sequence[str], cluster: ClusterState
+) -> Iterator[Step]:
+    """Put remarks first. A defect of etcd is nothing to do, so it joins the step that meets it."""
+    defrag = next((step for step in steps if "defrag" in step.run.split()), None)
+    known = {defect for member in cluster.members for defect in defrag_defects(member.version)}
+    defects = [remark for remark in remarks if defrag and remark in known]
+    yield from (Step(remark) for remark in remarks if remark not in defects)
+    for step in steps:
+        yield step.reworded(" ".join((step.say, *defects)), step.run) if step is defrag else step
 
 
 def _offer(plan: Plan, cluster: ClusterState) -> Iterator[Step]:

@@ -2,23 +2,17 @@
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import Final
 
 from etcdscope.model.finding import Severity
-from etcdscope.model.text.printable import one_line
 from etcdscope.sinks import summary_wording, wording
 from etcdscope.sinks.notification import Message, Summary
-
-MAX_TITLE_CHARACTERS: Final = 500
-MAX_SCOPE_CHARACTERS: Final = 200
 
 
 @dataclass(frozen=True, slots=True)
 class Heading:
-    """``scope``: which clusters it is about. ``severity``: None if everything is resolved."""
+    """``title`` begins with the cluster. ``severity``: None if everything is resolved."""
 
     title: str
-    scope: str
     severity: Severity | None
     url: str
 
@@ -27,13 +21,11 @@ def heading_of(message: Message) -> Heading:
     if isinstance(message, Summary):
         return Heading(
             summary_wording.title(message),
-            one_line(summary_wording.scope(message), MAX_SCOPE_CHARACTERS),
             summary_wording.severity(message),
             message.url,
         )
     return Heading(
-        one_line(wording.title(message), MAX_TITLE_CHARACTERS),
-        one_line(wording.scope(message), MAX_SCOPE_CHARACTERS),
+        wording.title(message),
         None if message.resolved else message.about.severity,
         message.thread.url,
     )
@@ -57,7 +49,7 @@ def fitting_lines(
     if isinstance(message, Summary):
         versions = summary_wording.versions(message, command)
     else:
-        versions = [wording.brief_details(message, command)]
+        versions = wording.versions(message, command)
     lines: list[str] = []
     for lines in versions:
         if fits(lines):

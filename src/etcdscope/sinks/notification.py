@@ -76,9 +76,12 @@ def incident_url(external_url: str, cluster_name: str, incident_id: str) -> str:
     return f"{external_url.rstrip('/')}/#/c/{cluster}/incident/{incident}"
 
 
-def closing_event(
-    incident: Incident, at: float, note: str = "The cluster is no longer monitored."
-) -> Event:
-    """Return the end of an incident that no evaluation has closed."""
+def closing_event(incident: Incident, at: float, note: str = "") -> Event:
+    """End an incident that no evaluation has closed; by default, its cluster left."""
+    if not note:
+        incident, note = (
+            replace(incident, ended_by="removal"),
+            "The cluster is no longer monitored.",
+        )
     ended = replace(incident, closed_at=at, note=note)
     return Event(EventKind.CLOSED, at, incident.cluster, ended, cluster_name=incident.cluster_name)

@@ -26,12 +26,14 @@ class _State(StrEnum):
     MERGED = "merged"
     SHORT_LIVED = "started and resolved"
     RESOLVED = "resolved"
+    CLOSED = "closed without a recovery"
 
 
 _IN_TITLE: Final = {
     _State.MERGED: "merged",
     _State.SHORT_LIVED: "resolved",
     _State.RESOLVED: "resolved",
+    _State.CLOSED: "closed",
 }
 
 
@@ -56,13 +58,17 @@ def title(summary: Summary) -> str:
     about = groups[0].cause if len(causes) == 1 else f"{len(causes)} causes"
     counts = Counter(_IN_TITLE.get(group.state, "firing") for group in groups for _ in group.latest)
     if groups[0].severity is None:
-        return f"Resolved: {counts.total()} incidents, {about}"
+        ended = "Closed" if "closed" in counts else "Resolved"
+        return f"[{_scope(summary)}] {ended}: {counts.total()} incidents, {about}"
     states = ", ".join(f"{count} {state}" for state, count in counts.items())
-    return f"{groups[0].severity}: {states}, {about}"
+    return f"[{_scope(summary)}] {groups[0].severity}: {states}, {about}"
 
 
-def scope(summary: Summary) -> str:
-    scopes = {wording.scope(one): one.thread.agent for one in summary.notifications}
+def _scope(summary: Summary) -> str:
+    scopes = {
+        one_line(one.cluster_title, wording.MAX_SCOPE_CHARACTERS): one.thread.agent
+        for one in summary.notifications
+    }
     if len(scopes) == 1:
         return next(iter(scopes))
     clusters = [name for name, agent in scopes.items() if not agent]
@@ -125,6 +131,8 @@ def _state(notifications: Sequence[Notification]) -> _State:
         return _State.MERGED
     started = notifications[0].kind is EventKind.OPENED
     if notifications[-1].kind is EventKind.CLOSED:
+        if wording.state(notifications[-1]) != wording.RESOLVED:
+            return _State.CLOSED
         return _State.SHORT_LIVED if started else _State.RESOLVED
     if started:
         return _State.NEW
@@ -163,6 +171,10 @@ def _example(group: _Group, command: str) -> Iterator[str]:
     if group.severity is not None:
         which = f"For example {first.cluster_title}: " if len(group.latest) > 1 else ""
         yield f"{which}{first.about.summary}"
+        if first.about.impact:
+            yield f"Impact: {first.about.impact}"
         yield from wording.first_step(first.about, command)
+    elif group.state is _State.CLOSED:
+        yield f"{first.cluster_title}: {first.about.note}"
     elif len(group.latest) == 1:
-        yield wording.title(first)
+        yield f"{wording.state(first)}: {first.about.summary}"

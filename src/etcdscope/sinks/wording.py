@@ -2,40 +2,60 @@
 
 from collections.abc import Iterable, Iterator
 from datetime import UTC
-from itertools import islice
 from typing import Final
 
 from etcdscope.model.incident import EventKind, Incident, Step
-from etcdscope.model.text.formatting import format_evidence, moment, numbered_steps
+from etcdscope.model.remedy import MANUAL_STEPS_FOLLOW
+from etcdscope.model.text.formatting import elapsed, format_evidence, moment, numbered_steps
 from etcdscope.model.text.printable import one_line
+from etcdscope.sinks.headline import MAX_TITLE_CHARACTERS, headline
 from etcdscope.sinks.notification import Notification
 
-MAX_BRIEF_REASONS: Final = 3
 MAX_CONTEXT_CHARACTERS: Final = 300
+MAX_SCOPE_CHARACTERS: Final = 200
+# A long name of a cluster makes the title longer, and not the headline useless.
+_MIN_HEADLINE_CHARACTERS: Final = 40
+RESOLVED: Final = "Resolved"
+_ENDS: Final = {"removal": "Removed", "threshold": "Threshold changed", "timeout": "Closed"}
 
 
 def title(message: Notification) -> str:
+    """Return the cluster, the state of the incident, and what is broken."""
+    start = f"[{one_line(message.cluster_title, MAX_SCOPE_CHARACTERS)}] {state(message)}: "
+    room = max(MAX_TITLE_CHARACTERS - len(start), _MIN_HEADLINE_CHARACTERS)
+    return start + headline(message.about, room)
+
+
+def state(message: Notification) -> str:
+    """Return the kind of message. Only the end of the fault itself is called resolved."""
     incident = message.about
     if incident.merged_into:
-        return f"Continues in another incident: {incident.summary}"
+        return "Continues in another incident"
     if message.kind is EventKind.CLOSED:
-        return f"Resolved: {incident.summary}"
-    state = f"{incident.severity}, still open" if message.reminder else incident.severity
-    return f"{state}: {incident.summary}"
-
-
-def scope(message: Notification) -> str:
-    return message.cluster_title if message.thread.agent else f"cluster {message.cluster_title}"
+        return "Accepted" if incident.accepted else _ENDS.get(incident.ended_by, RESOLVED)
+    if message.reminder:
+        return f"{incident.severity}, still open"
+    if message.kind is EventKind.CHANGED:
+        return f"Update, {incident.severity}"
+    return str(incident.severity)
 
 
 def brief_details(message: Notification, command: str = "{}") -> list[str]:
-    """Return the lines below the title in a chat, the most important first."""
+    """Return the lines below the title in a chat: what is broken, the impact, and one step."""
     incident = message.about
+    summary = _summary(message)
     if message.kind is EventKind.CLOSED:
-        return _after_context(message, [incident.note])
-    evidence = reasons(incident) if message.kind is EventKind.OPENED else ()
-    lines = [*first_step(incident, command), incident.impact, *islice(evidence, MAX_BRIEF_REASONS)]
-    return _after_context(message, lines)
+        return _with_context(message, [_ending(incident), summary and f"It was: {summary}"])
+    return _with_context(message, [summary, _impact(incident), *first_step(incident, command)])
+
+
+def versions(message: Notification, command: str) -> Iterator[list[str]]:
+    """Yield the text for a chat, and then shorter versions that keep the step."""
+    yield brief_details(message, command)
+    if message.kind is not EventKind.CLOSED:
+        step = [*map(one_line, first_step(message.about, command))]
+        yield _with_context(message, [_impact(message.about), *step])
+        yield step
 
 
 def full_details(message: Notification, command: str) -> list[str]:
@@ -44,16 +64,36 @@ def full_details(message: Notification, command: str) -> list[str]:
     if message.kind is not EventKind.OPENED:
         return brief_details(message, command)
     steps = numbered_steps(incident.runbook, command)
-    return _after_context(message, [incident.impact, *reasons(incident), *steps])
+    lines = [_summary(message), _impact(incident), *reasons(incident), *steps]
+    return _with_context(message, lines)
 
 
-def _after_context(message: Notification, lines: Iterable[str]) -> list[str]:
+def _summary(message: Notification) -> str:
+    """Return the whole summary, unless the title has it."""
+    summary = one_line(message.about.summary)
+    return "" if title(message).endswith(summary) else f"{summary.removesuffix('.')}."
+
+
+def _impact(incident: Incident) -> str:
+    return incident.impact and f"Impact: {incident.impact}"
+
+
+def _ending(incident: Incident) -> str:
+    note = f"Recovered. {incident.note}" if incident.ended_by == "recovery" else incident.note
+    began, ended = incident.outage_began_at, incident.outage_ended_at
+    return f"{note} The outage lasted {elapsed(ended - began)}." if began and ended else note
+
+
+def _with_context(message: Notification, lines: Iterable[str]) -> list[str]:
+    incident = message.about
+    started = f"Started {utc_time(incident.since)}"
+    if incident.outage_began_at:
+        started += f", the outage {utc_time(incident.outage_began_at)}"
     labels = (f"{name}={value}" for name, value in message.thread.labels.items())
-    context = ", ".join((f"cause={message.about.cause}", *labels))
+    context = ", ".join((f"cause={incident.cause}", *labels))
     return [
-        one_line(context, MAX_CONTEXT_CHARACTERS),
-        f"Started {utc_time(message.about.since)}",
         *(one_line(line) for line in lines if line),
+        one_line(f"{started} · {context}", MAX_CONTEXT_CHARACTERS),
     ]
 
 
@@ -67,7 +107,7 @@ def first_step(incident: Incident, command: str) -> Iterator[str]:
             "Read the whole procedure before you change anything, because it can delete data.",
             f"etcdscope explain {incident.cause}",
         )
-    yield f"First step: {step.say}"
+    yield f"First step: {step.say.removesuffix(MANUAL_STEPS_FOLLOW)}"
     if step.run:
         yield command.format(step.run)
 

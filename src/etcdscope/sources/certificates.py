@@ -115,4 +115,5 @@ def parse(presented: PresentedCertificate) -> Certificate:
         presented.sans,
         presented.not_after.timestamp(),
         presented.self_signed,
+        presented.not_before.timestamp(),
     )

@@ -305,7 +305,8 @@ class EventPrinter:
             body = Text(f"{_cause(incident)}: {incident.note or 'resolved'}")
             if incident.merged_into:
                 return [self._first(event, SEVERITIES[incident.severity], "merged", body)]
-            return [self._first(event, OK, "resolved", body)]
+            word = "resolved" if incident.ended_by in ("", "recovery") else "closed"
+            return [self._first(event, OK, word, body)]
         known = self._causes.get(incident.id)
         self._causes[incident.id] = incident.cause
         if incident.cause in DOWN:

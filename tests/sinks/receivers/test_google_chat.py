@@ -16,24 +16,21 @@ from etcdscope.sinks.receivers.google_chat import (
 SPACE = "https://chat.googleapis.com/v1/spaces/AAAA/messages?key=k-123&token=t-456"
 
 
-def test_first_message_says_what_why_and_what_to_do() -> None:
+def test_first_message_says_what_is_broken_and_what_to_do() -> None:
     assert text(opened(incident(cluster_name="prod"))).splitlines() == [
-        "*warning: m1's disk is slow* (cluster prod)",
-        "cause=wal-fsync-slow",
-        "Started 2026-11-22 06:49:10 UTC",
+        "*[prod] warning: m1's disk is slow*",
+        "Impact: writes wait",
         "First step: Move the leader.",
         "`etcdctl move-leader a1`",
-        "writes wait",
-        "• m1: WAL fsync p99 412 ms (limit 100 ms)",
+        "Started 2026-11-22 06:49:10 UTC · cause=wal-fsync-slow",
     ]
 
 
 def test_last_message_says_how_it_ended() -> None:
     assert text(closed(incident(note="Over after 8 s."))).splitlines() == [
-        "*Resolved: m1's disk is slow* (cluster c1)",
-        "cause=wal-fsync-slow",
-        "Started 2026-11-22 06:49:10 UTC",
+        "*[c1] Resolved: m1's disk is slow*",
         "Over after 8 s.",
+        "Started 2026-11-22 06:49:10 UTC · cause=wal-fsync-slow",
     ]
 
 

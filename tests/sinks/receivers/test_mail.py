@@ -44,7 +44,7 @@ async def test_each_recipient_continues_the_queue_that_they_shared_in_version_0_
         assert await outbox.flush(60)
 
     assert sorted(mailbox.recipients) == [ANN, ANN, BOB, BOB]
-    assert sum(one.get_content().startswith("Resolved") for one in mailbox.accepted) == 2
+    assert sum("] Removed: " in one.get_content() for one in mailbox.accepted) == 2
 
 
 async def test_a_summary_links_to_every_incident(tmp_path):
@@ -55,5 +55,5 @@ async def test_a_summary_links_to_every_incident(tmp_path):
         await emptied(outbox)
 
     _, summary = mailbox.accepted
-    assert summary["Subject"] == "[etcd] warning: 59 firing, wal-fsync-slow (cluster prod)"
+    assert summary["Subject"] == "[etcd] [prod] warning: 59 firing, wal-fsync-slow"
     assert summary.get_content().count("https://example.com/#/c/prod/incident/i") == 59

@@ -14,15 +14,12 @@ from etcdscope.sinks.receivers.ntfy import MOST_BYTES, NtfyOptions, NtfySink, he
 TOPIC = "https://ntfy.sh/etcd-s3cr3t"
 
 
-def test_first_message_says_what_why_and_what_to_do() -> None:
+def test_first_message_says_what_is_broken_and_what_to_do() -> None:
     assert text(opened(incident(cluster_name="prod"))).splitlines() == [
-        "cluster prod",
-        "cause=wal-fsync-slow",
-        "Started 2026-11-22 06:49:10 UTC",
+        "Impact: writes wait",
         "First step: Move the leader.",
         "etcdctl move-leader a1",
-        "writes wait",
-        "• m1: WAL fsync p99 412 ms (limit 100 ms)",
+        "Started 2026-11-22 06:49:10 UTC · cause=wal-fsync-slow",
     ]
 
 
@@ -30,10 +27,8 @@ def test_last_message_says_how_it_ended() -> None:
     ended = incident(note="Over after 8 s.")
 
     assert text(closed(ended)).splitlines() == [
-        "cluster c1",
-        "cause=wal-fsync-slow",
-        "Started 2026-11-22 06:49:10 UTC",
         "Over after 8 s.",
+        "Started 2026-11-22 06:49:10 UTC · cause=wal-fsync-slow",
     ]
 
 
@@ -41,13 +36,21 @@ def test_last_message_says_how_it_ended() -> None:
     ("kind", "severity", "title", "priority"),
     [
         pytest.param(
-            EventKind.OPENED, Severity.CRITICAL, "critical: m1's disk is slow", "5", id="critical"
+            EventKind.OPENED,
+            Severity.CRITICAL,
+            "[c1] critical: m1's disk is slow",
+            "5",
+            id="critical",
         ),
         pytest.param(
-            EventKind.CHANGED, Severity.WARNING, "warning: m1's disk is slow", "4", id="warning"
+            EventKind.CHANGED,
+            Severity.WARNING,
+            "[c1] Update, warning: m1's disk is slow",
+            "4",
+            id="warning",
         ),
         pytest.param(
-            EventKind.CLOSED, Severity.CRITICAL, "Resolved: m1's disk is slow", "3", id="over"
+            EventKind.CLOSED, Severity.CRITICAL, "[c1] Resolved: m1's disk is slow", "3", id="over"
         ),
     ],
 )
@@ -67,7 +70,7 @@ async def test_events_are_posted_to_the_topic_and_notes_are_left_out() -> None:
         await sink.post.close()
 
     assert [request.path for request in there.requests] == ["/etcd"] * 3
-    assert there.requests[0].headers["Title"] == "warning: m1 → m2 is slow"
+    assert there.requests[0].headers["Title"] == "[c1] warning: m1 → m2 is slow"
 
 
 async def test_a_long_message_does_not_become_an_attachment() -> None:

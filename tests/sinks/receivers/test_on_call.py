@@ -124,7 +124,7 @@ async def test_a_name_stays_text_in_a_card():
     async with teams() as service:
         await deliver(to_teams(service.url), MARKUP)
 
-    assert "m1␍␊Bcc: x@example.com < at>all< /at>" in card_lines(service.accepted[0])[0]
+    assert "m1␍␊Bcc: x@example.com < at>all< /at>" in card_lines(service.accepted[0])[1]
 
 
 async def test_a_name_stays_text_in_any_service_of_apprise():
@@ -132,7 +132,17 @@ async def test_a_name_stays_text_in_any_service_of_apprise():
         await deliver(to_apprise(service.url), MARKUP)
 
     (sent,) = service.accepted
-    assert all("< /at> @ everyone [a] (b)" in sent[part] for part in ("title", "message"))
+    assert "< /at> @ everyone [a] (b)" in sent["message"]
+
+
+async def test_a_name_stays_text_in_a_title():
+    events = [opened(incident(summary="<at>all</at> @everyone [a](b)"))]
+    async with any_json() as service, teams() as channel:
+        await deliver(to_apprise(service.url), events)
+        await deliver(to_teams(channel.url), events)
+
+    assert "< /at> @ everyone [a] (b)" in service.accepted[0]["title"]
+    assert "< at>all< /at>" in card_lines(channel.accepted[0])[0]
 
 
 async def test_a_failure_in_apprise_is_retried_and_reported_without_its_url():

@@ -11,28 +11,26 @@ from etcdscope.sinks.receivers.slack import SlackOptions, SlackSink, message
 HOOK = "/services/T000/B000/XXXsecretXXX"
 
 
-def test_first_message_says_what_why_and_what_to_do() -> None:
+def test_first_message_says_what_is_broken_and_what_to_do() -> None:
     shown = message(opened(incident(cluster_name="prod")))
 
-    assert shown["text"] == "*warning: m1's disk is slow* (cluster prod)"
+    assert shown["text"] == "*[prod] warning: m1's disk is slow*"
     (details,) = shown["attachments"]
     assert details["color"] == "warning"
     assert details["text"].splitlines() == [
-        "cause=wal-fsync-slow",
-        "Started 2026-11-22 06:49:10 UTC",
+        "Impact: writes wait",
         "First step: Move the leader.",
         "`etcdctl move-leader a1`",
-        "writes wait",
-        "• m1: WAL fsync p99 412 ms (limit 100 ms)",
+        "Started 2026-11-22 06:49:10 UTC · cause=wal-fsync-slow",
     ]
 
 
 def test_last_message_says_how_it_ended() -> None:
     shown = message(closed(incident(note="Over after 8 s.")))
 
-    assert shown["text"] == "*Resolved: m1's disk is slow* (cluster c1)"
+    assert shown["text"] == "*[c1] Resolved: m1's disk is slow*"
     assert [(one["color"], one["text"]) for one in shown["attachments"]] == [
-        ("good", "cause=wal-fsync-slow\nStarted 2026-11-22 06:49:10 UTC\nOver after 8 s.")
+        ("good", "Over after 8 s.\nStarted 2026-11-22 06:49:10 UTC · cause=wal-fsync-slow")
     ]
 
 
@@ -44,7 +42,7 @@ async def test_each_event_is_a_message_and_notes_are_left_out() -> None:
         await sink.post.close()
 
     titles = [json.loads(request.body)["text"].split(":")[0] for request in there.requests]
-    assert titles == ["*warning", "*warning", "*Resolved"]
+    assert titles == ["*[c1] warning", "*[c1] Update, warning", "*[c1] Resolved"]
 
 
 async def test_a_channel_that_is_busy_is_tried_again_and_its_url_is_not_shown() -> None:

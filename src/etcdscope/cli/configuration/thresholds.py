@@ -134,6 +134,8 @@ def _out_of_order(
     defaults = default_thresholds()[cause]
     graded = [name for severity in _SEVERITIES for name in defaults if name.startswith(severity)]
     for mild, severe in combinations(graded, 2):
+        if unit_of(cause, mild) != unit_of(cause, severe):
+            continue
         if math.isinf(effective[mild]) or not own.keys() & {mild, severe}:
             continue
         if (effective[severe] - effective[mild]) * (defaults[severe] - defaults[mild]) < 0:

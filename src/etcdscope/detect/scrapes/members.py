@@ -20,6 +20,7 @@ from etcdscope.detect.facts.scrapes import (
 )
 from etcdscope.detect.facts.shutdown import process_restarts
 from etcdscope.detect.facts.voters import voters
+from etcdscope.detect.families.members.member import HOST_SILENT
 from etcdscope.detect.scrapes.evidence import failed_scrape, peer_links
 from etcdscope.model.finding import (
     Alternative,
@@ -67,6 +68,7 @@ def member_down(window: Window, limits: Limits) -> Iterator[Finding]:
             confidence=0.6 if sole_member else 0.7 if timed_out else 0.9,
             alternatives=(_FROZEN,) if timed_out else (),
             next_test="Log in to its host: if etcd runs, only the network is cut.",
+            variant=HOST_SILENT if timed_out else "",
         )
 
 

@@ -137,8 +137,7 @@ def quota_exhausted(window: Window, limits: Limits) -> Iterator[Finding]:
     yield Finding(
         CLUSTER,
         Severity.CRITICAL,
-        f"The cluster refuses writes: the database of {window.label(fullest)} is over its quota"
-        f" ({mib(size)} of {mib(quota)})",
+        f"The cluster refuses writes: {window.label(fullest)} reached its {mib(quota)} quota",
         without_none(
             window.evidence(fullest, DB_BYTES, size, limit=quota),
             *(

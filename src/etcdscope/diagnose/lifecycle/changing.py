@@ -20,7 +20,7 @@ from etcdscope.diagnose.lifecycle.flapping import (
     wait_seconds,
 )
 from etcdscope.diagnose.lifecycle.notifying import Update
-from etcdscope.diagnose.lifecycle.outage import with_end_of_downtime
+from etcdscope.diagnose.lifecycle.outage import start_of_outage, with_end_of_downtime
 from etcdscope.diagnose.lifecycle.phases import Phase, Trigger
 from etcdscope.diagnose.lifecycle.rules import (
     RECONNECT_SECONDS,
@@ -179,6 +179,7 @@ def _updated_incident(case: Case, severity: Severity) -> Incident:
         confidence=finding.confidence,
         severity=severity,
         episodes=_episodes(case),
+        outage_began_at=start_of_outage(case.incident, cause, inputs.now),
         failed_together=inputs.failed_with(cause),
     )
     tracks = inputs.tracks_of(case.open.keys | case.group.keys)

@@ -51,9 +51,13 @@ def _is_second_fault(tracked: OpenIncident, stop: Incident) -> bool:
     other, is_present = tracked.incident, tracked.phase is Phase.ACTIVE
     if other.severity is Severity.INFO or not is_present or other.subject.kind == SELF.kind:
         return False
+    if other.accepted:
+        return False
     is_fault = other.cause in INDEPENDENT_FAULTS | STORAGE
     elsewhere = not other.subject.touches(stop.subject.name)
     if other.opened_at >= stop.opened_at:
         keeps_it_down = bool(explanations_for(other.cause, member_down.id))
-        return is_fault or elsewhere or keeps_it_down
+        # A symptom may have begun long before its incident opened.
+        began_later = other.since >= stop.opened_at
+        return is_fault or (elsewhere and began_later) or keeps_it_down
     return is_fault and elsewhere

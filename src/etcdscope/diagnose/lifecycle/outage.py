@@ -48,3 +48,10 @@ def with_end_of_downtime(incident: Incident, tracks: Iterable[Track], now: float
         return incident
     last = max(*seen, incident.outage_ended_at or 0.0)
     return replace(incident, outage_ended_at=None if last == now else last)
+
+
+def start_of_outage(incident: Incident, cause: Track, now: float) -> float | None:
+    """Return when a warning last turned into an outage, given the cause that it has now."""
+    if incident.severity is Severity.WARNING and shows_outage(cause, now):
+        return cause.since if cause.since > incident.opened_at else now
+    return incident.outage_began_at

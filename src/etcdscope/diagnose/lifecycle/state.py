@@ -10,6 +10,7 @@ from etcdscope.diagnose.lifecycle.outage import Outage
 from etcdscope.diagnose.lifecycle.phases import TRANSITIONS, Phase, Trigger
 from etcdscope.diagnose.tracks import Key, Track
 from etcdscope.model.decision import Decision
+from etcdscope.model.finding import Limits
 from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
 
@@ -31,6 +32,7 @@ class OpenIncident(Struct, frozen=True):
     outage: Outage | None = None
     elections: int = 0  # recent leader changes, if the cause triggers repeated elections
     worst: Incident | None = None  # the last notification that had the highest severity
+    thresholds: Mapping[str, Limits] = field(default_factory=dict)  # that last found its cause
 
     @classmethod
     def restored(cls, incident: Incident, now: float) -> Self:

@@ -123,16 +123,16 @@ class AppriseSink:
         room = plugin.body_maxlen - _RESERVED_CHARACTERS
         if plugin.overflow_mode == "split":  # the URL asks for several messages instead
             room = max(room, MAX_LINE_CHARS)
-        max_title = min(plugin.title_maxlen or room, MAX_TITLE_CHARACTERS, room * 2 // 3)
-        title = one_line(_plain(f"{heading.title} ({heading.scope})"), max_title)
+        max_title = min(plugin.title_maxlen or room, room * 2 // 3)
+        title = one_line(_plain(heading.title), max_title)
         room -= len(title)
         url = heading.url if len(heading.url) <= room // 2 else ""
 
         def body(lines: Sequence[str]) -> str:
-            return "\n".join(line for line in (url, *map(_plain, lines)) if line)
+            return "\n".join(line for line in (*map(_plain, lines), url) if line)
 
         fitting = body(fitting_lines(message, lambda lines: len(body(lines)) <= room))
-        return title, fitting or one_line(_plain(heading.scope), room)  # Apprise needs a body
+        return title, fitting or one_line(_plain(heading.title), room)  # Apprise needs a body
 
 
 def _plain(text: str) -> str:

@@ -75,7 +75,7 @@ def text(event: Message) -> str:
     heading = heading_of(event)
 
     def whole(details: Sequence[str]) -> str:
-        lines = (f"*{heading.title}* ({heading.scope})", heading.url, *details)
+        lines = (f"*{heading.title}*", *details, heading.url)
         return _MARKUP.sub("< ", "\n".join(line for line in lines if line))
 
     return whole(fitting_lines(event, lambda lines: len(whole(lines)) <= LONGEST, "`{}`"))

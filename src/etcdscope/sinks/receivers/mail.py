@@ -222,7 +222,7 @@ def _add_thread_headers(mail: EmailMessage, message: Notification) -> None:
 
 def _add_summary_headers(mail: EmailMessage, summary: Summary) -> None:
     heading, parts = heading_of(summary), summary.notifications
-    mail["Subject"] = header_text(f"[etcd] {heading.title} ({heading.scope})", _MAX_SUBJECT)
+    mail["Subject"] = header_text(f"[etcd] {heading.title}", _MAX_SUBJECT)
     mail["Message-ID"] = _message_id(*((one.thread.key, one.kind, one.at) for one in parts))
     mail["Date"] = formatdate(parts[-1].at, usegmt=True)
 

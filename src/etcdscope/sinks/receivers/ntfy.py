@@ -79,9 +79,7 @@ def headers_for(event: Message) -> dict[str, str]:
 
 
 def text(event: Message) -> str:
-    scope = heading_of(event).scope
+    def fits(lines: Sequence[str]) -> bool:
+        return len("\n".join(lines).encode()) <= MOST_BYTES
 
-    def whole(lines: Sequence[str]) -> str:
-        return "\n".join((scope, *lines))
-
-    return whole(fitting_lines(event, lambda lines: len(whole(lines).encode()) <= MOST_BYTES))
+    return "\n".join(fitting_lines(event, fits))

@@ -66,11 +66,11 @@ def message(event: Message) -> dict[str, Any]:
     heading = heading_of(event)
 
     def text(lines: Sequence[str]) -> str:
-        return "\n".join(line for line in (heading.url, *lines) if line).translate(_ESCAPED)
+        return "\n".join(line for line in (*lines, heading.url) if line).translate(_ESCAPED)
 
     details = text(fitting_lines(event, lambda lines: len(text(lines)) <= LONGEST, "`{}`"))
     return {
-        "text": f"*{heading.title}* ({heading.scope})".translate(_ESCAPED),
+        "text": f"*{heading.title}*".translate(_ESCAPED),
         "attachments": [
             {"color": _COLOURS[heading.severity], "text": details, "mrkdwn_in": ["text"]}
         ],

@@ -78,7 +78,6 @@ def _request(heading: Heading, lines: Sequence[str]) -> dict[str, Any]:
         "msteams": {"width": "Full"},
         "body": [
             _text(heading.title, weight="bolder", size="medium", color=colour),
-            _text(heading.scope, weight="bolder"),
             *(_text(one, fontType="monospace" if one[0] == "$" else "default") for one in lines),
         ],
         "actions": [link] if heading.url else [],

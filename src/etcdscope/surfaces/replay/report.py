@@ -49,8 +49,27 @@ class ClusterReport:
             if event.blind_spot and event.kind is EventKind.BLIND_SPOT:
                 spot = event.blind_spot
                 self.blind_spots[spot.source, spot.subject.key()] = spot
-            if event.incident:
+            if event.incident is None:
+                continue
+            if event.incident.outage_began_at and event.incident.id in self._incidents:
+                self._take_outage(event.incident, event.incident.outage_began_at)
+            else:
                 self._incidents[event.incident.id] = self._worst(event.incident)
+
+    def _take_outage(self, new: Incident, began: float) -> None:
+        """List an outage with its own times, after the warning that turned into it."""
+        warning = self._incidents[new.id]
+        self._incidents[new.id] = replace(warning, closed_at=new.closed_at, note=new.note)
+        outage = replace(
+            new,
+            id=f"{new.id.rpartition('/')[0]}/{round(began * 1000)}",
+            since=began,
+            opened_at=began,
+            closed_at=new.outage_ended_at or new.closed_at,
+            effects=tuple(effect for effect in new.effects if effect != warning.cause),
+            note="",
+        )
+        self._incidents[outage.id] = self._worst(outage)
 
     def _worst(self, new: Incident) -> Incident:
         """Return the incident with its end, and its text from when it was worst."""

@@ -198,7 +198,7 @@ def test_exhausted_quota_names_a_read_transaction_that_pins_old_pages() -> None:
 
     (finding,) = quota_exhausted(window({"m1": alarm | db(400, 300), "m3": pinned}))
 
-    assert "an open read transaction pins 690 MiB of old pages" in finding.summary
+    assert "An open read transaction pins 690 MiB of old pages" in finding.summary
 
 
 @pytest.mark.parametrize(

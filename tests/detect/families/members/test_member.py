@@ -14,7 +14,7 @@ from tests.detect.silent import (
     ORDERLY,
     without_m2,
 )
-from tests.detect.windows import Signals, ago, found, look, timing_out, window
+from tests.detect.windows import Signals, ago, found, look, refused, timing_out, window
 
 from etcdscope.detect.families.members.member import member_down, member_frozen
 from etcdscope.model.reading import Failure
@@ -194,3 +194,14 @@ def test_member_that_refuses_the_certificate_is_not_down() -> None:
 
     assert found(member_down, seen) == []
     assert found(member_frozen, seen) == []
+
+
+@pytest.mark.parametrize(("last_answer", "may_restart"), [(None, True), (8.0, False)])
+def test_a_pod_that_is_down_at_the_first_look_may_be_restarting(last_answer, may_restart):
+    signals = {"m1": LEADS, "m2": CLOSED | {POD_POLL_INTERVAL: 3.0}, "m3": FOLLOWS}
+
+    (down,) = member_down(window(signals, away={"m2": refused(last_answer)}, began=10.0))
+
+    steps = member_down.runbook_variants.get(down.variant, member_down.runbook)
+    assert ("a restart may be under way" in down.summary) is may_restart
+    assert (steps[-1].run == "etcdscope explain member-down") is may_restart

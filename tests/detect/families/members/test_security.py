@@ -4,7 +4,6 @@ import pytest
 from tests.detect.windows import NOW, Signals, ago, found, look, window
 
 from etcdscope.detect.families.members.security import (
-    DAY_SECONDS,
     auth_off,
     certificate_expired,
     certificate_expiring,
@@ -13,6 +12,7 @@ from etcdscope.detect.families.members.security import (
     tls_off,
 )
 from etcdscope.model.cluster import Certificate, Member
+from etcdscope.model.knowledge.certificates import DAY_SECONDS
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
@@ -62,6 +62,27 @@ def test_certificate_is_named_by_where_it_is_presented(port: str, whose: str) ->
     (finding,) = certificate_expiring(window({"m1": ends_in(10, port)}))
 
     assert finding.summary == f"The certificate {whose} expires in 10 days"
+
+
+@pytest.mark.parametrize(
+    ("life_days", "left_days", "severity"),
+    [
+        pytest.param(1, 0.99, None, id="just issued for a day"),
+        pytest.param(1, 0.3, None, id="its renewal is due"),
+        pytest.param(1, 0.15, "warning", id="its renewal is late"),
+        pytest.param(1, 0.04, "critical", id="its last hour"),
+        pytest.param(90, 29, None, id="cert-manager renews it about now"),
+        pytest.param(90, 4, "warning", id="a share never makes it more severe"),
+        pytest.param(365, 29, "warning", id="a year"),
+        pytest.param(3650, 100, None, id="a small share of ten years"),
+    ],
+)
+def test_a_certificate_is_also_graded_by_the_share_of_its_life(life_days, left_days, severity):
+    end = NOW + left_days * DAY_SECONDS
+    issued = Certificate("", "", "m1", "ca", "", (), end, not_before=end - life_days * DAY_SECONDS)
+    seen = window({"m1": {**ends_in(left_days), CERTIFICATE: {"client": issued}}})
+
+    assert found(certificate_expiring, seen) == ([("m1", severity)] if severity else [])
 
 
 def test_our_own_certificate_is_reported_once() -> None:

@@ -60,7 +60,9 @@ _DO_NOT_RESTORE_HINT = "if it has a leader, the cluster still serves there. Do n
     closes_after=1.0,
     explains=(
         # A member that is still missing 3 s after the quorum returns gets its own incident.
-        on_any_subject(*ELECTIONS, *LINKS, "member-down", "member-frozen", within=3),
+        on_any_subject(*ELECTIONS, *LINKS, within=3),
+        # However long a member has been missing, its incident becomes that of the outage.
+        on_any_subject("member-down", "member-frozen", before=UNLIMITED_SECONDS, within=3),
         # Failed writes appear in the next scrape, up to 5 s later.
         on_any_subject(*WRITES, within=8),
         on_any_subject("member-isolated", "member-unreachable", "voters-even", within=3),
@@ -73,7 +75,8 @@ _DO_NOT_RESTORE_HINT = "if it has a leader, the cluster still serves there. Do n
     etcd_impact="All writes and linearizable reads fail. Serializable reads may return old data.",
     runbook=(
         Step(
-            "Start one of the missing members. If its disk is intact, this is enough.",
+            "Start one of the missing members. If its disk is intact, this is enough. If it is"
+            " frozen, restart it; if its host does not answer, restore its power or network.",
             "systemctl start etcd   # on the host of a missing member",
         ),
         remedy(Procedure.RECOVER_QUORUM),

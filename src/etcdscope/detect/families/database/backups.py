@@ -32,10 +32,13 @@ MAX_CLOCK_SKEW_SECONDS = HOUR_SECONDS
     hysteresis={"hours": 1.0},  # a failed run stays reported while the next one runs
     closes_after=30.0,
     kubernetes="no backup",
-    impact="None now. If the quorum is lost, all writes since the last good backup are lost.",
+    impact="If the members lose their data, all writes since the last good backup are lost.",
     runbook=(
-        Step("Keep the earlier backups. If the newest is suspect, only they may have your data."),
-        remedy(Procedure.SAVE_SNAPSHOT, "Take a snapshot now."),
+        remedy(
+            Procedure.SAVE_SNAPSHOT,
+            "Take a snapshot now. Keep the earlier backups: if the newest is suspect, only they may"
+            " have your data.",
+        ),
         Step("Check it.", "etcdscope backup verify SNAPSHOT"),
         Step("Find the failed job, and read its log.", "kubectl get jobs -A | grep -i etcd"),
     ),

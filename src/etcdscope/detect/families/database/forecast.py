@@ -35,7 +35,7 @@ MOSTLY_HISTORY_REVISIONS_PER_KEY = 5.0
     closes_after=20.0,
     one_incident_per_cluster=True,
     kubernetes="quota fills up",
-    impact="None now. When the quota is full, the cluster refuses every write.",
+    impact="Writes still work. When the quota is full, the cluster refuses every write.",
     runbook=(
         Step(
             "Find out what grows: count the keys of a prefix without reading them.",

@@ -118,15 +118,17 @@ def _nospace_reason(window: Window, member: str, size: float | None, used: float
             " its quota"
         )
     suffix = _usage_suffix(window, member, size, used) if size and used is not None else ""
-    return f"the database of {name} is over its quota{suffix}"
+    quota = window.number(member, QUOTA_BYTES, within=960.0)
+    return f"{name} reached its {f'{mib(quota)} ' if quota else ''}quota{suffix}"
 
 
 def _usage_suffix(window: Window, member: str, size: float, used: float) -> str:
     """Return a summary suffix that says whether free pages or data fill the database."""
     usage = (
-        f"; {mib(size - used)} of its {mib(size)} are free pages, so defragmenting helps"
+        f". Its file now has {mib(size)}, of which {mib(size - used)} are free pages, so"
+        " defragmenting helps"
         if used < size / 2
-        else f"; {used / size:.0%} of its {mib(size)} is live data and history"
+        else f". Its file now has {mib(size)}, of which {used / size:.0%} is live data and history"
     )
     return (_pinned_pages_suffix(window, member, used) or usage) + _other_members_suffix(
         window, member
@@ -142,7 +144,7 @@ def _pinned_pages_suffix(window: Window, member: str, used: float) -> str:
     ]
     if (window.number(member, OPEN_READS) or 0.0) <= 1 or not others or used < 1.5 * max(others):
         return ""
-    return f"; an open read transaction pins {mib(used - max(others))} of old pages"
+    return f". An open read transaction pins {mib(used - max(others))} of old pages"
 
 
 def _other_members_suffix(window: Window, member: str) -> str:
@@ -202,7 +204,7 @@ def _alarms(window: Window, member: str) -> tuple[Alarm, ...]:
     one_incident_per_cluster=True,
     explains=(on_any_subject("quota-forecast", before=UNLIMITED_SECONDS),),
     kubernetes="quota fills up",
-    impact="None now. When the quota is full, the cluster refuses every write.",
+    impact="Writes still work. When the quota is full, the cluster refuses every write.",
     runbook=(
         offer_fix(Procedure.DEFRAGMENT),
         remedy(Procedure.SHRINK),
@@ -275,7 +277,7 @@ RECENTLY_FREED_SECONDS = 600.0
     one_incident_per_cluster=True,
     explains=(on_same_subject("quota-near", before=UNLIMITED_SECONDS),),
     kubernetes="quota fills up",
-    impact="None now. Free pages count towards the quota, and etcd does not return them by itself.",
+    impact="Free pages count towards the quota, and etcd does not return them by itself.",
     runbook=(offer_fix(Procedure.DEFRAGMENT), remedy(Procedure.DEFRAGMENT)),
 )
 def db_fragmented(window: Window, limits: Limits) -> Iterator[Finding]:

@@ -305,8 +305,8 @@ def _uncounted_resources(window: Window, endpoint: str) -> list[str]:
     impact="Reads wait for the cache, or bypass it and multiply etcd's load. Controllers act on old"
     " state.",
     runbook=(
+        Step("Check this API server's CPU and memory. Restart it if the lag stays."),
         Step("Check whether etcd's own watchers lag; watchers-slow then reports them."),
-        Step("Otherwise check this API server's CPU and memory. Restart it if the lag stays."),
     ),
 )
 def watch_cache_lagging(window: Window, limits: Limits) -> Iterator[Finding]:

@@ -79,7 +79,10 @@ _NEWEST_CONTAINER = "$(crictl ps -aq --name kube-apiserver | head -1)"
     impact="Clients move to the other API servers; those that use only this one fail. If none is"
     " left, nothing can be deployed or rescheduled, but running pods go on.",
     runbook=(
-        Step("See which check fails.", "kubectl get --raw '/readyz?verbose'"),
+        Step(
+            "See which check fails. If it does not answer at all, read its log on its node.",
+            "kubectl get --raw '/readyz?verbose'",
+        ),
         Step("If it is etcd, look at etcd from a control-plane node.", "sudo etcdscope check"),
         Step("Read its log on that node.", f"crictl logs {_NEWEST_CONTAINER}"),
     ),
@@ -194,7 +197,7 @@ def _is_pod_unready(window: Window, endpoint: str) -> bool:
     impact="Every request through this API server waits at least that long; at 10 s clients give"
     " up.",
     runbook=(
-        Step("Compare with the other API servers and with etcd's own latencies in the evidence."),
+        Step("Check the CPU and the network of its node, unless etcd itself is as slow."),
         Step("Measure the network from that node to etcd.", "ping -c 20 ETCD; ss -ti dport = 2379"),
         Step(
             "Check the API server's CPU, and who sends it large lists.",
@@ -410,7 +413,7 @@ def apiserver_writes_failing(window: Window, limits: Limits) -> Iterator[Finding
     closes_after=35.0,
     impact="Only events are slow or lost: kubectl describe and alerts on events miss them.",
     runbook=(
-        Step("Monitor the etcd of --etcd-servers-overrides as a separate cluster."),
+        Step("Run `etcdscope check` on the etcd that --etcd-servers-overrides names."),
         Step("In an emergency its data may be deleted: events live for only an hour."),
     ),
 )

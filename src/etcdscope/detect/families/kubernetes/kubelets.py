@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from etcdscope.detect.causality import on_contained_subject
-from etcdscope.detect.detector import detector, without_none
+from etcdscope.detect.detector import Advice, detector, without_none
 from etcdscope.detect.facts.apiservers import (
     any_apiserver_ready,
     apiserver_on_node,
@@ -55,6 +55,17 @@ STALLED_WRITE_FAILURE_RATIO = 0.5
 # retry backoff was measured at 70 s with kubeadm 1.34.
 KUBELET_RECONNECT_SECONDS = 120.0
 
+_CHECK_ONE_NODE = (
+    Step(
+        "Check whether the kubelet of the node is running.",
+        "kubectl describe node {node}; kubectl get lease -n kube-node-lease {node} -o yaml",
+    ),
+    Step(
+        "Check whether the node controller works.",
+        "kubectl -n kube-system get lease kube-controller-manager -o yaml",
+    ),
+)
+
 
 @detector(
     "node-leases-stale",
@@ -69,18 +80,18 @@ KUBELET_RECONNECT_SECONDS = 120.0
     },
     closes_after=12.0,
     explains=(on_contained_subject("node-not-ready", within=60),),
+    advice_by_subject={
+        "node": Advice("Its pods stay there, even if the node is dead.", _CHECK_ONE_NODE),
+        CLUSTER.kind: Advice(
+            "Kubernetes is about to mark all nodes NotReady and to evict their pods.",
+            (Step("Repair the control plane or its network first. Do not drain anything."),),
+        ),
+    },
     impact="All nodes: Kubernetes is about to mark them NotReady and to evict their pods, although"
     " every kubelet is fine. One node: its pods stay there, even if it is dead.",
     runbook=(
         Step("All nodes: repair the control plane or its network first. Do not drain anything."),
-        Step(
-            "One node: check whether its kubelet is running.",
-            "kubectl describe node {node}; kubectl get lease -n kube-node-lease {node} -o yaml",
-        ),
-        Step(
-            "Check whether the node controller works.",
-            "kubectl -n kube-system get lease kube-controller-manager -o yaml",
-        ),
+        *_CHECK_ONE_NODE,
     ),
 )
 def node_leases_stale(window: Window, limits: Limits) -> Iterator[Finding]:

@@ -67,6 +67,21 @@ NEXT_POLL_SECONDS = 0.8
 LEADER_LOSS_ELECTION_TIMEOUTS = 3.0
 # Members that start together begin to respond within this time of each other.
 STARTUP_SPREAD_SECONDS = 2.0
+# The kubelet takes about this long to replace a static pod.
+POD_RESTART_SECONDS = 60.0
+
+HOST_SILENT, _MAY_BE_RESTARTING = "host-silent", "may-be-restarting"
+_CHECK_HOST = Step(
+    "Check the power and the network of the host of {member} from outside, such as in the console"
+    " of its cloud or hypervisor."
+)
+_START_AGAIN = (
+    Step("Find out why it stopped.", "journalctl -u etcd -n 50   # on the host of {member}"),
+    Step("Start it again, with its data directory as it is.", "systemctl start etcd"),
+)
+_REPLACE = remedy(
+    Procedure.REPLACE_MEMBER, "Only if its disk is lost, replace the member:", heading=True
+)
 
 
 @detector(
@@ -86,13 +101,20 @@ STARTUP_SPREAD_SECONDS = 2.0
     kubernetes="one API server",
     impact="Clients that use only this member fail.",
     impact_if={"the cluster serves": "The other members have a quorum."},
-    runbook=(
-        Step("Find out why it stopped.", "journalctl -u etcd -n 50   # on the host of {member}"),
-        Step("Start it again, with its data directory as it is.", "systemctl start etcd"),
-        remedy(
-            Procedure.REPLACE_MEMBER, "Only if its disk is lost, replace the member:", heading=True
+    runbook=(*_START_AGAIN, _REPLACE),
+    runbook_variants={
+        HOST_SILENT: (_CHECK_HOST, *_START_AGAIN, _REPLACE),
+        _MAY_BE_RESTARTING: (
+            Step(
+                "If somebody is restarting it or has edited its manifest, check again in a minute."
+            ),
+            *_START_AGAIN,
+            Step(
+                "Only if its disk is lost, replace the member. This prints the procedure.",
+                "etcdscope explain member-down",
+            ),
         ),
-    ),
+    },
 )
 def member_down(window: Window, limits: Limits) -> Iterator[Finding]:
     """The member's process or its whole host is down.
@@ -195,6 +217,7 @@ def _check_refused_port(window: Window, member: str) -> Iterator[Finding]:
         return  # only its client port is closed: it is stopping or starting
     seconds_since_shutdown = graceful_shutdown_age(window, member, within=900.0)
     fatal = logs.last_exit_event(window, member)
+    restarting = not fatal and _may_be_restarting(window, member)
     yield Finding(
         Subject.member(member),
         loss_severity(window),
@@ -204,7 +227,8 @@ def _check_refused_port(window: Window, member: str) -> Iterator[Finding]:
             f", {seconds_since_shutdown:.0f} s after a graceful shutdown"
             if seconds_since_shutdown
             else ""
-        ),
+        )
+        + ("; a restart may be under way, which takes about a minute" if restarting else ""),
         without_none(
             port_evidence(window, member, "the host is up, but no process listens"),
             port_evidence(window, member, "peers are refused too", "peer")
@@ -219,6 +243,16 @@ def _check_refused_port(window: Window, member: str) -> Iterator[Finding]:
             RuledOut("member-unreachable", "its own host refused the connection"),
         ),
         confidence=0.97,
+        variant=_MAY_BE_RESTARTING if restarting else "",
+    )
+
+
+def _may_be_restarting(window: Window, member: str) -> bool:
+    """Return whether a pod was down at the first look, so that nobody saw how it stopped."""
+    return (
+        window.through_pod(member)
+        and window.last_response_at(member) is None
+        and window.now - window.began < POD_RESTART_SECONDS
     )
 
 
@@ -265,6 +299,7 @@ def _check_host_down(window: Window, member: str) -> Iterator[Finding]:
         ),
         confidence=0.75,
         next_test="Log in to its host: if that works, only etcd's network is cut.",
+        variant=HOST_SILENT,
     )
 
 
@@ -299,6 +334,7 @@ def _check_node_down(window: Window, member: str) -> Iterator[Finding]:
         ruled_out=(RuledOut("member-unreachable", "its peers lost it too"),),
         confidence=0.7,
         next_test="Log in to its node: if that works, run `sudo etcdscope check` there.",
+        variant=HOST_SILENT,
     )
 
 

@@ -17,6 +17,7 @@ from etcdscope.detect.detector import Advice, detector
 from etcdscope.model.cluster import Certificate, Member
 from etcdscope.model.finding import CLUSTER, SELF, Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.certificates import CRITICAL_SHARE, WARNING_SHARE, notice_seconds
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import ACTIVE_PEERS, AUTH_ON, CERTIFICATE, CERTIFICATE_END, MEMBER_LIST
 from etcdscope.model.source import SourceName
@@ -24,7 +25,6 @@ from etcdscope.model.text.addresses import host_of, is_loopback
 from etcdscope.model.text.formatting import join_with_and, rough_duration
 from etcdscope.model.timeseries.window import Window
 
-DAY_SECONDS = 86_400.0
 # Handshake failures in which one side does not accept the other's certificate.
 CERTIFICATE_FAILURES = frozenset({Failure.TLS_UNTRUSTED, Failure.TLS_REJECTED})
 # A failed handshake is retried at once, and a second failure rules out a transient error.
@@ -56,40 +56,56 @@ _OWN_CERTIFICATE = Advice(
 @detector(
     "certificate-expiring",
     # A month leaves time for a change window, three days do not.
-    limits={"warning_days": 30.0, "critical_days": 3.0},
+    limits={
+        "warning_days": 30.0,
+        "critical_days": 3.0,
+        "warning_share": WARNING_SHARE,
+        "critical_share": CRITICAL_SHARE,
+    },
     closes_after=1.0,
     one_incident_per_cluster=True,
     advice_by_subject={SELF.kind: _OWN_CERTIFICATE},
     kubernetes="certificates",
-    impact="None now. Open connections survive the expiry; new ones fail, so a restart isolates the"
-    " member.",
+    impact="Once it expires, new connections fail, so a restart isolates the member.",
     runbook=(
+        Step("Renew client, server and peer certificates, then restart one member at a time."),
         Step(
             "Check the dates.",
             "openssl s_client -connect {client_host}:{client_port} </dev/null"
             " | openssl x509 -noout -dates",
         ),
-        Step("Renew client, server and peer certificates, then restart one member at a time."),
     ),
 )
 def certificate_expiring(window: Window, limits: Limits) -> Iterator[Finding]:
     """A certificate expires soon.
 
-    Signal:  NotAfter of the certificates on ports 2379 and 2380, and of etcdscope's own.
+    Signal:  NotAfter of the certificates on ports 2379 and 2380, and of etcdscope's own. One
+             that was issued for less than 150 days must also be down to that share of its life.
     Source:  etcdscope's TLS handshakes.
     Means:   Once it has expired, a restart isolates the member or locks out its clients. If only
              etcdscope's own expires, replace that one and restart no member.
     Next:    After that, certificate-expired reports it.
     """
-    until = window.now + limits["warning_days"] * DAY_SECONDS
-    for member, port, expires_at in _to_report(window, window.now, until):
-        days = (expires_at - window.now) / DAY_SECONDS
+
+    def horizon(member: str, port: str, severity: str) -> float:
+        life = _life_seconds(window, member, port)
+        days, share = limits[f"{severity}_days"], limits[f"{severity}_share"]
+        return window.now + notice_seconds(life, days, share)
+
+    due = [
+        (member, port, expires_at)
+        for member, port, expires_at in _expiry_times(window)
+        if window.now < expires_at <= horizon(member, port, "warning")
+    ]
+    for member, port, expires_at in _to_report(due):
+        until = horizon(member, port, "warning")
+        is_critical = expires_at <= horizon(member, port, "critical")
         yield Finding(
             _owner(window, member, port),
-            Severity.CRITICAL if days <= limits["critical_days"] else Severity.WARNING,
+            Severity.CRITICAL if is_critical else Severity.WARNING,
             f"The certificate {_describe_owner(window, member, port)} expires in"
-            f" {rough_duration(days * DAY_SECONDS)}"
-            + _other_expiring_suffix(window, member, port, window.now, until),
+            f" {rough_duration(expires_at - window.now)}"
+            + _other_expiring_suffix(window, member, port, due),
             (
                 window.evidence(
                     member, CERTIFICATE_END, expires_at, name=f"certificate_end_{port}", limit=until
@@ -123,7 +139,8 @@ def certificate_expired(window: Window, limits: Limits) -> Iterator[Finding]:
              that one and restart no member.
     """
     reported = set()
-    for member, port, expires_at in _to_report(window, 0.0, window.now):
+    due = [expiry for expiry in _expiry_times(window) if 0.0 < expiry[2] <= window.now]
+    for member, port, expires_at in _to_report(due):
         reported.add(member)
         yield Finding(
             _owner(window, member, port),
@@ -131,7 +148,7 @@ def certificate_expired(window: Window, limits: Limits) -> Iterator[Finding]:
             _expired_file(window, member, port)
             or f"The certificate {_describe_owner(window, member, port)} expired"
             f" {rough_duration(max(window.now - expires_at, 1.0))} ago"
-            f"{_other_expiring_suffix(window, member, port, 0.0, window.now)}",
+            f"{_other_expiring_suffix(window, member, port, due)}",
             (window.evidence(member, CERTIFICATE_END, expires_at, name=f"certificate_end_{port}"),),
             confidence=1.0,
             names_others=True,
@@ -174,9 +191,16 @@ def _expiry_times(window: Window) -> Iterator[_Expiry]:
                 yield member, port, expires_at
 
 
-def _to_report(window: Window, since: float, until: float) -> list[_Expiry]:
-    """Return the expiries in the period. Those of members come first, and name etcdscope's."""
-    due = sorted((e for e in _expiry_times(window) if since < e[2] <= until), key=lambda e: e[2])
+def _life_seconds(window: Window, member: str, port: str) -> float:
+    point = window.last(member, CERTIFICATE, port)
+    if point is None or not isinstance(point.value, Certificate):
+        return inf
+    return point.value.not_after - point.value.not_before
+
+
+def _to_report(due: list[_Expiry]) -> list[_Expiry]:
+    """Return the expiries by time. Those of members come first, and name etcdscope's."""
+    due = sorted(due, key=lambda e: e[2])
     return [expiry for expiry in due if expiry[1] != "ours"] or due
 
 
@@ -198,10 +222,8 @@ def _owner(window: Window, member: str, port: str) -> Subject:
     return Subject.member(member) if window.member(member) else Subject.endpoint(member)
 
 
-def _other_expiring_suffix(
-    window: Window, member: str, port: str, since: float, until: float
-) -> str:
-    """Return a summary suffix that lists the other owners of certificates expiring in the period.
+def _other_expiring_suffix(window: Window, member: str, port: str, due: list[_Expiry]) -> str:
+    """Return a summary suffix that lists the other owners of certificates that are due.
 
     The certificates of a cluster are usually issued on the same day.
     """
@@ -209,9 +231,7 @@ def _other_expiring_suffix(
     def owner(member: str, port: str) -> str:
         return "etcdscope" if port == "ours" else window.label(member)
 
-    owners = {
-        owner(m, p) for m, p, expires_at in _expiry_times(window) if since < expires_at <= until
-    }
+    owners = {owner(m, p) for m, p, _ in due}
     others = sorted(owners - {owner(member, port)}, key=lambda entry: (entry != "etcdscope", entry))
     return f"; also renew those of {join_with_and(others)}" if others else ""
 

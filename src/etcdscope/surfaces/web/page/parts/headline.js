@@ -10,7 +10,7 @@ import { SilenceButton } from "./silence.js";
 import { Num } from "./tip.js";
 
 /** The first sentence, and the rest. */
-function sentences(text = "") {
+export function sentences(text = "") {
   const end = text.search(/\. (?=\S)/);
   return end < 0 ? [text, ""] : [text.slice(0, end + 1), text.slice(end + 2)];
 }

@@ -9,6 +9,7 @@ import { useStore } from "../lib/store.js";
 import { Chart } from "../parts/chart.js";
 import { Command } from "../parts/copy.js";
 import { Cause, Evidence } from "../parts/evidence.js";
+import { sentences } from "../parts/headline.js";
 import { isOver, levelOf } from "../parts/incidents.js";
 import { Notified } from "../parts/notified.js";
 import { prose } from "../parts/prose.js";
@@ -54,9 +55,11 @@ export function View({ params, query }) {
 function Head({ incident, cluster, at }) {
   const over = isOver(incident);
   const since = unix(incident.since);
+  const [first, rest] = sentences(incident.summary.replace(/\.?$/, "."));
   return html`<header class=${`headline is-${over ? "over" : levelOf(incident)}`}>
     <div class="headline-say">
-      <h1><${Level} level=${over ? "over" : levelOf(incident)} size=${30} /><span>${over && (incident.merged_into ? "Continues in another incident: " : (incident.ended_by ?? "recovery") === "recovery" ? "Resolved: " : "Closed: ")}${prose(incident.summary.replace(/\.?$/, "."))}</span></h1>
+      <h1><${Level} level=${over ? "over" : levelOf(incident)} size=${30} /><span>${over && (incident.merged_into ? "Continues in another incident: " : (incident.ended_by ?? "recovery") === "recovery" ? "Resolved: " : "Closed: ")}${prose(first)}</span></h1>
+      ${rest && html`<p class="headline-rest">${prose(rest)}</p>`}
       ${incident.impact && html`<p class="headline-rest">${over && "At that time: "}${prose(incident.impact.replace(/\.?$/, "."))}</p>`}
       ${incident.accepted && html`<p class="headline-rest" data-accepted><b>Accepted${incident.accepted_until && ` until ${new Date(incident.accepted_until).toLocaleString()}`}:</b> ${incident.accepted}</p>`}
     </div>

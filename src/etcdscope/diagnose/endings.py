@@ -1,0 +1,111 @@
+"""Says what ended an incident, so that nobody takes a changed threshold for a repair."""
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from etcdscope.detect.detector import Detector
+from etcdscope.detect.facts.deletions import last_deletion
+from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.diagnose.runner import run_detectors
+from etcdscope.model.cluster import tolerance
+from etcdscope.model.commands.change_wording import plural
+from etcdscope.model.finding import Limits, Severity
+from etcdscope.model.incident import Ending, Event, Incident
+from etcdscope.model.records import replace
+from etcdscope.model.timeseries.window import Window
+
+# These are reported for a limited time, so their end does not prove that the data is back.
+_PAST_LOSSES: Final = frozenset({"data-dir-empty", "namespace-deleted", "revision-rewound"})
+_TIMEOUT_NOTE: Final = "A deletion is reported for a limited time. The keys may still be missing."
+
+
+def with_endings(
+    before: Tracking,
+    after: Tracking,
+    events: Sequence[Event],
+    window: Window,
+    catalog: Mapping[str, Detector],
+    limits: Mapping[str, Limits],
+) -> tuple[Tracking, list[Event]]:
+    """Explain the events after which nothing, or only a note, is left of a problem."""
+    problems = {o.incident.id: o for o in before.open if o.incident.severity > Severity.INFO}
+
+    def explained(event: Event) -> Event:
+        incident = event.incident
+        if incident is None or incident.id not in problems or not _is_over(incident):
+            return event
+        ending, note = _ending(problems[incident.id], window, catalog, limits)
+        ended = replace(incident, ended_by=ending, note=note or incident.note)
+        return replace(event, incident=ended)
+
+    still_open = tuple(_with_thresholds(one, after, catalog, limits) for one in after.open)
+    return replace(after, open=still_open), [*map(explained, events)]
+
+
+def _is_over(incident: Incident) -> bool:
+    return incident.severity is Severity.INFO if incident.open else not incident.merged_into
+
+
+def _with_thresholds(
+    tracked: OpenIncident,
+    tracking: Tracking,
+    catalog: Mapping[str, Detector],
+    limits: Mapping[str, Limits],
+) -> OpenIncident:
+    """Remember the thresholds by which the cause is a problem now."""
+    track, detector = tracking.tracks.get(tracked.cause), catalog.get(tracked.incident.cause)
+    if track is None or detector is None or track.observed < tracking.at:
+        return tracked
+    if track.finding.severity is Severity.INFO:
+        return tracked
+    return replace(tracked, thresholds={detector.id: limits.get(detector.id, detector.limits)})
+
+
+def _ending(
+    tracked: OpenIncident,
+    window: Window,
+    catalog: Mapping[str, Detector],
+    limits: Mapping[str, Limits],
+) -> tuple[Ending, str]:
+    cause = tracked.incident.cause
+    if note := _removal(tracked.incident, window):
+        return "removal", note
+    if cause in catalog and (note := _changed_threshold(tracked, window, catalog[cause], limits)):
+        return "threshold", note
+    if cause == "keys-deleted" and last_deletion(window) is None:
+        return "timeout", _TIMEOUT_NOTE
+    # Without thresholds it was not found since a restart, which may have changed them.
+    return "recovery" if tracked.thresholds and cause not in _PAST_LOSSES else "", ""
+
+
+def _removal(incident: Incident, window: Window) -> str:
+    subject = incident.subject
+    if not window.voters or incident.cause == "member-removed-running":
+        return ""
+    members = (subject.name, subject.to) if subject.kind in ("member", "link") else ()
+    removed = [incident.names[m] for m in members if m in incident.names and not window.member(m)]
+    if not removed:
+        return ""
+    voters = len(window.voters)
+    failures = plural(tolerance(voters), "failure") if tolerance(voters) else "no failure"
+    return f"{removed[0]} was removed. With {plural(voters, 'voter')}, etcd tolerates {failures}."
+
+
+def _changed_threshold(
+    tracked: OpenIncident, window: Window, detector: Detector, limits: Mapping[str, Limits]
+) -> str:
+    """Return a note if the former thresholds would still find the problem."""
+    present = limits.get(detector.id, detector.limits)
+    former = tracked.thresholds.get(detector.id, present)
+    changes = [
+        f"{name} from {value:g} to {present[name]:g}"
+        for name, value in former.values.items()
+        if present.values.get(name, value) != value
+    ]
+    if not changes:
+        return ""
+    relaxed = {detector.id: detector.hysteresis_limits(former)}
+    findings = run_detectors((detector,), window, relaxed).findings
+    if not any(one.key == tracked.cause and one.severity > Severity.INFO for one in findings):
+        return ""
+    return f"Nothing was repaired: the configuration changed {', '.join(changes)}."

@@ -1,0 +1,50 @@
+"""What people read of an incident that changes or ends."""
+
+import pytest
+from tests.simulation.run import run_scenario
+from tests.simulation.scenario import parse
+from tests.virtual_time import T0
+
+from etcdscope.surfaces.replay.report import ClusterReport
+
+pytestmark = pytest.mark.replay
+
+
+def test_a_lost_host_is_checked_from_outside_and_its_removal_is_no_recovery():
+    run = run_scenario(
+        parse("""cluster m1 m2 m3 leader=m1 writes=50/s
+        5s  m3 host-lost
+        20s  m3 removed
+        45s  end""")
+    )
+
+    first, *later = (event.incident for event in run.events if event.incident)
+    end = next(one for one in later if one.id == first.id and one.ended_by)
+    assert "from outside" in first.runbook[0].say
+    assert "One more failure loses the quorum." in first.impact
+    assert end.ended_by == "removal"
+    assert end.note == "m3 was removed. With 2 voters, etcd tolerates no failure."
+
+
+@pytest.mark.parametrize("killed_at", [120, 210])
+def test_an_outage_continues_an_earlier_freeze_and_has_its_own_times(killed_at):
+    run = run_scenario(
+        parse(f"""cluster m1 m2 m3 leader=m1 writes=50/s scraped=15s
+        50s  m2 frozen
+        {killed_at}s  m3 killed
+        {killed_at + 110}s  m3 started
+        420s  m2 continued
+        500s  end""")
+    )
+    report = ClusterReport("prod", "", 0.0, 0.0)
+
+    report.take(run.events)
+
+    freeze, outage = report.incidents
+    incidents = [event.incident for event in run.events if event.incident]
+    assert {one.id for one in incidents} == {freeze.id}
+    assert incidents[-1].ended_by == "recovery"
+    assert (freeze.cause, outage.cause) == ("member-frozen", "quorum-lost")
+    assert "member-frozen" not in outage.effects
+    assert 0 <= outage.since - T0 - killed_at <= 30
+    assert outage.closed_at - outage.since == pytest.approx(110, abs=30)
