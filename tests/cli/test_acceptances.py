@@ -10,11 +10,13 @@ from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.configuration.warnings import file_warnings
 from etcdscope.diagnose.accepting import mark_accepted
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.diagnose.verdict import is_unobserved
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import EventKind, Level, Verdict
 from etcdscope.model.public import contract, received
 from etcdscope.model.records import replace
+from etcdscope.model.timeseries.window import Window
 from etcdscope.surfaces.headline import incident_row
 
 START = """[clusters.lab]
@@ -134,3 +136,8 @@ def test_skip_says_how_to_accept_a_critical_incident():
 
     assert notice.endswith("--skip wal-fsync-slow=critical.")
     assert skipped(["wal-fsync-slow=critical"])[0].severity is Severity.CRITICAL
+
+
+@pytest.mark.parametrize("reason", ["", "old disks"])
+def test_an_accepted_incident_is_no_page_for_a_cluster_that_is_out_of_sight(reason):
+    assert is_unobserved(Window(), [incident(accepted=reason, **CRITICAL)]) is bool(reason)

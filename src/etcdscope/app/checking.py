@@ -292,7 +292,7 @@ def _longer_timeout(state: State) -> float | None:
         return HASHES_TIMEOUT
     if difference_unconfirmed(state.window):
         return HASHES_TIMEOUT
-    is_critical = any(incident.severity is Severity.CRITICAL for incident in state.incidents)
+    is_critical = any(i.severity is Severity.CRITICAL and not i.accepted for i in state.incidents)
     if not is_critical and requests_may_fail(state.window, unless_known=True):
         return REQUESTS_TIMEOUT
     if "apiservers" in _unexplained_signs(state):

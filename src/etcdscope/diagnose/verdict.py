@@ -35,6 +35,7 @@ from etcdscope.diagnose.causes import (
     DISTURBING,
     EXPLAINS_SILENCE,
     ISOLATED,
+    OUTAGE,
     STOPS_WRITES,
     UNREACHABLE,
     VITAL_SIGN_OF,
@@ -166,6 +167,7 @@ def is_unobserved(window: Window, incidents: Sequence[Incident]) -> bool:
         or incident.cause in EXPLAINS_SILENCE
         or (responding and incident.cause in DISTURBING | UNREACHABLE)
         for incident in warnings_and_critical(incidents)
+        if not incident.accepted or incident.cause in EXPLAINS_SILENCE | OUTAGE
     )
 
 

@@ -159,7 +159,8 @@ def worse_than_incident(case: Case) -> Decision | None:
     """
     if case.planned or case.finding.severity <= case.incident.severity:
         return None
-    if case.incident.severity is Severity.INFO or case.finding.subject == CLUSTER:
+    has_paged = case.incident.severity > Severity.INFO and not case.incident.accepted
+    if not has_paged or case.finding.subject == CLUSTER:
         return _replace_cause_or_separate(case, "it is more severe than that incident")
     return None
 
