@@ -7,6 +7,7 @@ from pathlib import Path
 
 from etcdscope.diagnose.holding.rules import RULES as HOLDING_RULES
 from etcdscope.diagnose.lifecycle import changing, joining, notifying, opening
+from etcdscope.diagnose.policy import ending, starting, updating
 from etcdscope.model.decision import Action
 
 PAGE = Path(__file__).parent.parent / "docs/incident-rules.md"
@@ -20,7 +21,8 @@ INTRODUCTION = """\
 the findings by their cause, and applies these lists. In each list, the first rule that applies
 decides. `etcdscope replay --verbose` prints its name. A *note* is an incident of severity info, and
 a *page* is a more severe one.
-[internals.md](internals.md#incidents) explains the resulting policy.
+[internals.md](internals.md#incidents) explains the result. The last three lists are the
+[notification policy](notifications.md), which applies to each receiver and is not replayed.
 """
 
 LISTS: Sequence[tuple[str, str, Sequence[Rule]]] = (
@@ -28,7 +30,10 @@ LISTS: Sequence[tuple[str, str, Sequence[Rule]]] = (
     ("Is another finding confirmed?", "the finding", opening.BEFORE_JOINING),
     ("Does it join an open incident?", "the finding", (*joining.RULES, joining.surge_after_outage)),
     ("Does it open an incident?", "the finding", opening.AFTER_JOINING),
-    ("Are receivers notified again?", "the agent", notifying.RULES),
+    ("Does a change reach the receivers without waits?", "the agent", notifying.RULES),
+    ("Is a fault due for people?", "the agent", starting.RULES),
+    ("Does a due fault update an open thread?", "the agent", updating.RULES),
+    ("Does a thread get its end?", "the agent", ending.RULES),
 )
 _CHANGE_OR_SEPARATE = "replaces the cause if that has ended, and otherwise does not join"
 

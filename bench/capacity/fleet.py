@@ -104,7 +104,11 @@ async def real_clusters(count: int, spec: LabSpec = SPEC) -> AsyncIterator[list[
 
 @asynccontextmanager
 async def fleet_agent(
-    code: Path, labs: Sequence[Lab], size: int, prefix: Sequence[str] = ()
+    code: Path,
+    labs: Sequence[Lab],
+    size: int,
+    prefix: Sequence[str] = (),
+    flags: Sequence[str] = (),
 ) -> AsyncIterator[FleetAgent]:
     """Run `serve` of a checkout, from the moment at which it finds all clusters healthy.
 
@@ -120,6 +124,7 @@ async def fleet_agent(
                 *(*leash(), *prefix, *WITHOUT_PROC),
                 *(ETCDSCOPE, "serve", "--json", "--config", config, "--listen", "127.0.0.1:0"),
                 *("--data-dir", Path(folder, "data")),
+                *flags,
                 env={**os.environ, "PYTHONPATH": str(code / "src")},
                 stdout=PIPE,
                 stderr=errors,

@@ -273,6 +273,8 @@ class ClusterWatcher:
                     shared.history.append(self.key or self._called, evaluation, changes)
                 for publish in self._publishers:
                     publish(changes, state)
+            if shared.outbox:
+                shared.outbox.refresh(self._faults(state))
 
     async def _watch(self) -> None:
         async with self._opened(self._deliver, self._persisted) as engine:
@@ -347,10 +349,15 @@ class ClusterWatcher:
                 return
             events, self._past_events = (*held.outcome(), *events), None
         outbox.put(events)
-        now = self._shared.clock.now()
+        now, state = self._shared.clock.now(), self.state
         if now - self._reported_at >= REPORT_EVERY:
             self._reported_at = now
-            outbox.evaluated([*map(self._named, warnings_and_critical(self.state.incidents))])
+            outbox.evaluated(self._faults(state))
+        elif state.detectors_ran_at == at and (faults := self._faults(state)):
+            outbox.refresh(faults)  # one of them may have lasted long enough now
+
+    def _faults(self, state: State) -> list[Incident]:
+        return [*map(self._named, warnings_and_critical(state.incidents))]
 
     def _named(self, incident: Incident) -> Incident:
         """Add the cluster's configured name, if there are several clusters."""

@@ -87,7 +87,7 @@ async def test_every_start_and_end_reaches_a_slow_chat_through_crashes(tmp_path,
         SlowChat().running() as chat,
     ):
         config.write_text(
-            "agent.external-url = 'https://etcdscope.example.com'\n"
+            "agent.external-url = 'https://etcdscope.example.com'\nagent.notify-after = 0\n"
             + "".join(cluster(name, lab.endpoints) for name in sorted(names))
             + f"[receivers.chat]\nmatchers = '{MATCHERS}'\nslack = ['{chat.url}']\n"
         )

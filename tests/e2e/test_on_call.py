@@ -92,6 +92,7 @@ async def test_a_fault_is_one_start_and_one_end_through_outages_and_a_crash(tmp_
             pagerduty-key = "{ROUTING_KEY}"
             teams = ["{channel.url}"]
             email = ["db@example.com"]
+            notify-after = "2s"
         """)
         environ = {"SSL_CERT_FILE": mailbox.ca, "ETCDSCOPE_SMTP_PASSWORD": PASSWORD}
         channel.outage = 500

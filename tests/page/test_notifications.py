@@ -29,6 +29,8 @@ async def test_an_outage_of_several_clusters_and_of_a_receiver(pages, tmp_path):
             "".join(cluster(name, lab.endpoints, team) for name, team in teams.items())
             + f"[receivers.all]\nmatchers = '{DOWN}'\nslack = ['{chat.url}']\n"
             + f"[receivers.db]\nmatchers = 'team=db, {DOWN}'\nteams = ['{broken.url}/s3cret']\n"
+            + f"[receivers.late]\nnotify-after = '1h'\nslack = ['{chat.url}/late']\n"
+            + "[agent]\nnotify-after = '2s'\n"
         )
         async with (
             configured("--config", config, "--workers", "2") as served,
@@ -49,10 +51,11 @@ async def test_an_outage_of_several_clusters_and_of_a_receiver(pages, tmp_path):
             receivers = page.locator(".deliveries li")
             await receivers.filter(has_text="all: slack").get_by_text("Notified at").wait_for()
             await receivers.filter(has_text="db: teams").get_by_text("Not notified").wait_for()
+            await receivers.filter(has_text="late: slack").get_by_text("not yet lasted").wait_for()
             await assert_usable(look)
 
             await page.get_by_role("link", name="All receivers").click()
-            await look.sees("1 of 2 failing", "answered 404", 'team="db"', "Last delivery at")
+            await look.sees("1 of 3 failing", "answered 404", 'team="db"', "Last delivery at")
             assert "s3cret" not in await look.text()
             await assert_usable(look)
 
@@ -60,4 +63,4 @@ async def test_an_outage_of_several_clusters_and_of_a_receiver(pages, tmp_path):
             await rows.first.wait_for()
             await lab.heal(fault)
             await page.get_by_text("was critical, resolved after").first.click()
-            await look.sees("Resolved: ", "resolved at")
+            await look.sees("Resolved: ", "resolved at", "It ended before a message was due")

@@ -8,6 +8,7 @@ from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from pathlib import Path
 
+from tests.simulation.chat import chat_line
 from tests.simulation.report import lines_of
 from tests.simulation.rules import Violation, violations
 from tests.simulation.run import run_scenario
@@ -57,6 +58,8 @@ def show(scenario: Scenario) -> list[Violation]:
     run = run_scenario(scenario, review=True)
     found, known = violations(run), known_failures()
     print_now(replace(scenario, expected=tuple(lines_of(run))))
+    for at, message in run.chat:
+        print_now(f"Chat: {chat_line(at, message)}")
     for one in found:
         print_now(f"{'Known' if one.kind in known else 'New'} violation [{one.kind}] {one.text}")
     return found

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from unittest.mock import patch
 
+from tests.simulation.chat import Chat
 from tests.simulation.prometheus import SimPoller
 from tests.simulation.wiring import connected_to
 from tests.simulation.world import LOOPBACK_URL, World
@@ -20,6 +21,7 @@ from etcdscope.app.watching import open_engine
 from etcdscope.diagnose.step import State
 from etcdscope.engine import Engine
 from etcdscope.etcd.settings import Access
+from etcdscope.model.episode import NO_WAITS
 from etcdscope.model.incident import Event, Verdict
 from etcdscope.scheduling.process_budget import Demand, ProcessBudget
 from etcdscope.sinks.deliver import ReceiverQueue
@@ -53,7 +55,7 @@ class Process:
 
 
 class Pager:
-    """A receiver that people read. ``received``: each notification with its second of arrival."""
+    """A receiver without waits. ``received``: each notification with its second of arrival."""
 
     name = "pager"
 
@@ -61,7 +63,7 @@ class Pager:
         self.received: list[tuple[float, Notification]] = []
 
     def queues(self, clock):
-        yield ReceiverQueue(self, pages=True)
+        yield ReceiverQueue(self, pages=True, notify_after=NO_WAITS)
 
     async def deliver(self, messages: Sequence[Notification]) -> None:
         now = asyncio.get_running_loop().time()
@@ -92,7 +94,7 @@ class Agent:
 
     def __init__(self, world: World, directory: Path) -> None:
         self.data_dir = directory / "data"
-        self.pager = Pager()
+        self.pager, self.chat = Pager(), Chat()
         self.processes: list[Process] = []
         self.shown: list[Shown] = []
         self.state: State | None = None
@@ -120,11 +122,12 @@ class Agent:
     def _losing_the_shutdown(self) -> Iterator[None]:
         """Discard what the agent writes and sends while it stops, as `kill -9` would."""
         kept, received = self._directory / "kept", len(self.pager.received)
+        in_chat = len(self.chat.received)
         shutil.copytree(self.data_dir, kept)
         yield
         shutil.rmtree(self.data_dir)
         kept.rename(self.data_dir)
-        del self.pager.received[received:]
+        del self.pager.received[received:], self.chat.received[in_chat:]
 
     async def _run_process(self) -> None:
         recording = self._directory / f"{len(self.processes)}.recording"
@@ -152,7 +155,7 @@ class Agent:
             scraped=scraped,
             data_dir=self.data_dir,
             record=process.recording,
-            receivers=(self.pager,),
+            receivers=(self.pager, self.chat),
             also=tuple(others),
         )
 

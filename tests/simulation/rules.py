@@ -7,6 +7,7 @@ from itertools import pairwise, zip_longest
 from math import inf
 
 from tests.simulation.agent import Shown
+from tests.simulation.message_rules import Observable, message_violations
 from tests.simulation.pages import (
     RESTART_LOOP_STOPS,
     START_GRACE_SECONDS,
@@ -184,6 +185,13 @@ def incidents_close(run: Run) -> Iterator[tuple[str, str]]:
             yield f"stays-open {cause}", f"{cause} is still open at {due:.0f}s."
 
 
+def people_get_what_matters(run: Run) -> Iterator[tuple[str, str]]:
+    def due(fault: Fault, wait: float) -> float:
+        return _due(run, fault, _page_seconds(run, fault) + wait)
+
+    return message_violations(run, Observable([*_observable_faults(run)], due))
+
+
 def the_past_is_what_was_shown(run: Run) -> Iterator[tuple[str, str]]:
     for past in run.past:
         # Under Prometheus, a restarted agent evaluates the last minutes again.
@@ -221,6 +229,7 @@ RULES: Sequence[Rule] = (
     healthy_is_said_only_on_evidence,
     incidents_outlast_their_fault,
     incidents_close,
+    people_get_what_matters,
     the_past_is_what_was_shown,
     recordings_replay_to_the_same_events,
     the_agent_logs_no_error,

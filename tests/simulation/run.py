@@ -39,6 +39,7 @@ Until = Callable[[Sequence[Event]], bool]
 class Run:
     """What was injected, and what the agent made of it. Times are seconds of the scenario.
 
+    ``notifications``: of a receiver without waits. ``chat``: of one with the default policy.
     ``errors``: what the agent logged as an error.
     ``past``: what the history shows for some moments. ``replayed``: the events of each process's
     recording. Both are filled only if the run was reviewed.
@@ -51,6 +52,7 @@ class Run:
     shown: Sequence[Shown]
     errors: Sequence[str]
     polls: Sequence[tuple[float, str, str]]
+    chat: Sequence[tuple[float, Notification]] = ()
     past: list[Shown] = field(default_factory=list)
     replayed: list[tuple[Process, list[Event]]] = field(default_factory=list)
 
@@ -73,6 +75,7 @@ def run_scenario(scenario: Scenario, *, review: bool = False, until: Until | Non
             agent.shown,
             errors,
             world.polls,
+            chat=agent.chat.received,
         )
         if review:
             runner.run(_look_back(run, agent))

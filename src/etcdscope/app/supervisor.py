@@ -130,7 +130,7 @@ class WorkerProcess:
                     self._remember(one.incident)
                 elif isinstance(one, ClusterLabels):
                     self._rename(one)
-                elif isinstance(one, StillOpen):
+                elif isinstance(one, StillOpen) and one.evaluated:
                     self.evaluated_at = time.monotonic()
                 with bugs_logged():
                     self.take(one)
@@ -246,7 +246,7 @@ class _Pool:
             self._outbox.put_history(one)
         elif isinstance(one, ClusterLabels):
             self._outbox.describe(one)
-        elif any(worker.stalled for worker in self.workers):
+        elif not one.evaluated or any(worker.stalled for worker in self.workers):
             self._outbox.refresh(one.incidents)
         else:
             self._outbox.evaluated(one.incidents)

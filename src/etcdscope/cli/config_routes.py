@@ -19,9 +19,11 @@ from etcdscope.cli.configuration.thresholds import default_thresholds
 from etcdscope.cli.output import notice, write_json
 from etcdscope.clock import SystemClock
 from etcdscope.inputs.errors import SettingsError
+from etcdscope.model.episode import NO_WAITS
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.incident_labels import AGENT_CAUSES, UNNAMED
+from etcdscope.model.records import replace
 from etcdscope.model.text.printable import one_line
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.matchers import BUILT_IN_LABELS, CAUSE_LABELS, parse_matchers
@@ -88,7 +90,7 @@ def _routed(queues: Sequence[ReceiverQueue], labels: Mapping[str, str]) -> Itera
     """Try every severity and cause that the labels leave open."""
     severities = [one for one in Severity if labels.get("severity") in (None, str(one))]
     causes = {labels["cause"]} if "cause" in labels else default_thresholds().keys() - AGENT_CAUSES
-    outbox = Outbox(queues, SystemClock())
+    outbox = Outbox((replace(one, notify_after=NO_WAITS) for one in queues), SystemClock())
     outbox.describe(ClusterLabels(labels["cluster"], labels, alone=True))
     outbox.put(_opened(labels, cause, severity) for cause, severity in product(causes, severities))
     for queue in queues:

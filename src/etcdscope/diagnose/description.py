@@ -52,6 +52,8 @@ class Context:
     also: Callable[[Finding], str] = field(default=lambda _: "", compare=False)
     render: RunbookRenderer = field(default=render_plain_steps, compare=False)
     find_test: FindTest = field(default=no_test, compare=False)
+    # Returns for how many seconds the fault of a finding is known to have existed.
+    fault_age: Callable[[Finding], float] = field(default=lambda _: 0.0, compare=False)
 
 
 def describe_incident(

@@ -62,10 +62,9 @@ def with_load(
     return tuple(map(named, findings))
 
 
-def names_new_writer(before: Sequence[Evidence], after: Sequence[Evidence]) -> bool:
-    """Return whether the summary has arrived since a notification, or names someone else."""
-    earlier, now = ({e.value for e in one if e.signal == LOUDEST_WRITER} for one in (before, after))
-    return bool(now - earlier)
+def loudest_writers(evidence: Sequence[Evidence]) -> frozenset[str]:
+    """Return the writer that the evidence blames, if it names one."""
+    return frozenset(str(one.value) for one in evidence if one.signal == LOUDEST_WRITER)
 
 
 def _writers(window: Window, tracks: Iterable[Track]) -> Iterator[_Load]:

@@ -24,6 +24,7 @@ from etcdscope.diagnose.endings import with_endings
 from etcdscope.diagnose.holding.rules import present_faults
 from etcdscope.diagnose.holding.wrong_data import members_with_wrong_data
 from etcdscope.diagnose.impact import kubernetes_impact, writes_are_stopped
+from etcdscope.diagnose.lifecycle.episodes import fault_age
 from etcdscope.diagnose.lifecycle.follow import follow
 from etcdscope.diagnose.lifecycle.grace import updated_grace
 from etcdscope.diagnose.lifecycle.phases import Phase
@@ -452,4 +453,5 @@ def _context(window: Window, state: State, findings: Sequence[Finding]) -> Conte
         also=partial(kubernetes_impact, window, writes_stopped=stopped),
         render=partial(state.fit_to, window),
         find_test=state.find_test,
+        fault_age=partial(fault_age, window),
     )

@@ -47,6 +47,7 @@ class Track(Struct, frozen=True):
     ``last_info_at`` is when its severity was last INFO, because an escalation may have a more
     recent cause. ``last_non_latent_at`` is when it was last seen while not latent. A latent
     finding, such as a forecast, does not affect the member yet, so it cannot explain a symptom.
+    ``last_milder_at`` is when it was last seen while not critical.
     """
 
     finding: Finding
@@ -57,6 +58,7 @@ class Track(Struct, frozen=True):
     interval: float = 0.0
     last_info_at: float = 0.0
     last_non_latent_at: float = -inf
+    last_milder_at: float = 0.0
 
     @property
     def seconds(self) -> float:
@@ -141,8 +143,23 @@ def update_tracks(
         last_non_latent_at = (
             now if not finding.latent else before.last_non_latent_at if before else -inf
         )
+        last_milder_at = (
+            now
+            if finding.severity < Severity.CRITICAL
+            else before.last_milder_at
+            if before
+            else 0.0
+        )
         updated[finding.key] = Track(
-            finding, since, now, hold_seconds, now, interval, last_info_at, last_non_latent_at
+            finding,
+            since,
+            now,
+            hold_seconds,
+            now,
+            interval,
+            last_info_at,
+            last_non_latent_at,
+            last_milder_at,
         )
     for finding in unobserved:
         old = tracks.get(finding.key)

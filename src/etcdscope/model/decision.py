@@ -8,7 +8,7 @@ from etcdscope.model.finding import Subject
 
 
 class Action(StrEnum):
-    """The effect of a finding on the open incidents."""
+    """The effect of a finding on the open incidents, or of an incident on a receiver."""
 
     OPEN = "opens an incident"
     JOIN = "joins"
@@ -18,6 +18,9 @@ class Action(StrEnum):
     CLOSE = "closes"
     NOTIFY = "notifies again of"
     KEEP_SILENT = "does not notify again of"
+    SEND = "sends"
+    SEND_COUNT = "sends, with the count"
+    WITHHOLD = "does not send"
 
 
 class Decision(Struct, frozen=True):

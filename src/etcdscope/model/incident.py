@@ -7,6 +7,7 @@ from typing import Literal
 from msgspec import Struct, field
 
 from etcdscope.model.cluster import Role
+from etcdscope.model.episode import Episode
 from etcdscope.model.finding import (
     Alternative,
     BlindSpot,
@@ -89,6 +90,7 @@ class Incident(Struct, frozen=True):
         no receiver. ``accepted_until``: when that ends, if it does.
     ``ended_by``: what closed the incident, if that is known.
     ``outage_began_at``: when a warning turned into an outage, which is later than ``since``.
+    ``episode``: the latest period in which the fault itself was a warning or critical.
     """
 
     id: str
@@ -123,6 +125,15 @@ class Incident(Struct, frozen=True):
     accepted_until: float | None = None
     ended_by: Ending = ""
     outage_began_at: float | None = None
+    episode: Episode | None = None
+
+    @property
+    def fault(self) -> tuple[str, Subject]:
+        return self.cause, self.subject
+
+    @property
+    def fault_is_present(self) -> bool:
+        return self.open and (self.episode is None or self.episode.ongoing)
 
     @property
     def open(self) -> bool:

@@ -1,9 +1,11 @@
 """How urgently a cluster needs fast polling and its next evaluation."""
 
+from math import inf
 from typing import Final
 
 from etcdscope.diagnose.causes import ABSENT, UNREACHABLE
 from etcdscope.diagnose.step import STABLE_INTERVAL_SECONDS, State
+from etcdscope.model.episode import DEFAULT_WAITS
 from etcdscope.model.finding import Severity
 from etcdscope.scheduling.evaluation_queue import Urgency
 from etcdscope.scheduling.pacing import TRIAGE_SECONDS, Pacer
@@ -45,7 +47,14 @@ def rationed_pause(state: State, pacer: Pacer, now: float, *, shown: bool) -> fl
     else:
         longest = state.idle_interval if shown else STABLE_INTERVAL_SECONDS
         pause = min(EXPLAINED_BACKOFF_RATIO * steady_seconds, longest)
-    return max(pause, MIN_RATIONED_PAUSE_SECONDS)
+    return max(min(pause, _seconds_until_due(state)), MIN_RATIONED_PAUSE_SECONDS)
+
+
+def _seconds_until_due(state: State) -> float:
+    """Return how soon people are to be notified, if an evaluation then still finds the fault."""
+    episodes = (entry.incident.episode for entry in state.tracking.open)
+    left = (one.seconds_left(DEFAULT_WAITS) for one in episodes if one and one.ongoing)
+    return min((seconds for seconds in left if seconds > 0), default=inf)
 
 
 def awaits_triage(state: State, pacer: Pacer, now: float) -> bool:

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
+from etcdscope.model.episode import NO_WAITS, Waits
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.protocols import Clock, DeliveryError, Sink
@@ -49,7 +50,9 @@ class ReceiverQueue:
     - ``wants``, ``lowest``, ``matchers``: the kinds of events, and the incidents, that it gets.
     - ``pages``: people read it, so that an incident ends for it when only a note is left,
       and critical incidents go first. Other receivers get their messages strictly in order.
-    - ``summarizes``: it gets a burst of incidents as a ``Summary``.
+    - ``alerts``: it is a program that notifies people, and so has their waits by default.
+    - ``notify_after``: its waits, once the configuration has decided them.
+    - ``summarizes``: it gets a burst of incidents as a ``Summary``, and an outage as one thread.
     - ``repeat_seconds``: after this time, it is reminded of an open incident; 0: never.
     - ``repeat_spacing_seconds``: the shortest time between two reminders, for its rate limit.
     - ``split_from``: the name of a sink whose queue it shared with others in version 0.2.
@@ -86,6 +89,17 @@ class ReceiverQueue:
     repeat_seconds: float = 0.0
     repeat_spacing_seconds: float = 0.0
     split_from: str = ""
+    alerts: bool = False
+    notify_after: Waits | None = None
+
+    @property
+    def waits(self) -> Waits:
+        return self.notify_after or NO_WAITS
+
+    @property
+    def follows_policy(self) -> bool:
+        """Return whether the notification policy decides. If not, it gets every event at once."""
+        return self.waits != NO_WAITS and EventKind.OPENED in self.wants
 
     @property
     def name(self) -> str:
@@ -96,7 +110,7 @@ class ReceiverQueue:
 
     @property
     def lowest_severity(self) -> Severity:
-        return Severity.WARNING if self.pages else self.lowest
+        return Severity.WARNING if self.pages or self.follows_policy else self.lowest
 
     def through(self, post: Post) -> "ReceiverQueue":
         """Return the queue of a sink that sends its messages with ``post``."""

@@ -3,11 +3,13 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from etcdscope.model.episode import DEFAULT_WAITS, Waits
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.matchers import LabelMatcher
 from etcdscope.sinks.receivers import ReceiverOptions
+from etcdscope.sinks.receivers.notify_after import NotifyAfterOptions
 from etcdscope.sinks.receivers.repeat import RepeatOptions
 
 
@@ -20,14 +22,31 @@ class NamedReceiver:
     options: tuple[ReceiverOptions, ...]
 
     def queues(self, clock: Clock) -> Iterator[ReceiverQueue]:
-        for queue in queues_of(self.options, clock):
+        for queue in _queues_of_table(self.options, clock):
             yield replace(queue, group=self.name, matchers=self.matchers)
 
 
-def queues_of(table: Sequence[ReceiverOptions], clock: Clock) -> Iterator[ReceiverQueue]:
-    """Yield the queues of ``[agent]`` or of a named receiver, with its repeat interval."""
+def queues_of(agent: Sequence[ReceiverOptions], clock: Clock) -> Iterator[ReceiverQueue]:
+    """Yield all queues of an agent. Those that reach people inherit its waits; programs do not."""
+    waits = _waits_in(agent) or DEFAULT_WAITS
+    for queue in _queues_of_table(agent, clock):
+        inherits = queue.notify_after is None and (queue.pages or queue.alerts)
+        yield replace(queue, notify_after=waits) if inherits else queue
+
+
+def _queues_of_table(table: Sequence[ReceiverOptions], clock: Clock) -> Iterator[ReceiverQueue]:
+    """Yield the queues of ``[agent]`` or of a named receiver, with its interval and its waits."""
     interval = next((one.seconds() for one in table if isinstance(one, RepeatOptions)), 0.0)
+    waits = _waits_in(table)
     for options in table:
         for queue in options.queues(clock):
             has_own_interval = queue.group or queue.again or queue.repeat_seconds
-            yield queue if has_own_interval else replace(queue, repeat_seconds=interval)
+            yield replace(
+                queue,
+                repeat_seconds=queue.repeat_seconds if has_own_interval else interval,
+                notify_after=waits if waits and not queue.group else queue.notify_after,
+            )
+
+
+def _waits_in(table: Sequence[ReceiverOptions]) -> Waits | None:
+    return next((one.waits() for one in table if isinstance(one, NotifyAfterOptions)), None)

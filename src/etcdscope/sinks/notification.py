@@ -4,10 +4,12 @@ from collections.abc import Mapping
 from urllib.parse import quote
 
 from msgspec import Struct, field
+from msgspec.structs import asdict
 
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.incident_labels import UNNAMED
 from etcdscope.model.records import replace
+from etcdscope.model.thread_state import ThreadState
 
 
 class NotificationThread(Struct, frozen=True):
@@ -32,11 +34,17 @@ class NotificationThread(Struct, frozen=True):
 class Notification(Event, frozen=True):
     """A queued event. Those that version 0.1 queued have an empty ``thread``.
 
-    ``reminder``: nothing has changed, but the incident is still open.
+    ``reminder``: nothing has changed, but the incident is still open. ``state``: what the
+    notification policy remembers after this message.
     """
 
     thread: NotificationThread = NotificationThread()
     reminder: bool = False
+    state: ThreadState = ThreadState()
+
+    @classmethod
+    def of(cls, event: Event, thread: NotificationThread) -> "Notification":
+        return cls(**asdict(event) | {"thread": thread})
 
     @property
     def about(self) -> Incident:

@@ -49,8 +49,8 @@ class Outbox:
         named = _by_name(receivers)
         self.queue = Queue(clock, bounds, QueueFile(path) if path else None, _sizes(named))
         self.durable = path is not None
-        self.router = Router(self.queue)
         self.receipts = ReceiptStore(self.queue)
+        self.router = Router(self.queue, self.receipts)
         self.deliveries = [*map(self._delivery, named.values())]
         self._failed_names: set[str] = set()
         self._woken = asyncio.Event()

@@ -1,4 +1,4 @@
-"""Which receivers have accepted the start and the end of each recent incident."""
+"""Which receivers have accepted the start and the end of each recent incident, or why not."""
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
@@ -11,6 +11,7 @@ from etcdscope.model.incident import EventKind
 from etcdscope.model.records import replace
 from etcdscope.sinks.queue import Queue
 from etcdscope.sinks.queue_file import QueueEntry
+from etcdscope.sinks.withheld import Withheld
 
 MAX_INCIDENTS: Final = 10_000
 _RECORD: Final = "receipts"
@@ -31,6 +32,7 @@ class Receipt(Struct):
 class _IncidentReceipts(Struct):
     created_at: float
     by_receiver: dict[str, Receipt] = field(default_factory=dict)
+    withheld: dict[str, Withheld] = field(default_factory=dict)
 
 
 class _IncidentId(Struct):
@@ -76,6 +78,22 @@ class ReceiptStore:
             self._receipt(header.key, receiver).dropped += 1
             self._save(header.key)
 
+    def withhold(self, cluster: str, incident_id: str, receiver: str, why: Withheld | None) -> None:
+        """Record why a receiver gets no message. That another incident covers it stays true."""
+        key = f"{cluster} {incident_id}"
+        before = self._incidents[key].withheld.get(receiver) if key in self._incidents else None
+        if why == before or (before and before.reported_in):
+            return
+        if why is None:
+            del self._incidents[key].withheld[receiver]
+        else:
+            self._record(key).withheld[receiver] = why
+        self._save(key)
+
+    def withheld(self, cluster: str, incident_id: str) -> dict[str, Withheld]:
+        records = map(self._incidents.get, self._keys(cluster, incident_id))
+        return {name: why for one in records if one for name, why in one.withheld.items()}
+
     def of_incident(self, cluster: str, incident_id: str) -> dict[str, Receipt]:
         """Return the receipts by the name that each receiver had at the time."""
         found: dict[str, Receipt] = {}
@@ -92,12 +110,15 @@ class ReceiptStore:
         return sum(header.key in keys for header in _headers(self._queue[receiver].entries))
 
     def _receipt(self, key: str, receiver: str) -> Receipt:
+        return self._record(key).by_receiver.setdefault(receiver, Receipt())
+
+    def _record(self, key: str) -> _IncidentReceipts:
         record = self._incidents.setdefault(key, _IncidentReceipts(self._queue.clock.now()))
         if len(self._incidents) > MAX_INCIDENTS:
             oldest = next(iter(self._incidents))
             del self._incidents[oldest]
             self._save(oldest)
-        return record.by_receiver.setdefault(receiver, Receipt())
+        return record
 
     def _save(self, key: str) -> None:
         self._queue.remember(_RECORD, key, self._incidents.get(key))

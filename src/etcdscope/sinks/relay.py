@@ -17,9 +17,10 @@ from etcdscope.sinks.tracking import ClusterLabels
 
 
 class StillOpen(msgspec.Struct, frozen=True):
-    """The open incidents of a cluster that a worker has just evaluated."""
+    """The open incidents of a cluster. ``evaluated``: it also proves that evaluation works."""
 
     incidents: tuple[Incident, ...]
+    evaluated: bool = True
 
 
 Relayed = Event | bytes | StillOpen | ClusterLabels
@@ -68,6 +69,9 @@ class Relay:
 
     def describe(self, cluster: ClusterLabels) -> None:
         self._send(_CLUSTER, msgspec.msgpack.encode(cluster))
+
+    def refresh(self, incidents: Sequence[Incident]) -> None:
+        self._send(_EVALUATED, msgspec.msgpack.encode(StillOpen(tuple(incidents), evaluated=False)))
 
     def evaluated(self, incidents: Sequence[Incident]) -> None:
         self._send(_EVALUATED, msgspec.msgpack.encode(StillOpen(tuple(incidents))))

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable
 
-from etcdscope.model.finding import Severity
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.tracking import TrackedIncident
 
@@ -35,4 +34,4 @@ def due_reminders(
 def _persists(tracked: TrackedIncident) -> bool:
     """Return whether the fault is known to go on. Otherwise, another agent may have resolved it."""
     incident = tracked.incident
-    return incident.severity > Severity.INFO and not (incident.recovering or tracked.held_until)
+    return tracked.needs_attention and not (incident.recovering or tracked.held_until)

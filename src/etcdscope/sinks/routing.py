@@ -3,20 +3,22 @@
 Matchers and silences decide whether a receiver gets the start of an incident. A receiver that got
 the start gets the end, whatever has changed since. The record of that is written in the same
 transaction as the queued message, so that the two agree after a crash.
+
+A receiver without waits gets each event as it comes. For the others, ``policy_stage.py`` decides.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
-
-from msgspec.structs import asdict
 
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident, MemberState
 from etcdscope.model.incident_labels import UNNAMED
 from etcdscope.model.records import replace
 from etcdscope.model.text.printable import truncate_middle
+from etcdscope.sinks import withheld
 from etcdscope.sinks.agent_routes import agent_routes
 from etcdscope.sinks.deliver import ReceiverQueue, encoded
+from etcdscope.sinks.episode_log import EpisodeLog
 from etcdscope.sinks.location import location_of
 from etcdscope.sinks.matchers import all_match, selects_cluster
 from etcdscope.sinks.notification import (
@@ -25,7 +27,9 @@ from etcdscope.sinks.notification import (
     closing_event,
     incident_url,
 )
+from etcdscope.sinks.policy_stage import PolicyStage
 from etcdscope.sinks.queue import Queue
+from etcdscope.sinks.receipts import ReceiptStore
 from etcdscope.sinks.reminders import due_reminders
 from etcdscope.sinks.silences import Silence, SilenceStore
 from etcdscope.sinks.tracking import ClusterLabels, TrackedIncident
@@ -40,12 +44,14 @@ _RECORD: Final = "incident"
 class Router:
     """Queues the notifications of each receiver."""
 
-    def __init__(self, queue: Queue) -> None:
+    def __init__(self, queue: Queue, receipts: ReceiptStore) -> None:
+        self.episodes = EpisodeLog(queue)
         self.silences = SilenceStore(queue)
         self.external_url = ""
         self._queue = queue
+        self._receipts = receipts
         self._receivers: Mapping[str, ReceiverQueue] = {}
-        self._open = queue.recall(_RECORD, TrackedIncident)
+        self._tracked = queue.recall(_RECORD, TrackedIncident)
         self._labels: dict[str, Mapping[str, str]] = {}
         self._members: dict[str, Sequence[MemberState]] = {}
         self._only_cluster = ""
@@ -53,21 +59,21 @@ class Router:
         self._applied_silences: list[Silence] = []
         self._outdated = False
         self._start_was_queued = False
-        for tracked in self._open.values():
+        for tracked in self._tracked.values():
             tracked.held_until = queue.clock.now() + SETTLE_SECONDS
 
     def configure(self, receivers: Mapping[str, ReceiverQueue], renamed: Mapping[str, str]) -> None:
         """Route to these receivers from now on. ``renamed``: new queue names by old ones."""
         self._receivers, self._outdated = receivers, True
-        for tracked in self._open.values():
+        for tracked in self._tracked.values():
             sent = {renamed.get(name, name): last for name, last in tracked.sent.items()}
             tracked.sent = {name: last for name, last in sent.items() if name in receivers}
             tracked.behind = {renamed.get(name, name) for name in tracked.behind}
-            self._save(tracked)
+            self.save(tracked)
 
     def copy_receiver(self, name: str, copy: str) -> None:
         """Owe ``copy`` the same ends as the receiver ``name``; call before ``configure``."""
-        for tracked in self._open.values():
+        for tracked in self._tracked.values():
             if name in tracked.sent:
                 tracked.sent[copy] = tracked.sent[name]
             if name in tracked.behind:
@@ -84,34 +90,39 @@ class Router:
         """Continue the incidents of a renamed cluster, in the threads that receivers know."""
         self._labels.pop(old, None)
         self._members.pop(old, None)
+        self.episodes.rename(old, new)
         if old in self._without_quorum:
             self._without_quorum = self._without_quorum - {old} | {new}
-        for tracked in [one for one in self._open.values() if one.cluster == old]:
-            del self._open[tracked.record_key]
+        for tracked in [one for one in self._tracked.values() if one.cluster == old]:
+            del self._tracked[tracked.record_key]
             self._queue.remember(_RECORD, tracked.record_key, None)
             tracked.cluster = new
-            self._open[tracked.record_key] = tracked
-            self._save(tracked)
+            self._tracked[tracked.record_key] = tracked
+            self.save(tracked)
 
     @property
     def is_idle(self) -> bool:
         """Return whether ``catch_up`` has nothing to send, however much time passes."""
-        return not self._open
+        return not self._tracked
+
+    @property
+    def _open(self) -> list[TrackedIncident]:
+        return [tracked for tracked in self._tracked.values() if tracked.incident.open]
 
     def open_incidents(self) -> dict[str, tuple[Incident, ...]]:
         """Return the incidents that have not ended, by the configured name of their cluster."""
         found: dict[str, tuple[Incident, ...]] = {}
-        for tracked in self._open.values():
+        for tracked in self._open:
             found[tracked.cluster] = (*found.get(tracked.cluster, ()), tracked.incident)
         return found
 
     def sent_to(self, name: str) -> list[Notification]:
         """Return the last notification of each incident whose end this receiver is owed."""
-        return [tracked.sent[name] for tracked in self._open.values() if name in tracked.sent]
+        return [tracked.sent[name] for tracked in self._tracked.values() if name in tracked.sent]
 
     def matched_by(self, silence: Silence) -> Iterator[tuple[TrackedIncident, set[str]]]:
         """Yield the open incidents that match, each with the causes for which it passes."""
-        for tracked in self._open.values():
+        for tracked in self._open:
             if all_match(silence.matchers, self._labels_of(tracked)):
                 yield tracked, silence.unnamed(self._protected(tracked))
 
@@ -123,19 +134,24 @@ class Router:
 
     def resume(self, incidents: Sequence[Incident], *, complete: bool) -> None:
         """Continue with the incidents of the previous run. ``complete``: there are no others."""
-        known = set(self._open)
+        known = {tracked.record_key for tracked in self._open}
         resumed = {one.record_key: one for one in map(self._refreshed, incidents)}
         if not self._queue.has_records:  # nothing says who was notified, so assume everybody
             for key in resumed.keys() - known:
                 self._assume_sent(resumed[key])
         for key in known - resumed.keys() if complete else ():
-            tracked = self._open[key]
+            tracked = self._tracked[key]
             self._advance(tracked, closing_event(tracked.incident, self._queue.clock.now()))
 
     def refresh(self, incidents: Iterable[Incident]) -> None:
-        """Take the present numbers and effects of open incidents, which no event announces."""
-        for incident in incidents:
-            self._refreshed(incident)
+        """Take the durations, numbers and effects of open incidents, which no event announces."""
+        clusters = set()
+        for tracked in map(self._refreshed, incidents):
+            episode = tracked.incident.episode
+            if tracked.held_until and episode and episode.ongoing and not tracked.group:
+                tracked.held_until = self._queue.clock.now()  # it was found again after a restart
+            clusters.add(tracked.cluster)
+        self._apply_policy(clusters)
 
     def follow(self, event: Event) -> None:
         """Queue an event for the receivers that are to get it now."""
@@ -144,9 +160,9 @@ class Router:
             new = TrackedIncident(cluster, event)
             if new.group and len(self._labels) > 1:
                 new.held_until = self._queue.clock.now() + GROUP_WAIT_SECONDS
-            if event.kind is EventKind.CLOSED and new.record_key not in self._open:
+            if event.kind is EventKind.CLOSED and new.record_key not in self._tracked:
                 self._assume_sent(new)
-            self._advance(self._open.setdefault(new.record_key, new), event)
+            self._advance(self._tracked.setdefault(new.record_key, new), event)
             return
         if event.verdict:
             self._members[cluster] = event.verdict.members
@@ -160,85 +176,132 @@ class Router:
                 self._queue.put(name, encoded(event))
 
     def catch_up(self) -> None:
-        """Send reminders, and what a silence, a hold or the old configuration has kept back."""
+        """Send reminders, and what the policy, a silence or the old configuration has kept back."""
         now, silences = self._queue.clock.now(), self.silences.active()
         everything = self._outdated or silences != self._applied_silences
         self._outdated, self._applied_silences = False, silences
         started, self._start_was_queued = self._start_was_queued, False
-        for tracked in self._open.values():
+        clusters = set()
+        for tracked in self._tracked.values():
             released = 0 < tracked.held_until <= now
             if released:
                 tracked.held_until = 0.0
             # A failing receiver affects more clusters as their messages get stuck.
             if everything or released or (started and tracked.agent):
                 self._notify(tracked, now)
+                clusters.add(tracked.cluster)
+            elif any(last.state.quiet_since for last in tracked.sent.values()):
+                clusters.add(tracked.cluster)
+        self._apply_policy(clusters)
         for name, receiver in self._receivers.items():
             # Reminders must not pile up while a receiver is down.
             if receiver.repeat_seconds and not (receiver.retired or self._queue[name].entries):
-                for tracked in due_reminders(receiver, self._open.values(), now, self._is_silenced):
+                for tracked in due_reminders(
+                    receiver, self._tracked.values(), now, self.is_silenced
+                ):
                     self._remind(tracked, name, now)
 
+    def _apply_policy(self, clusters: Iterable[str]) -> None:
+        by_cluster: dict[str, list[TrackedIncident]] = {name: [] for name in sorted(clusters)}
+        for tracked in self._tracked.values() if by_cluster else ():
+            if tracked.cluster in by_cluster:
+                by_cluster[tracked.cluster].append(tracked)
+        waiting = {name: one for name, one in self._receivers.items() if one.follows_policy}
+        for incidents in by_cluster.values():
+            for name, receiver in waiting.items():
+                PolicyStage(self, name, receiver, incidents, self._queue.clock.now()).run()
+            for tracked in incidents:
+                if not (tracked.incident.open or tracked.sent):
+                    del self._tracked[tracked.record_key]
+                    self._queue.remember(_RECORD, tracked.record_key, None)
+
     def _remind(self, tracked: TrackedIncident, name: str, at: float) -> None:
-        message = _notification(tracked.event, tracked.sent[name].thread)
-        self._send(tracked, name, replace(message, kind=EventKind.CHANGED, at=at, reminder=True))
+        last = tracked.sent[name]
+        message = _in_thread_of(last, tracked.event)
+        differs = _diagnosis(message.about) != _diagnosis(last.about)
+        if differs and self._receivers[name].follows_policy:
+            message = last  # the policy has not passed the change
+        self.send(tracked, name, replace(message, kind=EventKind.CHANGED, at=at, reminder=True))
 
     def _refreshed(self, incident: Incident) -> TrackedIncident:
         now, name = self._queue.clock.now(), incident.cluster_name
         event = Event(EventKind.CHANGED, now, incident.cluster, incident, cluster_name=name)
         new = TrackedIncident(name or self._only_cluster, event, held_until=now + SETTLE_SECONDS)
-        tracked = self._open.setdefault(new.record_key, new)
+        tracked = self._tracked.setdefault(new.record_key, new)
         before = tracked.incident
         self._outdated |= (incident.cause, incident.effects) != (before.cause, before.effects)
         tracked.event = replace(tracked.event, incident=incident, cluster_name=name)
+        self.episodes.record(tracked.cluster, incident)
+        if _stage_of_episode(incident) != _stage_of_episode(before):
+            self.episodes.save(tracked.cluster)
+            self.save(tracked)
         return tracked
 
     def _assume_sent(self, tracked: TrackedIncident) -> None:
         for name, receiver in self._receivers.items():
-            if self._wants(receiver, tracked):
-                tracked.sent[name] = self._first(tracked, name, tracked.incident.opened_at)
-        self._save(tracked)
+            episode = tracked.incident.episode
+            still_waited = receiver.follows_policy and episode and episode.short
+            if self.wants(receiver, tracked) and not still_waited:
+                tracked.sent[name] = self.first(tracked, name, tracked.incident.opened_at)
+        self.save(tracked)
 
     def _advance(self, tracked: TrackedIncident, event: Event) -> None:
-        tracked.event, closed = event, event.kind is EventKind.CLOSED
-        for name in [*tracked.sent]:
-            if closed or tracked.incident.severity < self._receivers[name].lowest_severity:
-                self._end(tracked, name)
-        if closed:
-            del self._open[tracked.record_key]
-            self._queue.remember(_RECORD, tracked.record_key, None)
-            return
+        tracked.event = event
+        if tracked.incident.episode:
+            self.episodes.record(tracked.cluster, tracked.incident)
+            self.episodes.save(tracked.cluster)
         if not tracked.group:
             tracked.held_until = 0.0
         tracked.behind = set(tracked.sent)
         # A silence may begin and end between two calls of ``catch_up``.
         self._outdated |= self.silences.active() != self._applied_silences
         self._notify(tracked, event.at)
-        self._save(tracked)
+        self.save(tracked)
+        self._apply_policy([tracked.cluster])
 
     def _notify(self, tracked: TrackedIncident, at: float) -> None:
-        """Send the start, or the latest change, to the receivers that lack it."""
-        if tracked.held_until or self._is_silenced(tracked):
-            return
+        """Send the start, the latest change or the end to the receivers without waits."""
+        incident, silenced = tracked.incident, self.is_silenced(tracked)
+        if incident.open and incident.severity > Severity.INFO:
+            self.withhold(tracked, withheld.EVERYBODY, self._obstacle(tracked, silenced=silenced))
+        is_over = not incident.open or bool(incident.accepted)
         for name, receiver in self._receivers.items():
-            if last := tracked.sent.get(name):
-                if name not in tracked.behind or receiver.retired:
-                    continue
-                message = _notification(tracked.event, last.thread)
-                message = replace(message, kind=EventKind.CHANGED, at=at)
-            elif self._wants(receiver, tracked) and not self._group_was_sent(tracked, name):
-                message = self._first(tracked, name, at)
-            else:
+            if receiver.follows_policy:
                 continue
-            self._send(tracked, name, message)
+            if is_over or incident.severity < receiver.lowest_severity:
+                self._end(tracked, name)
+            elif not (tracked.held_until or silenced or receiver.retired):
+                self._start_or_update(tracked, name, at)
 
-    def _send(self, tracked: TrackedIncident, name: str, message: Notification) -> None:
+    def _start_or_update(self, tracked: TrackedIncident, name: str, at: float) -> None:
+        receiver, last = self._receivers[name], tracked.sent.get(name)
+        if last is None:
+            if self.wants(receiver, tracked) and not self.group_was_sent(tracked, name):
+                self.send(tracked, name, self.first(tracked, name, at))
+        elif name in tracked.behind:
+            change = replace(tracked.event, kind=EventKind.CHANGED, at=at)
+            self.send(tracked, name, _in_thread_of(last, change))
+
+    def _obstacle(self, tracked: TrackedIncident, *, silenced: bool) -> withheld.Withheld | None:
+        """Return what keeps an incident from all receivers."""
+        if tracked.incident.accepted:
+            return withheld.accepted(tracked.incident)
+        if not any(self.wants(receiver, tracked) for receiver in self._receivers.values()):
+            return None if tracked.sent else withheld.UNROUTED
+        return withheld.SILENCED if silenced else None
+
+    def withhold(self, tracked: TrackedIncident, name: str, why: withheld.Withheld | None) -> None:
+        if name not in tracked.sent:
+            self._receipts.withhold(tracked.event.cluster_name, tracked.incident.id, name, why)
+
+    def send(self, tracked: TrackedIncident, name: str, message: Notification) -> None:
         self._queue.put(name, encoded(message))
         self._start_was_queued |= message.kind is EventKind.OPENED
         tracked.sent[name] = message
         tracked.behind.discard(name)
-        self._save(tracked)
+        self.save(tracked)
 
-    def _first(self, tracked: TrackedIncident, name: str, at: float) -> Notification:
+    def first(self, tracked: TrackedIncident, name: str, at: float) -> Notification:
         incident, key = self._with_group(tracked, self._receivers[name]), tracked.fault_key()
         # Another open incident may have begun with this cause and subject.
         if any(last.thread.key == key for last in self.sent_to(name)):
@@ -249,29 +312,42 @@ class Router:
             summary=incident.summary,
             at=at,
             labels=self._labels.get(tracked.cluster, {}),
-            url=incident_url(self.external_url, tracked.cluster, incident.id),
+            url=self.url_of(tracked),
             name=tracked.cluster,
             location=location_of(incident, self._members.get(tracked.cluster, ())),
         )
         if host := tracked.agent:
             thread = replace(thread, cluster=f"agent {host}", agent=host, name="", labels={})
         event = replace(tracked.event, kind=EventKind.OPENED, at=at, incident=incident)
-        return _notification(event, thread)
+        return Notification.of(event, thread)
+
+    def url_of(self, tracked: TrackedIncident) -> str:
+        return incident_url(self.external_url, tracked.cluster, tracked.incident.id)
 
     def _end(self, tracked: TrackedIncident, name: str) -> None:
-        last, event, left = tracked.sent.pop(name), tracked.event, tracked.incident
+        last, event, left = tracked.sent.get(name), tracked.event, tracked.incident
+        if last is None:
+            return
+        if left.accepted:
+            event = closing_event(left, event.at, f"Accepted: {left.accepted}")
         # A note may stay for days, so for people the incident is over when only a note is left.
-        if self._receivers[name].pages and left.severity is Severity.INFO:
+        elif self._receivers[name].pages and left.severity is Severity.INFO:
             note = left.note or f"Only a note is left: {left.summary}."
-            event = closing_event(last.about, event.at, note)
-        self._queue.put(name, encoded(_notification(event, last.thread)))
+            event = closing_event(replace(last.about, ended_by=left.ended_by), event.at, note)
+        self.send_end(tracked, name, _in_thread_of(last, event))
+
+    def send_end(self, tracked: TrackedIncident, name: str, message: Notification) -> None:
+        self._queue.put(name, encoded(message))
+        del tracked.sent[name]
+        self.save(tracked)
         for other in self._rest_of_group(tracked):
             other.held_until = self._queue.clock.now() + SETTLE_SECONDS
 
-    def _wants(self, receiver: ReceiverQueue, tracked: TrackedIncident) -> bool:
+    def wants(self, receiver: ReceiverQueue, tracked: TrackedIncident) -> bool:
         return (
             EventKind.OPENED in receiver.wants
             and not receiver.retired
+            and not tracked.incident.accepted
             and tracked.incident.severity >= receiver.lowest_severity
             and self._matches(receiver, tracked)
         )
@@ -279,10 +355,10 @@ class Router:
     def _matches(self, receiver: ReceiverQueue, tracked: TrackedIncident) -> bool:
         if not tracked.agent:
             return all_match(receiver.matchers, self._labels_of(tracked))
-        routes = agent_routes(tracked, self._receivers, self._labels, self._open.values())
+        routes = agent_routes(tracked, self._receivers, self._labels, self._tracked.values())
         return any(all_match(receiver.matchers, labels) for labels in routes)
 
-    def _is_silenced(self, tracked: TrackedIncident) -> bool:
+    def is_silenced(self, tracked: TrackedIncident) -> bool:
         labels, protected = self._labels_of(tracked), self._protected(tracked)
         return any(
             all_match(silence.matchers, labels) and not silence.unnamed(protected)
@@ -297,22 +373,37 @@ class Router:
 
     def _rest_of_group(self, tracked: TrackedIncident) -> Iterator[TrackedIncident]:
         if group := tracked.group:
-            yield from (o for o in self._open.values() if o.group == group and o is not tracked)
+            others = (one for one in self._open if one.record_key != tracked.record_key)
+            yield from (one for one in others if one.group == group)
 
-    def _group_was_sent(self, tracked: TrackedIncident, name: str) -> bool:
+    def group_was_sent(self, tracked: TrackedIncident, name: str) -> bool:
         return any(name in other.sent for other in self._rest_of_group(tracked))
 
     def _with_group(self, tracked: TrackedIncident, receiver: ReceiverQueue) -> Incident:
         """Return the incident; its summary lists the other clusters that it stands for."""
-        others = sorted(o.cluster for o in self._rest_of_group(tracked) if self._wants(receiver, o))
+        others = sorted(o.cluster for o in self._rest_of_group(tracked) if self.wants(receiver, o))
         if not others:
             return tracked.incident
         also = f"{len(others) + 1} clusters in all, also {truncate_middle(', '.join(others), 200)}"
         return replace(tracked.incident, summary=f"{tracked.incident.summary} ({also})")
 
-    def _save(self, tracked: TrackedIncident) -> None:
+    def save(self, tracked: TrackedIncident) -> None:
         self._queue.remember(_RECORD, tracked.record_key, tracked)
 
 
-def _notification(event: Event, thread: NotificationThread) -> Notification:
-    return Notification(**asdict(event) | {"thread": thread})
+def _in_thread_of(last: Notification, event: Event) -> Notification:
+    """Return the event under the id that the receiver knows, which may be an earlier incident's."""
+    message = Notification.of(event, last.thread)
+    incident = replace(message.about, id=last.about.id, since=last.about.since)
+    return replace(message, incident=incident, state=last.state)
+
+
+def _diagnosis(incident: Incident) -> tuple[object, ...]:
+    return incident.fault, incident.severity
+
+
+def _stage_of_episode(incident: Incident) -> tuple[object, ...]:
+    """Return what a restarted agent must know. That the episode grows is not worth a write."""
+    if (episode := incident.episode) is None:
+        return ()
+    return episode.span.since, episode.critical and episode.critical.since, episode.ongoing

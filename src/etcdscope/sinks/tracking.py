@@ -8,12 +8,13 @@ from typing import Final
 import msgspec
 from msgspec import Struct, field
 
-from etcdscope.model.incident import Event, Incident
+from etcdscope.model.incident import Event, Incident, needing_attention
 from etcdscope.model.incident_labels import (
     AGENT_CAUSES,
     built_in_labels,
     protected_causes,
 )
+from etcdscope.model.records import replace
 from etcdscope.sinks.notification import Notification
 
 # One expired certificate may hide hundreds of clusters. That is one problem.
@@ -30,7 +31,7 @@ class ClusterLabels(Struct, frozen=True):
 
 
 class TrackedIncident(Struct):
-    """The record of one open incident, which survives a restart.
+    """The record of an incident that is open, or whose end is held back. It survives a restart.
 
     ``cluster``: the configured name. ``event``: the latest one. ``sent``: the last notification of
     each receiver that got the start. ``behind``: those of them that have missed a change.
@@ -47,6 +48,14 @@ class TrackedIncident(Struct):
     def incident(self) -> Incident:
         assert self.event.incident is not None
         return self.event.incident
+
+    @property
+    def needs_attention(self) -> bool:
+        return self.incident.open and bool(needing_attention([self.incident]))
+
+    def showing(self, incident: Incident) -> "TrackedIncident":
+        """Return a copy with the version of the incident that a receiver is to get."""
+        return replace(self, event=replace(self.event, incident=incident))
 
     @property
     def record_key(self) -> str:

@@ -156,6 +156,7 @@ def with_cause(case: Case) -> tuple[OpenIncident, Decision]:
         cause_seen_at=cause.last,
         severe_at=severe_at,
         reported_causes=reported,
+        earlier_writers=case.open.named_writers,
     )
     return _recovering_if_over(tracked, case), decision
 

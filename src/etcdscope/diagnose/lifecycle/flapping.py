@@ -95,16 +95,18 @@ def is_next_episode(cause: Track, incident: Incident, last_seen: float) -> bool:
 
 def is_recurrence(finding: Finding, incident: Incident) -> bool:
     """Return whether a finding is the fault of that incident, perhaps under another cause id."""
-    causes = {finding.detector, incident.cause}
+    return is_same_fault(finding.key, incident.fault)
+
+
+def is_same_fault(first: Key, second: Key) -> bool:
+    causes, same_subject = {first[0], second[0]}, first[1] == second[1]
     if causes <= NETWORK:
-        return subjects_overlap(finding.subject, incident.subject)
+        return subjects_overlap(first[1], second[1])
     if causes <= STORAGE:
         return True  # shared storage stalls for one member, then for another, then for all
     if len(causes) > 1 and causes <= _EXITS:
-        return finding.subject == incident.subject
-    return len(causes) == 1 and (
-        causes <= ONE_INCIDENT_PER_CLUSTER or finding.subject == incident.subject
-    )
+        return same_subject
+    return len(causes) == 1 and (causes <= ONE_INCIDENT_PER_CLUSTER or same_subject)
 
 
 def moves_between_members(reported_causes: Sequence[Key]) -> bool:

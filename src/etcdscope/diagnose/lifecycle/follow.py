@@ -5,9 +5,10 @@
 3. Each other group joins an incident (``joining.py``), or opens one (``opening.py``).
 4. Incidents without findings recover and close (``closing.py``).
 
-Whenever an incident is updated, ``notifying.py`` decides whether receivers hear of it.
+Whenever an incident is updated, ``notifying.py`` decides whether that is an event.
 """
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
@@ -15,6 +16,7 @@ from etcdscope.detect.detector import Detector
 from etcdscope.detect.families.consensus.leadership import leader_flapping
 from etcdscope.diagnose.description import Context
 from etcdscope.diagnose.lifecycle import changing, closing, joining, notifying, opening, wording
+from etcdscope.diagnose.lifecycle.episodes import updated_episode
 from etcdscope.diagnose.lifecycle.flapping import FLAP_SECONDS, recent
 from etcdscope.diagnose.lifecycle.outage import updated_outage, with_end_of_downtime
 from etcdscope.diagnose.lifecycle.phases import Phase, Trigger
@@ -84,6 +86,7 @@ class _Incidents:
         self._inputs = inputs
         self._open = {tracked.incident.id: tracked for tracked in incidents}
         self._with_findings: set[str] = set()
+        self._joined: defaultdict[str, set[Key]] = defaultdict(set)
         self._recovered: list[OpenIncident] = []
         self._downgraded: list[Incident] = []  # as they were before a milder cause took over
         self._events: list[Event] = []
@@ -131,15 +134,18 @@ class _Incidents:
             self._open.pop(tracked.incident.id, None)
             self._open[tracked.incident.id] = tracked
             self._with_findings.add(tracked.incident.id)
+            self._joined[tracked.incident.id] |= candidate.group.keys
 
     def advance_phases(self) -> None:
         """Move each incident to its next phase, and close those that have recovered."""
         inputs = self._inputs
         for incident_id, before in list(self._open.items()):
             tracks = inputs.tracks_of(before.keys)
+            episode = updated_episode(before, self._joined[incident_id], inputs)
+            incident = replace(before.incident, episode=episode)
             tracked = replace(
                 before,
-                incident=with_end_of_downtime(before.incident, tracks, inputs.now),
+                incident=with_end_of_downtime(incident, tracks, inputs.now),
                 outage=updated_outage(before.outage, tracks, inputs.now),
             )
             tracked = closing.advance_phase(
@@ -160,7 +166,7 @@ class _Incidents:
             self._open[incident_id] = counted = replace(tracked, elections=count)
             if count and incident_id not in notified:
                 self._notify_if_due(tracked, counted, _ELECTIONS)
-        return [self._with_elections(event) for event in (*events, *self.take_events())]
+        return [self._completed(event) for event in (*events, *self.take_events())]
 
     def take_events(self) -> list[Event]:
         events, self._events = self._events, []
@@ -256,11 +262,11 @@ class _Incidents:
         closed = replace(tracked.incident, closed_at=self._inputs.now, note=note)
         self._emit(EventKind.CLOSED, wording.with_worst_summary(closed, tracked.worst))
 
-    def _with_elections(self, event: Event) -> Event:
+    def _completed(self, event: Event) -> Event:
+        """Add what is known only at the end of the evaluation."""
         if event.incident and (tracked := self._open.get(event.incident.id)):
-            return replace(
-                event, incident=wording.with_elections(event.incident, tracked.elections)
-            )
+            incident = replace(event.incident, episode=tracked.incident.episode)
+            return replace(event, incident=wording.with_elections(incident, tracked.elections))
         return event
 
     def _emit(self, kind: EventKind, incident: Incident) -> None:

@@ -1,4 +1,4 @@
-"""The rules that decide whether receivers are notified again of an open incident.
+"""The rules that decide whether an open incident gets another event.
 
 Each rule takes an ``Update``: an incident before and after an evaluation. It returns a decision, or
 None if it does not apply. In the reason of a decision, "it" is the fault.
@@ -11,7 +11,7 @@ from msgspec import Struct
 from etcdscope.diagnose.causes import ONE_INCIDENT_PER_CLUSTER
 from etcdscope.diagnose.lifecycle.flapping import RECURRENCES
 from etcdscope.diagnose.lifecycle.state import OpenIncident
-from etcdscope.diagnose.load import names_new_writer
+from etcdscope.diagnose.load import loudest_writers
 from etcdscope.diagnose.tracks import Track
 from etcdscope.model.decision import Action, Decision
 from etcdscope.model.incident import Incident
@@ -73,14 +73,14 @@ def third_episode(update: Update) -> Decision | None:
 
 
 def wider_deletion(update: Update) -> Decision | None:
-    before, after = (_deleted_prefix(one.incident) for one in (update.before, update.after))
+    before, after = (deleted_prefix(one.incident) for one in (update.before, update.after))
     if not after.startswith(before):
         return Decision(Action.NOTIFY, "keys outside the reported prefix were deleted")
     return None
 
 
 def writer_named(update: Update) -> Decision | None:
-    if names_new_writer(update.before.incident.evidence, update.after.incident.evidence):
+    if loudest_writers(update.after.incident.evidence) - update.before.named_writers:
         return Decision(Action.NOTIFY, "its busiest writer has become known")
     return None
 
@@ -109,5 +109,5 @@ RULES: Final = (
 )
 
 
-def _deleted_prefix(incident: Incident) -> str:
+def deleted_prefix(incident: Incident) -> str:
     return next((str(item.value) for item in incident.evidence if item.signal == COMMON_PREFIX), "")

@@ -1,6 +1,7 @@
 """The open incidents, and what else the lifecycle remembers between evaluations."""
 
 from collections.abc import Mapping
+from math import inf
 from typing import Self
 
 from msgspec import Struct, field
@@ -8,6 +9,7 @@ from msgspec import Struct, field
 from etcdscope.diagnose.lifecycle import wording
 from etcdscope.diagnose.lifecycle.outage import Outage
 from etcdscope.diagnose.lifecycle.phases import TRANSITIONS, Phase, Trigger
+from etcdscope.diagnose.load import loudest_writers
 from etcdscope.diagnose.tracks import Key, Track
 from etcdscope.model.decision import Decision
 from etcdscope.model.finding import Limits
@@ -33,6 +35,8 @@ class OpenIncident(Struct, frozen=True):
     elections: int = 0  # recent leader changes, if the cause triggers repeated elections
     worst: Incident | None = None  # the last notification that had the highest severity
     thresholds: Mapping[str, Limits] = field(default_factory=dict)  # that last found its cause
+    earlier_writers: frozenset[str] = frozenset()  # those that its evidence has named before
+    restored_at: float = -inf
 
     @classmethod
     def restored(cls, incident: Incident, now: float) -> Self:
@@ -41,14 +45,26 @@ class OpenIncident(Struct, frozen=True):
         keys = frozenset((cause, incident.subject) for cause in causes)
         if incident.recovering and incident.cause_summary:
             incident = replace(incident, summary=incident.cause_summary, recovering=False)
+        if incident.episode:
+            incident = replace(incident, episode=replace(incident.episode, ongoing=False))
         until = now + RESTORED_HOLD_SECONDS
         return cls(
-            incident, keys, Phase.RESTORED, hold_until=until, cause_seen_at=now, worst=incident
+            incident,
+            keys,
+            Phase.RESTORED,
+            hold_until=until,
+            cause_seen_at=now,
+            worst=incident,
+            restored_at=now,
         )
 
     @property
     def cause(self) -> Key:
         return self.incident.cause, self.incident.subject
+
+    @property
+    def named_writers(self) -> frozenset[str]:
+        return self.earlier_writers | loudest_writers(self.incident.evidence)
 
     @property
     def cause_is_over(self) -> bool:

@@ -42,6 +42,7 @@ def at_its_worst(versions: Sequence[Incident]) -> Incident:
         accepted=last.accepted,
         accepted_until=last.accepted_until,
         episodes=last.episodes,
+        episode=last.episode,
         outage_ended_at=last.outage_ended_at,
         names={**last.names, **shown.names},
         effects=tuple(effect for effect in effects if effect != shown.cause),

@@ -90,6 +90,7 @@ def _queue(sink: "AlertmanagerSink", settings: AlertmanagerSettings) -> Receiver
         again=settings.resend_seconds,
         resume=sink.resume,
         lowest=settings.lowest,
+        alerts=True,
     ).through(sink.post)
 
 

@@ -11,6 +11,7 @@ from etcdscope.model.public.reshaping import Moment, moment
 from etcdscope.surfaces.report.availability import ServiceState
 from etcdscope.surfaces.report.history import ClusterHistory
 from etcdscope.surfaces.report.postmortem import Postmortem
+from etcdscope.surfaces.report.short_faults import ShortFaults, short_faults
 
 
 class StatePeriodObject(Struct, frozen=True):
@@ -46,6 +47,7 @@ class ClusterHistoryObject(Struct, frozen=True, kw_only=True, omit_defaults=True
     periods: tuple[StatePeriodObject, ...]
     incidents: tuple[IncidentLine, ...]
     databases: tuple[DatabaseGrowthObject, ...]
+    short_faults: tuple[ShortFaults, ...] = ()
 
 
 class HistoryReportObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -85,6 +87,7 @@ def _cluster(cluster: ClusterHistory) -> ClusterHistoryObject:
             for one in availability.periods
         ),
         incidents=tuple(map(latest_line, cluster.incidents)),
+        short_faults=short_faults(cluster.incidents),
         databases=tuple(
             DatabaseGrowthObject(one.member, int(one.first), int(one.last), one.seconds)
             for one in cluster.growth

@@ -6,12 +6,14 @@ from datetime import tzinfo
 from math import floor
 from typing import Final
 
+from etcdscope.model.episode import DEFAULT_WAITS
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Incident, Step, warnings_and_critical
 from etcdscope.model.text.formatting import elapsed, moment, share, size
 from etcdscope.surfaces.report.availability import Availability, ServiceState
 from etcdscope.surfaces.report.blocks import Block, ChartBlock, HeadingBlock, ListBlock, TableBlock
 from etcdscope.surfaces.report.history import ClusterHistory, DatabaseGrowth
+from etcdscope.surfaces.report.short_faults import short_faults
 
 CHARTS: Final = ("db-size", "db-in-use", "wal-fsync-p99", "linearizable-read")
 MOST_ROWS: Final = 20
@@ -39,6 +41,7 @@ def period_report(clusters: Sequence[ClusterHistory], zone: tzinfo) -> Iterator[
         yield HeadingBlock(3, "Availability")
         yield from availability_blocks(cluster.availability, zone)
         yield from _incidents(cluster, zone)
+        yield from _short_faults(cluster)
         yield from _risks(cluster, zone)
         if cluster.growth:
             yield HeadingBlock(3, "Database growth")
@@ -89,6 +92,18 @@ def _incidents(cluster: ClusterHistory, zone: tzinfo) -> Iterator[Block]:
         yield HeadingBlock(3, "Planned work and notes")
         counts = Counter(note.cause for note in notes).most_common()
         yield TableBlock(("Cause", "Count"), [(cause, str(times)) for cause, times in counts])
+
+
+def _short_faults(cluster: ClusterHistory) -> Iterator[Block]:
+    if found := short_faults(cluster.incidents):
+        yield HeadingBlock(3, "Short faults by member")
+        yield (
+            f"These episodes ended within {elapsed(DEFAULT_WAITS.warning)}, and were critical for"
+            f" less than {elapsed(DEFAULT_WAITS.critical)}. By default, people are notified only"
+            " of the third in an hour."
+        )
+        rows = [(one.member, one.cause, str(one.episodes)) for one in found]
+        yield TableBlock(("Member", "Cause", "Episodes"), rows)
 
 
 def _by_cause(cluster: ClusterHistory, incidents: Sequence[Incident]) -> TableBlock:

@@ -62,10 +62,23 @@ class NotificationObject(Struct, frozen=True, kw_only=True):
     error: str | None
 
 
+class WithheldObject(Struct, frozen=True, kw_only=True):
+    """Why a receiver has no message about an incident; without ``receiver``, why none has.
+
+    ``reported_in``: the id of the incident whose messages cover this one.
+    """
+
+    receiver: str | None
+    rule: str
+    reason: str
+    reported_in: str | None
+
+
 class NotificationsObject(Struct, frozen=True, kw_only=True):
     """The receivers of one incident."""
 
     notifications: tuple[NotificationObject, ...]
+    withheld: tuple[WithheldObject, ...] = ()
 
 
 class ReceiverBackend(Protocol):
@@ -85,7 +98,7 @@ def routes(backend: ReceiverBackend) -> Iterator[Route]:
     yield Route("/receivers", "All receivers and their health.", listed, ReceiversObject)
     yield Route(
         "/notifications",
-        "Which receivers were notified of an incident.",
+        "Which receivers were notified of an incident, and why others were not.",
         notifications,
         NotificationsObject,
         NotificationsQuery,
@@ -103,8 +116,15 @@ class LocalReceivers:
         return ReceiversObject(receivers=tuple(map(_receiver, deliveries)))
 
     async def notifications(self, query: NotificationsQuery) -> NotificationsObject:
-        found = _notifications(self._outbox, query) if self._outbox else ()
-        return NotificationsObject(notifications=tuple(found))
+        if self._outbox is None:
+            return NotificationsObject(notifications=())
+        found = tuple(_notifications(self._outbox, query))
+        reasons = self._outbox.receipts.withheld(query.cluster, query.incident)
+        withheld = tuple(
+            WithheldObject(receiver=name or None, **asdict(reasons[name]))
+            for name in sorted(reasons.keys() - {one.receiver for one in found})
+        )
+        return NotificationsObject(notifications=found, withheld=withheld)
 
 
 def _receiver(delivery: Delivery) -> ReceiverObject:

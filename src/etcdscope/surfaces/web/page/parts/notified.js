@@ -3,6 +3,7 @@ import { html } from "../lib/dom.js";
 import { path } from "../lib/api.js";
 import { plural, when } from "../lib/format.js";
 import { usePolled } from "../lib/load.js";
+import { link } from "../lib/route.js";
 import { Level } from "./sign.js";
 
 const RELOAD_SECONDS = 5;
@@ -11,10 +12,12 @@ export function Notified({ cluster, incident }) {
   const { data, error, loading } = usePolled(path(["notifications"], { cluster, incident: incident.incident }), RELOAD_SECONDS);
   if (loading) return null;
   const rows = error ? [] : data.notifications;
+  const withheld = error ? [] : (data.withheld ?? []);
   return html`<section aria-labelledby="h-notified"><h2 id="h-notified">Who was notified</h2>
     ${rows.length > 0 && html`<ul class="deliveries">${rows.map((one) => html`<${Row} key=${one.receiver} notification=${one} />`)}</ul>`}
+    ${withheld.length > 0 && html`<ul class="deliveries">${withheld.map((one) => html`<${Withheld} key=${one.receiver} cluster=${cluster} why=${one} />`)}</ul>`}
     ${error && html`<p class="failure">${error.message}</p>`}
-    ${!error && !rows.length && html`<p class="faint">The agent has no record of a notification.${incident.cause === "cluster-unobserved" && " Clusters that are unobserved for the same reason share one."}</p>`}
+    ${!error && !rows.length && !withheld.length && html`<p class="faint">The agent has no record of a notification.${incident.severity === "info" && " People are not notified of notes."}${incident.cause === "cluster-unobserved" && " Clusters that are unobserved for the same reason share one."}</p>`}
     <p><a class="button" href="#/receivers">All receivers</a></p>
   </section>`;
 }
@@ -30,6 +33,15 @@ function Row({ notification: one }) {
     <${Level} level=${levelOf(one)} quiet />
     <b>${one.receiver}</b>
     <div><p class="tnum">${facts.filter(Boolean).join(" · ")}</p>${one.error && html`<p class="failure">${one.error}</p>`}</div>
+  </li>`;
+}
+
+function Withheld({ cluster, why }) {
+  return html`<li>
+    <${Level} level="unknown" quiet />
+    <b>${why.receiver ?? "All receivers"}</b>
+    <div><p>${why.reported_in ? "No message of its own." : "Not notified."} ${why.reason}</p>
+      ${why.reported_in && html`<p><a href=${link(["c", cluster, "incident", why.reported_in])}>Open that incident</a></p>`}</div>
   </li>`;
 }
 

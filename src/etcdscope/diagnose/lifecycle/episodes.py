@@ -1,0 +1,115 @@
+"""Measures how long the fault of an incident lasts, without its recovery and its hold time."""
+
+from collections.abc import Sequence
+from collections.abc import Set as AbstractSet
+from typing import Final
+
+from etcdscope.detect.facts.liveness import silence_duration
+from etcdscope.detect.facts.member_lists import seconds_listed
+from etcdscope.detect.families.consensus.membership import member_never_started
+from etcdscope.diagnose.causes import ABSENT, NEEDS_MEMBERS_BACK, OUTAGE, STOPS_WRITES
+from etcdscope.diagnose.lifecycle.flapping import EPISODE_GAP_SECONDS
+from etcdscope.diagnose.lifecycle.outage import SURGE_SECONDS
+from etcdscope.diagnose.lifecycle.rules import RuleInputs
+from etcdscope.diagnose.lifecycle.state import RESTORED_HOLD_SECONDS, OpenIncident
+from etcdscope.diagnose.tracks import Key, Track
+from etcdscope.model.episode import DEFAULT_WAITS, Episode, SeenSpan
+from etcdscope.model.finding import Finding, Severity
+from etcdscope.model.records import replace
+from etcdscope.model.signal import SINK_FAILING, STORE_FAILING
+from etcdscope.model.timeseries.window import Window
+
+# While one of these effects lasts, the fault is not over, even if its cause is.
+_STATES: Final = OUTAGE | STOPS_WRITES | {"quorum-margin-zero"}
+# The evidence in which a detector that waits says for how long it has seen the fault.
+_DURATIONS: Final = frozenset(
+    {"raft_stands_still", "unknown_for", SINK_FAILING.name, STORE_FAILING.name}
+)
+
+
+def fault_age(window: Window, finding: Finding) -> float:
+    """Return for how many seconds a fault is known to have existed. Detection takes some."""
+    if finding.detector in ABSENT:
+        return _silent_seconds(window, finding.subject.name)
+    if finding.detector in NEEDS_MEMBERS_BACK and window.voters:
+        silences = sorted(_silent_seconds(window, voter.id) for voter in window.voters)
+        return silences[window.quorum - 1]
+    if finding.detector == member_never_started.id:
+        return seconds_listed(window, finding.subject.name)
+    return next((float(e.value) for e in finding.evidence if e.signal in _DURATIONS), 0.0)
+
+
+def _silent_seconds(window: Window, member: str) -> float:
+    """The member may have worked until just before the first scrape that failed."""
+    return max(silence_duration(window, member) - window.interval, 0.0)
+
+
+def updated_episode(
+    tracked: OpenIncident, joined: AbstractSet[Key], inputs: RuleInputs
+) -> Episode | None:
+    """Return the latest episode of an incident. One that has always been a note has none.
+
+    ``joined``: the findings that have joined it in this evaluation.
+    """
+    before, now = tracked.incident.episode, inputs.now
+    is_note = tracked.incident.severity is Severity.INFO
+    found = [] if is_note else _present_faults(tracked, joined, inputs)
+    if before is None and not found:
+        is_unconfirmed = tracked.incident.opened_at <= tracked.restored_at
+        return None if is_note or is_unconfirmed else Episode(SeenSpan(now, now), ongoing=False)
+    # A restarted agent evaluates the last minutes in a Prometheus again.
+    if before and (not found or now < before.span.seen_at):
+        return replace(before, ongoing=False)
+
+    since = min(_began(track, track.last_info_at, inputs) for track in found)
+    if before and (before.ongoing or _continues(before.span, since, tracked, inputs)):
+        episode = replace(before, span=replace(before.span, seen_at=now), ongoing=True)
+    else:
+        short_before = before.short_before + before.short if before else 0
+        episode = Episode(SeenSpan(since, now), short_before=short_before)
+    if critical := [track for track in found if track.finding.severity is Severity.CRITICAL]:
+        episode = replace(episode, critical=_critical_span(critical, tracked, inputs))
+    return replace(episode, short=episode.short and episode.seconds_left(DEFAULT_WAITS) > 0)
+
+
+def _critical_span(tracks: Sequence[Track], tracked: OpenIncident, inputs: RuleInputs) -> SeenSpan:
+    before = tracked.incident.episode
+    since = min(_began(track, track.last_milder_at, inputs) for track in tracks)
+    earlier = before.critical if before else None
+    uninterrupted = before is not None and before.ongoing_critical is not None
+    if earlier and (uninterrupted or _continues(earlier, since, tracked, inputs)):
+        since = earlier.since
+    return SeenSpan(since, inputs.now)
+
+
+def _present_faults(
+    tracked: OpenIncident, joined: AbstractSet[Key], inputs: RuleInputs
+) -> list[Track]:
+    """Return the warnings and critical findings that show that the fault goes on."""
+    # A restarted agent assumes that a fault goes on, even before it has polled the member.
+    has_polled = inputs.now - tracked.restored_at >= RESTORED_HOLD_SECONDS
+    # Symptoms linger in rates and counters. One that stays for longer is a fault in itself.
+    in_recovery = inputs.now - tracked.cause_seen_at < SURGE_SECONDS
+    found = [
+        track
+        for track in inputs.tracks_of(tracked.keys if in_recovery else tracked.keys | joined)
+        if track.last == inputs.now and (track.observed or has_polled)
+    ]
+    if in_recovery and not any(track.finding.detector == tracked.incident.cause for track in found):
+        found = [track for track in found if track.finding.detector in _STATES]
+    return [track for track in found if track.finding.severity > Severity.INFO]
+
+
+def _began(track: Track, milder_at: float, inputs: RuleInputs) -> float:
+    """Return since when a finding has had its severity. ``milder_at``: when it last had not."""
+    if milder_at >= track.since:
+        return milder_at
+    return min(track.since, inputs.now - inputs.context.fault_age(track.finding))
+
+
+def _continues(span: SeenSpan, since: float, tracked: OpenIncident, inputs: RuleInputs) -> bool:
+    """Return whether the gap after a span is too brief to count, or is a restart of the agent."""
+    seen_at = span.seen_at
+    if seen_at <= tracked.restored_at:
+        seen_at = tracked.restored_at + RESTORED_HOLD_SECONDS
+    return since - seen_at <= EPISODE_GAP_SECONDS + inputs.context.interval

@@ -1,0 +1,101 @@
+"""The rules that decide whether a fault is due: worth a message now."""
+
+from typing import Final
+
+from msgspec import Struct
+
+from etcdscope.diagnose.lifecycle.flapping import RECURRENCES
+from etcdscope.diagnose.policy.kinds import is_urgent
+from etcdscope.diagnose.policy.recurrence import Recurrence
+from etcdscope.model.decision import Action, Decision
+from etcdscope.model.episode import Waits
+from etcdscope.model.finding import Severity
+from etcdscope.model.incident import Incident
+
+# After a critical moment, an incident has its milder cause back within this time.
+REDIAGNOSIS_SECONDS: Final = 10.0
+
+
+class Fault(Struct, frozen=True):
+    """An open warning or critical incident, and the waits of one receiver."""
+
+    incident: Incident
+    waits: Waits
+    recurrence: Recurrence
+
+    @property
+    def wait(self) -> float:
+        is_critical = present_severity(self.incident) is Severity.CRITICAL
+        return self.waits.critical if is_critical else self.waits.warning
+
+
+def present_severity(incident: Incident) -> Severity:
+    """Return the severity of the fault. That of its incident falls only with a delay."""
+    episode = incident.episode
+    if episode is None or episode.ongoing_critical or is_urgent(incident):
+        return incident.severity
+    return min(incident.severity, Severity.WARNING)
+
+
+def alarm_or_data(fault: Fault) -> Decision | None:
+    if is_urgent(fault.incident):
+        return Decision(Action.SEND, "etcd has raised an alarm, or data is lost or wrong")
+    return None
+
+
+def duration_unknown(fault: Fault) -> Decision | None:
+    if fault.incident.episode is None:
+        return Decision(Action.SEND, "an earlier version has stored it without its duration")
+    return None
+
+
+def ended_early(fault: Fault) -> Decision | None:
+    if not fault.incident.fault_is_present:
+        return Decision(Action.WITHHOLD, "it ended before a message was due")
+    return None
+
+
+def just_improved(fault: Fault) -> Decision | None:
+    incident, episode = fault.incident, fault.incident.episode
+    if episode is None or not episode.critical or present_severity(incident) == incident.severity:
+        return None
+    if incident.recovering or episode.span.seen_at - episode.critical.seen_at < REDIAGNOSIS_SECONDS:
+        return Decision(Action.WAIT, "its critical part has just ended")
+    return None
+
+
+def lasting(fault: Fault) -> Decision | None:
+    episode = fault.incident.episode
+    if episode and episode.seconds_left(fault.waits) <= 0:
+        return Decision(Action.SEND, "it has lasted as long as notify-after requires")
+    return None
+
+
+def already_counted(fault: Fault) -> Decision | None:
+    if fault.recurrence.counted:
+        return Decision(Action.WITHHOLD, "a message in the last hour said that it keeps returning")
+    return None
+
+
+def keeps_returning(fault: Fault) -> Decision | None:
+    spans = fault.recurrence.spans
+    if len(spans) >= RECURRENCES and any(span.seconds < fault.wait for span in spans[:-1]):
+        return Decision(Action.SEND_COUNT, "it has occurred three times within an hour")
+    return None
+
+
+def too_short_so_far(_: Fault) -> Decision:
+    return Decision(Action.WAIT, "it has not yet lasted as long as notify-after requires")
+
+
+# The first rule that applies decides.
+RULES: Final = (
+    alarm_or_data,
+    duration_unknown,
+    ended_early,
+    just_improved,
+    lasting,
+    already_counted,
+    keeps_returning,
+    too_short_so_far,
+)

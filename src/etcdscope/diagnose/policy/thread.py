@@ -1,0 +1,123 @@
+"""What a receiver has been told about one problem, and which incidents continue that problem."""
+
+import re
+from collections.abc import Sequence
+from datetime import UTC
+from typing import Final
+
+from msgspec import Struct
+
+from etcdscope.diagnose.causes import ONE_INCIDENT_PER_CLUSTER, STOPS_WRITES, SYMPTOMS
+from etcdscope.diagnose.lifecycle.flapping import is_same_fault
+from etcdscope.diagnose.lifecycle.notifying import deleted_prefix
+from etcdscope.diagnose.load import loudest_writers
+from etcdscope.diagnose.policy.kinds import is_part_of_outage
+from etcdscope.diagnose.policy.recurrence import Recurrence
+from etcdscope.model.finding import Severity
+from etcdscope.model.incident import Incident
+from etcdscope.model.records import replace
+from etcdscope.model.text.formatting import clock, elapsed
+from etcdscope.model.thread_state import ThreadState
+
+# When an incident of an outage closes, that of a member that is still missing opens this soon.
+SUCCESSION_SECONDS: Final = 5.0
+MAX_REMEMBERED: Final = 50
+_NUMBER: Final = re.compile(r"\b[\d.,]+\b")
+
+
+class Thread(Struct, frozen=True):
+    """``told``: the incident in the last message. ``latest``: the one that has the thread now."""
+
+    told: Incident
+    state: ThreadState
+    latest: Incident
+
+    def has_same_fault(self, incident: Incident) -> bool:
+        """Return whether the fault that was reported goes on in this other incident."""
+        if self.latest.merged_into == incident.id:
+            return True
+        if self.latest.fault_is_present and is_same_fault(self.told.fault, self.latest.fault):
+            return False  # two members have it at the same time
+        return is_same_fault(self.told.fault, incident.fault)
+
+    def has_same_outage(self, incident: Incident, now: float) -> bool:
+        if self.quiet_seconds(now) >= SUCCESSION_SECONDS or not is_part_of_outage(incident):
+            return False
+        return is_part_of_outage(self.told) or is_part_of_outage(self.latest)
+
+    def quiet_seconds(self, now: float) -> float:
+        return 0.0 if self.state.quiet_since is None else now - self.state.quiet_since
+
+
+def precedence(incident: Incident) -> tuple[object, ...]:
+    """Order the incidents that are due together, so that the first makes the best headline."""
+    cause = incident.cause
+    return -incident.severity, cause in SYMPTOMS, cause not in STOPS_WRITES, incident.opened_at
+
+
+def next_step(incident: Incident) -> str:
+    """Identify what to do next, and to which member, writer or keys, without changing numbers."""
+    steps = [_NUMBER.sub("", step.say) for step in incident.runbook[:1]] or [incident.cause]
+    subjects = sorted({incident.subject.key(), *incident.failed_together})
+    where = () if incident.cause in ONE_INCIDENT_PER_CLUSTER else subjects
+    writers = sorted(loudest_writers(incident.evidence))
+    return " ".join((*steps, *where, *writers, deleted_prefix(incident)))
+
+
+def with_count(incident: Incident, recurrence: Recurrence) -> Incident:
+    spans, summary = recurrence.spans, incident.cause_summary or incident.summary
+    count = f"seen {len(spans)} times in {elapsed(spans[-1].seen_at - spans[0].since)}"
+    return replace(incident, summary=f"{summary} ({count})", since=spans[0].since)
+
+
+def next_message(
+    thread: Thread | None, due: Incident, others: Sequence[Incident], now: float, *, brief: bool
+) -> tuple[Incident, ThreadState]:
+    """Return what to tell, and the state after it. ``others``: the other faults of the outage."""
+    state = thread.state if thread else ThreadState()
+    if thread and state.brief and not brief and is_same_fault(thread.told.fault, due.fault):
+        due = replace(due, summary=f"{due.cause_summary or due.summary} (this time it lasts)")
+    summary = ". Also: ".join(one.summary for one in (due, *others))
+    text = f"{due.severity} {summary}"
+    if text in state.texts:
+        summary += f" (again at {clock(now, UTC)} UTC)"
+    known = state.steps if thread and thread.told.severity == due.severity else ()
+    state = ThreadState(
+        steps=(*known, *map(next_step, (due, *others)))[-MAX_REMEMBERED:],
+        texts=(*state.texts, text)[-MAX_REMEMBERED:],
+        brief=brief,
+    )
+    if thread:  # receivers know a thread by the id of its first incident
+        due = replace(due, id=thread.told.id, since=min(due.since, thread.told.since))
+    return replace(due, summary=summary), state
+
+
+def last_message(thread: Thread, now: float, *, merged: bool) -> Incident:
+    """Return the end of what was told. The incident may have had other causes since."""
+    told, latest = thread.told, thread.latest
+    ended_at = thread.state.quiet_since or now
+    if latest.accepted:
+        note = f"Accepted: {latest.accepted}"
+    elif latest.open and latest.severity is Severity.INFO:
+        note = latest.note or f"Only a note is left: {latest.summary}."
+    elif merged or not has_recovered(latest):
+        note = latest.note
+    else:
+        note = f"Over after {elapsed(ended_at - told.since)}."
+    return replace(
+        told,
+        closed_at=ended_at,
+        note=note,
+        merged_into=latest.merged_into if merged else "",
+        outage_began_at=latest.outage_began_at,
+        outage_ended_at=latest.outage_ended_at,
+        ended_by=latest.ended_by,
+        accepted=latest.accepted,
+        accepted_until=latest.accepted_until,
+    )
+
+
+def has_recovered(incident: Incident) -> bool:
+    """Return whether an incident is over because its fault is, as far as the agent has seen."""
+    otherwise = incident.accepted or incident.ended_by not in ("", "recovery")
+    return incident.episode is not None and not otherwise

@@ -1,0 +1,214 @@
+"""The stage in front of the queue of a receiver that waits. It applies ``diagnose/policy/``.
+
+A thread is the entry in ``sent`` of the incident that *owns* it. It passes to another incident when
+the problem continues there, and a closed incident is kept for as long as it owns one.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Protocol
+
+from etcdscope.diagnose.causes import SYMPTOMS
+from etcdscope.diagnose.lifecycle.rules import decide
+from etcdscope.diagnose.policy import ending, starting, updating
+from etcdscope.diagnose.policy.kinds import is_part_of_outage
+from etcdscope.diagnose.policy.thread import (
+    Thread,
+    last_message,
+    next_message,
+    precedence,
+    with_count,
+)
+from etcdscope.model.decision import Action, Decision
+from etcdscope.model.finding import Severity
+from etcdscope.model.incident import EventKind, Incident
+from etcdscope.model.records import replace
+from etcdscope.model.thread_state import ThreadState
+from etcdscope.sinks import withheld
+from etcdscope.sinks.deliver import ReceiverQueue
+from etcdscope.sinks.episode_log import EpisodeLog
+from etcdscope.sinks.notification import Notification
+from etcdscope.sinks.tracking import TrackedIncident
+
+
+class Routes(Protocol):
+    """What the stage needs of the router. ``name`` is that of a receiver."""
+
+    episodes: EpisodeLog
+
+    def wants(self, receiver: ReceiverQueue, tracked: TrackedIncident) -> bool: ...
+    def is_silenced(self, tracked: TrackedIncident) -> bool: ...
+    def group_was_sent(self, tracked: TrackedIncident, name: str) -> bool: ...
+    def first(self, tracked: TrackedIncident, name: str, at: float) -> Notification: ...
+    def url_of(self, tracked: TrackedIncident) -> str: ...
+    def send(self, tracked: TrackedIncident, name: str, message: Notification) -> None: ...
+    def send_end(self, tracked: TrackedIncident, name: str, message: Notification) -> None: ...
+    def withhold(
+        self, tracked: TrackedIncident, name: str, why: withheld.Withheld | None
+    ) -> None: ...
+    def save(self, tracked: TrackedIncident) -> None: ...
+
+
+@dataclass(frozen=True, slots=True)
+class PolicyStage:
+    """One pass over the incidents of one cluster, for one receiver."""
+
+    routes: Routes
+    name: str
+    receiver: ReceiverQueue
+    incidents: Sequence[TrackedIncident]
+    now: float
+
+    def run(self) -> None:
+        for tracked in sorted(self.incidents, key=lambda one: precedence(one.incident)):
+            if tracked.needs_attention and self.name in tracked.sent:
+                self._set_quiet_since(tracked, None)
+            if not tracked.held_until and not self.receiver.retired:
+                self._consider(tracked)
+        for tracked in self.incidents:
+            if self.name in tracked.sent and not tracked.needs_attention:
+                self._end_if_over(tracked)
+
+    def _consider(self, tracked: TrackedIncident) -> None:
+        incident = tracked.incident
+        if incident.accepted:
+            return
+        severity = starting.present_severity(incident)
+        recurrence = self.routes.episodes.of(
+            tracked.cluster, incident, self.name, critical=severity is Severity.CRITICAL
+        )
+        decision = decide(starting.RULES, starting.Fault(incident, self.receiver.waits, recurrence))
+        if decision.action not in (Action.SEND, Action.SEND_COUNT):
+            self._explain(tracked, decision)
+        elif tracked.needs_attention:
+            due, brief = replace(incident, severity=severity), decision.action is Action.SEND_COUNT
+            self._offer(tracked, with_count(due, recurrence) if brief else due, brief=brief)
+
+    def _explain(self, tracked: TrackedIncident, decision: Decision) -> None:
+        # An incident that has become a note was a warning while it waited.
+        severity = max(tracked.incident.severity, Severity.WARNING)
+        routed = self._is_routed(tracked.showing(replace(tracked.incident, severity=severity)))
+        why = withheld.by_policy(decision, tracked.incident, self.receiver.waits)
+        self.routes.withhold(tracked, self.name, why if routed else None)
+
+    def _offer(self, tracked: TrackedIncident, due: Incident, *, brief: bool) -> None:
+        """Start a thread for a fault that is due, or add it to the thread of its problem."""
+        shown = tracked.showing(due)
+        self.routes.withhold(tracked, self.name, None)  # it no longer waits
+        if self.routes.is_silenced(shown):
+            return
+        if owner := self._owner_for(shown):
+            self._update(owner, tracked, due, brief=brief)
+        elif self._is_routed(shown) and not self.routes.group_was_sent(tracked, self.name):
+            others = self._rest_of_outage(shown)
+            told, state = next_message(None, due, others, self.now, brief=brief)
+            first = self.routes.first(tracked.showing(told), self.name, self.now)
+            self._send(tracked, first, state, others)
+
+    def _update(
+        self, owner: TrackedIncident, tracked: TrackedIncident, due: Incident, *, brief: bool
+    ) -> None:
+        thread, others = self._thread(owner), self._rest_of_outage(tracked.showing(due))
+        update = updating.Update(
+            thread=thread,
+            due=due,
+            brief=brief,
+            in_chat=self.receiver.summarizes,
+            changed_at=tracked.event.at,
+            has_news=self.name in tracked.behind,
+            others=others,
+        )
+        action = decide(updating.RULES, update).action
+        if owner is not tracked:
+            self.routes.withhold(tracked, self.name, withheld.in_thread_of(thread.told))
+            if action is Action.SEND or (action is Action.WITHHOLD and not owner.needs_attention):
+                self._hand_over(owner, tracked)
+        if action is Action.WITHHOLD:
+            tracked.behind.discard(self.name)
+        elif action is Action.SEND:
+            told, state = next_message(thread, due, others, self.now, brief=brief)
+            self._send(tracked, self._following(tracked, EventKind.CHANGED, told), state, others)
+
+    def _send(
+        self,
+        tracked: TrackedIncident,
+        message: Notification,
+        state: ThreadState,
+        others: Sequence[Incident],
+    ) -> None:
+        self.routes.send(tracked, self.name, replace(message, state=state))
+        if state.brief:
+            self.routes.episodes.mark_counted(tracked.cluster, tracked.incident, self.name)
+        for other in self.incidents:
+            if other.incident in others:
+                self.routes.withhold(other, self.name, withheld.in_thread_of(message.about))
+
+    def _end_if_over(self, owner: TrackedIncident) -> None:
+        thread = self._thread(owner)
+        rest = [one for one in self.incidents if one.needs_attention]
+        goes_on = any(self.name not in one.sent and self._belongs_to(thread, one) for one in rest)
+        self._set_quiet_since(owner, None if goes_on else thread.state.quiet_since or self.now)
+        reported = {one.incident.id for one in rest if self.name in one.sent}
+        end = ending.End(
+            thread=self._thread(owner),
+            recurrence=self.routes.episodes.of(
+                owner.cluster, thread.told, self.name, critical=False
+            ),
+            merged=owner.incident.merged_into in reported,
+            goes_on=goes_on,
+            now=self.now,
+        )
+        if decide(ending.RULES, end).action is Action.SEND:
+            told = last_message(end.thread, self.now, merged=end.merged)
+            self.routes.send_end(owner, self.name, self._following(owner, EventKind.CLOSED, told))
+
+    def _owner_for(self, tracked: TrackedIncident) -> TrackedIncident | None:
+        owners = {one.incident.id: one for one in self.incidents if self.name in one.sent}
+        related = (one for one in owners.values() if self._belongs_to(self._thread(one), tracked))
+        return owners.get(tracked.incident.id) or next(related, None)
+
+    def _belongs_to(self, thread: Thread, tracked: TrackedIncident) -> bool:
+        incident = tracked.incident
+        if incident.id == thread.latest.merged_into or incident.fault == thread.told.fault:
+            return thread.has_same_fault(incident)
+        in_outage = self.receiver.summarizes and thread.has_same_outage(incident, self.now)
+        return (in_outage or thread.has_same_fault(incident)) and self._is_routed(tracked)
+
+    def _rest_of_outage(self, tracked: TrackedIncident) -> tuple[Incident, ...]:
+        """Return the other present causes of an outage, which a chat gets in the same message."""
+        if not (self.receiver.summarizes and is_part_of_outage(tracked.incident)):
+            return ()
+        return tuple(
+            one.incident
+            for one in self.incidents
+            if one.incident.id != tracked.incident.id
+            and one.incident.fault_is_present
+            and one.incident.cause not in SYMPTOMS
+            and is_part_of_outage(one.incident)
+            and self._is_routed(one)
+        )
+
+    def _is_routed(self, tracked: TrackedIncident) -> bool:
+        return self.routes.wants(self.receiver, tracked) and not self.routes.is_silenced(tracked)
+
+    def _thread(self, owner: TrackedIncident) -> Thread:
+        last = owner.sent[self.name]
+        return Thread(last.about, last.state, owner.incident)
+
+    def _following(self, owner: TrackedIncident, kind: EventKind, told: Incident) -> Notification:
+        """Return the next message of a thread. It links to the incident that owns the thread."""
+        last = owner.sent[self.name]
+        thread = replace(last.thread, url=self.routes.url_of(owner))
+        return Notification.of(replace(owner.event, kind=kind, at=self.now, incident=told), thread)
+
+    def _hand_over(self, owner: TrackedIncident, successor: TrackedIncident) -> None:
+        successor.sent[self.name] = owner.sent.pop(self.name)
+        self._set_quiet_since(successor, None)
+        self.routes.save(owner)
+        self.routes.save(successor)
+
+    def _set_quiet_since(self, owner: TrackedIncident, since: float | None) -> None:
+        last = owner.sent[self.name]
+        if last.state.quiet_since != since:
+            owner.sent[self.name] = replace(last, state=replace(last.state, quiet_since=since))
+            self.routes.save(owner)

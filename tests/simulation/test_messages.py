@@ -1,0 +1,77 @@
+"""What a chat gets from the whole agent, and that the rules about it notice each mistake."""
+
+import pytest
+from tests.simulation.rules import violations
+from tests.simulation.run import run_scenario
+from tests.simulation.scenario import parse
+
+from etcdscope.model.incident import EventKind
+from etcdscope.model.records import replace
+
+pytestmark = pytest.mark.replay
+THREE = "cluster m1 m2 m3 leader=m1"
+
+
+def simulated(*lines):
+    return run_scenario(parse("\n".join(lines)))
+
+
+@pytest.mark.parametrize("stop", ["restarts", "killed"])
+def test_a_restart_neither_loses_a_waiting_message_nor_starts_its_wait_again(stop):
+    run = simulated(THREE, "5s m2 killed", f"45s agent {stop} down=10s", "70s end")
+
+    assert [at for at, _ in run.chat] == [pytest.approx(66, abs=1.5)]
+
+
+def test_a_fault_that_ends_while_the_agent_is_down_is_not_sent():
+    run = simulated(THREE, "5s m2 killed", "8s agent killed down=80s", "10s m2 started", "125s end")
+
+    assert run.notifications
+    assert not run.chat
+
+
+def test_the_count_of_episodes_and_a_held_end_survive_restarts():
+    run = simulated(
+        THREE,
+        *("5s m2 frozen", "8s m2 continued", "20s m2 frozen", "23s m2 continued"),
+        *("55s agent killed down=200s", "265s m2 frozen", "268s m2 continued"),
+        *("310s agent killed down=500s", "820s end"),
+    )
+
+    (_, start), (ended_at, end) = run.chat
+    assert "seen 3 times" in start.about.summary
+    assert end.resolved
+    assert ended_at >= 810
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        ("cluster m1", "20s m1 frozen"),
+        (f"{THREE} fleet=61 failing=60", "20s m1,m2 frozen"),
+        (THREE, "20s m1,m2 killed", "25s agent killed down=2s"),
+    ],
+)
+def test_an_outage_is_sent_within_15_seconds(lines):
+    ((at, _),) = simulated(*lines, "36s end").chat
+
+    assert 29 <= at <= 35
+
+
+def test_the_rules_notice_each_kind_of_mistake():
+    run = simulated(THREE, "5s m2 killed", "90s m2 started", "150s end")
+    (at, start), (ended_at, end) = run.chat
+
+    def kinds(*chat):
+        return {violation.kind for violation in violations(replace(run, chat=chat))}
+
+    again = at + 1, replace(start, kind=EventKind.CHANGED)
+    other = at + 1, replace(start, incident=replace(start.about, id="other"))
+    assert kinds(*run.chat) == set()
+    assert kinds() == {"no-message crashed"}
+    assert kinds((8, start), (ended_at, end)) == {"needless-message member-down"}
+    assert kinds((at, start), (85, end)) == {"early-end crashed"}
+    assert kinds((at, start)) == {"no-end member-down"}
+    assert kinds(*run.chat, (ended_at, end)) == {"broken-thread"}
+    assert kinds((at, start), again, again, (ended_at, end)) == {"same-text"}
+    assert "second-thread member-down" in kinds((at, start), other, (ended_at, end))
