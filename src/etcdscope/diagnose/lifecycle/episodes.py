@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
+from math import isfinite
 from typing import Final
 
 from etcdscope.detect.facts.liveness import silence_duration
@@ -55,7 +56,7 @@ def updated_episode(
     is_note = tracked.incident.severity is Severity.INFO
     found = [] if is_note else _present_faults(tracked, joined, inputs)
     if before is None and not found:
-        is_unconfirmed = tracked.incident.opened_at <= tracked.restored_at
+        is_unconfirmed = isfinite(tracked.restored_at)
         return None if is_note or is_unconfirmed else Episode(SeenSpan(now, now), ongoing=False)
     # A restarted agent evaluates the last minutes in a Prometheus again.
     if before and (not found or now < before.span.seen_at):
