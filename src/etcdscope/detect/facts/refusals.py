@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
 
+from etcdscope.detect.facts.authentication import authentication_is_on
 from etcdscope.detect.facts.liveness import is_up
 from etcdscope.model.finding import Evidence, Limits, Severity
 from etcdscope.model.knowledge import thresholds
@@ -40,6 +41,12 @@ MOST_REQUESTS, MIN_FAILURES_PER_SECOND = 0.5, 1.0
 _KV_SERVICE = "etcdserverpb.KV/"
 # A client with a short timeout causes the first; etcd 3.4 returns the second for cancelled calls.
 _CLIENT_TIMEOUT_CODES = frozenset({"DEADLINE_EXCEEDED", "UNKNOWN"})
+# What the clients lack if authentication rejects them, and etcd's error, by code.
+_MISSING_CREDENTIALS = {
+    "INVALID_ARGUMENT": 'clients probably send no user ("user name is empty")',
+    "PERMISSION_DENIED": 'their users lack a role ("permission denied")',
+    "UNAUTHENTICATED": 'their tokens are invalid ("invalid auth token")',
+}
 
 
 class FailingCalls(Struct, frozen=True):
@@ -147,6 +154,16 @@ def rejected_poll_evidence(window: Window, limits: Limits) -> Iterator[Evidence]
         )
 
 
+def rejected_by_authentication(window: Window, worst: FailingCalls) -> str | None:
+    """Return why authentication rejects the clients, given that most of their requests fail."""
+    reason = _MISSING_CREDENTIALS.get(worst.code.name)
+    # InvalidArgument has other reasons too, but those hardly affect most requests.
+    ambiguous = worst.code.name == "INVALID_ARGUMENT"
+    if reason is None or (ambiguous and not authentication_is_on(window, scraped_members(window))):
+        return None
+    return f"authentication is enabled, and {reason}"
+
+
 def failing_calls_summary(window: Window, failures: Sequence[FailingCalls]) -> str:
     """Return the headline: the worst errors, and the other members with errors."""
     worst = failures[0]
@@ -163,6 +180,9 @@ def _likely_error(window: Window, code: Code, method: str) -> str:
     if code.name == "RESOURCE_EXHAUSTED":
         return _explain_resource_exhausted(window)
     texts = [f'"{text}"' for text in ERRORS_BY_CODE_AND_METHOD.get((code.name, method), ())]
+    may_lack_user = code.name == "INVALID_ARGUMENT" and method != "Authenticate"
+    if texts and may_lack_user and authentication_is_on(window, scraped_members(window)):
+        texts.insert(0, '"user name is empty"')
     if texts:
         return texts[0] if len(texts) == 1 else f"one of {', '.join(texts)}"
     return code.brief

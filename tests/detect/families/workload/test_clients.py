@@ -132,6 +132,34 @@ def test_a_code_is_reported_in_words(told: dict[Any, Any], words: str) -> None:
 
 
 @pytest.mark.parametrize(
+    ("code", "auth_calls", "named"),
+    [
+        pytest.param("InvalidArgument", ["AuthEnable"], True, id="switched on"),
+        pytest.param("InvalidArgument", ["Authenticate"], True, id="on since before a restart"),
+        pytest.param("InvalidArgument", [], False, id="no sign of it"),
+        pytest.param("InvalidArgument", ["AuthEnable/FailedPrecondition"], False, id="no root"),
+        pytest.param("InvalidArgument", ["Authenticate/FailedPrecondition"], False, id="off"),
+        pytest.param(
+            "InvalidArgument", ["AuthEnable", "Authenticate", "AuthDisable"], False, id="off again"
+        ),
+        pytest.param("PermissionDenied", [], True, id="certificates without a role"),
+        pytest.param("Unavailable", ["AuthEnable"], False, id="another fault"),
+    ],
+)
+def test_authentication_is_named_if_it_rejects_most_requests(code, auth_calls, named):
+    counters = calls("Put", code, 20)
+    for call in auth_calls:
+        method, _, error = call.partition("/")
+        counters[GRPC_STARTED][f"etcdserverpb.Auth/{method}"] = scraped(1.0, 1.0, 1.0)
+        if error:
+            counters[GRPC_ERRORS][f"etcdserverpb.Auth/{call}"] = scraped(1.0, 1.0, 1.0)
+
+    (finding,) = errors_rising(seen(counters))
+
+    assert ("authentication is enabled" in finding.summary) is named
+
+
+@pytest.mark.parametrize(
     ("failure", "detail", "since", "expected"),
     [
         (Failure.REJECTED, "m1:2379 said no: etcdserver: too many requests.", 8, True),

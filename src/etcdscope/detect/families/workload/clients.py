@@ -13,6 +13,7 @@ from etcdscope.detect.facts.refusals import (
     failing_calls,
     failing_calls_evidence,
     failing_calls_summary,
+    rejected_by_authentication,
     rejected_poll_evidence,
     scraped_members,
     severity_of_calls,
@@ -32,6 +33,10 @@ from etcdscope.model.timeseries.window import Window
 _KV_SERVICE = "etcdserverpb.KV"
 # The default of --max-request-bytes (DefaultMaxRequestBytes in server/embed/config.go).
 DEFAULT_MAX_REQUEST_BYTES = 1.5 * 2**20
+_AFTER_AUTH_ENABLE = (
+    "Check the user and the roles of a failing client. If authentication was enabled before the"
+    " clients had users, `etcdctl --user root auth disable` lets them, and everybody else, in again."
+)
 
 
 @detector(
@@ -83,7 +88,7 @@ def errors_rising(window: Window, limits: Limits) -> Iterator[Finding]:
              and OutOfRange are normal traffic, and so are all errors of streams (Watch,
              LeaseKeepAlive), because etcd 3.4 and 3.5 also count streams that merely ended. A cause
              such as a missing leader, a full quota or a slow disk takes this finding into its
-             incident.
+             incident. If authentication rejects most requests, the summary says so.
     Next:    etcdscope does not see calls that still hang, and messages over 2 MiB, which gRPC
              refuses before it counts them.
     """
@@ -97,12 +102,15 @@ def errors_rising(window: Window, limits: Limits) -> Iterator[Finding]:
         return
     failures = sorted(severities, key=lambda calls: (severities[calls], calls.rate), reverse=True)
     summary = failing_calls_summary(window, failures) if failures else probe_errors[0].says
+    rejected = rejected_by_authentication(window, failures[0]) if share > limits["most"] else None
+    summary = rejected or summary
     yield Finding(
         CLUSTER,
         max([*severities.values(), *(Severity.WARNING for _ in probe_errors)]),
         f"Most requests fail ({share:.0%}): {summary}" if share > limits["most"] else summary,
         (*(failing_calls_evidence(window, failure) for failure in failures[:6]), *probe_errors),
         confidence=0.95 if share > limits["most"] else 0.7,
+        next_test=_AFTER_AUTH_ENABLE if rejected else "",
     )
 
 
