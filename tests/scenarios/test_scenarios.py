@@ -3,11 +3,24 @@
 import pytest
 from tests.scenarios.other_rates import VARIANTS, outcome, varied
 from tests.simulation.report import lines_of
+from tests.simulation.rules import violations
 from tests.simulation.run import run_scenario
 from tests.simulation.scenario import SCENARIOS, SEPARATOR, named, read
+from tests.simulation.truth import is_known
 
 # `make test` runs these, and `make test-slow` the others.
 SAMPLE = {"leader-killed", "monitor-restarted", "scraped-leader-killed", "wal-fsync-slow-follower"}
+# The rules judge every scenario whose faults the simulation knows, even with `--rewrite`.
+BEYOND_THE_RULES = {
+    "db-fragmented": "fragmentation is no kind of fault",
+    "double-isolated-and-fragmented": "the same",
+    "quota-forecast": "growth is no kind of fault",
+    "learners-at-maximum": "a forgotten learner is no kind of fault",
+    "member-added-never-started": "a new voter that costs the margin has no grace",
+    "reconfiguration-refused": "the same",
+    "scraped-two-hidden": "a follower's metrics do not show the state of another follower",
+    "shutdown-shows-late": "its isolation stands for the first step of a shutdown",
+}
 CASES = [
     pytest.param(path, id=path.stem, marks=() if path.stem in SAMPLE else pytest.mark.replay)
     for path in sorted(SCENARIOS.glob("*.txt"))
@@ -21,6 +34,8 @@ def test_the_scenario_gives_its_accepted_output(path, request):
     run = run_scenario(scenario)
 
     assert not run.errors
+    if is_known(scenario) and path.stem not in BEYOND_THE_RULES:
+        assert not violations(run)
     if request.config.getoption("--rewrite"):
         script = path.read_text().partition(f"{SEPARATOR}\n")[0].rstrip()
         path.write_text("".join(f"{line}\n" for line in (script, SEPARATOR, *lines_of(run))))

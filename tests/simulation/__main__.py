@@ -10,7 +10,7 @@ from pathlib import Path
 
 from tests.simulation.chat import chat_line
 from tests.simulation.report import lines_of
-from tests.simulation.rules import Violation, violations
+from tests.simulation.rules import FALSE_HEALTHY, Violation, violations
 from tests.simulation.run import run_scenario
 from tests.simulation.scenario import Scenario, ScenarioError, read
 from tests.simulation.seeds import scenario_of
@@ -31,9 +31,14 @@ def main() -> int:
     parser.add_argument(
         "--jobs", type=int, help="processes for a range; default: one for each core"
     )
+    parser.add_argument(
+        "--no-review", action="store_true", help="for a range, check neither replay nor history"
+    )
     arguments = parser.parse_args()
     if span := re.fullmatch(r"(\d+)-(\d+)", arguments.what):
-        return run_range(range(int(span[1]), int(span[2]) + 1), arguments.jobs)
+        return run_range(
+            range(int(span[1]), int(span[2]) + 1), arguments.jobs, review=not arguments.no_review
+        )
     try:
         what = arguments.what
         scenario = scenario_of(int(what)) if what.isdecimal() else read(Path(what))
@@ -65,11 +70,12 @@ def show(scenario: Scenario) -> list[Violation]:
     return found
 
 
-def run_range(seeds: range, jobs: int | None) -> int:
+def run_range(seeds: range, jobs: int | None, *, review: bool) -> int:
     """Print the seeds for each kind of violation. Only a kind that is not known fails."""
     known, by_kind, passed = known_failures(), defaultdict(list), 0
     with ProcessPoolExecutor(jobs) as pool:
-        for seed, found in zip(seeds, pool.map(violations_of, seeds), strict=True):
+        results = pool.map(partial(violations_of, review=review), seeds)
+        for seed, found in zip(seeds, results, strict=True):
             passed += not found
             for kind, text in {one.kind: one.text for one in found}.items():
                 by_kind[kind].append(seed)
@@ -79,11 +85,13 @@ def run_range(seeds: range, jobs: int | None) -> int:
         label = "known" if kind in known else "NEW"
         print_now(f"{len(failing):4} {label:5} {kind}: {' '.join(map(str, failing[:8]))}")
     print_now(f"{passed} of {len(seeds)} seeds break no rule.")
+    healthy = {seed for kind in by_kind if kind.startswith(FALSE_HEALTHY) for seed in by_kind[kind]}
+    print_now(f'{len(healthy)} give a false "Healthy".')
     return int(bool(by_kind.keys() - known.keys()))
 
 
-def violations_of(seed: int) -> list[Violation]:
-    return violations(simulate(seed))
+def violations_of(seed: int, *, review: bool) -> list[Violation]:
+    return violations(simulate(seed, review=review))
 
 
 if __name__ == "__main__":

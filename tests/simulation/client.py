@@ -52,7 +52,7 @@ class SimConnection:
             raise self._error(Failure.REFUSED)
 
         def responds() -> bool:
-            ready = m.port_state() == "open" and m.serving(cluster.now)
+            ready = m.port_state() == "open" and (m.serving(cluster.now) or m.disk_hangs)
             return ready and (not linearizable or m.learner or cluster.reads_linearizably(m))
 
         await self._world.until(lambda: m.port_state() == "refused" or responds())

@@ -13,7 +13,7 @@ from itertools import accumulate, permutations
 from tests.simulation.distance import Distance
 from tests.simulation.rights import User
 
-from etcdscope.model.cluster import Member, MemberList, Role, quorum
+from etcdscope.model.cluster import Member, MemberList, Role
 from etcdscope.model.reading import Histogram, Value
 from etcdscope.model.signal import Signal
 from etcdscope.model.values.deletion import KeyDeletion
@@ -221,6 +221,11 @@ class SimMember:
     def election_timeout(self) -> float:
         """Return a timeout between 1 and 2 s. Real raft draws a new one for each election."""
         return 1.2 + 0.15 * (self.index % 6)
+
+
+def quorum(voters: int) -> int:
+    """Return the majority. The agent's own function must not decide what is true."""
+    return voters // 2 + 1
 
 
 def delivered_fraction(every: float, now: float, passed: float) -> float:

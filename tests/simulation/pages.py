@@ -18,6 +18,7 @@ SHUTDOWN_GRACE_SECONDS, START_GRACE_SECONDS = 300.0, 60.0
 RESTART_LOOP_STOPS = 3
 # Planned work may page if another fault is this near, since that ends its grace.
 NEAR_SECONDS = 30.0
+SPACE = (Kind.NEARLY_FULL, Kind.NOSPACE)
 
 
 @dataclass
@@ -72,9 +73,10 @@ def names(incident: Incident, fault: Fault) -> bool:
     """Return whether a page leads its reader to this fault."""
     if fault.kind in (Kind.NO_QUORUM, Kind.REQUESTS_FAIL):
         return incident.severity.name == "CRITICAL"
-    if fault.kind is Kind.NOSPACE:
+    if fault.kind in SPACE:
         return incident.cause.startswith("quota-")
-    if not fault.members:
+    is_of_disk = fault.kind in (Kind.SLOW_DISK, Kind.HUNG_DISK)
+    if not fault.members or (is_of_disk and incident.cause == "storage-stalled-together"):
         return True
     if blamed := blamed_members(incident):
         return bool(blamed & fault.members)
@@ -95,10 +97,11 @@ class Problem:
             return False
         if incident.cause == "quorum-lost":
             return fault.kind is Kind.NO_QUORUM
-        if fault.kind is Kind.NOSPACE or incident.cause.startswith("quota-"):
-            return fault.kind is Kind.NOSPACE and incident.cause.startswith("quota-")
+        if fault.kind in SPACE or incident.cause.startswith("quota-"):
+            return fault.kind in SPACE and incident.cause.startswith("quota-")
         blamed = blamed_members(incident)
-        return not blamed or bool(blamed & fault.members)
+        # Reads through a healthy member wait for its leader, too.
+        return not blamed or incident.cause == "read-index-slow" or bool(blamed & fault.members)
 
 
 def problems_of(truth: Truth) -> list[Problem]:

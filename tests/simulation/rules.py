@@ -7,9 +7,12 @@ from itertools import pairwise, zip_longest
 from math import inf
 
 from tests.simulation.agent import Shown
+from tests.simulation.causes import ABSENT, BAD_THROUGH, HIDDEN_BY, right_causes
 from tests.simulation.message_rules import Observable, message_violations
 from tests.simulation.pages import (
     RESTART_LOOP_STOPS,
+    SHUTDOWN_GRACE_SECONDS,
+    SPACE,
     START_GRACE_SECONDS,
     Thread,
     blamed_members,
@@ -21,22 +24,30 @@ from tests.simulation.pages import (
 )
 from tests.simulation.report import line
 from tests.simulation.run import Run
-from tests.simulation.truth import Fault, Kind
+from tests.simulation.truth import Fault, Kind, Lack
 
 from etcdscope.model.incident import Level
 
 # Polls show these within seconds. The others need several scrapes.
 HARD = (Kind.CRASHED, Kind.FROZEN, Kind.HOST_LOST, Kind.ISOLATED, Kind.HIDDEN, Kind.NO_QUORUM)
 # These show only while the cluster commits writes.
-NEED_WRITES = (Kind.SLOW_DISK, Kind.SLOW_LINK, Kind.LOSSY_LINK, Kind.REQUESTS_FAIL)
+NEED_WRITES = (Kind.HUNG_DISK, Kind.SLOW_DISK, Kind.SLOW_LINK, Kind.LOSSY_LINK, Kind.REQUESTS_FAIL)
 # A documented blind spot of `--prometheus`.
 NOT_IN_METRICS = (Kind.STARVED, Kind.SLOW_LINK, Kind.LOSSY_LINK)
-NEVER_HEALTHY = (*HARD, Kind.NEVER_STARTED, Kind.NOSPACE, Kind.REQUESTS_FAIL, Kind.UNOBSERVED)
+NEVER_HEALTHY = (
+    *HARD,
+    *SPACE,
+    Kind.HUNG_DISK,
+    Kind.NEVER_STARTED,
+    Kind.REQUESTS_FAIL,
+    Kind.UNOBSERVED,
+)
 # Seconds in which the agent can observe a fault, until its page and until a verdict that shows it.
 HARD_PAGE_SECONDS, SOFT_PAGE_SECONDS, VERDICT_SECONDS = 15.0, 30.0, 8.0
 # Prometheus' scrape timeout, and the agent's longest pause between two queries.
 PROMETHEUS_DELAY_SECONDS = 20.0
 CLOSE_SECONDS = 60.0
+FALSE_HEALTHY = "false-healthy"
 CLAIMS_WRITES = re.compile(r"not affected|have a quorum|other members still work")
 
 
@@ -53,17 +64,52 @@ Rule = Callable[[Run], Iterator[tuple[str, str]]]
 
 def violations(run: Run) -> list[Violation]:
     suffix = " under-prometheus" if _is_scraped(run) else ""
+    suffix += " without-a-source" if run.truth.lacks else ""
     return [Violation(kind + suffix, text) for rule in RULES for kind, text in rule(run)]
+
+
+def faults_that_must_page(run: Run) -> Iterator[tuple[Fault, float]]:
+    """Yield each fault that outlasts the deadline of its page, and that deadline."""
+    for fault in _observable_faults(run):
+        if (due := _page_due(run, fault)) < min(fault.end, run.scenario.end):
+            yield fault, due
 
 
 def lasting_faults_page_in_time(run: Run) -> Iterator[tuple[str, str]]:
     threads = threads_of(run.notifications)
-    for fault in _observable_faults(run):
-        due = _due(run, fault, _page_seconds(run, fault))
-        if due < min(fault.end, run.scenario.end) and not _is_paged(
-            threads, fault, fault.start, due
-        ):
+    for fault, due in faults_that_must_page(run):
+        pages = [one for t in threads for one in t.between(fault.start, due) if names(one, fault)]
+        named = {cause for page in pages for cause in (page.cause, *page.effects)}
+        if not pages:
             yield f"no-page {fault.kind}", f"No page names {fault} by {due:.0f}s."
+        elif not named & _right_causes(run, fault, due):
+            yield f"not-named {fault.kind}", f"By {due:.0f}s, {fault} is only {sorted(named)}."
+
+
+def every_page_has_a_right_cause(run: Run) -> Iterator[tuple[str, str]]:
+    """A page without any fault is left to the rules on false pages."""
+    problems, lookback = problems_of(run.truth), _lookback_seconds(run)
+    for thread in threads_of(run.notifications):
+        since = thread.updates[0][0] - lookback
+        for at, incident in thread.updates:
+            faults = [p.episodes[0] for p in problems if p.accounts_for(incident, since, at)]
+            if faults and not any(incident.cause in _right_causes(run, f, at) for f in faults):
+                real = " and ".join(map(str, faults))
+                yield (
+                    f"wrong-cause {incident.cause}",
+                    f"The fault is {real}: {at:.0f}s {incident.cause}: {incident.summary}",
+                )
+                break
+
+
+def _right_causes(run: Run, fault: Fault, at: float) -> set[str]:
+    kinds = [fault.kind]
+    if fault.kind is Kind.NO_QUORUM:  # hung disks, or the fault of the only member, say more
+        reasons = run.truth.of(Kind.HUNG_DISK, *(ABSENT if run.truth.has_one_voter else ()))
+        kinds += [one.kind for one in reasons if one.start == fault.start]
+    hidden = any(one.overlaps(at, at) for one in run.truth.of(Kind.HIDDEN) if one != fault)
+    scraped, lacking = _is_scraped(run), hidden or _is_lacking(run, at)
+    return {one for kind in kinds for one in right_causes(kind, scraped=scraped, lacking=lacking)}
 
 
 def restart_loops_page(run: Run) -> Iterator[tuple[str, str]]:
@@ -73,7 +119,7 @@ def restart_loops_page(run: Run) -> Iterator[tuple[str, str]]:
         # The agent may miss one stop, and Prometheus all of them. A new process counts from 0.
         restarted_at = max((process.started_at for process in run.processes), default=0.0)
         loop = [stop for stop in loop if stop.start > restarted_at]
-        if len(loop) > RESTART_LOOP_STOPS + 1 and not _is_scraped(run):
+        if len(loop) > RESTART_LOOP_STOPS + 1 and not (_is_scraped(run) or _hiding(run, loop[0])):
             due = loop[-1].end + HARD_PAGE_SECONDS
             if not _is_paged(threads, loop[0], loop[0].start, due):
                 yield "no-page restart-loop", f"No page names the {len(loop)} stops of {loop[0]}."
@@ -83,7 +129,7 @@ def crash_loops_are_named(run: Run) -> Iterator[tuple[str, str]]:
     """Unless another fault or a pause of the agent hides some of the crashes."""
     crashes = run.truth.of(Kind.CRASHED)
     alone = len({(fault.kind, fault.members) for fault in run.truth.faults}) == 1
-    if alone and len(crashes) > 2 and not _is_scraped(run):
+    if alone and len(crashes) > 2 and not (_is_scraped(run) or _hiding(run, crashes[0])):
         causes = {notification.about.cause for _, notification in run.notifications}
         if "member-restarting" not in causes:
             yield "loop-not-named", f"No page names the loop of {len(crashes)} crashes."
@@ -100,7 +146,7 @@ def frozen_members_stay_frozen(run: Run) -> Iterator[tuple[str, str]]:
 
 def the_impact_follows_from_the_quorum(run: Run) -> Iterator[tuple[str, str]]:
     for fault in run.truth.of(Kind.NO_QUORUM, Kind.NOSPACE):
-        due = _due(run, fault, _page_seconds(run, fault))
+        due = _page_due(run, fault)
         for shown in (one for one in run.shown if due < one.at < fault.end):
             if impact := next(filter(CLAIMS_WRITES.search, shown.impacts), None):
                 yield f"false-impact {fault.kind}", f"During {fault}: {shown.at:.0f}s {impact}"
@@ -145,15 +191,46 @@ def no_healthy_member_is_blamed(run: Run) -> Iterator[tuple[str, str]]:
 
 
 def healthy_is_said_only_on_evidence(run: Run) -> Iterator[tuple[str, str]]:
-    healthy = [shown for shown in run.shown if shown.verdict.level is Level.OK]
+    """With all sources, the verdict shows a fault."""
+    ok = [s for s in run.shown if s.verdict.level is Level.OK and not _is_lacking(run, s.at)]
+    for fault, said in _during_faults(run, ok):
+        yield f"healthy-during {fault.kind}", f"The verdict is ok despite {fault}: {said}"
+
+
+def less_access_is_never_healthier(run: Run) -> Iterator[tuple[str, str]]:
+    """Without a source, the verdict may be "No fault found, but …", and no more.
+
+    The rules on false pages, wrong causes and early ends also hold whatever is lacking.
+    """
+    healthy = [shown for shown in run.shown if shown.verdict.sentence.startswith("Healthy")]
+    for fault, said in _during_faults(run, healthy):
+        yield f"{FALSE_HEALTHY} {fault.kind}", f"Despite {fault}: {said}"
+
+
+def _during_faults(run: Run, verdicts: Sequence[Shown]) -> Iterator[tuple[Fault, str]]:
+    """Yield each fault that affects a vital sign, with the first of these verdicts during it."""
     for fault in _observable_faults(run):
-        if fault.kind in NEVER_HEALTHY:
-            polled = fault.kind in (*HARD, Kind.UNOBSERVED) and not _is_scraped(run)
-            seconds = VERDICT_SECONDS if polled else _page_seconds(run, fault)
-            due = _after(run.truth.of(Kind.AGENT_PAUSED), fault.start, seconds)
-            if shown := next((one for one in healthy if due < one.at < fault.end), None):
-                said = f"{shown.at:.0f}s {shown.verdict.sentence}"
-                yield f"healthy-during {fault.kind}", f"The verdict is ok despite {fault}: {said}"
+        is_hidden = bool(_hiding(run, fault))
+        # A member that the agent never dials is not worse off if it could not be reached.
+        if fault.kind not in NEVER_HEALTHY or (is_hidden and fault.kind is Kind.HIDDEN):
+            continue
+        polled = fault.kind in (*HARD, Kind.UNOBSERVED) and not (_is_scraped(run) or is_hidden)
+        seconds = VERDICT_SECONDS if polled else _page_seconds(run, fault)
+        due = _after(run.truth.of(Kind.AGENT_PAUSED), fault.start, seconds)
+        if shown := next((one for one in verdicts if due < one.at < fault.end), None):
+            yield fault, f"{shown.at:.0f}s {shown.verdict.sentence}"
+
+
+def no_vital_sign_is_bad_without_a_fault(run: Run) -> Iterator[tuple[str, str]]:
+    lookback, false = _lookback_seconds(run) + CLOSE_SECONDS, {}
+    for shown in run.shown:
+        for sign in shown.verdict.vital_signs:
+            if sign.state == "bad" and sign.name in BAD_THROUGH:
+                faults = run.truth.of(*BAD_THROUGH[sign.name])
+                if not any(f.overlaps(shown.evaluated_at - lookback, shown.at) for f in faults):
+                    false.setdefault(sign.name, f"{shown.at:.0f}s {sign.reason}")
+    for name, said in false.items():
+        yield f"false-sign {name}", f"No fault makes this sign bad: {said}"
 
 
 def incidents_outlast_their_fault(run: Run) -> Iterator[tuple[str, str]]:
@@ -180,14 +257,16 @@ def incidents_close(run: Run) -> Iterator[tuple[str, str]]:
     quiet_from = max((fault.end for fault in run.truth.faults), default=0.0)
     due = quiet_from + CLOSE_SECONDS + 3 * _scrape_seconds(run) + 2 * max(periods, default=0.0)
     for thread in threads_of(run.notifications):
-        if due < min(thread.closed_at, run.scenario.end):
+        # Without the source that showed a fault, its end may stay unknown.
+        lost_source = any(lack.start > thread.updates[0][0] for lack in run.truth.lacks)
+        if due < min(thread.closed_at, run.scenario.end) and not lost_source:
             cause = thread.updates[-1][1].cause
             yield f"stays-open {cause}", f"{cause} is still open at {due:.0f}s."
 
 
 def people_get_what_matters(run: Run) -> Iterator[tuple[str, str]]:
     def due(fault: Fault, wait: float) -> float:
-        return _due(run, fault, _page_seconds(run, fault) + wait)
+        return _due(run, fault, _page_seconds(run, fault) + wait, _hiding(run, fault))
 
     return message_violations(run, Observable([*_observable_faults(run)], due))
 
@@ -220,6 +299,7 @@ def the_agent_logs_no_error(run: Run) -> Iterator[tuple[str, str]]:
 
 RULES: Sequence[Rule] = (
     lasting_faults_page_in_time,
+    every_page_has_a_right_cause,
     restart_loops_page,
     crash_loops_are_named,
     frozen_members_stay_frozen,
@@ -227,6 +307,8 @@ RULES: Sequence[Rule] = (
     each_problem_pages_once,
     no_healthy_member_is_blamed,
     healthy_is_said_only_on_evidence,
+    less_access_is_never_healthier,
+    no_vital_sign_is_bad_without_a_fault,
     incidents_outlast_their_fault,
     incidents_close,
     people_get_what_matters,
@@ -248,6 +330,8 @@ def _scrape_seconds(run: Run) -> float:
 
 def _page_seconds(run: Run, fault: Fault) -> float:
     grace = START_GRACE_SECONDS if fault.kind in (Kind.NEVER_STARTED, Kind.UNOBSERVED) else 0.0
+    if fault.kind is Kind.STOPPED:
+        grace = SHUTDOWN_GRACE_SECONDS
     if _is_scraped(run):
         return grace + PROMETHEUS_DELAY_SECONDS + 3 * _scrape_seconds(run)
     if grace or fault.kind in (*HARD, Kind.NOSPACE):
@@ -266,7 +350,6 @@ def _observable_faults(run: Run) -> Iterator[Fault]:
     for fault in run.truth.faults:
         if not (
             fault.kind is Kind.AGENT_PAUSED
-            or fault.kind is Kind.STOPPED
             or is_planned(fault, run.truth)
             or (idle and fault.kind in NEED_WRITES)
             or (_is_scraped(run) and fault.kind in NOT_IN_METRICS)
@@ -274,7 +357,22 @@ def _observable_faults(run: Run) -> Iterator[Fault]:
             yield fault
 
 
-def _due(run: Run, fault: Fault, seconds: float) -> float:
+def _hiding(run: Run, fault: Fault) -> list[Fault]:
+    """Return the times without a source that a page for this fault needs."""
+    lacks = run.truth.lacks
+    little_is_left = {Lack.STATUS, Lack.METRICS} <= {lack.kind for lack in lacks}
+    return [lack for lack in lacks if little_is_left or fault.kind in HIDDEN_BY[lack.kind]]
+
+
+def _is_lacking(run: Run, at: float) -> bool:
+    return any(lack.overlaps(at - _scrape_seconds(run), at) for lack in run.truth.lacks)
+
+
+def _page_due(run: Run, fault: Fault) -> float:
+    return _due(run, fault, _page_seconds(run, fault), _hiding(run, fault))
+
+
+def _due(run: Run, fault: Fault, seconds: float, lacks: Sequence[Fault] = ()) -> float:
     """Return when the agent has been able to observe a fault for so many seconds in a row."""
     hiding = [Kind.AGENT_PAUSED, Kind.UNOBSERVED, Kind.NO_QUORUM]
     masks = [other for other in run.truth.of(*hiding) if other.kind is not fault.kind]
@@ -282,8 +380,12 @@ def _due(run: Run, fault: Fault, seconds: float) -> float:
         masks += run.truth.of(Kind.HIDDEN)
     elif fault.kind not in HARD:
         absent = run.truth.of(*HARD, Kind.STOPPED)
-        masks += [other for other in absent if other.members & fault.members]
-    return _after(masks, fault.start, seconds)
+        masks += [one for one in absent if one.members & fault.members and one is not fault]
+    if any(lack.kind is Lack.ADDRESSES for lack in run.truth.lacks):
+        local = run.scenario.settings.get("beside")
+        silent = run.truth.of(*ABSENT, Kind.HIDDEN)
+        masks += [one for one in silent if local in one.member_names and one is not fault]
+    return _after([*masks, *lacks], fault.start, seconds)
 
 
 def _after(interruptions: Sequence[Fault], start: float, seconds: float) -> float:

@@ -3,7 +3,9 @@
 import random
 from collections.abc import Callable
 
+from tests.simulation.pages import SHUTDOWN_GRACE_SECONDS
 from tests.simulation.scenario import Scenario, parse
+from tests.simulation.world import LOOPBACK_URL
 
 # The first fault begins after the agent has had time for a few scrapes.
 WARM_UP_SCRAPES = 3
@@ -86,6 +88,38 @@ def of_the_cluster(begin: str, end: str) -> Activity:
         return script.at(time + 45 + script.lasting(), end)
 
     return activity
+
+
+def short_fault(script: Script, time: float) -> float:
+    """Raft absorbs a pause of a member, its disk or a link, and a crash with a quick return."""
+    member, seconds = script.free.pop(), round(script.between(2, 5), 1)
+    faults = [
+        (f"{member} frozen", f"{member} continued"),
+        (f"{member} disk-hangs", f"{member} continued  {member} stalled for={seconds}s"),
+        (f"{member} killed", f"{member} started"),
+    ]
+    if script.free:
+        link = f"{member}-{script.free.pop()}"
+        faults += [
+            (f"{link} cut", f"{link} repaired"),
+            (f"{member} isolated", f"{member} rejoined"),
+        ]
+    begin, end = script.dice.choice(faults)
+    script.at(time, begin)
+    return script.at(time + seconds, end)
+
+
+def database_fills(script: Script, time: float) -> float:
+    begin = script.dice.choice(
+        ("all db=2048MiB in_use=2000MiB  m1 alarm NOSPACE", "all db=1850MiB in_use=1800MiB")
+    )
+    return of_the_cluster(begin, "all db=30MiB in_use=24MiB  disarmed")(script, time)
+
+
+def stopped_and_forgotten(script: Script, time: float) -> float:
+    member = script.free.pop()
+    script.at(time, f"{member} stopped")
+    return script.at(time + SHUTDOWN_GRACE_SECONDS + script.lasting(), f"{member} started")
 
 
 def crash_loop(script: Script, time: float) -> float:
@@ -183,19 +217,20 @@ UNTRUSTED = " ".join(
     f"{source}=tls-untrusted"
     for source in ("status", "raftvars", "metrics", "members", "probe", "presence", "hashes")
 )
-FULL = "all db=2048MiB in_use=2000MiB  m1 alarm NOSPACE"
 # Each activity with its weight, and the number of free members that it needs.
 OF_ANY_CLUSTER: list[tuple[Activity, float, int]] = [
     (of_one_member("killed", "started"), 4, 1),
     (of_one_member("frozen", "continued"), 3, 1),
     (of_one_member("host-lost", "host-back"), 2, 1),
     (of_one_member("hidden", "visible"), 1, 1),
+    (short_fault, 4, 1),
+    (stopped_and_forgotten, 0.3, 1),
     (long_freeze, 1, 1),
     (crash_loop, 2, 1),
     (restart_loop, 0.5, 1),
     (degradation("fsync=300ms", "fsync=2ms"), 2, 1),
     (degradation("starved", "answers=2ms fsync=2ms cpu=6%"), 1, 1),
-    (of_the_cluster(FULL, "all db=30MiB in_use=24MiB  disarmed"), 1, 0),
+    (database_fills, 3, 0),
     (of_the_cluster("all fails=80%", "all fails=0%"), 0.5, 0),
     (of_the_cluster(f"all blind {UNTRUSTED}", "all readable"), 0.5, 0),
     (rolling_restart, 3, 1),
@@ -214,6 +249,13 @@ MEMBERSHIP_CHANGES = (
     new_voter_never_starts,
     founding_voter_starts_late,
 )
+# Ways to take a source away. A seed draws from one or two of these groups.
+ONE_URL, QUOTA_0 = f"advertises {LOOPBACK_URL}", "runs 3.6.5"
+LACKS = (
+    ("authenticates agent=reader", "authenticates agent=roleless"),
+    ("lacks /metrics", "lacks /debug/vars", "lacks http"),
+    (QUOTA_0, ONE_URL),
+)
 
 
 def scenario_of(seed: int) -> Scenario:
@@ -227,6 +269,8 @@ def scenario_of(seed: int) -> Scenario:
         script.at(0, f"all far=120ms varies=40ms loss={dice.choice((0, 1))}%")
     last = _draw_activities(script, start, may_change_members="scraped" not in settings)
     _draw_agent_trouble(script, start, last)
+    if "scraped" not in settings and dice.random() < 0.4:
+        settings |= _draw_lacks(script, start, last, settings.get("endpoints", settings["leader"]))
     last = max(last, *(time for time, _ in script.lines), 0.0)
     end = last + TAIL_SECONDS + TAIL_SCRAPES * scrape_seconds + 2 * script.longest_period
     words = (f"{name}={value}" for name, value in {"seed": seed, **settings}.items())
@@ -276,6 +320,19 @@ def _draw_activities(script: Script, start: float, *, may_change_members: bool) 
         last = max(last, chosen[0](script, start))
         start = script.between(start, last + 20)
     return last
+
+
+def _draw_lacks(script: Script, start: float, last: float, local: object) -> dict[str, object]:
+    """Take sources away from the beginning, or during the faults. Return further settings."""
+    dice = script.dice
+    lacks = [dice.choice(group) for group in dice.sample(LACKS, dice.choices((1, 2), (3, 1))[0])]
+    # A new member would not be set up like the others.
+    if any(" added" in text for _, text in script.lines):
+        return {}
+    for lack in lacks:
+        later = lack not in (QUOTA_0, ONE_URL) and dice.random() < 0.3
+        script.at(script.between(start, last) if later else 0, f"all {lack}")
+    return {"beside": local} if ONE_URL in lacks else {}
 
 
 def _draw_agent_trouble(script: Script, start: float, last: float) -> None:

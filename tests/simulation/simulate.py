@@ -14,8 +14,8 @@ KNOWN_FAILURES = Path(__file__).with_name("known_failures")
 FIXED_FAILURES = Path(__file__).with_name("fixed_failures")
 
 
-def simulate(seed: int) -> Run:
-    return run_scenario(scenario_of(seed), review=True)
+def simulate(seed: int, *, review: bool = True) -> Run:
+    return run_scenario(scenario_of(seed), review=review)
 
 
 def judge(scenario: Scenario) -> list[Violation]:

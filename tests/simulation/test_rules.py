@@ -1,13 +1,16 @@
 """Each rule notices its kind of false statement, which is planted in a correct run."""
 
 import pytest
+from tests.simulation.causes import CAUSES, SYMPTOMS
 from tests.simulation.rules import violations
 from tests.simulation.run import run_scenario
 from tests.simulation.scenario import parse
-from tests.simulation.truth import Kind
+from tests.simulation.truth import Fault, Kind, Lack
 
+from etcdscope.detect.catalog import DETECTORS
 from etcdscope.model.finding import Subject
 from etcdscope.model.records import replace
+from etcdscope.model.vitals import VitalSign
 
 
 @pytest.fixture(scope="module")
@@ -66,7 +69,52 @@ def test_a_healthy_verdict_during_the_fault(run):
     healthy = run.shown[-1].verdict
     shown = [replace(one, verdict=healthy) for one in run.shown]
 
-    assert kinds(replace(run, shown=shown)) == {"healthy-during crashed"}
+    assert kinds(replace(run, shown=shown)) == {"healthy-during crashed", "false-healthy crashed"}
+
+
+@pytest.mark.parametrize("cause", ["certificate-expiring", "member-frozen", "member-unreachable"])
+def test_a_page_with_another_cause(run, cause):
+    wrong = [(at, with_incident(one, cause=cause)) for at, one in run.notifications]
+
+    assert kinds(replace(run, notifications=wrong)) == {"not-named crashed", f"wrong-cause {cause}"}
+
+
+def test_every_kind_of_fault_has_causes_that_exist():
+    assert set(CAUSES) == set(Kind) - {Kind.AGENT_PAUSED}
+    assert set(SYMPTOMS).union(*CAUSES.values()) <= {detector.id for detector in DETECTORS}
+
+
+def test_a_lacking_source_excuses_an_unknown_answer_and_no_wrong_one(run, monkeypatch):
+    monkeypatch.setattr(run.truth, "lacks", [Fault(Lack.ADDRESSES, frozenset(), 0.0)])
+    page, (_, resolved) = run.notifications
+
+    def saying(sentence):
+        verdict = replace(run.shown[-1].verdict, sentence=sentence)
+        shown = [replace(one, verdict=verdict) for one in run.shown]
+        return replace(run, shown=shown, notifications=[])
+
+    assert kinds(saying("No fault found, but the state of some voters is unknown.")) == set()
+    assert kinds(saying("Healthy: 1 of 3 members up.")) == {
+        "false-healthy crashed without-a-source"
+    }
+    assert kinds(replace(run, notifications=[page, (25.0, resolved)])) == {
+        "closed-early crashed without-a-source"
+    }
+
+
+def test_a_bad_vital_sign_without_its_fault(run):
+    *earlier, last = run.shown
+    full = replace(last.verdict, vital_signs=(VitalSign("space", "bad", "It is full."),))
+
+    assert kinds(replace(run, shown=[*earlier, replace(last, verdict=full)])) == {
+        "false-sign space"
+    }
+
+
+def test_a_stop_that_outlasts_its_grace_without_a_page(run, monkeypatch):
+    monkeypatch.setattr(run.truth, "faults", [Fault(Kind.STOPPED, frozenset({"a2"}), -300.0, 30.0)])
+
+    assert "no-page stopped" in kinds(replace(run, notifications=[]))
 
 
 def test_an_incident_that_closes_early_or_never(run):

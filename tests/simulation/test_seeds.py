@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.simulation.coverage import CANDIDATES, covered_by
 from tests.simulation.rules import violations
 from tests.simulation.simulate import (
     FIXED_FAILURES,
@@ -18,22 +19,32 @@ from tests.simulation.simulate import (
 
 KNOWN = known_failures()
 FIXED = known_failures(FIXED_FAILURES)
+# `python -m tests.simulation.coverage` chooses them anew after a change of the draw.
+SEEDS = (
+    1, 55, 89, 90, 94, 112, 194, 201, 203, 227, 238, 281, 283, 308, 309,
+    314, 359, 405, 418, 430, 450, 470, 480, 499, 528, 552, 566, 633, 811, 904,
+)  # fmt: skip
 # `make test` runs these, and `make test-slow` the others.
-SAMPLE = (4, 10, 36)
+SAMPLE = (55, 203, 450)
 EVENTS_OF_A_SEED = """
 from tests.simulation.simulate import simulate
-run = simulate(36)
+run = simulate(450)
 print(*run.events, *run.notifications, *run.shown, sep="\\n")
 """
 
 
 @pytest.mark.parametrize(
-    "seed", [pytest.param(n, marks=() if n in SAMPLE else pytest.mark.replay) for n in range(40)]
+    "seed", [pytest.param(n, marks=() if n in SAMPLE else pytest.mark.replay) for n in SEEDS]
 )
 def test_a_seed_breaks_no_rule(seed):
     kinds = {one.kind for one in violations(simulate(seed))}
 
     assert not kinds, f"To repeat it: {command_to_repeat(seed)}"
+
+
+@pytest.mark.exhaustive
+def test_the_seeds_cover_what_seeds_can_draw():
+    assert covered_by(SEEDS) == covered_by(CANDIDATES)
 
 
 @pytest.mark.replay

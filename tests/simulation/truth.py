@@ -5,13 +5,32 @@ from dataclasses import dataclass
 from enum import StrEnum
 from math import inf
 
-from tests.simulation.cluster import Process, SimCluster, SimMember
+from tests.simulation.cluster import Process, SimCluster, SimMember, quorum
+from tests.simulation.rights import User
+from tests.simulation.scenario import Scenario
 
-from etcdscope.model.cluster import quorum
 from etcdscope.model.source import SourceName
 
 # Values from which a member's conditions are a fault. Scenarios stay well away from them.
-SLOW_FSYNC_SECONDS = SLOW_LINK_SECONDS = SLOW_RESPONSE_SECONDS = 0.1
+SLOW_FSYNC_SECONDS = SLOW_LINK_SECONDS = 0.1
+SLOW_RESPONSE_SECONDS = 0.05
+NEARLY_FULL_RATIO = 0.8
+
+# The verbs and conditions of a scenario whose faults ``Truth`` reads.
+_KNOWN_WORDS = frozenset(
+    """added alarm NOSPACE authenticates blind continued cut disarmed disk-hangs frozen hands-over
+    hidden host-back host-lost isolated killed lacks never-started promoted queue-full readable
+    rejoined removed repaired restarts runs stalls started starved stopped usual visible
+    answers bursts db fails far fsync in_use loss rtt varies writes""".split()  # noqa: SIM905
+)
+
+
+def is_known(scenario: Scenario) -> bool:
+    """Return whether ``Truth`` knows all faults of a scenario, so that the rules can judge it."""
+    words = {event.verb for event in scenario.events if event.verb}
+    words |= {name for event in scenario.events if not event.verb for name in event.settings}
+    words |= {event.words[0] for event in scenario.events if event.verb == "alarm"}
+    return words <= _KNOWN_WORDS and not any("kubernetes" in flag for flag in scenario.flags)
 
 
 class Kind(StrEnum):
@@ -19,6 +38,7 @@ class Kind(StrEnum):
     CRASHED = "crashed"
     STOPPED = "stopped"
     FROZEN = "frozen"
+    HUNG_DISK = "hung-disk"
     HOST_LOST = "host-lost"
     ISOLATED = "isolated"
     HIDDEN = "hidden"
@@ -31,6 +51,7 @@ class Kind(StrEnum):
     CUT_LINK = "cut-link"
     # Of the cluster.
     NO_QUORUM = "no-quorum"
+    NEARLY_FULL = "nearly-full"
     NOSPACE = "nospace"
     REQUESTS_FAIL = "requests-fail"
     UNOBSERVED = "unobserved"
@@ -38,11 +59,25 @@ class Kind(StrEnum):
     AGENT_PAUSED = "agent-paused"
 
 
+_SILENCING = frozenset({Kind.CRASHED, Kind.FROZEN, Kind.HOST_LOST, Kind.HIDDEN})
+
+
+class Lack(StrEnum):
+    """A source that the agent is denied, or that does not exist. It is no fault of the cluster."""
+
+    STATUS = "status-denied"
+    PROBE_KEY = "probe-key-denied"
+    LOGIN = "no-login"
+    METRICS = "no-metrics"
+    RAFT_STATUS = "no-raft-status"
+    ADDRESSES = "one-url"
+
+
 @dataclass
 class Fault:
     """One episode, in seconds of the scenario. ``members`` has their ids."""
 
-    kind: Kind
+    kind: Kind | Lack
     members: frozenset[str]
     start: float
     end: float = inf
@@ -58,10 +93,12 @@ class Fault:
 class Truth:
     """Reads the faults from the simulated cluster, so that any scenario can be judged."""
 
-    def __init__(self, cluster: SimCluster) -> None:
+    def __init__(self, cluster: SimCluster, beside: str = "") -> None:
+        self._local = cluster.members.get(beside)  # if set, the agent reaches no other member
         self.faults: list[Fault] = []
+        self.lacks: list[Fault] = []
         self._cluster = cluster
-        self._active: dict[tuple[Kind, frozenset[str]], Fault] = {}
+        self._active: dict[tuple[Kind | Lack, frozenset[str]], Fault] = {}
 
     @property
     def now(self) -> float:
@@ -79,7 +116,7 @@ class Truth:
             if key not in self._active:
                 names = tuple(m.name for m in self._cluster.members.values() if m.id in key[1])
                 self._active[key] = Fault(*key, now, member_names=names)
-                self.faults.append(self._active[key])
+                (self.lacks if isinstance(key[0], Lack) else self.faults).append(self._active[key])
 
     def agent_pauses(self, at: float, seconds: float) -> None:
         self.faults.append(Fault(Kind.AGENT_PAUSED, frozenset(), at, at + seconds))
@@ -87,12 +124,13 @@ class Truth:
     def of(self, *kinds: Kind) -> list[Fault]:
         return [fault for fault in self.faults if fault.kind in kinds]
 
-    def _present(self) -> Iterator[tuple[Kind, frozenset[str]]]:
+    def _present(self) -> Iterator[tuple[Kind | Lack, frozenset[str]]]:
         cluster = self._cluster
         for m in cluster.listed:
             yield from ((kind, frozenset({m.id})) for kind in _faults_of(m))
         yield from ((Kind.CUT_LINK, link) for link in sorted(cluster.cut, key=sorted))
         yield from ((kind, frozenset()) for kind in self._cluster_faults())
+        yield from ((lack, frozenset()) for m in cluster.listed for lack in _lacks_of(m))
 
     def _cluster_faults(self) -> Iterator[Kind]:
         cluster, voters = self._cluster, self._cluster.voters
@@ -101,10 +139,26 @@ class Truth:
             yield Kind.NO_QUORUM
         if any(kind == "NOSPACE" for kind, _ in voters[0].alarms):
             yield Kind.NOSPACE
+        elif any(m.conditions.db >= NEARLY_FULL_RATIO * m.conditions.quota for m in voters):
+            yield Kind.NEARLY_FULL
         if sum(m.conditions.fails for m in voters) > len(voters) / 2:
             yield Kind.REQUESTS_FAIL
-        if all(m.hidden or SourceName.STATUS in m.blind for m in voters):
+        if all(m.hidden or {SourceName.STATUS, SourceName.METRICS} <= {*m.blind} for m in voters):
             yield Kind.UNOBSERVED
+        if self._local and _SILENCING.intersection(_faults_of(self._local)):
+            yield Kind.UNOBSERVED
+
+
+def _lacks_of(m: SimMember) -> list[Lack]:
+    present = {
+        Lack.STATUS: m.user is not User.ROOT,
+        Lack.PROBE_KEY: m.user in (User.ROLELESS, User.ANONYMOUS),
+        Lack.LOGIN: m.user is User.ANONYMOUS,
+        Lack.METRICS: "/metrics" in m.lacks,
+        Lack.RAFT_STATUS: "/debug/vars" in m.lacks,
+        Lack.ADDRESSES: bool(m.advertised),
+    }
+    return [lack for lack, holds in present.items() if holds]
 
 
 def _faults_of(m: SimMember) -> list[Kind]:
@@ -116,7 +170,8 @@ def _faults_of(m: SimMember) -> list[Kind]:
     present = {
         Kind.CRASHED: exited and not graceful,
         Kind.STOPPED: exited and graceful,
-        Kind.FROZEN: m.process is Process.FROZEN,
+        Kind.FROZEN: m.process is Process.FROZEN and not m.disk_hangs,
+        Kind.HUNG_DISK: m.disk_hangs,
         Kind.HOST_LOST: m.host_lost,
         Kind.ISOLATED: m.isolated,
         Kind.HIDDEN: bool(m.hidden),

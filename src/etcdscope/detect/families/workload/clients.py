@@ -35,7 +35,7 @@ _KV_SERVICE = "etcdserverpb.KV"
 DEFAULT_MAX_REQUEST_BYTES = 1.5 * 2**20
 _AFTER_AUTH_ENABLE = (
     "Check the user and the roles of a failing client. If authentication was enabled before the"
-    " clients had users, `etcdctl --user root auth disable` lets them, and everybody else, in again."
+    " clients had users, `etcdctl --user root auth disable` lets everybody in again."
 )
 
 
