@@ -54,8 +54,9 @@ def decisions(rule: Rule) -> Iterator[tuple[str, str]]:
 def holding_section() -> str:
     rows = [f"| `{rule.__name__.replace('_', '-')}` | {rule.__doc__} |\n" for rule in HOLDING_RULES]
     return (
-        "## Is a fault over that is no longer detected?\n\nIt is, unless one of these rules holds it."
-        f"\n\n| rule | holds it if |\n|---|---|\n{''.join(rows)}"
+        "## Is a fault over that is no longer detected?\n\n"
+        "It is, unless one of these rules holds it.\n\n"
+        f"| rule | holds it if |\n|---|---|\n{''.join(rows)}"
     )
 
 

@@ -581,3 +581,25 @@ async def test_read_that_hangs_is_not_started_again() -> None:
     machine.over.set()
 
     assert reading.failure is Failure.TIMEOUT
+
+
+@pytest.mark.parametrize(
+    ("argv", "environ", "file", "quota"),
+    [
+        ("/bin/etcd", "", "", 2**31),
+        ("etcd --quota-backend-bytes 4096", "ETCD_QUOTA_BACKEND_BYTES=1", "", 4096),
+        ("etcd", "ETCD_QUOTA_BACKEND_BYTES=8192", "", 8192),
+        ("etcd --quota-backend-bytes=0", "", "", 2**31),
+        ("etcd --quota-backend-bytes=0x10", "", "", None),
+        ("etcd --config-file=/c --quota-backend-bytes=1", "", "quota-backend-bytes: 7\r\n", 7),
+        ("etcd --config-file=/c", "", '{"quota-backend-bytes": 7}', None),
+        ("etcd gateway start", "", "", None),
+        ("haproxy", "", "", None),
+    ],
+)
+def test_the_quota_of_a_process_is_never_guessed(files, write, argv, environ, file, quota):
+    write("proc/7/cmdline", argv.replace(" ", "\0") + "\0")
+    write("proc/7/environ", environ)
+    write("proc/7/root/c", file)
+
+    assert command.configured_quota(files, 7) == quota

@@ -1,0 +1,44 @@
+"""The gRPC counters show the cluster's clients, without etcdscope."""
+
+import pytest
+from tests.sources.fakes import values
+
+from etcdscope.etcd.call_counts import CallCounts
+from etcdscope.model.reading import Observation
+from etcdscope.model.signal import GRPC_ERRORS, GRPC_STARTED
+from etcdscope.sources.own_calls import OwnCallFilter
+
+RANGE = "etcdserverpb.KV/Range"
+
+
+@pytest.mark.parametrize(
+    ("scraped", "own", "clients"),
+    [
+        pytest.param([900, 905, 910], [0, 5, 10], [0, 0, 0], id="only ours"),
+        pytest.param([900, 955, 980], [0, 5, 10], [0, 50, 70], id="with clients"),
+        pytest.param([900, 904, 910], [0, 5, 10], [0, 0, 0], id="one of ours is in flight"),
+        pytest.param([900, 900, 900, 907], [0, 50, 50, 50], [0, 0, 0, 7], id="ours were lost"),
+        pytest.param([900, 955, 12], [0, 5, 10], [0, 50, 7], id="etcd restarts"),
+    ],
+)
+def test_own_calls_are_subtracted(scraped, own, clients):
+    counts = CallCounts()
+    calls, totals = OwnCallFilter(counts), []
+
+    for total, ours in zip(scraped, own, strict=True):
+        counts.started[f"/{RANGE}"] = ours
+        totals.append(calls.apply([Observation(GRPC_STARTED, total, RANGE)])[0].value)
+
+    assert totals == clients
+
+
+def test_the_errors_of_clients_remain_beside_our_denied_reads():
+    counts = CallCounts()
+    calls = OwnCallFilter(counts)
+    calls.apply([])
+    counts.failed[f"/{RANGE}"] = 5
+    scrape = {f"{RANGE}/Unavailable": 80.0, f"{RANGE}/PermissionDenied": 5.0}
+
+    errors = calls.apply(Observation(GRPC_ERRORS, count, key) for key, count in scrape.items())
+
+    assert values(errors, GRPC_ERRORS) == scrape | {f"{RANGE}/PermissionDenied": 0.0}
