@@ -6,10 +6,12 @@ import pytest
 from tests.detect.windows import VITAL, look, refused, timing_out, window
 
 from etcdscope.detect.families.consensus.quorum import quorum_lost
+from etcdscope.diagnose.lifecycle.episodes import fault_age
 from etcdscope.diagnose.verdict import verdict
 from etcdscope.model.cluster import Alarm
-from etcdscope.model.finding import Limits
+from etcdscope.model.finding import Finding, Limits, Severity, Subject
 from etcdscope.model.reading import Failure
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     ALARMS,
     DB_BYTES,
@@ -99,3 +101,11 @@ def test_a_linearizable_read_proves_the_quorum_whoever_is_unreachable(failure, s
     assert "quorum" not in not_good(result)
     assert "quorum" not in result.sentence
     assert result.margin is None
+
+
+def test_the_fault_of_a_member_out_of_reach_is_not_as_old_as_its_silence():
+    seen = window({"m1": HEALTHY}, members="m1")
+    twin = replace(seen.members[0], id="m2", name="m2")
+    down = Finding(Subject.member("m2"), Severity.WARNING, "m2 is down", detector="member-down")
+
+    assert fault_age(replace(seen, members=(*seen.members, twin)), down) == 0

@@ -7,6 +7,7 @@ from typing import Final
 
 from etcdscope.detect.facts.liveness import silence_duration
 from etcdscope.detect.facts.member_lists import seconds_listed
+from etcdscope.detect.facts.out_of_reach import is_out_of_reach
 from etcdscope.detect.families.consensus.membership import member_never_started
 from etcdscope.diagnose.causes import ABSENT, NEEDS_MEMBERS_BACK, OUTAGE, STOPS_WRITES
 from etcdscope.diagnose.lifecycle.flapping import EPISODE_GAP_SECONDS
@@ -42,6 +43,8 @@ def fault_age(window: Window, finding: Finding) -> float:
 
 def _silent_seconds(window: Window, member: str) -> float:
     """The member may have worked until just before the first scrape that failed."""
+    if is_out_of_reach(window, member):  # it has always been silent
+        return 0.0
     return max(silence_duration(window, member) - window.interval, 0.0)
 
 
