@@ -1,7 +1,7 @@
 """What people receive. Findings pass through the real lifecycle and router, second by second."""
 
 import pytest
-from tests.sinks.fakes import AT, FakeClock, FakeSink
+from tests.sinks.fakes import AT, FakeClock, FakeSink, changed
 from tests.sinks.test_routing import silence
 
 from etcdscope.detect.catalog import DETECTORS
@@ -176,6 +176,25 @@ def test_an_alarm_during_an_outage_has_its_own_thread():
     chat = Monitor().sees(70, DOWN).sees(1, DOWN, NOSPACE)
 
     assert chat.told == ["opened member-down m1", "opened quota-exhausted m1"]
+
+
+def test_an_alarm_is_sent_at_once_although_the_severity_and_the_step_stay_the_same():
+    chat = Monitor().sees(20, found("quota-near", "m1", Severity.CRITICAL))
+    alarm = replace(chat.tracking.open[0].shown, cause="quota-exhausted", summary="full")
+
+    chat.outbox.put([changed(alarm, chat.clock.now())])
+
+    assert chat.told == ["opened quota-near m1", "changed full"]
+
+
+def test_two_open_threads_never_share_an_id():
+    chat = Monitor().sees(70, DOWN).sees(20, DOWN, HUNG)
+
+    chat.sees(1, DOWN, HUNG, found("wal-corrupt", "m1", Severity.CRITICAL))
+
+    outage, corruption = (one for one in chat.messages if one.kind == "opened")
+    assert corruption.about.cause == "wal-corrupt"
+    assert outage.about.id != corruption.about.id
 
 
 def test_a_symptom_that_long_outlasts_a_short_cause_is_sent():

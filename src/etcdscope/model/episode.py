@@ -28,7 +28,7 @@ class SeenSpan(Struct, frozen=True):
         return self.seen_at - self.since
 
 
-class Episode(Struct, frozen=True):
+class FaultEpisode(Struct, frozen=True):
     """One period in which a fault is present. Its incident stays open for longer.
 
     ``critical``: the latest part of it that was critical. ``ongoing``: the last evaluation has

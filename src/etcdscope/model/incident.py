@@ -7,7 +7,7 @@ from typing import Literal
 from msgspec import Struct, field
 
 from etcdscope.model.cluster import Role
-from etcdscope.model.episode import Episode
+from etcdscope.model.episode import FaultEpisode
 from etcdscope.model.finding import (
     Alternative,
     BlindSpot,
@@ -125,7 +125,7 @@ class Incident(Struct, frozen=True):
     accepted_until: float | None = None
     ended_by: Ending = ""
     outage_began_at: float | None = None
-    episode: Episode | None = None
+    episode: FaultEpisode | None = None
 
     @property
     def fault(self) -> tuple[str, Subject]:

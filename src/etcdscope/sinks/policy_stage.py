@@ -77,7 +77,9 @@ class PolicyStage:
         recurrence = self.routes.episodes.of(
             tracked.cluster, incident, self.name, critical=severity is Severity.CRITICAL
         )
-        decision = decide(starting.RULES, starting.Fault(incident, self.receiver.waits, recurrence))
+        decision = decide(
+            starting.RULES, starting.OpenFault(incident, self.receiver.waits, recurrence)
+        )
         if decision.action not in (Action.SEND, Action.SEND_COUNT):
             self._explain(tracked, decision)
         elif tracked.needs_attention:
@@ -103,13 +105,21 @@ class PolicyStage:
             others = self._rest_of_outage(shown)
             told, state = next_message(None, due, others, self.now, brief=brief)
             first = self.routes.first(tracked.showing(told), self.name, self.now)
-            self._send(tracked, first, state, others)
+            self._send(tracked, self._with_unused_id(first), state, others)
+
+    def _with_unused_id(self, first: Notification) -> Notification:
+        """An incident that has passed its thread on, with its id, may need another thread."""
+        used = {one.sent[self.name].about.id for one in self.incidents if self.name in one.sent}
+        if first.about.id not in used:
+            return first
+        start, _, _ = first.about.id.rpartition("/")
+        return replace(first, incident=replace(first.about, id=f"{start}/{round(self.now * 1000)}"))
 
     def _update(
         self, owner: TrackedIncident, tracked: TrackedIncident, due: Incident, *, brief: bool
     ) -> None:
         thread, others = self._thread(owner), self._rest_of_outage(tracked.showing(due))
-        update = updating.Update(
+        update = updating.ThreadUpdate(
             thread=thread,
             due=due,
             brief=brief,
@@ -149,7 +159,7 @@ class PolicyStage:
         goes_on = any(self.name not in one.sent and self._belongs_to(thread, one) for one in rest)
         self._set_quiet_since(owner, None if goes_on else thread.state.quiet_since or self.now)
         reported = {one.incident.id for one in rest if self.name in one.sent}
-        end = ending.End(
+        end = ending.ThreadEnd(
             thread=self._thread(owner),
             recurrence=self.routes.episodes.of(
                 owner.cluster, thread.told, self.name, critical=False

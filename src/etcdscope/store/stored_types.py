@@ -17,7 +17,7 @@ from etcdscope.model.commands.changes import (
     ChangeTotal,
     DeletionBurst,
 )
-from etcdscope.model.episode import Episode, SeenSpan
+from etcdscope.model.episode import FaultEpisode, SeenSpan
 from etcdscope.model.finding import (
     Alternative,
     BlindSpot,
@@ -101,7 +101,7 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "deletion.DeletedScope": DeletedScope,
     "deletion.DeletedScopes": DeletedScopes,
     "deletion.KeyDeletion": KeyDeletion,
-    "episode.Episode": Episode,
+    "episode.Episode": FaultEpisode,
     "episode.SeenSpan": SeenSpan,
     "finding.Alternative": Alternative,
     "finding.BlindSpot": BlindSpot,

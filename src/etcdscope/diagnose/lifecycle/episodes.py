@@ -15,7 +15,7 @@ from etcdscope.diagnose.lifecycle.outage import SURGE_SECONDS
 from etcdscope.diagnose.lifecycle.rules import RuleInputs
 from etcdscope.diagnose.lifecycle.state import RESTORED_HOLD_SECONDS, OpenIncident
 from etcdscope.diagnose.tracks import Key, Track
-from etcdscope.model.episode import DEFAULT_WAITS, Episode, SeenSpan
+from etcdscope.model.episode import DEFAULT_WAITS, FaultEpisode, SeenSpan
 from etcdscope.model.finding import Finding, Severity
 from etcdscope.model.records import replace
 from etcdscope.model.signal import SINK_FAILING, STORE_FAILING
@@ -50,7 +50,7 @@ def _silent_seconds(window: Window, member: str) -> float:
 
 def updated_episode(
     tracked: OpenIncident, joined: AbstractSet[Key], inputs: RuleInputs
-) -> Episode | None:
+) -> FaultEpisode | None:
     """Return the latest episode of an incident. One that has always been a note has none.
 
     ``joined``: the findings that have joined it in this evaluation.
@@ -60,7 +60,9 @@ def updated_episode(
     found = [] if is_note else _present_faults(tracked, joined, inputs)
     if before is None and not found:
         is_unconfirmed = isfinite(tracked.restored_at)
-        return None if is_note or is_unconfirmed else Episode(SeenSpan(now, now), ongoing=False)
+        return (
+            None if is_note or is_unconfirmed else FaultEpisode(SeenSpan(now, now), ongoing=False)
+        )
     # A restarted agent evaluates the last minutes in a Prometheus again.
     if before and (not found or now < before.span.seen_at):
         return replace(before, ongoing=False)
@@ -70,7 +72,7 @@ def updated_episode(
         episode = replace(before, span=replace(before.span, seen_at=now), ongoing=True)
     else:
         short_before = before.short_before + before.short if before else 0
-        episode = Episode(SeenSpan(since, now), short_before=short_before)
+        episode = FaultEpisode(SeenSpan(since, now), short_before=short_before)
     if critical := [track for track in found if track.finding.severity is Severity.CRITICAL]:
         episode = replace(episode, critical=_critical_span(critical, tracked, inputs))
     return replace(episode, short=episode.short and episode.seconds_left(DEFAULT_WAITS) > 0)

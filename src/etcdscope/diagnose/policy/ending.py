@@ -14,7 +14,7 @@ MIN_QUIET_SECONDS: Final = 300.0
 MAX_QUIET_SECONDS: Final = RECURRENCE_WINDOW_SECONDS / 2
 
 
-class End(Struct, frozen=True, kw_only=True):
+class ThreadEnd(Struct, frozen=True, kw_only=True):
     """A thread whose incident is over.
 
     ``merged``: into one that has its own thread. ``goes_on``: an open incident without a thread
@@ -33,44 +33,44 @@ class End(Struct, frozen=True, kw_only=True):
         return self.thread.quiet_seconds(self.now) < needed
 
 
-def merged(end: End) -> Decision | None:
+def merged(end: ThreadEnd) -> Decision | None:
     if end.merged:
         return Decision(Action.SEND, "it continues in another thread")
     return None
 
 
-def problem_goes_on(end: End) -> Decision | None:
+def problem_goes_on(end: ThreadEnd) -> Decision | None:
     if end.goes_on:
         return Decision(Action.WAIT, "another incident of this fault or outage is open")
     return None
 
 
-def ended_by_people(end: End) -> Decision | None:
+def ended_by_people(end: ThreadEnd) -> Decision | None:
     if is_urgent(end.thread.told) or not has_recovered(end.thread.latest):
         return Decision(Action.SEND, "a repair of data, a removal or a setting has ended it")
     return None
 
 
-def may_return(end: End) -> Decision | None:
+def may_return(end: ThreadEnd) -> Decision | None:
     if end.thread.state.brief and end.may_return:
         return Decision(Action.WAIT, "it keeps returning, and has not been away for long")
     return None
 
 
-def may_hover(end: End) -> Decision | None:
+def may_hover(end: ThreadEnd) -> Decision | None:
     if end.thread.told.cause in MEASURED and end.may_return:
         return Decision(Action.WAIT, "its value has not been below the threshold for long")
     return None
 
 
-def outage_just_ended(end: End) -> Decision | None:
+def outage_just_ended(end: ThreadEnd) -> Decision | None:
     thread = end.thread
     if is_part_of_outage(thread.told) and thread.quiet_seconds(end.now) < SUCCESSION_SECONDS:
         return Decision(Action.WAIT, "a member that is still missing may get its own incident")
     return None
 
 
-def over(_: End) -> Decision:
+def over(_: ThreadEnd) -> Decision:
     return Decision(Action.SEND, "the cluster has recovered")
 
 

@@ -23,8 +23,12 @@ MEASURED: Final = frozenset(detector.id for detector in DETECTORS if detector.hy
 MEMBER_LOST: Final = ABSENT | CUT | {"disk-hung", "member-restarting", "quorum-margin-zero"}
 
 
+def urgent_causes(incident: Incident) -> frozenset[str]:
+    return URGENT.intersection((incident.cause, *incident.effects))
+
+
 def is_urgent(incident: Incident) -> bool:
-    return not URGENT.isdisjoint((incident.cause, *incident.effects))
+    return bool(urgent_causes(incident))
 
 
 def is_part_of_outage(incident: Incident) -> bool:

@@ -16,7 +16,7 @@ from etcdscope.model.incident import Incident
 REDIAGNOSIS_SECONDS: Final = 10.0
 
 
-class Fault(Struct, frozen=True):
+class OpenFault(Struct, frozen=True):
     """An open warning or critical incident, and the waits of one receiver."""
 
     incident: Incident
@@ -37,25 +37,25 @@ def present_severity(incident: Incident) -> Severity:
     return min(incident.severity, Severity.WARNING)
 
 
-def alarm_or_data(fault: Fault) -> Decision | None:
+def alarm_or_data(fault: OpenFault) -> Decision | None:
     if is_urgent(fault.incident):
         return Decision(Action.SEND, "etcd has raised an alarm, or data is lost or wrong")
     return None
 
 
-def duration_unknown(fault: Fault) -> Decision | None:
+def duration_unknown(fault: OpenFault) -> Decision | None:
     if fault.incident.episode is None:
         return Decision(Action.SEND, "an earlier version has stored it without its duration")
     return None
 
 
-def ended_early(fault: Fault) -> Decision | None:
+def ended_early(fault: OpenFault) -> Decision | None:
     if not fault.incident.fault_is_present:
         return Decision(Action.WITHHOLD, "it ended before a message was due")
     return None
 
 
-def just_improved(fault: Fault) -> Decision | None:
+def just_improved(fault: OpenFault) -> Decision | None:
     incident, episode = fault.incident, fault.incident.episode
     if episode is None or not episode.critical or present_severity(incident) == incident.severity:
         return None
@@ -64,27 +64,27 @@ def just_improved(fault: Fault) -> Decision | None:
     return None
 
 
-def lasting(fault: Fault) -> Decision | None:
+def lasting(fault: OpenFault) -> Decision | None:
     episode = fault.incident.episode
     if episode and episode.seconds_left(fault.waits) <= 0:
         return Decision(Action.SEND, "it has lasted as long as notify-after requires")
     return None
 
 
-def already_counted(fault: Fault) -> Decision | None:
+def already_counted(fault: OpenFault) -> Decision | None:
     if fault.recurrence.counted:
         return Decision(Action.WITHHOLD, "a message in the last hour said that it keeps returning")
     return None
 
 
-def keeps_returning(fault: Fault) -> Decision | None:
+def keeps_returning(fault: OpenFault) -> Decision | None:
     spans = fault.recurrence.spans
     if len(spans) >= RECURRENCES and any(span.seconds < fault.wait for span in spans[:-1]):
         return Decision(Action.SEND_COUNT, "it has occurred three times within an hour")
     return None
 
 
-def too_short_so_far(_: Fault) -> Decision:
+def too_short_so_far(_: OpenFault) -> Decision:
     return Decision(Action.WAIT, "it has not yet lasted as long as notify-after requires")
 
 

@@ -9,13 +9,13 @@ from etcdscope.diagnose.causes import SYMPTOMS
 from etcdscope.diagnose.lifecycle.flapping import is_same_fault
 from etcdscope.diagnose.lifecycle.notifying import SETTLED_SECONDS
 from etcdscope.diagnose.lifecycle.severity import DOWNGRADE_AFTER_SECONDS
-from etcdscope.diagnose.policy.kinds import MEASURED, is_urgent
+from etcdscope.diagnose.policy.kinds import MEASURED, is_urgent, urgent_causes
 from etcdscope.diagnose.policy.thread import Thread, next_step
 from etcdscope.model.decision import Action, Decision
 from etcdscope.model.incident import Incident
 
 
-class Update(Struct, frozen=True, kw_only=True):
+class ThreadUpdate(Struct, frozen=True, kw_only=True):
     """A thread, and an incident of its problem that is ``due``.
 
     ``brief``: it is due only because it keeps returning. ``changed_at``: the time of its last
@@ -43,25 +43,31 @@ class Update(Struct, frozen=True, kw_only=True):
         return is_same_fault(self.due.fault, self.thread.told.fault)
 
 
-def more_severe(update: Update) -> Decision | None:
+def more_severe(update: ThreadUpdate) -> Decision | None:
     if update.due.severity > update.thread.told.severity:
         return Decision(Action.SEND, "it has become critical")
     return None
 
 
-def another_episode(update: Update) -> Decision | None:
+def new_alarm_or_data(update: ThreadUpdate) -> Decision | None:
+    if urgent_causes(update.due) - urgent_causes(update.thread.told):
+        return Decision(Action.SEND, "it has led to an alarm, or to lost or wrong data")
+    return None
+
+
+def another_episode(update: ThreadUpdate) -> Decision | None:
     if update.brief and (update.is_same_fault or update.thread.state.brief):
         return Decision(Action.WITHHOLD, "it has returned before its end was sent")
     return None
 
 
-def now_lasting(update: Update) -> Decision | None:
+def now_lasting(update: ThreadUpdate) -> Decision | None:
     if update.thread.state.brief and update.is_same_fault:
         return Decision(Action.SEND, "it was reported as short, and now it lasts")
     return None
 
 
-def recently_critical(update: Update) -> Decision | None:
+def recently_critical(update: ThreadUpdate) -> Decision | None:
     episodes = (one.episode for one in (update.due, update.thread.latest, *update.others))
     seen = (episode.critical.seen_at for episode in episodes if episode and episode.critical)
     if update.is_milder and update.seen_at - max(seen, default=-inf) < DOWNGRADE_AFTER_SECONDS:
@@ -69,7 +75,7 @@ def recently_critical(update: Update) -> Decision | None:
     return None
 
 
-def unchanged(update: Update) -> Decision | None:
+def unchanged(update: ThreadUpdate) -> Decision | None:
     told, due = update.thread.told, update.due
     has_news = update.has_news and due.summary != told.summary
     if (due.fault, due.severity) == (told.fault, told.severity) and not has_news:
@@ -77,7 +83,7 @@ def unchanged(update: Update) -> Decision | None:
     return None
 
 
-def unsettled(update: Update) -> Decision | None:
+def unsettled(update: ThreadUpdate) -> Decision | None:
     if update.brief or is_urgent(update.due):
         return None
     if update.due.recovering or update.seen_at - update.changed_at < SETTLED_SECONDS:
@@ -85,33 +91,34 @@ def unsettled(update: Update) -> Decision | None:
     return None
 
 
-def keeps_alert_current(update: Update) -> Decision | None:
+def keeps_alert_current(update: ThreadUpdate) -> Decision | None:
     if not update.in_chat:
         return Decision(Action.SEND, "the receiver is no chat, and updates its alert in place")
     return None
 
 
-def no_longer_critical(update: Update) -> Decision | None:
+def no_longer_critical(update: ThreadUpdate) -> Decision | None:
     may_hover = update.is_same_fault and update.due.cause in MEASURED
     if update.is_milder and not may_hover:
         return Decision(Action.SEND, "the worst is over, but the cluster is not whole yet")
     return None
 
 
-def same_next_step(update: Update) -> Decision | None:
+def same_next_step(update: ThreadUpdate) -> Decision | None:
     is_symptom = update.due.cause in SYMPTOMS and bool(update.others)
     if is_symptom or next_step(update.due) in update.thread.state.steps:
         return Decision(Action.WITHHOLD, "the chat already knows what to do")
     return None
 
 
-def new_next_step(_: Update) -> Decision:
+def new_next_step(_: ThreadUpdate) -> Decision:
     return Decision(Action.SEND, "there is something else to do, or on another member")
 
 
 # The first rule that applies decides.
 RULES: Final = (
     more_severe,
+    new_alarm_or_data,
     another_episode,
     now_lasting,
     recently_critical,
