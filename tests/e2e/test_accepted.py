@@ -82,10 +82,11 @@ async def test_pruned_pods_and_jobs_are_a_note_and_a_later_loss_pages(tmp_path):
         often = "scrape-interval = '1s'\n"
         config.write_text(cluster("ci", lab.endpoints) + often + slack(chat, "keys-deleted"))
         async with configured("--config", config) as served:
+            # The traffic figures appear once the metrics, and so the number of keys, were read.
             await answers(
                 served,
                 "/clusters/ci",
-                lambda body: body["members"] and body["members"][0].get("quota_bytes"),
+                lambda body: (body["traffic"] or {}).get("watchers") is not None,
             )
 
             await delete(lab, b"/registry/pods/")

@@ -43,6 +43,7 @@ def test_an_outage_continues_an_earlier_freeze_and_has_its_own_times(killed_at):
     freeze, outage = report.incidents
     incidents = [event.incident for event in run.events if event.incident]
     assert {one.id for one in incidents} == {freeze.id}
+    assert {one.cause for one in incidents} == {"member-frozen", "quorum-lost"}
     assert incidents[-1].ended_by == "recovery"
     assert (freeze.cause, outage.cause) == ("member-frozen", "quorum-lost")
     assert "member-frozen" not in outage.effects

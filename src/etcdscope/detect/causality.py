@@ -14,6 +14,7 @@ sets how the subjects of cause and effect must be related, and its options limit
 ``max_effect_seconds``: an effect that lasts longer than this must have another cause.
 ``may_start_after_cause``: even an independent fault that begins after the cause ended is an effect.
 ``only_past_effects``: the cause explains only findings that had ended when it was detected.
+``any_age_at_first``: ``before`` does not apply to the first lost quorum since the effect began.
 """
 
 from enum import Enum
@@ -62,6 +63,7 @@ class Relation(Struct, frozen=True):
     max_effect_seconds: float
     may_start_after_cause: bool
     only_past_effects: bool
+    any_age_at_first: bool
 
 
 def _relation(
@@ -72,9 +74,17 @@ def _relation(
     max_effect_seconds: float = UNLIMITED_SECONDS,
     may_start_after_cause: bool = False,
     only_past_effects: bool = False,
+    any_age_at_first: bool = False,
 ) -> Relation:
     return Relation(
-        where, ids, before, within, max_effect_seconds, may_start_after_cause, only_past_effects
+        where,
+        ids,
+        before,
+        within,
+        max_effect_seconds,
+        may_start_after_cause,
+        only_past_effects,
+        any_age_at_first,
     )
 
 

@@ -53,13 +53,20 @@ class Explanation(Struct, frozen=True):
     max_effect_seconds: float
     may_start_after_cause: bool
     only_past_effects: bool
+    any_age_at_first: bool
 
 
 def _row(cause: str, effect: str, relation: Relation) -> Explanation:
     times = relation.before, relation.within, relation.max_effect_seconds
     may_start_after_cause = relation.may_start_after_cause or effect not in INDEPENDENT_FAULTS
     return Explanation(
-        cause, effect, relation.where, *times, may_start_after_cause, relation.only_past_effects
+        cause,
+        effect,
+        relation.where,
+        *times,
+        may_start_after_cause,
+        relation.only_past_effects,
+        relation.any_age_at_first,
     )
 
 

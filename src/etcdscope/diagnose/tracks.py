@@ -10,6 +10,7 @@ from math import inf
 from msgspec import Struct
 
 from etcdscope.detect.detector import Detector
+from etcdscope.detect.families.consensus.quorum import quorum_lost
 from etcdscope.diagnose.causes import (
     ONE_INCIDENT_PER_CLUSTER,
     SYMPTOMS,
@@ -47,6 +48,8 @@ class Track(Struct, frozen=True):
     ``last_info_at`` is when its severity was last INFO, because an escalation may have a more
     recent cause. ``last_non_latent_at`` is when it was last seen while not latent. A latent
     finding, such as a forecast, does not affect the member yet, so it cannot explain a symptom.
+
+    ``first_outage_at`` is when it was first seen together with a lost quorum.
     ``last_milder_at`` is when it was last seen while not critical.
     """
 
@@ -59,6 +62,7 @@ class Track(Struct, frozen=True):
     last_info_at: float = 0.0
     last_non_latent_at: float = -inf
     last_milder_at: float = 0.0
+    first_outage_at: float = inf
 
     @property
     def seconds(self) -> float:
@@ -131,6 +135,7 @@ def update_tracks(
             for k, t in updated.items()
         }
     updated = _rekey_tracks(updated, [*findings, *unobserved], now, catalog)
+    outage_at = now if any(finding.detector == quorum_lost.id for finding in findings) else inf
     for finding in (*findings, *unobserved):
         hold_seconds = catalog.get(finding.detector, NO_DETECTOR).closes_after
         before = updated.get(finding.key)
@@ -150,6 +155,7 @@ def update_tracks(
             if before
             else 0.0
         )
+        earlier_outage_at = before.first_outage_at if before and since < now else inf
         updated[finding.key] = Track(
             finding,
             since,
@@ -160,6 +166,7 @@ def update_tracks(
             last_info_at,
             last_non_latent_at,
             last_milder_at,
+            first_outage_at=min(earlier_outage_at, outage_at),
         )
     for finding in unobserved:
         old = tracks.get(finding.key)
@@ -298,6 +305,8 @@ def explains(cause: Track, effect: Track, now: float) -> bool:
 def _applies(explanation: Explanation, cause: Track, effect: Track, now: float) -> bool:
     """Return whether the timing and subjects of two tracks satisfy a row of the causal table."""
     scrape_skew = 2 * cause.interval
+    any_age = explanation.any_age_at_first and cause.since <= effect.first_outage_at
+    before = inf if any_age else explanation.before
     escalated_at = effect.last_info_at if effect.finding.severity > Severity.INFO else 0.0
     last = (
         cause.last_non_latent_at
@@ -306,7 +315,7 @@ def _applies(explanation: Explanation, cause: Track, effect: Track, now: float) 
     )
     return (
         now - last <= explanation.within + scrape_skew
-        and max(effect.since, escalated_at) >= cause.since - explanation.before - scrape_skew
+        and max(effect.since, escalated_at) >= cause.since - before - scrape_skew
         and (not explanation.only_past_effects or effect.last < cause.since)
         and effect.seconds <= explanation.max_effect_seconds
         and (

@@ -5,7 +5,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from datetime import date
+from datetime import UTC, date
 from fnmatch import fnmatchcase
 from typing import Final
 
@@ -136,8 +136,8 @@ def _end(text: str) -> float:
     from etcdscope.inputs.moments import moment_or_none
 
     now = time.time()
-    end = moment_or_none(text, now)
-    if end is None or end != moment_or_none(text, now + _YEAR_SECONDS):
+    end = moment_or_none(text, now, zone=UTC)
+    if end is None or end != moment_or_none(text, now + _YEAR_SECONDS, zone=UTC):
         raise SettingsError(
             f"{one_line(text, _MAX_QUOTED_CHARACTERS)} is not a fixed time; write a date such as"
             " 2027-03-01, or 2027-03-01T09:00:00Z."

@@ -85,6 +85,14 @@ def test_a_certificate_is_also_graded_by_the_share_of_its_life(life_days, left_d
     assert found(certificate_expiring, seen) == ([("m1", severity)] if severity else [])
 
 
+def test_a_later_expiry_does_not_hide_a_critical_one_of_the_same_member():
+    ends = {"client": NOW + 2 * DAY_SECONDS, "peer": NOW + 20 * DAY_SECONDS}
+
+    assert found(certificate_expiring, window({"m1": {CERTIFICATE_END: ends}})) == [
+        ("m1", "critical")
+    ]
+
+
 def test_our_own_certificate_is_reported_once() -> None:
     seen = window({m: ends_in(10, "ours") for m in ("m1", "m2", "m3")})
 

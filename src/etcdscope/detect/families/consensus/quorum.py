@@ -61,8 +61,9 @@ _DO_NOT_RESTORE_HINT = "if it has a leader, the cluster still serves there. Do n
     explains=(
         # A member that is still missing 3 s after the quorum returns gets its own incident.
         on_any_subject(*ELECTIONS, *LINKS, within=3),
-        # However long a member has been missing, its incident becomes that of the outage.
-        on_any_subject("member-down", "member-frozen", before=UNLIMITED_SECONDS, within=3),
+        # However long a member has been missing, its incident becomes that of the outage. An
+        # outage that returns gets its own, which stays open between the episodes.
+        on_any_subject("member-down", "member-frozen", within=3, any_age_at_first=True),
         # Failed writes appear in the next scrape, up to 5 s later.
         on_any_subject(*WRITES, within=8),
         on_any_subject("member-isolated", "member-unreachable", "voters-even", within=3),

@@ -97,7 +97,11 @@ def certificate_expiring(window: Window, limits: Limits) -> Iterator[Finding]:
         for member, port, expires_at in _expiry_times(window)
         if window.now < expires_at <= horizon(member, port, "warning")
     ]
-    for member, port, expires_at in _to_report(due):
+    # A member has one finding, which is about its most urgent certificate.
+    most_urgent: dict[str, _Expiry] = {}
+    for expiry in sorted(_to_report(due), key=lambda e: e[2] > horizon(e[0], e[1], "critical")):
+        most_urgent.setdefault(expiry[0], expiry)
+    for member, port, expires_at in most_urgent.values():
         until = horizon(member, port, "warning")
         is_critical = expires_at <= horizon(member, port, "critical")
         yield Finding(

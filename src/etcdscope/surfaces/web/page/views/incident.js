@@ -61,7 +61,7 @@ function Head({ incident, cluster, at }) {
       <h1><${Level} level=${over ? "over" : levelOf(incident)} size=${30} /><span>${over && (incident.merged_into ? "Continues in another incident: " : (incident.ended_by ?? "recovery") === "recovery" ? "Resolved: " : "Closed: ")}${prose(first)}</span></h1>
       ${rest && html`<p class="headline-rest">${prose(rest)}</p>`}
       ${incident.impact && html`<p class="headline-rest">${over && "At that time: "}${prose(incident.impact.replace(/\.?$/, "."))}</p>`}
-      ${incident.accepted && html`<p class="headline-rest" data-accepted><b>Accepted${incident.accepted_until && ` until ${new Date(incident.accepted_until).toLocaleString()}`}:</b> ${incident.accepted}</p>`}
+      ${incident.accepted && html`<p class="headline-rest" data-accepted><b>Accepted${incident.accepted_until && ` until ${incident.accepted_until.slice(0, 16).replace("T", " ")} UTC`}:</b> ${incident.accepted}</p>`}
     </div>
     <div class="headline-about">
       <p class="headline-facts">
