@@ -25,15 +25,17 @@ CAUSES = {
 }
 
 ABSENT = (Kind.CRASHED, Kind.STOPPED, Kind.FROZEN, Kind.HOST_LOST)
+_MEMBER_LOST = (*ABSENT, Kind.HUNG_DISK, Kind.ISOLATED, Kind.CUT_LINK, Kind.NEVER_STARTED)
 LINKS = (Kind.SLOW_LINK, Kind.LOSSY_LINK, Kind.CUT_LINK)
 # These are true of a fault without naming it. They are right only while a source is lacking.
 SYMPTOMS = {
     "member-unreachable": ABSENT,
     "cluster-unreachable": (*ABSENT, Kind.HIDDEN),
     "cluster-unobserved": (*ABSENT, Kind.HIDDEN, Kind.ISOLATED, Kind.NO_QUORUM),
-    "quorum-margin-zero": (*ABSENT, Kind.ISOLATED, Kind.HUNG_DISK, Kind.NEVER_STARTED),
+    "quorum-margin-zero": _MEMBER_LOST,
     "read-index-slow": (*LINKS, Kind.SLOW_DISK, Kind.HUNG_DISK, Kind.STARVED, Kind.ISOLATED),
     "member-isolated": (Kind.CUT_LINK,),  # it is cut off from its leader
+    "leader-missing": (Kind.ISOLATED, Kind.CUT_LINK),  # for the members that can be asked
     "quota-near": (Kind.NOSPACE,),
 }
 
@@ -55,7 +57,6 @@ ALIKE_IN_METRICS = {
 }
 
 # The faults that can make a vital sign bad. The loss of any member may force an election.
-_MEMBER_LOST = (*ABSENT, Kind.HUNG_DISK, Kind.ISOLATED, Kind.CUT_LINK, Kind.NEVER_STARTED)
 BAD_THROUGH = {
     "quorum": _MEMBER_LOST,
     "voters": _MEMBER_LOST,

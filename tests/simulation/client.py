@@ -95,9 +95,9 @@ class SimConnection:
 class SimClient(EtcdClient):
     """The real client, except for its heartbeat, which needs an HTTP/2 connection."""
 
-    def __init__(self, world: World, endpoint: str) -> None:
+    def __init__(self, world: World, endpoint: str, *arguments, **options) -> None:
         self._world, self._connection = world, SimConnection(world, endpoint)
-        super().__init__(endpoint, call=self._connection)
+        super().__init__(endpoint, *arguments, **options | {"call": self._connection})
         # The first poll of Status would tell the version, unless it is denied.
         if (m := world.member_at(endpoint)) and not denial(m.user, "Status"):
             self._version = version_of(m.version)

@@ -107,7 +107,9 @@ def _right_causes(run: Run, fault: Fault, at: float) -> set[str]:
     if fault.kind is Kind.NO_QUORUM:  # hung disks, or the fault of the only member, say more
         reasons = run.truth.of(Kind.HUNG_DISK, *(ABSENT if run.truth.has_one_voter else ()))
         kinds += [one.kind for one in reasons if one.start == fault.start]
-    hidden = any(one.overlaps(at, at) for one in run.truth.of(Kind.HIDDEN) if one != fault)
+    # A hidden member is a lacking source about its peers, until it has been scraped again.
+    recently = at - _scrape_seconds(run), at
+    hidden = any(one.overlaps(*recently) for one in run.truth.of(Kind.HIDDEN) if one != fault)
     scraped, lacking = _is_scraped(run), hidden or _is_lacking(run, at)
     return {one for kind in kinds for one in right_causes(kind, scraped=scraped, lacking=lacking)}
 

@@ -32,7 +32,7 @@ def connected_to(world: World) -> Iterator[None]:
         return SimLivenessConnection.connect(world, endpoint.url)
 
     with (
-        patch("etcdscope.etcd.clients.EtcdClient", lambda url, *_, **__: SimClient(world, url)),
+        patch("etcdscope.etcd.clients.EtcdClient", partial(SimClient, world)),
         patch.object(EtcdRoute, "page_fetcher", lambda *_: SimHttpClient(world)),
         patch.multiple(
             "etcdscope.app.watching",

@@ -2,6 +2,7 @@
 
 from itertools import pairwise
 
+from etcdscope.model.reading import CONNECTION_FAILURES
 from etcdscope.model.signal import (
     APPLIED_TERM,
     HAS_LEADER,
@@ -23,7 +24,21 @@ POD_CONFIRMATION_SECONDS = 3.5
 
 def leader_signal(window: Window, member: str) -> Signal:
     """Return the signal that holds the member's leader: from raft if available, else Status."""
-    return RAFT_LEAD if window.points(member, RAFT_LEAD) else LEADER
+    is_read = window.points(member, RAFT_LEAD) and not _raft_status_is_gone(window, member)
+    return RAFT_LEAD if is_read else LEADER
+
+
+def _raft_status_is_gone(window: Window, member: str) -> bool:
+    """Return whether /debug/vars fails although the member responds."""
+    polls = window.targets_of(member)
+    raft, status = polls.get(SourceName.RAFTVARS), polls.get(SourceName.STATUS)
+    if raft is None or raft.failure is None:
+        return False
+    if raft.failure not in CONNECTION_FAILURES:
+        return True
+    if status is None or status.failure:
+        return False
+    return min(raft.at, status.at) - max(raft.since, status.since) > RAFT_LEAD.fresh
 
 
 def leader_reported_by(window: Window, member: str) -> str | None:

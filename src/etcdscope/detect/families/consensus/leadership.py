@@ -7,6 +7,7 @@ from etcdscope.detect.causality import SLOW_REQUESTS, UNLIMITED_SECONDS, on_any_
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.leader import last_leader, leader_changes
 from etcdscope.detect.facts.maintenance_calls import transfer_requested
+from etcdscope.detect.facts.out_of_reach import is_out_of_reach
 from etcdscope.detect.facts.shutdown import (
     graceful_shutdown_age,
     graceful_shutdowns,
@@ -72,11 +73,13 @@ def leader_missing(window: Window, limits: Limits) -> Iterator[Finding]:
     previous_leader = last_leader(window, 600.0)
     # The unreachable voters could form a quorum and have a leader.
     certain = len(reachable) >= window.quorum
+    unseen = [] if certain else [m.id for m in window.voters if is_out_of_reach(window, m.id)]
     yield Finding(
         CLUSTER,
         Severity.CRITICAL if certain else Severity.WARNING,
         f"No leader: {len(reachable)} of {len(window.voters)} voters answer, none has a leader"
-        + (f" (last leader {window.label(previous_leader)})" if previous_leader else ""),
+        + (f" (last leader {window.label(previous_leader)})" if previous_leader else "")
+        + (f"; {window.labels(unseen)} cannot be asked, and may have one" if unseen else ""),
         tuple(
             window.evidence(
                 m,
