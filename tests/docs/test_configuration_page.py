@@ -17,11 +17,13 @@ def test_the_page_and_the_schema_are_current():
 
 @pytest.mark.parametrize("name", ["configuration.md", "discovery.md", "routing.md", "receivers.md"])
 def test_the_example_in_the_manual_is_valid(name, tmp_path):
-    (example,) = re.findall(r"```toml\n(.*?)```", PAGE.with_name(name).read_text(), re.DOTALL)
-    (tmp_path / "example.toml").write_text(example)
+    examples = re.findall(r"```toml\n(.*?)```", PAGE.with_name(name).read_text(), re.DOTALL)
 
-    Draft7Validator(config_schema()).validate(tomllib.loads(example))
-    assert check(tmp_path / "example.toml", syntax_only=True) == 0
+    assert examples
+    for example in examples:
+        (tmp_path / "example.toml").write_text(example)
+        Draft7Validator(config_schema()).validate(tomllib.loads(example))
+        assert check(tmp_path / "example.toml", syntax_only=True) == 0
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from tests.runbooks.simulation import cluster_of, member
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.plan import ClusterState
+from etcdscope.model.records import replace
 from etcdscope.reference import places, steps
 from etcdscope.runbooks.advice import CLUSTER_OF_ONE, advise
 from etcdscope.runbooks.incidents import cause_runbook
@@ -168,3 +169,14 @@ def test_what_a_shell_would_interpret_stays_out_of_commands(platform):
     assert [
         cause for cause in RUNBOOKS if "(odd)" in commands(cause, cluster, "a1", platform)
     ] == []
+
+
+def test_a_defect_of_etcd_is_part_of_the_step_that_meets_it():
+    sizes = {"db_bytes": 2**31, "db_in_use_bytes": 2**28, "quota_bytes": 2**31}
+    members = tuple(replace(one, version="3.5.16", **sizes) for one in THREE)
+    cluster = ClusterState(members=members, alarms=(NOSPACE,), complete=True)
+
+    printed = cause_runbook("", cluster, RUNBOOKS["quota-exhausted"], {})
+
+    (step,) = (one for one in printed if "In etcd 3.5.16" in one.say)
+    assert " defrag" in step.run

@@ -50,7 +50,7 @@ async def test_what_tells_certificates_apart_is_kept() -> None:
 
     end = END.timestamp() + 2379
     names = ("10.0.0.1", "m1")
-    kept = Certificate("f2379", "7", "m1", "ca", "a1", names, end)
+    kept = Certificate("f2379", "7", "m1", "ca", "a1", names, end, not_before=END.timestamp())
     assert values(reading, CERTIFICATE)["client"] == kept
 
 

@@ -8,7 +8,7 @@ from msgspec import Struct, field
 from etcdscope.model.finding import Severity
 
 
-class Matcher(Protocol):
+class LabelCondition(Protocol):
     def matches(self, labels: Mapping[str, str]) -> bool: ...
 
 
@@ -21,7 +21,7 @@ class Acceptance(Struct, frozen=True, kw_only=True):
     causes: frozenset[str]
     reason: str
     severity: Severity = Severity.WARNING
-    matchers: tuple[Matcher, ...] = ()
+    matchers: tuple[LabelCondition, ...] = ()
     until: float | None = None
 
 

@@ -121,7 +121,7 @@ def member_down(window: Window, limits: Limits) -> Iterator[Finding]:
 
     Signal:  its client port refuses connections (the host is up, the process is not); or nothing on
              the host answers, not even its kubelet, and its peers have lost it too. A member
-             without an address to poll is judged by its peers alone.
+             without an address to poll is evaluated by its peers alone.
     Source:  liveness connection and TCP probes; peers' received bytes, progress and active_peers.
     Means:   One more voter is missing. The cluster tolerates one failure less.
     """
