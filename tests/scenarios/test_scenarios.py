@@ -3,7 +3,7 @@
 import pytest
 from tests.scenarios.other_rates import VARIANTS, outcome, varied
 from tests.simulation.report import lines_of
-from tests.simulation.rules import violations
+from tests.simulation.rules import DIAGNOSIS_RULES, violations
 from tests.simulation.run import run_scenario
 from tests.simulation.scenario import SCENARIOS, SEPARATOR, named, read
 from tests.simulation.truth import is_known
@@ -35,7 +35,7 @@ def test_the_scenario_gives_its_accepted_output(path, request):
 
     assert not run.errors
     if is_known(scenario) and path.stem not in BEYOND_THE_RULES:
-        assert not violations(run)
+        assert not violations(run, DIAGNOSIS_RULES)
     if request.config.getoption("--rewrite"):
         script = path.read_text().partition(f"{SEPARATOR}\n")[0].rstrip()
         path.write_text("".join(f"{line}\n" for line in (script, SEPARATOR, *lines_of(run))))

@@ -62,10 +62,10 @@ class Violation:
 Rule = Callable[[Run], Iterator[tuple[str, str]]]
 
 
-def violations(run: Run) -> list[Violation]:
+def violations(run: Run, rules: Sequence[Rule] = ()) -> list[Violation]:
     suffix = " under-prometheus" if _is_scraped(run) else ""
     suffix += " without-a-source" if run.truth.lacks else ""
-    return [Violation(kind + suffix, text) for rule in RULES for kind, text in rule(run)]
+    return [Violation(kind + suffix, text) for rule in rules or RULES for kind, text in rule(run)]
 
 
 def faults_that_must_page(run: Run) -> Iterator[tuple[Fault, float]]:
@@ -111,7 +111,9 @@ def _right_causes(run: Run, fault: Fault, at: float) -> set[str]:
     recently = at - _scrape_seconds(run), at
     hidden = any(one.overlaps(*recently) for one in run.truth.of(Kind.HIDDEN) if one != fault)
     scraped, lacking = _is_scraped(run), hidden or _is_lacking(run, at)
-    return {one for kind in kinds for one in right_causes(kind, scraped=scraped, lacking=lacking)}
+    causes = {one for kind in kinds for one in right_causes(kind, scraped=scraped, lacking=lacking)}
+    exits = [one for one in run.truth.of(*ABSENT) if fault.members <= one.members]
+    return causes if len(exits) > 1 else causes - {"member-restarting"}
 
 
 def restart_loops_page(run: Run) -> Iterator[tuple[str, str]]:
@@ -299,7 +301,7 @@ def the_agent_logs_no_error(run: Run) -> Iterator[tuple[str, str]]:
         yield "error-logged", error
 
 
-RULES: Sequence[Rule] = (
+DIAGNOSIS_RULES: Sequence[Rule] = (
     lasting_faults_page_in_time,
     every_page_has_a_right_cause,
     restart_loops_page,
@@ -313,11 +315,11 @@ RULES: Sequence[Rule] = (
     no_vital_sign_is_bad_without_a_fault,
     incidents_outlast_their_fault,
     incidents_close,
-    people_get_what_matters,
     the_past_is_what_was_shown,
     recordings_replay_to_the_same_events,
     the_agent_logs_no_error,
 )
+RULES = (*DIAGNOSIS_RULES, people_get_what_matters)
 
 
 def _is_scraped(run: Run) -> bool:

@@ -72,7 +72,9 @@ def test_a_healthy_verdict_during_the_fault(run):
     assert kinds(replace(run, shown=shown)) == {"healthy-during crashed", "false-healthy crashed"}
 
 
-@pytest.mark.parametrize("cause", ["certificate-expiring", "member-frozen", "member-unreachable"])
+@pytest.mark.parametrize(
+    "cause", ["certificate-expiring", "member-frozen", "member-restarting", "member-unreachable"]
+)
 def test_a_page_with_another_cause(run, cause):
     wrong = [(at, with_incident(one, cause=cause)) for at, one in run.notifications]
 

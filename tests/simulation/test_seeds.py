@@ -25,7 +25,7 @@ SEEDS = (
     314, 359, 405, 418, 430, 450, 470, 480, 499, 528, 552, 566, 633, 811, 904,
 )  # fmt: skip
 # `make test` runs these, and `make test-slow` the others.
-SAMPLE = (55, 203, 450)
+SAMPLE = (55, 359, 450)
 EVENTS_OF_A_SEED = """
 from tests.simulation.simulate import simulate
 run = simulate(450)

@@ -32,7 +32,7 @@ def _raft_status_is_gone(window: Window, member: str) -> bool:
     """Return whether /debug/vars fails although the member responds."""
     polls = window.targets_of(member)
     raft, status = polls.get(SourceName.RAFTVARS), polls.get(SourceName.STATUS)
-    if raft is None or raft.failure is None:
+    if raft is None or raft.failure is None or window.fresh(member, RAFT_LEAD):
         return False
     if raft.failure not in CONNECTION_FAILURES:
         return True
