@@ -9,6 +9,7 @@ from etcdscope.model.incident import Event
 from etcdscope.model.reading import Histogram, Observation, Reading
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
+    ALARMS,
     APPLIED_INDEX,
     CLUSTER_ID,
     COMMITTED_INDEX,
@@ -48,6 +49,7 @@ def status(member: str, at: float, *, index: int = 100, size: float = 10e6) -> R
         Observation(COMMITTED_INDEX, float(index)),
         Observation(APPLIED_INDEX, float(index)),
         Observation(DB_BYTES, size),
+        Observation(ALARMS, ()),
         Observation(DB_IN_USE_BYTES, size / 2),
         Observation(STATUS_SECONDS, 0.002),
     )

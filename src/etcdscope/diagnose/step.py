@@ -293,7 +293,8 @@ def _evaluate(state: State, window: Window) -> tuple[State, list[Event]]:
     tracking, events = follow(before, findings, now, catalog, context, blind)
     tracking, events = with_endings(before, tracking, events, window, catalog, state.limits)
     tracking, events = mark_accepted(tracking, events, state.accepted, state.verdict)
-    spots, blind_spot_events = _blind_spots(state.blind, results.blind_spots, now, context)
+    unseen = (*_still_unreadable(state.blind, window), *results.blind_spots)
+    spots, blind_spot_events = _blind_spots(state.blind, unseen, now, context)
     new = replace(
         state,
         window=replace(window, memo=None),
@@ -412,6 +413,14 @@ def _without_numbers(v: Verdict) -> tuple[object, ...]:
     members = tuple((m.id, m.role, m.reachable, m.is_learner) for m in v.members)
     signs = [sign.name for sign in v.vital_signs if sign.state != "good" and v.level is Level.OK]
     return v.level, v.cluster, v.margin, v.leader, v.voters, members, signs
+
+
+def _still_unreadable(before: TrackedBlindSpots, window: Window) -> Iterator[BlindSpot]:
+    """Yield the reported blind spots whose polls still fail. A member's outage ends none."""
+    failing = {
+        (t.source.value, Subject.member(t.member)) for t in window.targets.values() if t.failure
+    }
+    return (spot for spot, _, reported in before.values() if reported and spot.key in failing)
 
 
 def _blind_spots(

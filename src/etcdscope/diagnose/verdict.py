@@ -6,6 +6,7 @@ The margin is the number of further voters that can fail before the quorum is lo
 
 from collections.abc import Mapping, Sequence
 
+from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.facts.apiservers import (
     APISERVER_LOOKBACK_SECONDS,
     SINGLE_OBJECT_OPERATIONS,
@@ -68,6 +69,9 @@ _LEVELS = {
 }
 # These warnings say what is unknown, and do not change the state of the cluster.
 _ABOUT_UNKNOWNS = frozenset({cluster_unobserved.id, vital_sign_unknown.id})
+_EXPLAIN_ABSENCE = (
+    DISTURBING | UNREACHABLE | {d.id for d in DETECTORS if d.planned and not d.momentary}
+)
 # After a start all members are polled within this time: the member list takes up to 2.5 s, a first
 # poll 1.25 s. A member without usable URL is never polled, and a notice reports it.
 FIRST_POLLS_SECONDS = 4.0
@@ -303,6 +307,7 @@ def _explain_missing(
         incident.summary
         for incident in incidents
         if any(m.id == incident.subject.name for m in missing)
+        and incident.cause in _EXPLAIN_ABSENCE
     )
     unscraped = window.interval and all(m.id in unscraped_members(window) for m in missing)
     prefix = "Prometheus has no recent scrape of" if unscraped else "No answer from"
