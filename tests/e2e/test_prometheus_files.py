@@ -137,6 +137,7 @@ async def test_every_query_of_a_dashboard_has_data(lab: Lab, url: str, name: str
     values = {
         "$instance": up[0]["metric"]["instance"],
         "$cluster": "",
+        "$k8s_cluster_name": "",
         "$namespace": "",
         "$jobs": ".*etcd.*",
         "$job": job,

@@ -20,6 +20,7 @@ from grafana_foundation_sdk.models.dashboard import (
 from grafana_foundation_sdk.models.prometheus import PromQueryFormat
 
 from etcdscope.detect.catalog import DETECTORS
+from etcdscope.surfaces.rules.members import MemberQueries, without_replicas
 from tools.grafana.panels import (
     CLUSTER,
     GREEN,
@@ -54,7 +55,21 @@ def _full(of: str) -> str:
 
 def _spare(of: str) -> str:
     """Return how many more members can fail before etcd refuses writes."""
-    return f"sum by ({BY}) (up{{{of}}}) - floor(count by ({BY}) (up{{{of}}}) / 2) - 1"
+    members = MemberQueries(of, BY)
+    return f"{members.total('up')} - floor({members.size()} / 2) - 1"
+
+
+def _down(of: str) -> str:
+    members = MemberQueries(of, BY)
+    return f"{members.size()} - {members.total('up')}"
+
+
+def _leaders(of: str) -> str:
+    return MemberQueries(of, BY).total("etcd_server_is_leader")
+
+
+def _rate(series: str) -> str:
+    return without_replicas(f"rate({series}{OVER})")
 
 
 def _quantile(metric: str, of: str, quantile: float = 0.99) -> str:
@@ -65,11 +80,11 @@ def _quantile(metric: str, of: str, quantile: float = 0.99) -> str:
 
 # Columns of the table: title, query, unit, and from which value on a cell has which colour.
 COLUMNS: Final[tuple[tuple[str, str, str, Steps], ...]] = (
-    ("Members", f"count by ({BY}) (up{{{ETCD}}})", "short", ((None, "text"),)),
-    ("Down", f"count by ({BY}) (up{{{ETCD}}}) - sum by ({BY}) (up{{{ETCD}}})", "short",
+    ("Members", MemberQueries(ETCD, BY).size(), "short", ((None, "text"),)),
+    ("Down", _down(ETCD), "short",
      ((None, GREEN), (1.0, YELLOW), (2.0, RED))),
     ("Can lose", _spare(ETCD), "short", SPARE),
-    ("Leaders", f"sum by ({BY}) (etcd_server_is_leader{{{ETCD}}})", "short",
+    ("Leaders", _leaders(ETCD), "short",
      ((None, RED), (1.0, GREEN), (2.0, RED))),
     ("Elections, 1 h",
      f"max by ({BY}) (increase(etcd_server_leader_changes_seen_total{{{ETCD}}}[1h]))", "short",
@@ -131,9 +146,9 @@ def cluster() -> dashboard.Dashboard:
     elections = f"max(increase(etcd_server_leader_changes_seen_total{{{CLUSTER}}}[1h]))"
     found = _of_cluster("cluster", "etcd / cluster", "One cluster: quorum, disks, network, load.")
     for panel in (
-        number("Leaders", f"sum(etcd_server_is_leader{{{CLUSTER}}})",
+        number("Leaders", _leaders(CLUSTER),
                ((None, RED), (1.0, GREEN), (2.0, RED)), cause="leader-missing"),
-        number("Members down", f"count(up{{{CLUSTER}}} == 0) or vector(0)",
+        number("Members down", _down(CLUSTER),
                ((None, GREEN), (1.0, YELLOW), (2.0, RED)), cause="member-down"),
         number("Members that can still fail", _spare(CLUSTER), SPARE, cause="quorum-margin-zero"),
         number("Quota used", f"max({_full(CLUSTER)})", FULL, unit="percentunit",
@@ -244,17 +259,17 @@ def _requests(of: str) -> tuple[timeseries.Panel, ...]:
     unary = f'{of}, grpc_type="unary"'
     codes = "DataLoss|DeadlineExceeded|Internal|ResourceExhausted|Unavailable|Unknown"
     failed = f'{unary}, grpc_code=~"{codes}"'
-    handled = "sum by (grpc_method, grpc_code) (rate(grpc_server_handled_total{%s}%s))"
+    started = _rate(f"grpc_server_started_total{{{unary}}}")
+    handled = _rate(f"grpc_server_handled_total{{{failed}}}")
     return (
         chart(
             "Requests",
-            query(f"sum by (grpc_method) (rate(grpc_server_started_total{{{unary}}}{OVER})) > 0",
-                  "{{grpc_method}}"),
+            query(f"sum by (grpc_method) ({started}) > 0", "{{grpc_method}}"),
             unit="reqps",
         ),
         chart(
             "Failed requests",
-            query(handled % (failed, OVER), "{{grpc_method}} {{grpc_code}}"),
+            query(f"sum by (grpc_method, grpc_code) ({handled})", "{{grpc_method}} {{grpc_code}}"),
             unit="reqps", cause="errors-rising",
         ),
         chart("Watches", query(f"etcd_debugging_mvcc_watcher_total{{{of}}}"),
@@ -314,7 +329,7 @@ def registry() -> dashboard.Dashboard:
     objects = f"(apiserver_resource_objects{{{CLUSTER}}} or apiserver_storage_objects{{{CLUSTER}}})"
     seconds, of = "etcd_request_duration_seconds", "{{group}} {{resource}}"
     slowest = f"sum by (le, operation) (rate({seconds}_bucket{{{CLUSTER}}}{OVER}))"
-    busiest = f"sum by (group, resource) (rate({seconds}_count{{{CLUSTER}}}{OVER}))"
+    busiest = f"sum by (group, resource) ({_rate(f'{seconds}_count{{{CLUSTER}}}')})"
     for panel in (
         chart("Objects", query(f"topk(15, max by (group, resource) {objects})", of),
               cause="registry-growing"),

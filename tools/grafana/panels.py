@@ -25,8 +25,10 @@ from grafana_foundation_sdk.models.dashboard import (
     VariableSort,
 )
 
+from etcdscope.surfaces.rules.alerting import RuleSettings
+
 SOURCE: Final = DataSourceRef("prometheus", "$datasource")
-IDS: Final = ("cluster", "namespace", "job")
+IDS: Final = RuleSettings().cluster
 CLUSTER: Final = ", ".join(f'{name}="${name}"' for name in IDS)
 MEMBER: Final = f'{CLUSTER}, instance="$instance"'
 GREEN, YELLOW, RED = "green", "yellow", "red"

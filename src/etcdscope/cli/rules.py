@@ -1,5 +1,6 @@
 """rules."""
 
+import re
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
@@ -10,6 +11,7 @@ from etcdscope.cli.access import Output
 from etcdscope.cli.output import notice, write_json
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.urls import without_invisible
+from etcdscope.model.records import replace
 
 if TYPE_CHECKING:
     from etcdscope.surfaces.rules.alerting import RuleSettings
@@ -36,10 +38,18 @@ def rules(
     ] = 'job=~".*etcd.*"',
     cluster_labels: Annotated[
         str, Parameter(help="Labels that together identify a cluster.")
-    ] = "cluster,namespace,job",
+    ] = "cluster,k8s_cluster_name,namespace,job",
     runbook_url: Annotated[
         str, Parameter(help="URL prefix for runbook links; the name of the cause is appended.")
     ] = "",
+    label: Annotated[
+        list[str] | None,
+        Parameter(
+            help="NAME=VALUE: a label of the PrometheusRule; repeatable. kube-prometheus-stack"
+            " loads only rules with release=NAME of its Helm release.",
+            negative="",
+        ),
+    ] = None,
     json: Annotated[bool, Parameter(help="Print an audit as JSON.", negative="")] = False,
     output: Output = Output(),
 ) -> int:
@@ -54,8 +64,24 @@ def rules(
         return _audit([Path(file) for file in what[1:]], output, json=json)
     from etcdscope.surfaces.rules.formats import formatted
 
-    sys.stdout.write(formatted(format_, _settings(selector, cluster_labels, runbook_url)))
+    if label and format_ != "prometheusrule":
+        raise SettingsError("--label works only with --format prometheusrule.")
+    settings = _settings(selector, cluster_labels, runbook_url)
+    settings = replace(settings, object_labels=dict(map(_object_label, label or ())))
+    sys.stdout.write(formatted(format_, settings))
+    if format_ == "prometheusrule" and not label:
+        notice(
+            "kube-prometheus-stack ignores these rules without --label release=ITS_HELM_RELEASE."
+        )
     return 0
+
+
+def _object_label(text: str) -> tuple[str, str]:
+    word = r"[A-Za-z0-9](?:[-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?"
+    if not re.fullmatch(rf"(?:[-a-z0-9.]{{1,253}}/)?{word}=(?:{word})?", text):
+        raise SettingsError(f"--label {text}: write a Kubernetes label, as in release=monitoring.")
+    name, _, value = text.partition("=")
+    return name, value
 
 
 def _settings(selector: str, cluster_labels: str, runbook_url: str) -> "RuleSettings":

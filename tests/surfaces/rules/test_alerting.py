@@ -9,6 +9,7 @@ import pytest
 import rjsonnet
 import yaml
 
+from etcdscope.cli import main
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.reference import rules
 from etcdscope.surfaces.explain import explain
@@ -226,6 +227,30 @@ def test_clusters_are_not_mixed(tmp_path: Path) -> None:
         series |= cluster(DOWN, cluster=name)
 
     evaluate(series, 12, [], tmp_path)
+
+
+@pytest.mark.system
+def test_a_cluster_that_vanishes_is_an_alert(tmp_path):
+    evaluate(cluster({}) | cluster({"@": GONE}, cluster="edge"), 25, ["EtcdUnseen"], tmp_path)
+
+
+@pytest.mark.system
+def test_restarts_count_across_the_addresses_of_a_pod(tmp_path):
+    series = {}
+    for life in range(4):
+        labels = f'{{job="etcd", pod="etcd-0", instance="10.0.0.{life}:2379"}}'
+        for metric, value in (("up", 1), ("process_start_time_seconds", 180 * life)):
+            series[metric + labels] = "_ " * 3 * life + f"{value}x2 stale"
+
+    evaluate(series, 10, ["EtcdMemberRestarting"], tmp_path)
+
+
+def test_the_object_has_the_labels_that_select_it(capsys):
+    assert main(["rules", "--format", "prometheusrule", "--label", "release=2024"]) == 0
+
+    assert yaml.safe_load(capsys.readouterr().out)["metadata"]["labels"] == {"release": "2024"}
+    assert main(["rules", "--format", "prometheusrule", "--label", "release"]) == 64
+    assert "release=monitoring" in capsys.readouterr().err
 
 
 @pytest.mark.system

@@ -1,7 +1,7 @@
 """The detectors that metrics alone can stand in for, as alerting rules."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from string import Template
 from types import MappingProxyType
 
@@ -12,8 +12,11 @@ from etcdscope.model.text.formatting import numbered_steps
 from etcdscope.reference import rules
 from etcdscope.reference.entries import RuleEntry
 from etcdscope.surfaces.explain.causes import runbook
+from etcdscope.surfaces.rules.members import REPLICAS, without_replicas
 
 SEVERITIES = ("info", "warning", "critical")
+# Some set-ups drop the label `instance`.
+_MEMBER = "{{ or $labels.instance $labels.pod }}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,16 +26,19 @@ class RuleSettings:
     ``selector``: matchers of their series, as in PromQL's braces. ``cluster``: the labels that all
     members of a cluster have in common, and that together tell clusters apart. ``runbook_url``:
     what comes before a cause in the link to its runbook; empty for no links.
+    ``object_labels``: of the PrometheusRule, by which a Prometheus selects it.
     """
 
     selector: str = 'job=~".*etcd.*"'
-    cluster: tuple[str, ...] = ("cluster", "namespace", "job")
+    cluster: tuple[str, ...] = ("cluster", "k8s_cluster_name", "namespace", "job")
     runbook_url: str = ""
+    object_labels: Mapping[str, str] = field(default_factory=dict)
 
     def filled(self, expr: str, limits: Mapping[str, str] = MappingProxyType({})) -> str:
         """Return PromQL without its blanks."""
         blanks = {"etcd": self.selector, "cluster": ", ".join(self.cluster)}
-        return Template(expr).substitute(limits, **blanks)
+        template = Template(expr.replace('"$1"', '"$$1"'))  # that one is label_replace's own
+        return template.substitute(limits, replicas=REPLICAS, **blanks)
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,15 +76,16 @@ def _rule(detector: Detector, entry: RuleEntry, settings: RuleSettings) -> Alert
     limits = {name: f"{value:g}" for name, value in detector.limits.values.items()}
     annotations = {
         "summary": entry.summary,
-        "description": entry.description,
+        "description": entry.description.replace("{{ $labels.instance }}", _MEMBER),
         "impact": detector.general_impact if entry.has_impact else "",
         "runbook": "\n".join(numbered_steps(runbook(detector))),
     }
     if settings.runbook_url:
         annotations["runbook_url"] = settings.runbook_url + detector.id
+    of_member = "$labels.instance" in entry.description
     return AlertingRule(
         alert_name(detector.id),
-        settings.filled(entry.expr, limits),
+        settings.filled(without_replicas(entry.expr) if of_member else entry.expr, limits),
         entry.hold,
         {"severity": entry.severity},
         {name: text for name, text in annotations.items() if text},

@@ -27,10 +27,11 @@ def _prometheus(settings: RuleSettings) -> str:
 
 
 def _prometheusrule(settings: RuleSettings) -> str:
+    labels = {"labels": dict(settings.object_labels)} if settings.object_labels else {}
     return yaml_text({
         "apiVersion": "monitoring.coreos.com/v1",
         "kind": "PrometheusRule",
-        "metadata": {"name": "etcdscope"},
+        "metadata": {"name": "etcdscope", **labels},
         "spec": _groups(settings),
     })  # fmt: skip
 
