@@ -172,12 +172,13 @@ class ClusterWatcher:
         if previous.state.window.persisted.home:
             self._persisted = previous.state.window.persisted
 
-    def retire(self) -> None:
+    def retire(self, reason: str = "") -> None:
         """End the incidents and series of a cluster that was removed; call after ``run``."""
         from etcdscope.sinks.notification import closing_event
 
         shared, now = self._shared, self._shared.clock.now()
-        events = [closing_event(self._named(incident), now) for incident in self.incidents]
+        note = f"The cluster is no longer monitored. {reason}".rstrip()
+        events = [closing_event(self._named(incident), now, note) for incident in self.incidents]
         for publish in self._publishers:
             publish(events, self.state)
         if shared.outbox:

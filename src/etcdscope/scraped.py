@@ -14,7 +14,7 @@ from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
 from etcdscope.sources.prometheus.cluster_tracker import ClusterTracker
-from etcdscope.sources.prometheus.clusters import ScrapedCluster
+from etcdscope.sources.prometheus.clusters import ScrapedCluster, why_never_scraped
 from etcdscope.sources.prometheus.history import Span
 
 # The members are scraped at different moments of an interval; trouble is judged soon.
@@ -44,6 +44,7 @@ class ScrapedJudge:
         self.state = state
         self._past = past
         self._together = ClusterTracker(cluster)
+        self._never_scraped = why_never_scraped(cluster)
         self._interval = 0.0
         self._now = self._empty_since = 0.0
         self._problems: dict[str, str] = {}
@@ -62,6 +63,7 @@ class ScrapedJudge:
                 return
             # A cluster without any scrape is evaluated too, so that its unknown state is reported.
             span = replace(span, readings=(Reading(SourceName.PROMETHEUS, QUERY, span.until),))
+        span = replace(span, readings=[*map(self._as_setup_problem, span.readings)])
         self.state = replace(self.state, polled_at=span.until + span.delay)
         self._note_problems(span)
         self._interval = span.interval or self._interval or USUAL_INTERVAL
@@ -89,6 +91,17 @@ class ScrapedJudge:
                 evaluation, self._new = Evaluation(now, self._new), ()
                 self.state, events = step(self.state, evaluation.readings, now)
                 yield evaluation, events
+
+    def _as_setup_problem(self, reading: Reading) -> Reading:
+        """Until some member has answered, failed scrapes say nothing about etcd."""
+        if reading.source is not SourceName.METRICS:
+            return reading
+        if not reading.failure:
+            self._never_scraped = ""
+        if not self._never_scraped:
+            return reading
+        detail = self._never_scraped
+        return replace(reading, source=SourceName.PROMETHEUS, endpoint=QUERY, detail=detail)
 
     def _note_problems(self, span: Span) -> None:
         """Add a reading for each problem with Prometheus' answers that begins, changes or ends."""

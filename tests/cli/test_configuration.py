@@ -12,7 +12,7 @@ from tests.deadline import until
 from tests.sinks.fakes import FakeClock
 
 from etcdscope.app.reloading import ConfigReloader
-from etcdscope.app.scraped import settings_of
+from etcdscope.app.scraped_settings import settings_of
 from etcdscope.app.share import balanced
 from etcdscope.app.web import control_of
 from etcdscope.cli.access import Cluster

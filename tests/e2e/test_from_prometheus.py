@@ -58,7 +58,7 @@ async def test_a_dead_member_is_named_live_and_afterwards(
             await watch.until(lambda: watch.events("closed", cause="member-down"))
         page = tmp_path / "report.html"
         replay = await run("replay", "--prometheus", url, "--last", "10m", "--json", "--html", page)
-        one = await run("check", "--prometheus", url)
+        one = await run("check", "--prometheus", url, "--json")
 
     assert_pages([watch], ["member-down"], exact=exact)
     (opened,) = watch.events("opened", cause="member-down")
@@ -70,8 +70,8 @@ async def test_a_dead_member_is_named_live_and_afterwards(
     assert [alert["names_cause"] for alert in broken["alerts"]] == [True]
     assert not [one for one in healthy["incidents"] if exact or one["cause"] == "member-down"]
     assert incident["summary"] in page.read_text()
-    assert one.code == 3
-    assert "Prometheus scrapes 2 clusters" in one.err
+    checked = [json.loads(line) for line in one.out.splitlines()]
+    assert sorted(len(cluster["members"]) for cluster in checked) == [1, 3]
 
 
 @pytest.mark.live

@@ -59,7 +59,9 @@ from etcdscope.sources.logs.lines import Splitter
 from etcdscope.sources.logs.source import LogSource
 from etcdscope.sources.metrics import MetricsSource
 from etcdscope.sources.node_exporter import Exporter
-from etcdscope.sources.prometheus.history import PrometheusHistory, Scope, Span
+from etcdscope.sources.prometheus.discovery import TargetDiscovery
+from etcdscope.sources.prometheus.history import PrometheusHistory, Span
+from etcdscope.sources.prometheus.selectors import Scope
 from etcdscope.sources.raft_status import RaftStatusSource
 from etcdscope.sources.registry import offline
 from etcdscope.sources.registry.tally import KeyspaceTally
@@ -232,10 +234,10 @@ def prometheus(data: bytes) -> None:
     """The same answer to all queries: to find clusters, and to read their members."""
     client = PrometheusClient(PrometheusAccess("http://10.0.0.1:9090"))
     client._http = _Posted(data)  # type: ignore[assignment]
-    history = PrometheusHistory(client, Scope())
+    history = PrometheusHistory(client)
     with suppress(PrometheusError), closing(asyncio.new_event_loop()) as loop:
         ran = loop.run_until_complete
-        for cluster in ran(history.clusters(NOW - 60, NOW)):
+        for cluster in ran(TargetDiscovery(client, Scope()).clusters(NOW - 60, NOW)):
             calls = ran(history.grpc_matchers(cluster.targets, NOW - 60, NOW))
             scrapes = ran(history.scrapes(cluster.targets, NOW - 60, NOW, calls))
             judge = ScrapedJudge(cluster, State(DETECTORS))
@@ -467,6 +469,8 @@ class _Posted:
 
     async def post(self, *_: object, **__: object) -> HttpAnswer:
         return HttpAnswer(200, {}, self._body, 0.002)
+
+    get = post
 
 
 def _called(found: Any) -> None:

@@ -105,3 +105,7 @@ def test_a_limit_of_thanos_asks_for_a_shorter_span():
     body = b'{"error": "failed to send samples: limit 1000 violated (got 1200)"}'
 
     assert of_status(422, body, "thanos").too_much
+
+
+def test_a_missing_tenant_is_not_taken_for_a_missing_password():
+    assert of_status(401, b"no org id\n", "mimir").detail == "mimir: no org id; set --tenant."

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator
+from types import SimpleNamespace
 
 from tests.simulation import responses
 from tests.simulation.cluster import STEP_SECONDS, SimCluster, SimMember
@@ -12,8 +13,10 @@ from etcdscope.model.protocols import Clock
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.source import SourceName
 from etcdscope.sources.prometheus import live
-from etcdscope.sources.prometheus.clusters import ScrapedCluster, Target
+from etcdscope.sources.prometheus.clusters import ScrapedCluster
 from etcdscope.sources.prometheus.history import Span
+from etcdscope.sources.prometheus.roster import SMALL_FLEET_CLUSTERS
+from etcdscope.sources.prometheus.targets import Target
 
 SCRAPE_TIMEOUT_SECONDS = 10.0
 
@@ -76,7 +79,8 @@ class SimPoller:
 
     def __init__(self, prometheus: SimPrometheus, name: str, clock: Clock, clusters: int) -> None:
         self._prometheus, self._name, self._clock = prometheus, name, clock
-        small = clusters <= live.SMALL_FLEET_CLUSTERS
+        self.roster = SimpleNamespace()  # no cluster comes or goes
+        small = clusters <= SMALL_FLEET_CLUSTERS
         self._pause = live.SMALL_FLEET_POLL_SECONDS if small else live.POLL_INTERVAL_SECONDS
 
     def cluster(self, name: str) -> ScrapedCluster:

@@ -1,20 +1,24 @@
 """The clusters that one process monitors, which a reload or Prometheus may change."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from etcdscope.app.scraped import settings_of
+from etcdscope.app.scraped_settings import settings_of
 from etcdscope.app.settings import Settings
 from etcdscope.app.storage import resume
 from etcdscope.app.watcher_factory import WatcherFactory
-from etcdscope.fleet import ClusterWatcher, loop_on_time
+from etcdscope.fleet import REPORT_EVERY, ClusterWatcher, loop_on_time
+from etcdscope.model.finding import SELF
+from etcdscope.model.incident import warnings_and_critical
+from etcdscope.sources.prometheus.naming import fingerprints
 
 if TYPE_CHECKING:
     from etcdscope.app.web import ClusterPages
     from etcdscope.sources.logs.opened import Logs
     from etcdscope.sources.prometheus.clusters import ScrapedCluster
+    from etcdscope.sources.prometheus.roster import ClusterRoster
 
 
 @dataclass(slots=True)
@@ -50,12 +54,42 @@ class ClusterSet:
         async with self._tasks:
             await self._start([*self._clusters.values()])
             self._started.set()
-            await asyncio.Event().wait()
+            await self._idle()
 
-    async def add_scraped(self, cluster: "ScrapedCluster") -> None:
+    async def _idle(self) -> None:
+        """A worker whose clusters have all retired must not look stalled to its agent."""
+        shared, workers = self._factory.shared, self._factory.settings.workers
+        while self._factory.poller and shared.outbox and workers and workers.count > 1:
+            await shared.clock.sleep(REPORT_EVERY)
+            if not self._clusters:
+                shared.outbox.evaluated(())
+        await asyncio.Event().wait()
+
+    def follow(self, roster: "ClusterRoster", tasks: asyncio.TaskGroup) -> None:
+        """Add and retire clusters as the discovery in Prometheus finds and loses them."""
+        roster.on_new = lambda cluster: tasks.create_task(self._add_scraped(cluster, roster.feeds))
+        roster.on_retired = lambda name, why: tasks.create_task(self._retire_scraped(name, why))
+        roster.is_failing = self._is_failing
+
+    def _is_failing(self, name: str) -> bool:
+        one = self._clusters.get(name)
+        incidents = warnings_and_critical(one.watcher.state.incidents) if one else ()
+        return any(incident.subject.kind != SELF.kind for incident in incidents)
+
+    async def _add_scraped(self, cluster: "ScrapedCluster", names: Iterable[str]) -> None:
         await self._started.wait()
         async with self._changing:
+            if replaced := self._clusters.get(cluster.name):
+                await self._stop([replaced])
+            self._factory.follow(names)
             await self._start([await self._add(settings_of(cluster, self._factory.settings))])
+
+    async def _retire_scraped(self, name: str, reason: str) -> None:
+        await self._started.wait()
+        async with self._changing:
+            await self._stop([self._clusters[name]])
+            self._remove([name], reason)
+            self._factory.follow(self._clusters)
 
     async def apply(self, settings: Settings) -> None:
         """Monitor the clusters of these settings. A changed or renamed one keeps its incidents."""
@@ -64,6 +98,7 @@ class ClusterSet:
             was_alone = self._factory.alone
             self._factory.use(settings)
             wanted = {one.name: one for one in self._wanted(settings)}
+            self._factory.follow(wanted)
             kept = set()
             for name in wanted.keys() & self._clusters.keys():
                 one = self._clusters[name]
@@ -84,6 +119,10 @@ class ClusterSet:
         return [settings_of(cluster, settings) for cluster in found if cluster]
 
     def _build(self, settings: Settings) -> _Monitored:
+        if settings.scraped and settings.scraped.targets and self._factory.shared.history:
+            from etcdscope.store.scraped_names import remember
+
+            remember(self._factory.shared.history, settings.name, fingerprints(settings.scraped))
         return _Monitored(settings, *self._factory.build(settings))
 
     async def _add(self, settings: Settings) -> _Monitored:
@@ -109,9 +148,9 @@ class ClusterSet:
                 self._pages.remove(old_names)
         return new
 
-    def _remove(self, names: Sequence[str]) -> None:
+    def _remove(self, names: Sequence[str], reason: str = "") -> None:
         for name in names:
-            self._clusters.pop(name).watcher.retire()
+            self._clusters.pop(name).watcher.retire(reason)
         if self._pages and names:
             self._pages.remove(names)
 

@@ -115,9 +115,7 @@ async def _live(
             await stack.enter_async_context(page)
         async with asyncio.TaskGroup() as group:
             if poller:
-                poller.on_new_cluster = lambda cluster: group.create_task(
-                    clusters.add_scraped(cluster)
-                )
+                clusters.follow(poller.roster, group)
                 group.create_task(poller.run())
             if relay:
                 group.create_task(_follow_assignments(relay, clusters))

@@ -1,6 +1,6 @@
 """Clusters are judged from what a Prometheus has scraped."""
 
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from time import time
 from typing import TYPE_CHECKING
@@ -9,28 +9,28 @@ from etcdscope.app.checking import Checked
 from etcdscope.app.initial_state import initial_state
 from etcdscope.app.settings import PrometheusSettings, Settings
 from etcdscope.diagnose.step import State
-from etcdscope.etcd.errors import SettingsError
-from etcdscope.etcd.settings import Access
+from etcdscope.diagnose.verdict import verdict
+from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
-from etcdscope.model.signal import SERVER_ID
-from etcdscope.model.text.addresses import split_url
 from etcdscope.prometheus.client import PrometheusClient
+from etcdscope.prometheus.errors import PrometheusError
 from etcdscope.scraped import ScrapedJudge
 from etcdscope.sources.prometheus.alerts import alerts_for_cluster, fetch_fired_alerts
 from etcdscope.sources.prometheus.clusters import (
-    ScrapedCluster,
-    describe_cluster,
     describe_grouping,
+    why_never_scraped,
 )
+from etcdscope.sources.prometheus.discovery import TargetDiscovery, without_retired
 from etcdscope.sources.prometheus.history import PrometheusHistory
 from etcdscope.sources.prometheus.live import Poller
+from etcdscope.sources.prometheus.roster import ClusterRoster
 
 if TYPE_CHECKING:
     from etcdscope.surfaces.replay.report import ClusterReport
 
 
-# Clusters are looked for, and a check looks back, over so many seconds.
+# A check looks back over so many seconds.
 LATELY = 600.0
 Progress = Callable[[str, float], None]
 
@@ -51,8 +51,10 @@ async def look_back(
     from etcdscope.surfaces.replay.report import ClusterReport
 
     async with PrometheusClient(settings.access) as client:
-        source = PrometheusHistory(client, settings.scope)
-        clusters = found(await source.clusters(start, end), settings)
+        source, discovery = PrometheusHistory(client), TargetDiscovery(client, settings.scope)
+        clusters = without_retired(await discovery.clusters(start, end))
+        if not clusters:
+            raise SettingsError(discovery.nothing_found().detail)
         alerts = await fetch_fired_alerts(client, clusters, start, end)
         reports = []
         for number, cluster in enumerate(clusters):
@@ -76,85 +78,62 @@ async def look_back(
     return sorted(reports, key=lambda report: report.rank, reverse=True)
 
 
-async def discovered(
-    settings: Settings, prometheus: PrometheusSettings
-) -> tuple[Settings, list[str]]:
-    """Return the settings of all clusters that the Prometheus scrapes, and what they are.
-
-    Errors: PrometheusError, SettingsError.
-    """
-    async with PrometheusClient(prometheus.access) as client:
-        source, now = PrometheusHistory(client, prometheus.scope), time()
-        clusters = found(await source.clusters(now - LATELY, now), prometheus)
-    settings = replace(settings, prometheus=prometheus)
-    first, *others = (settings_of(cluster, settings) for cluster in clusters)
-    return replace(first, also=tuple(others)), [describe_cluster(cluster) for cluster in clusters]
-
-
-def settings_of(cluster: ScrapedCluster, settings: Settings) -> Settings:
-    """Return the settings of one cluster from those of all."""
-    access = Access(tuple(target.instance for target in cluster.targets))
-    source = settings.prometheus
-    assert source
-    direct = next((one for one in source.direct if _is_same(one, cluster)), None)
-    return replace(
-        settings,
-        name=cluster.name,
-        labels=direct.labels if direct else source.labels_of(cluster.name),
-        limits=direct.limits if direct else source.limits_of(cluster.name),
-        access=access,
-        scraped=cluster,
-        direct=direct and replace(direct, name=cluster.name),
-        also=(),
-    )
-
-
-def _is_same(one: Settings, cluster: ScrapedCluster) -> bool:
-    """Return whether the user's name or address of a cluster is that of the scraped one."""
-    hosts = {split_url(endpoint).hostname for endpoint in one.access.endpoints}
-    return one.name == cluster.name or any(target.host in hosts for target in cluster.targets)
-
-
 @asynccontextmanager
 async def open_poller(settings: Settings, clock: Clock) -> AsyncIterator[Poller | None]:
     """Open what polls the Prometheus for all clusters, if one reads them."""
     if settings.prometheus is None:
         yield None
         return
-    async with PrometheusClient(settings.prometheus.access) as client:
-        source = PrometheusHistory(client, settings.prometheus.scope)
-        clusters = [one.scraped for one in settings.clusters if one.scraped]
-        yield Poller(source, clusters, clock, settings.monitors)
+    source = settings.prometheus
+    async with PrometheusClient(source.access) as client:
+        roster = ClusterRoster(
+            TargetDiscovery(client, source.scope),
+            [one.scraped for one in settings.clusters if one.scraped],
+            settings.monitors if settings.shares else None,
+            source.stored,
+            source.discovered_at,
+        )
+        yield Poller(PrometheusHistory(client), roster, clock)
 
 
-async def check_scraped(settings: Settings) -> Checked:
-    """Judge the last minutes of one cluster. Errors: PrometheusError."""
+async def check_scraped(
+    settings: Settings, progress: Progress = lambda _, __: None
+) -> dict[str, Checked]:
+    """Judge the last minutes of each cluster. Errors: PrometheusError."""
     assert settings.prometheus
+    checked: dict[str, Checked] = {}
+    clusters = settings.clusters
+    async with PrometheusClient(settings.prometheus.access) as client:
+        source = PrometheusHistory(client)
+        for one in clusters:
+            progress(one.name, len(checked) / len(clusters))
+            try:
+                checked[one.name] = await _check(source, one)
+            except PrometheusError as error:
+                if len(clusters) == 1 or error.is_outage:
+                    raise
+                checked[one.name] = _unknown(error.detail)
+    return checked
+
+
+async def _check(source: PrometheusHistory, settings: Settings) -> Checked:
     assert settings.scraped
     began = time()
     start = initial_state(settings.limits, name=settings.name, accepted=settings.accepted)
     judge = ScrapedJudge(settings.scraped, start)
-    async with PrometheusClient(settings.prometheus.access) as client:
-        source = PrometheusHistory(client, settings.prometheus.scope)
-        async for span in source.readings(settings.scraped, began - LATELY, began):
-            for _ in judge.judge(span):
-                pass
-    state = judge.state
-    verdict = state.verdict
-    if verdict is None:
-        raise SettingsError(f"Prometheus has not scraped {settings.name} in the last minutes.")
-    now = time()
-    return Checked(verdict, state.incidents, state.judged.blind_spots, (), now, now - began)
+    scraped = False
+    async for span in source.readings(settings.scraped, began - LATELY, began):
+        scraped |= bool(span.readings)
+        for _ in judge.judge(span):
+            pass
+    state, now = judge.state, time()
+    if state.verdict is None:
+        lack = "too few scrapes so far" if scraped else "no scrape in the last ten minutes"
+        return _unknown(why_never_scraped(settings.scraped) or f"Prometheus has {lack}.")
+    return Checked(state.verdict, state.incidents, state.judged.blind_spots, (), now, now - began)
 
 
-def found(
-    clusters: Sequence[ScrapedCluster], settings: PrometheusSettings
-) -> Sequence[ScrapedCluster]:
-    """Return the clusters if there are any. Errors: SettingsError."""
-    if clusters:
-        return clusters
-    where = f" with {{{settings.scope.matchers}}}" if settings.scope.matchers else ""
-    raise SettingsError(
-        f"Prometheus has no series {SERVER_ID}{where} in that time: scrape etcd's /metrics, or"
-        " correct --selector."
-    )
+def _unknown(reason: str) -> Checked:
+    nothing = verdict(initial_state({}).window, ())
+    unknown = replace(nothing, sentence=f"Cluster state unknown: {reason}")
+    return Checked(unknown, (), (), (), time(), 0.0)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from etcdscope.sinks.receivers import ReceiverOptions
     from etcdscope.sources.logs.opened import LogSettings
     from etcdscope.sources.prometheus.clusters import ScrapedCluster
-    from etcdscope.sources.prometheus.history import Scope
+    from etcdscope.sources.prometheus.selectors import Scope
     from etcdscope.surfaces.federation.agent import AgentAddress
 
 # The settings of the whole agent, and those of a cluster that apply while it is monitored.
@@ -37,6 +37,8 @@ class PrometheusSettings:
 
     ``direct``: clusters that etcdscope can also poll. ``cluster_limits``: by the names of the
     clusters that have their own. ``labels``: of those that are not among ``direct``.
+    ``copied_labels``: the labels of the series that become labels of their cluster.
+    ``stored``: the clusters in the data directory. ``discovered_at``: of the complete discovery.
     """
 
     access: "PrometheusAccess"
@@ -45,6 +47,9 @@ class PrometheusSettings:
     direct: tuple["Settings", ...] = ()
     cluster_limits: Mapping[str, Mapping[str, Limits]] = field(default_factory=dict)
     labels: Mapping[str, str] = field(default_factory=dict)
+    copied_labels: tuple[str, ...] = ()
+    stored: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    discovered_at: float = float("-inf")
 
     def limits_of(self, cluster: str) -> Mapping[str, Limits]:
         return self.cluster_limits.get(cluster, self.limits)
@@ -115,7 +120,11 @@ class Settings:
     @property
     def clusters(self) -> tuple["Settings", ...]:
         """Return the settings of each cluster that this process monitors."""
-        return tuple(one for one in (self, *self.also) if self.monitors(one.name))
+        return tuple(
+            one
+            for one in (self, *self.also)
+            if self.monitors(one.name, one.scraped.shard_key if one.scraped else "")
+        )
 
     @property
     def accepted(self) -> AcceptedCauses:
@@ -128,9 +137,9 @@ class Settings:
             names.remove("direct")
         return all(getattr(self, name) == getattr(other, name) for name in names)
 
-    def monitors(self, name: str) -> bool:
+    def monitors(self, name: str, key: str = "") -> bool:
         """Return whether this process monitors the cluster of that name, also if it is new."""
-        return all(share.has(name) for share in self.shares)
+        return all(share.has(name, key) for share in self.shares)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -19,7 +19,7 @@ def sharded(settings: Settings, shard: str | None, host: str | None = None) -> S
     """
     if shard is None:
         return settings
-    if not (settings.also or settings.discovers):
+    if not (settings.also or settings.discovers or settings.prometheus):
         raise SettingsError("--shard splits several clusters; there is only one.")
     share = Share(*_parsed(shard, host or socket.gethostname()))
     return replace(settings, shares=(*settings.shares, share))

@@ -18,10 +18,11 @@ class Share:
     of: int
     places: Mapping[str, int] = field(default_factory=dict)
 
-    def has(self, name: str) -> bool:
+    def has(self, name: str, key: str = "") -> bool:
+        """``key`` is hashed instead of the name, if shards may disagree about the name."""
         if name in self.places:
             return self.places[name] % self.of == self.number
-        return max(range(self.of), key=lambda one: _weight(one, name)) == self.number
+        return max(range(self.of), key=lambda one: _weight(one, key or name)) == self.number
 
 
 def balanced(names: Sequence[str], count: int, before: Mapping[str, int]) -> dict[str, int]:

@@ -77,6 +77,10 @@ class WatcherFactory:
             settings.also or settings.shares or settings.scraped or settings.discovers
         )
 
+    def follow(self, names: Iterable[str]) -> None:
+        """Take the names of all clusters, after Prometheus has gained or lost one."""
+        self._names = [*names]
+
     def configure(self, watcher: ClusterWatcher, one: Settings) -> None:
         """Apply the settings that need no new watcher: thresholds and labels."""
         watcher.configure(self._start(one), one.labels)

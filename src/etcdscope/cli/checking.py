@@ -71,3 +71,22 @@ def print_verdict(
             lambda width: text.check(*found, notices=notes, at=at, began=began, width=width), colour
         )
     return checked.verdict.exit_code(strict=strict)
+
+
+def print_verdicts(
+    by_name: Mapping[str, "Checked"], *, json: bool, strict: bool, colour: Colour = "auto"
+) -> int:
+    """Print a line for each cluster, the worst first, and return the exit code of the worst."""
+    from etcdscope.model.public.contract import check_object
+    from etcdscope.surfaces import text
+    from etcdscope.surfaces.symbols import WORST_FIRST
+
+    ranked = sorted(by_name.items(), key=lambda item: WORST_FIRST.index(item[1].verdict.level))
+    if json:
+        for name, one in ranked:
+            write_json(check_object(one.verdict, one.incidents, one.blind_spots, one.at, name))
+    else:
+        verdicts = {name: one.verdict for name, one in ranked}
+        write(lambda width: text.check_fleet(verdicts, width), colour)
+    codes = (one.verdict.exit_code(strict=strict) for _, one in ranked)
+    return next(filter(None, codes), 0)

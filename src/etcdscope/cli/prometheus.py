@@ -51,6 +51,16 @@ class Prometheus:
         str,
         Parameter(help="Label that contains the cluster name. Default: `cluster`, if it exists."),
     ] = ""
+    cluster_name: Annotated[
+        str,
+        Parameter(
+            help="Name for a cluster whose series have no cluster label. Default: the external"
+            " label of the Prometheus."
+        ),
+    ] = ""
+    copy_labels: Annotated[
+        str, Parameter(help="Labels of the series to use for routing, such as 'team,env'.")
+    ] = ""
     tenant: Annotated[str, Parameter(help="Tenant of Mimir or Thanos (X-Scope-OrgID).")] = ""
     prometheus_token_file: Annotated[
         Path | None, Parameter(help="File with a bearer token for the Prometheus.")
@@ -60,11 +70,20 @@ class Prometheus:
         """Call it only if --prometheus is given."""
         from etcdscope.app.settings import PrometheusSettings
         from etcdscope.prometheus.client import PrometheusAccess, checked_url
-        from etcdscope.sources.prometheus.history import Scope
+        from etcdscope.sources.prometheus.selectors import Scope
 
         url = checked_url("--prometheus", without_invisible(self.prometheus or ""))
         access = PrometheusAccess(url, security, self.tenant, self.prometheus_token_file)
-        return with_file(PrometheusSettings(access, Scope(self.selector, self.cluster_label)), file)
+        scope = Scope(self.selector, self.cluster_label, self.cluster_name)
+        copied = _label_names(self.copy_labels)
+        return with_file(PrometheusSettings(access, scope, copied_labels=copied), file)
+
+
+def _label_names(text: str) -> tuple[str, ...]:
+    names = tuple(text.replace(",", " ").split())
+    if not all(name.isidentifier() and name.isascii() for name in names):
+        raise SettingsError(f"--copy-labels {text}: write only the names, as in team,env.")
+    return names
 
 
 @Parameter(name="*", group=PROMETHEUS, negative=())
@@ -96,13 +115,19 @@ def through(
     cluster: Cluster,
     settings: "Settings",
     *,
-    several: bool = True,
+    shard: str | None = None,
+    waits: bool = False,
     file: Configuration | None = None,
 ) -> "Settings":
-    """Return the settings of the clusters that a Prometheus scrapes, if one is given."""
+    """Return the settings of the clusters that a Prometheus scrapes, if one is given.
+
+    ``shard``: the value of --shard. ``waits``: whether to start during an outage of Prometheus.
+    """
+    from etcdscope.app.sharding import sharded
+
     if not prometheus.prometheus:
-        return settings
-    from etcdscope.app.scraped import discovered
+        return sharded(settings, shard)
+    from etcdscope.app.scraped_settings import discovered
     from etcdscope.etcd.settings import access_from
 
     if stray := sorted(cluster.given.keys() - _FOR_PROMETHEUS):
@@ -114,13 +139,9 @@ def through(
     security = access_from(cluster.etcdctl(), {})[0].security
     file = file or read(cluster.config)
     asked = replace(prometheus.settings(security, file), direct=configured(file))
-    settings, clusters = run(discovered(settings, asked))
-    notice(*clusters)
-    if len(clusters) > 1 and not several:
-        raise SettingsError(
-            f"Prometheus scrapes {len(clusters)} clusters, but this command needs a single"
-            " cluster: give --selector."
-        )
+    settings = sharded(replace(settings, prometheus=asked), shard)
+    settings, notices = run(discovered(settings, asked, waits=waits))
+    notice(*notices)
     return settings
 
 

@@ -6,7 +6,7 @@ import time
 from dataclasses import dataclass, field
 from typing import Final
 
-from etcdscope.app.scraped import settings_of
+from etcdscope.app.scraped_settings import settings_of
 from etcdscope.app.settings import Settings
 from etcdscope.cli.access import Cluster
 from etcdscope.cli.agent_settings import Agent, agent_options, agent_settings

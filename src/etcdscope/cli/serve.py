@@ -45,7 +45,6 @@ def serve(
     """
     from etcdscope.app.live import serve as run_agent
     from etcdscope.app.reloading import ConfigReloader
-    from etcdscope.app.sharding import sharded
     from etcdscope.cli.configuration.inventory import load_inventory
     from etcdscope.cli.reloading import SettingsLoader
     from etcdscope.surfaces.outlet import nonblocking_output
@@ -57,7 +56,7 @@ def serve(
     file = file.discovered(inventory.discovery)
     inventory = inventory.updated(file)
     settings, notices = agent_settings(cluster, agent, receivers, record=record, file=file)
-    settings = sharded(through(prometheus, cluster, settings, file=file), chosen.shard)
+    settings = through(prometheus, cluster, settings, shard=chosen.shard, waits=True, file=file)
     workers = workers_for(
         chosen.workers, len(settings.clusters), output, growing=settings.discovers
     )

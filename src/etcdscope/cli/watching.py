@@ -8,7 +8,7 @@ from cyclopts import Parameter
 
 from etcdscope.cli import FAILED
 from etcdscope.cli.access import Cluster, Json, Output
-from etcdscope.cli.checking import print_verdict
+from etcdscope.cli.checking import print_verdict, print_verdicts
 from etcdscope.cli.configuration.acceptances import skipped, too_severe
 from etcdscope.cli.configuration.file import read
 from etcdscope.cli.configuration.settings import limits_of, settings_of
@@ -88,12 +88,16 @@ def check(
     skips = skipped(skip or ())
     settings, notices = settings_of(cluster)
     settings = replace(settings, identities=read_identities(identity))
-    settings = through(prometheus, cluster, debug_pod.allowed(settings), several=False)
     settings = replace(settings, acceptances=(*settings.acceptances, *skips))
+    settings = through(prometheus, cluster, debug_pod.allowed(settings))
     if settings.scraped:
         from etcdscope.app.scraped import check_scraped
 
-        checked = run(check_scraped(settings))
+        with progress() as shown:
+            by_name = run(check_scraped(settings, shown))
+        if len(by_name) > 1:
+            return print_verdicts(by_name, json=json, strict=strict, colour=output.color)
+        (checked,) = by_name.values()
     else:
         seconds = 0.0 if for_ is None else parse_duration(for_, "--for", allow_zero=True)
         checked = run(check_cluster(settings, observe=seconds))
@@ -115,7 +119,6 @@ def watch(
 ) -> int:
     """Report incidents as they open, change and close."""
     from etcdscope.app.live import watch as watch_clusters
-    from etcdscope.app.sharding import sharded
     from etcdscope.model.text.formatting import host
 
     if live:
@@ -132,7 +135,7 @@ def watch(
         )
     output.open_log()
     settings, notices = settings_of(cluster, data_dir=data_dir, record=record, fleet=True)
-    settings = sharded(through(prometheus, cluster, debug_pod.allowed(settings)), shard)
+    settings = through(prometheus, cluster, debug_pod.allowed(settings), shard=shard)
     notice(*notices)
     if not json:
         ends = (

@@ -49,7 +49,8 @@ def _member(window: Window, member: Member, node: str, minority: tuple[str, ...]
     up, caught_up = _health(window, observed)
     return MemberFacts(
         id=member.id,
-        name=member.name,
+        name="" if window.interval else member.name,
+        scraped_as=member.name if window.interval else "",
         endpoint=""
         if window.interval
         else observed.endpoint,  # a scrape target is not a client URL

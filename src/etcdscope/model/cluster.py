@@ -84,6 +84,11 @@ class Certificate(Struct, frozen=True):
     not_before: float = 0.0
 
 
+# Through a Prometheus that drops etcd's ids, a member is identified by its scrape target.
+# Because of the space, such an id is never inserted into a command.
+UNKNOWN_ID_PREFIX = "target "
+
+
 def quorum(voters: int) -> int:
     return voters // 2 + 1
 

@@ -21,6 +21,7 @@ class MemberFacts(Struct, frozen=True, kw_only=True):
 
     id: str = ""  # hex
     name: str = ""
+    scraped_as: str = ""  # from Prometheus' labels, which do not have etcd's name of the member
     endpoint: str = ""  # client URL
     peer_url: str = ""
     node: str = ""  # in Kubernetes
@@ -48,7 +49,7 @@ class MemberFacts(Struct, frozen=True, kw_only=True):
 
     @property
     def label(self) -> str:
-        return self.name or self.id or self.endpoint or "the member"
+        return self.name or self.scraped_as or self.id or self.endpoint or "the member"
 
     @property
     def healthy(self) -> bool | None:

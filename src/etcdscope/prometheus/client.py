@@ -24,6 +24,7 @@ from etcdscope.model.text.redact import masked_url, without_secrets
 from etcdscope.net.http_pool import HttpPool
 from etcdscope.net.proxies import proxy_for
 from etcdscope.prometheus.errors import PrometheusError, of_status, of_transport
+from etcdscope.prometheus.external_labels import external_labels_in
 
 if TYPE_CHECKING:
     from etcdscope.prometheus.proxied import ProxiedHttpClient
@@ -36,6 +37,7 @@ _NONE = Security()
 T = TypeVar("T", bound="_Envelope")
 # Seconds; by default Prometheus itself gives a query up after 120.
 LONGEST_QUERY = 130.0
+CONFIG_TIMEOUT_SECONDS, MAX_CONFIG_BYTES = 10.0, 32 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,6 +148,18 @@ class PrometheusClient:
         """Return the labels of all series that had samples between two times."""
         values = {"match[]": selector} | _span(start, end)
         return (await self._ask("series", values, _Found)).data
+
+    async def external_labels(self) -> Mapping[str, str]:
+        """Return the labels that Prometheus adds to what it sends. Other stores show none."""
+        url = f"{self._access.url.rstrip('/')}/api/v1/status/config"
+        try:
+            async with asyncio.timeout(CONFIG_TIMEOUT_SECONDS):
+                answer = await self._http.get(
+                    url, max_bytes=MAX_CONFIG_BYTES, headers=self._headers()
+                )
+        except (EtcdError, TimeoutError):
+            return {}
+        return external_labels_in(answer.body)
 
     async def _ask(
         self, path: str, values: Mapping[str, str], kind: type[T], most_bytes: int = MAX_BYTES

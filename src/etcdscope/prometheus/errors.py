@@ -21,6 +21,7 @@ _MESSAGES = {
     _F.TOO_LARGE: "{where} returns more data than etcdscope reads at once; name fewer clusters with"
     " --selector.",
 }
+_OUTAGES = frozenset({_F.REFUSED, _F.TIMEOUT, _F.UNREACHABLE, _F.CLOSED, _F.DNS})
 _BY_STATUS = {
     401: (_F.UNAUTHENTICATED, "set --user NAME:PASSWORD or --prometheus-token-file"),
     403: (
@@ -36,19 +37,33 @@ _TOO_MUCH = re.compile(
     "too many (?:samples|points|chunks)|max-?samples|maxuniquetimeseries|max-series"
     r"|limit exceeded|exceeds the limit|exceeded the|limit \d+ violated"
 )
+_TOO_LONG = re.compile("too long query|maxquerylen|max-query-expression-size")
+_NO_TENANT = re.compile("no org id|no tenant|x-scope-orgid")
 
 
 class PrometheusError(Exception):
     """A failed query, in one sentence without a password or token.
 
     ``too_much``: it asked for more than the server reads at once, so less may work.
+    ``too_long``: the text of the query has more bytes than the server accepts.
+    ``is_outage``: it may end without any change to the settings.
     """
 
-    def __init__(self, failure: Failure, detail: str, *, too_much: bool = False) -> None:
+    def __init__(
+        self,
+        failure: Failure,
+        detail: str,
+        *,
+        too_much: bool = False,
+        too_long: bool = False,
+        status: int = 0,
+    ) -> None:
         super().__init__(detail)
         self.failure = failure
         self.detail = detail
         self.too_much = too_much
+        self.too_long = too_long
+        self.is_outage = failure in _OUTAGES or status == 429 or (status >= 500 and not too_much)
 
 
 class ErrorBody(msgspec.Struct):
@@ -70,9 +85,13 @@ def of_status(status: int, body: bytes, where: str) -> PrometheusError:
         said = msgspec.json.decode(body, type=ErrorBody).error
     except (ValueError, RecursionError):
         said = body[:200].decode(errors="replace") if body[:1] not in (b"<", b"") else ""
+    whole = said.lower()  # VictoriaMetrics repeats the query before it gives the reason
     said = " ".join(said.split())[:300].rstrip(" .")
     failure, advice = _BY_STATUS.get(status, (_F.REJECTED, ""))
+    if _NO_TENANT.search(whole):
+        advice = "set --tenant"
     reason = said or f"HTTP status {status}"
-    too_much = status in {413, 422, 500, 503} and bool(_TOO_MUCH.search(said.lower()))
+    too_much = status in {400, 413, 422, 500, 503} and bool(_TOO_MUCH.search(whole))
+    too_long = status in {413, 414} or bool(_TOO_LONG.search(whole))
     text = f"{where}: {reason}; {advice}." if advice else f"{where}: {reason}."
-    return PrometheusError(failure, text, too_much=too_much)
+    return PrometheusError(failure, text, too_much=too_much, too_long=too_long, status=status)

@@ -18,7 +18,7 @@ from etcdscope.prometheus.errors import PrometheusError
 
 
 class ProxiedHttpClient:
-    """Posts like ``HttpPool``. Errors: EtcdError; PrometheusError if the proxy fails."""
+    """Sends requests like ``HttpPool``. Errors: EtcdError; PrometheusError if the proxy fails."""
 
     def __init__(self, security: Security, proxy: str, idle_seconds: float) -> None:
         self._proxy = proxy
@@ -26,8 +26,16 @@ class ProxiedHttpClient:
         self._session: aiohttp.ClientSession | None = None
         self._tls = tls.ReloadingContext(security)
 
+    async def get(self, url: str, *, max_bytes: int, headers: Mapping[str, str]) -> HttpAnswer:
+        return await self._request("GET", url, None, max_bytes, headers)
+
     async def post(
         self, url: str, body: bytes, *, max_bytes: int, headers: Mapping[str, str]
+    ) -> HttpAnswer:
+        return await self._request("POST", url, body, max_bytes, headers)
+
+    async def _request(
+        self, method: str, url: str, body: bytes | None, max_bytes: int, headers: Mapping[str, str]
     ) -> HttpAnswer:
         parts, began = split_url(url), time.monotonic()
         where = parts.netloc.rpartition("@")[2]
@@ -35,7 +43,8 @@ class ProxiedHttpClient:
             url = parts._replace(netloc=where).geturl()
         self._session = self._session or new_session(self._idle_seconds, proxy=self._proxy)
         try:
-            async with self._session.post(
+            async with self._session.request(
+                method,
                 url,
                 data=body,
                 headers={**headers, "Accept-Encoding": "gzip"},

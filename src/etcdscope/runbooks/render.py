@@ -94,7 +94,8 @@ def _on_hosts(steps: Sequence[Step], actions: Sequence[Action]) -> Iterator[Step
     hosts = dict[str, list[str]]()
     for step, action in zip(steps, actions, strict=True):
         member = member_of(action) or MemberFacts()
-        hosts.setdefault(step.run, []).append(shell_word(member.name, shell_word(member.id)))
+        name = member.name or member.scraped_as
+        hosts.setdefault(step.run, []).append(shell_word(name, shell_word(member.id)))
     for position, (run, names) in enumerate(hosts.items()):
         say = f"Do the same for {join_with_and(names)}." if position else steps[0].say
         local = run and all(names) and not run.startswith(_REMOTE)

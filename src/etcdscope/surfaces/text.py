@@ -95,6 +95,12 @@ def check(
     return printed
 
 
+def check_fleet(verdicts: Mapping[str, Verdict], width: int | None = None) -> list[Text]:
+    """Return what ``check`` prints for several clusters."""
+    lines = (verdict_line(one.level, f"{name}: {one.sentence}") for name, one in verdicts.items())
+    return fold(lines, width)
+
+
 def _screen_lines(printed: Sequence[Text], width: int) -> int:
     """Return the lines that a terminal needs; it wraps the commands itself."""
     return sum(max(ceil(text.cell_len / width), 1) for text in printed)

@@ -12,11 +12,14 @@ from tests.virtual_time import T0, VirtualClock, VirtualLoop
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State
 from etcdscope.model.incident import EventKind, Level
+from etcdscope.model.records import replace
 from etcdscope.prometheus.client import Series
 from etcdscope.scraped import ScrapedEngine
-from etcdscope.sources.prometheus.clusters import Target, group_into_clusters
-from etcdscope.sources.prometheus.history import PrometheusHistory, Scope
+from etcdscope.sources.prometheus.grouping import group_into_clusters
+from etcdscope.sources.prometheus.history import PrometheusHistory
 from etcdscope.sources.prometheus.live import Poller
+from etcdscope.sources.prometheus.roster import ClusterRoster
+from etcdscope.sources.prometheus.targets import Target
 
 pytestmark = pytest.mark.replay
 
@@ -33,7 +36,7 @@ class Store(PrometheusHistory):
     """
 
     def __init__(self, *, delay=None, labels=None, warning="", removed=NEVER, outage=NEVER):
-        super().__init__(self, Scope())
+        super().__init__(self)
         self.delay = delay or (lambda *_: 0)
         self.labels = labels or (lambda *_: {})
         self.warning, self.removed, self.outage = warning, removed, outage
@@ -56,13 +59,15 @@ class Store(PrometheusHistory):
                 sent = 1000 + (min(at, self.removed) if peer == "m3" else at)
                 yield "etcd_network_peer_sent_bytes_total", {"To": peer}, 500 * sent
 
-    async def clusters(self, start, end):
-        targets = [
-            Target(self.target(m, at), frozenset({m}), frozenset(MEMBERS) - {m})
-            for at in (-1000, end - T0)
-            for m in MEMBERS
-        ]
-        return group_into_clusters(targets)
+    async def clusters(self, start, end, **_):
+        targets = {}
+        for number, member in enumerate(MEMBERS):
+            ids, peers = frozenset({member}), frozenset(MEMBERS) - {member}
+            for at in range(-600 + 4 * number, int(end - T0) + 1, INTERVAL):
+                labels = self.target(member, at)
+                new = Target(labels, ids, peers, starts=frozenset({number}), first_at=T0 + at)
+                targets[str(labels)] = replace(targets.get(str(labels), new), last_at=T0 + at)
+        return group_into_clusters([*targets.values()])
 
     async def grpc_matchers(self, *_):
         return 'grpc_code=""'
@@ -102,7 +107,7 @@ class Watched:
             self.verdicts[evaluation.now - T0] = engine.state.verdict
 
         (cluster,) = await store.clusters(T0, T0)
-        poller = Poller(store, [cluster], VirtualClock())
+        poller = Poller(store, ClusterRoster(store, [cluster]), VirtualClock())
         engine = ScrapedEngine(cluster, poller.spans(cluster), State(DETECTORS), deliver)
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(poller.run()), group.create_task(engine.run())]

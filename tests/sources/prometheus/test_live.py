@@ -11,14 +11,16 @@ from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.prometheus.client import Series
 from etcdscope.prometheus.errors import PrometheusError
-from etcdscope.sources.prometheus.clusters import ScrapedCluster, Target
+from etcdscope.sources.prometheus.clusters import ScrapedCluster
 from etcdscope.sources.prometheus.history import PrometheusHistory
-from etcdscope.sources.prometheus.live import (
+from etcdscope.sources.prometheus.live import Poller
+from etcdscope.sources.prometheus.roster import (
     DISCOVERY_INTERVAL_SECONDS,
     DISCOVERY_RETRY_SECONDS,
-    Poller,
+    ClusterRoster,
 )
 from etcdscope.sources.prometheus.scrapes import Scrapes
+from etcdscope.sources.prometheus.targets import Target
 
 INTERVAL = 15.0
 NAMES = ("up", "etcd_server_has_leader", "etcd_server_is_leader")
@@ -39,11 +41,12 @@ class FakeHistory(PrometheusHistory):
             for name in names
         ]
         self.read = 0
+        self.warning = ""
         self.calls_age = 0.0  # of the list of gRPC methods and codes, at most
         self.late = 0.0  # seconds until a scrape can be read
         self.endless = ""  # the cluster whose series are too many
 
-    async def clusters(self, start: float, end: float) -> tuple[ScrapedCluster, ...]:
+    async def clusters(self, start: float, end: float, **_) -> tuple[ScrapedCluster, ...]:
         return tuple(self.found)
 
     def take_warning(self) -> str:
@@ -82,10 +85,10 @@ def polled(history: FakeHistory, seconds: float, *later: ScrapedCluster) -> dict
             times += [reading.at for reading in span.readings]
 
     async def poll() -> None:
-        poller = Poller(history, history.found, VirtualClock())
+        poller = Poller(history, ClusterRoster(history, history.found), VirtualClock())
         tasks: list[asyncio.Task[None]] = []
         async with asyncio.TaskGroup() as group:
-            poller.on_new_cluster = lambda cluster: tasks.append(
+            poller.roster.on_new = lambda cluster: tasks.append(
                 group.create_task(take(poller, cluster))
             )
             tasks += [group.create_task(take(poller, one)) for one in history.found]

@@ -17,6 +17,7 @@ from etcdscope.model.signal import (
     IS_LEADER,
     PEER_RECEIVED_BYTES,
     PEER_SENT_BYTES,
+    PEER_SENT_FAILURES,
     PROCESS_START,
     PROPOSALS_FAILED,
     PROPOSALS_PENDING,
@@ -31,6 +32,8 @@ from etcdscope.model.timeseries.window import STALE_AFTER_SCRAPES, Window, cache
 # etcd restarts within seconds. One failed scrape is therefore not a fault, nor are two in a row if
 # the scrape interval is short.
 RESTART_GRACE_SECONDS = 12.0
+# Half an interval allows for the duration of a scrape and for remote write.
+OVERDUE_AFTER_SCRAPES = 1.5
 # The streams to a peer send 36 bytes per second of keepalives. Each heartbeat response adds 45.
 KEEPALIVE_BYTES_PER_SECOND = 50.0
 # etcd gives up a proposal after 5 s and two election timeouts (ReqTimeout).
@@ -61,6 +64,46 @@ def scrape_failure_seconds(window: Window, member: str) -> float:
     if target is None or target.failures < 2:
         return 0.0
     return max(target.at - target.since, (target.failures - 1) * window.interval)
+
+
+def _seconds_without_target(window: Window, member: str) -> float:
+    """Return how long a member has lacked a target while sends to it fail, as for a Pending pod.
+
+    Nobody sends to a member that was removed.
+    """
+    if member not in unscraped_members(window):
+        return 0.0
+    peers = (Measurements(window, m.id) for m in window.members if window.reachable(m.id))
+    if not any(peer.increase(PEER_SENT_FAILURES, member, over=0.0) for peer in peers):
+        return 0.0
+    return window.now - (window.last_response_at(member) or window.began)
+
+
+def seconds_unreached(window: Window, member: str) -> float:
+    return max(scrape_failure_seconds(window, member), _seconds_without_target(window, member))
+
+
+def just_lost(window: Window, member: str) -> bool:
+    """Return whether the member has missed one scrape, and since its last one a peer has lost both
+    its leader and its connection to the member.
+    """
+    answered_at = window.last_response_at(member) or 0.0
+    intervals = (window.now - answered_at) / window.interval
+    missed = intervals > OVERDUE_AFTER_SCRAPES or failing_target(window, member)
+    if not missed or intervals > STALE_AFTER_SCRAPES + 1:
+        return False
+    leaderless = (m.id for m in window.members if window.number(m.id, HAS_LEADER) == 0)
+    return any(
+        link.value == 0 and link.at - window.held_seconds(peer, HAS_LEADER, 0.0) > answered_at
+        for peer in leaderless
+        if (link := window.last(peer, ACTIVE_PEERS, member))
+    )
+
+
+def lacks_witnesses(window: Window, member: str) -> bool:
+    """Return whether a quorum is scraped, but without the series that show its view of a peer."""
+    peers = [m.id for m in window.members if m.id != member and window.reachable(m.id)]
+    return len(peers) >= window.quorum and not any(window.keys(p, ACTIVE_PEERS) for p in peers)
 
 
 @cached_per_window
@@ -274,7 +317,10 @@ def _writes_wait(window: Window) -> bool:
 
 def has_no_leader(window: Window, member: str) -> bool:
     """Return whether the member had no leader in its last two scrapes, or its raft is blocked."""
-    return window.held_seconds(member, RAFT_LEAD, "") > 0 or raft_blocked(window, member)
+    held = window.held_seconds(member, RAFT_LEAD, "")
+    if not window.fresh(member, IS_LEADER):  # a keep list has dropped it
+        held = window.held_seconds(member, HAS_LEADER, 0.0)
+    return held > 0 or raft_blocked(window, member)
 
 
 @cached_per_window

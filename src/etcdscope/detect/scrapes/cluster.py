@@ -13,12 +13,14 @@ from etcdscope.detect.facts.scrapes import (
     failing_target,
     has_no_leader,
     is_cluster_leaderless,
+    just_lost,
     last_scrape,
     raft_blocked,
     receives_from_any_peer,
     scrape_failure_seconds,
     scrape_problem,
     scrapes_overdue,
+    seconds_unreached,
     unscraped_members,
 )
 from etcdscope.detect.facts.shutdown import process_restarts
@@ -35,10 +37,16 @@ from etcdscope.model.finding import (
     Subject,
 )
 from etcdscope.model.signal import (
+    ACTIVE_PEERS,
+    DB_BYTES,
+    GRPC_HANDLED,
     HAS_LEADER,
     IS_LEADER,
     LEADER_CHANGES,
+    PROCESS_START,
+    QUOTA_BYTES,
     RAFT_LEAD,
+    SERVER_ID,
     WAL_FSYNC,
 )
 from etcdscope.model.source import SourceName
@@ -48,6 +56,17 @@ from etcdscope.model.timeseries.window import Window
 
 # The period over which leader changes are counted. A rolling restart causes three of them.
 FLAP_LOOKBACK_SECONDS = 300.0
+# These identify the members and show the vital signs.
+_ESSENTIAL = (
+    HAS_LEADER,
+    IS_LEADER,
+    ACTIVE_PEERS,
+    GRPC_HANDLED,
+    DB_BYTES,
+    QUOTA_BYTES,
+    PROCESS_START,
+)
+ESSENTIAL_METRICS = (SERVER_ID, *(signal.names[0] for signal in _ESSENTIAL))
 
 
 def split_brain(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -75,12 +94,22 @@ def quorum_lost(window: Window, limits: Limits) -> Iterator[Finding]:
     # failed scrape needs no confirmation by peers.
     all_leaderless = up and all(has_no_leader(window, m) for m in up)
     unsure = [m for m in states.unsure if not (all_leaderless and failing_target(window, m))]
+    # Members that die together are scraped at different moments. The first is not reported alone.
+    durations = (
+        *(seconds_unreached(window, m) for m in states.unavailable),
+        *(window.held_seconds(m, HAS_LEADER, 0.0) for m in up),
+    )
+    if max(durations, default=0.0) >= RESTART_GRACE_SECONDS:
+        up = tuple(m for m in up if not just_lost(window, m))
+        unsure = [m for m in unsure if not just_lost(window, m)]
     if len(all_voters) < 2 or len(up) + len(unsure) >= window.quorum:
         yield from _no_election(window)
         return
-    if any(window.string(m, RAFT_LEAD) and not raft_blocked(window, m) for m in up):
+    if any(_has_leader(window, m) and not raft_blocked(window, m) for m in up):
         return  # there is still a leader, so only Prometheus has lost the other members
     missing = [m.id for m in all_voters if m.id not in up]
+    if not any(window.keys(m, HAS_LEADER) for m in up):
+        up = ()  # a keep list has dropped what they could confirm
     if not up and min(scrape_failure_seconds(window, m) for m in missing) < RESTART_GRACE_SECONDS:
         return  # perhaps only Prometheus was cut off for a moment
     yield Finding(
@@ -97,6 +126,12 @@ def quorum_lost(window: Window, limits: Limits) -> Iterator[Finding]:
         confidence=0.95 if up else 0.6,
         next_test="" if up else "Run etcdctl endpoint status on a member's host.",
     )
+
+
+def _has_leader(window: Window, member: str) -> bool:
+    if window.fresh(member, IS_LEADER):
+        return bool(window.string(member, RAFT_LEAD))
+    return window.number(member, HAS_LEADER) == 1
 
 
 def _no_election(window: Window) -> Iterator[Finding]:
@@ -225,7 +260,7 @@ def _missing_data(window: Window) -> Iterator[BlindSpot]:
     up = (m.id for m in window.members if window.reachable(m.id))
     if lacking := [member for member in up if not window.fresh(member, HAS_LEADER)]:
         reason = f"the scrapes of {window.labels(lacking)} lack {HAS_LEADER.metrics[0]}"
-        remedy = "check remote write, and the rules that drop metrics"
+        remedy = f"check remote write, and add to any keep list: {'|'.join(ESSENTIAL_METRICS)}"
         yield BlindSpot("prometheus-series", CLUSTER, reason, remedy)
     if reason := scrape_problem(window, PARTIAL):
         yield BlindSpot("prometheus-partial", CLUSTER, reason, "check the stores that it queries")

@@ -15,9 +15,10 @@ from etcdscope.model.timeseries.window import Window
 def failed_scrape(window: Window, member_id: str) -> Evidence:
     """Return the error of the member's last scrape as evidence."""
     target = failing_target(window, member_id)
-    return Evidence(
-        "up", 0.0, source="Prometheus", member=member_id, says=target.detail if target else ""
-    )
+    if target is None:
+        says = "Prometheus has no new scrape of it"
+        return Evidence("up", "none", source="Prometheus", member=member_id, says=says)
+    return Evidence("up", 0.0, source="Prometheus", member=member_id, says=target.detail)
 
 
 _CONNECTED = {True: "is connected to", False: "cannot connect to"}

@@ -11,11 +11,13 @@ from etcdscope.detect.facts.scrapes import (
     ScrapeState,
     failing_target,
     is_cut_off,
+    lacks_witnesses,
     needs_leader_metrics,
     peer_disconnect_count,
     receives_from_any_peer,
     scrape_failure_seconds,
     scrape_state,
+    seconds_unreached,
     sent_while_scrapes_failed,
 )
 from etcdscope.detect.facts.shutdown import process_restarts
@@ -49,23 +51,26 @@ CRASH_LOOP_LOOKBACK_SECONDS = 60.0
 
 def member_down(window: Window, limits: Limits) -> Iterator[Finding]:
     for member in window.members:
-        state, seconds = scrape_state(window, member.id), scrape_failure_seconds(window, member.id)
-        sole_member = state is ScrapeState.UNSURE and len(window.members) == 1
-        if seconds < RESTART_GRACE_SECONDS or not (state is ScrapeState.DOWN or sole_member):
+        state, seconds = scrape_state(window, member.id), seconds_unreached(window, member.id)
+        unconfirmed = state is ScrapeState.UNSURE and (
+            len(window.members) == 1 or lacks_witnesses(window, member.id)
+        )
+        if seconds < RESTART_GRACE_SECONDS or not (state is ScrapeState.DOWN or unconfirmed):
             continue
         target = failing_target(window, member.id)
         # The kernel of a host that is up refuses connections to a process that is gone.
         timed_out = target is not None and target.failure is Failure.TIMEOUT
+        refuses = target is not None and not timed_out
         lost = RuledOut("member-unreachable", "its peers have lost it too")
         refused = RuledOut("member-frozen", "its host refuses connections to it")
         yield Finding(
             Subject.member(member.id),
             loss_severity(window),
             f"{member.label} is down: Prometheus has not reached it for {duration(seconds)}"
-            + ("" if sole_member else ", and its peers have lost it"),
+            + ("" if unconfirmed else ", and its peers have lost it"),
             (failed_scrape(window, member.id), *peer_links(window, member.id)),
-            ruled_out=(*[lost] * (not sole_member), *[refused] * (not timed_out)),
-            confidence=0.6 if sole_member else 0.7 if timed_out else 0.9,
+            ruled_out=(*[lost] * (not unconfirmed), *[refused] * refuses),
+            confidence=0.6 if unconfirmed else 0.7 if timed_out else 0.9,
             alternatives=(_FROZEN,) if timed_out else (),
             next_test="Log in to its host: if etcd runs, only the network is cut.",
             variant=HOST_SILENT if timed_out else "",

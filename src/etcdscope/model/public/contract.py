@@ -209,6 +209,7 @@ class CheckObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     incidents: tuple[IncidentLine, ...]
     blind_spots: tuple[BlindSpotLine, ...]
     vital_signs: tuple[VitalSign, ...] = ()
+    cluster_name: str = ""  # only if several clusters were checked
 
 
 Line = IncidentLine | BlindSpotLine | VerdictLine
@@ -246,11 +247,16 @@ def latest_line(incident: Incident) -> IncidentLine:
 
 
 def check_object(
-    verdict: Verdict, incidents: Sequence[Incident], blind_spots: Sequence[BlindSpot], at: float
+    verdict: Verdict,
+    incidents: Sequence[Incident],
+    blind_spots: Sequence[BlindSpot],
+    at: float,
+    cluster_name: str = "",
 ) -> bytes:
     names = verdict.names
     return _encoder.encode(
         CheckObject(
+            cluster_name=cluster_name,
             at=moment(at),
             verdict=verdict.level.value,
             summary=verdict.sentence,

@@ -2,12 +2,14 @@
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
+from math import isnan
 from statistics import median
 from typing import Final
 
 from etcdscope.model.values.alert import FiredAlert
 from etcdscope.prometheus.client import PrometheusClient, Series
 from etcdscope.sources.prometheus.clusters import ScrapedCluster
+from etcdscope.sources.prometheus.selectors import SplittingClient
 
 # An alert may concern etcd if its name matches this, or if it has the job label of a member.
 _ETCD_ALERT_MATCHER: Final = 'alertname=~"(?i).*etcd.*"'
@@ -21,19 +23,22 @@ async def fetch_fired_alerts(
 ) -> Sequence[FiredAlert]:
     """Return the alerts about etcd that fired between two times, in order."""
     jobs = sorted({t.labels["job"] for c in clusters for t in c.targets if "job" in t.labels})
-    matchers = [_ETCD_ALERT_MATCHER, *(f'job="{job}"' for job in jobs if '"' not in job)]
-    by_labels: dict[frozenset[tuple[str, str]], Series] = {}
-    for matcher in matchers:
-        query = f'ALERTS{{alertstate="firing",{matcher}}}[{max(end - start, 1.0):.0f}s]'
-        for series in await client.query(query, end):
-            by_labels[frozenset(series.metric.items())] = series
+
+    def query(matchers: str) -> str:
+        return f'ALERTS{{alertstate="firing",{matchers}}}[{max(end - start, 1.0):.0f}s]'
+
+    found = await SplittingClient(client).query(query, [{"job": job} for job in jobs], end)
+    found += await client.query(query(_ETCD_ALERT_MATCHER), end)
+    by_labels = {frozenset(series.metric.items()): series for series in found}
     alerts = (alert for series in by_labels.values() for alert in _firing_periods(series, end))
     return sorted(alerts, key=lambda alert: (alert.since, alert.name))
 
 
 def _firing_periods(series: Series, end: float) -> Iterator[FiredAlert]:
     """Yield one alert for each uninterrupted period of firing."""
-    times = [at for at, _ in series.values]
+    times = [at for at, value in series.values if not isnan(value)]  # NaN marks the end
+    if not times:
+        return
     interval = median([b - a for a, b in pairwise(times)]) if len(times) > 1 else 60.0
     name = series.metric.get("alertname", "")
     labels = {n: value for n, value in series.metric.items() if n not in _RESERVED_LABELS}
@@ -58,6 +63,7 @@ def alerts_for_cluster(
 
 def _matches_cluster(cluster: ScrapedCluster, labels: Mapping[str, str]) -> bool:
     return any(
-        all(target.labels[name] == labels[name] for name in target.labels.keys() & labels.keys())
+        all(own[name] == labels[name] for name in own.keys() & labels.keys())
         for target in cluster.targets
+        for own in target.label_sets
     )

@@ -5,15 +5,18 @@ A reading holds the values of one scrape of one member, in the form that the det
 
 from collections.abc import Iterator, Sequence
 
-from etcdscope.model.cluster import Member, MemberList
+from etcdscope.model.cluster import UNKNOWN_ID_PREFIX, Member, MemberList
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
+    CLIENT_SENT_BYTES,
     COMMITTED_INDEX,
     HAS_LEADER,
     IS_LEADER,
     IS_LEARNER,
     MEMBER_LIST,
+    PEER_SENT_BYTES,
+    PROCESS_START,
     RAFT_LEAD,
     RAFT_STATE,
     SCRAPE_INTERVAL,
@@ -22,6 +25,7 @@ from etcdscope.model.signal import (
 from etcdscope.model.source import SourceName
 from etcdscope.sources.prometheus.clusters import ScrapedCluster
 from etcdscope.sources.prometheus.membership import RemovalTracker
+from etcdscope.sources.prometheus.scrapes import same_start
 
 
 class ClusterTracker:
@@ -36,6 +40,9 @@ class ClusterTracker:
         # The time of the first scrape since startup, or since a gap in the scrapes.
         self._first_scrape_at = 0.0
         self._ids: dict[str, str] = {}
+        self._reported: dict[str, str] = {}  # the ids that scrapes had, by instance
+        self._starts: dict[str, Observation] = {}
+        self._has_traffic = False  # whether the series that show a removal are kept
         self._last_scrape_at = 0.0
         self._names: dict[str, str] = {}
         self._unscraped: dict[str, Member] = {}
@@ -54,7 +61,15 @@ class ClusterTracker:
         known = {t.instance: next(iter(t.ids)) for t in cluster.targets if len(t.ids) == 1}
         # Until that reading, the target counts as a member under an id that was not removed.
         self._candidates = {t.instance: sorted(t.ids) for t in cluster.targets if len(t.ids) > 1}
-        self._ids = known | self._ids
+        for target in cluster.targets:
+            if not target.ids:
+                known[target.instance] = UNKNOWN_ID_PREFIX + target.instance
+        if not self._has_traffic and any(target.peers for target in cluster.targets):
+            # The scrapes cannot show a removal, so the discovered peers decide.
+            instances = {target.instance for target in cluster.targets}
+            self._reported = {i: m for i, m in self._reported.items() if i in instances}
+            self._ids, self._unscraped = {}, {}
+        self._ids |= known | self._reported
         self._unscraped |= {
             member_id: Member(member_id, member_id) for member_id in cluster.unscraped
         }
@@ -65,8 +80,8 @@ class ClusterTracker:
         for reading in readings:
             if reading.at < self._first_scrape_at + 2 * interval:
                 self._removals.record_scrape(reading.member or self._ids.get(reading.endpoint, ""))
-            if not self._removals.has_evidence and _number(reading, IS_LEADER):
-                self._removals.record_leader_scrape(reading, interval)
+            if not self._removals.has_evidence and self._shows_removals(reading):
+                self._removals.record_leader_scrape(self._identified(reading), interval)
         self._unscraped |= {
             member_id: Member(member_id, member_id) for member_id in self._removals.contacted
         }
@@ -89,9 +104,11 @@ class ClusterTracker:
         if reading.source is SourceName.PROMETHEUS:
             yield reading
             return
+        if reading.member:
+            self._ids[reading.endpoint] = self._reported[reading.endpoint] = reading.member
+        reading = self._with_steady_start(self._identified(reading))
         member = reading.member
-        if member:
-            self._ids[reading.endpoint] = member
+        if member and not reading.failure:
             is_learner = _number(reading, IS_LEARNER) == 1
             self._learners = self._learners | {member} if is_learner else self._learners - {member}
         self._record_scrape(reading)
@@ -103,13 +120,40 @@ class ClusterTracker:
         else:
             if self._ids.get(reading.endpoint) == self._leader:
                 self._leader_index = 0.0
-            yield replace(reading, member=self._ids.get(reading.endpoint, ""))
+            yield reading
+
+    def _identified(self, reading: Reading) -> Reading:
+        if reading.member:
+            return reading
+        return replace(reading, member=self._ids.get(reading.endpoint, ""))
+
+    def _with_steady_start(self, reading: Reading) -> Reading:
+        """Give all scrapes of a process exactly the same start time, since detectors count them."""
+        start = next((o for o in reading.observations if o.signal is PROCESS_START), None)
+        if start is None:
+            return reading
+        known = self._starts.get(reading.endpoint, start)
+        if known.value == start.value or not same_start(known.value, start.value):
+            self._starts[reading.endpoint] = start
+            return reading
+        observations = tuple(known if o is start else o for o in reading.observations)
+        return replace(reading, observations=observations)
+
+    def _shows_removals(self, reading: Reading) -> bool:
+        """Return whether this is a leader's scrape whose traffic can be matched to the members."""
+        if not _number(reading, IS_LEADER):
+            return False
+        if any(member.startswith(UNKNOWN_ID_PREFIX) for member in self._ids.values()):
+            return False
+        self._has_traffic |= _number(reading, PEER_SENT_BYTES) is not None
+        # A member without peers has no such series, but it has the one for its clients.
+        return self._has_traffic or _number(reading, CLIENT_SENT_BYTES) is not None
 
     def _record_scrape(self, reading: Reading) -> None:
         if reading.at - self._last_scrape_at > 2 * self._interval:
             self._first_scrape_at = reading.at
         self._last_scrape_at = max(self._last_scrape_at, reading.at)
-        if _number(reading, IS_LEADER):
+        if self._shows_removals(reading):
             self._removals.record_leader_scrape(reading, self._interval)
         self._removals.record_scrape(self._ids.get(reading.endpoint, ""))
 

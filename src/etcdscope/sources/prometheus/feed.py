@@ -6,6 +6,7 @@ and all of them may arrive minutes late.
 A reading holds the values of one scrape of one member, in the form that the detectors use.
 """
 
+import asyncio
 from collections import defaultdict, deque
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -16,12 +17,12 @@ from typing import Final
 from etcdscope.model.cluster import quorum
 from etcdscope.model.reading import Reading
 from etcdscope.model.records import replace
-from etcdscope.sources.prometheus.clusters import ScrapedCluster, Target
-from etcdscope.sources.prometheus.history import Span
+from etcdscope.model.timeseries.window import STALE_AFTER_SCRAPES
+from etcdscope.sources.prometheus.clusters import ScrapedCluster
+from etcdscope.sources.prometheus.history import MAX_DELAY_SECONDS, Span
 from etcdscope.sources.prometheus.scrapes import MIN_INTERVAL_RATIO, Scrape, Scrapes, merge_scrapes
+from etcdscope.sources.prometheus.targets import Target
 
-# Scrapes that arrive later than this are too old to evaluate.
-MAX_DELAY_SECONDS: Final = 300.0
 # Remote write sends a batch after 5 s by default. If a scrape still has fewer series than its
 # predecessor after this time, it is accepted as complete.
 COMPLETION_TIMEOUT_SECONDS: Final = 15.0
@@ -37,12 +38,14 @@ class _Position:
     ``delay``: how many seconds late that scrape arrived.
     ``gaps``: the seconds between recent scrapes.
     ``incomplete_since``: when the next scrape was first read with series missing.
+    ``failing``: the newest scrape that was read has failed.
     """
 
     last: Scrape | None = None
     delay: float = 0.0
     gaps: deque[float] = field(default_factory=lambda: deque(maxlen=5))
     incomplete_since: float = inf
+    failing: bool = False
 
     @property
     def at(self) -> float:
@@ -55,11 +58,31 @@ class ClusterFeed:
     def __init__(self, cluster: ScrapedCluster) -> None:
         self.cluster = cluster
         self.interval = self.delay = 0.0
-        self.polled_at = 0.0
+        self.polled_at = self.first_polled_at = 0.0
+        self.queue: asyncio.Queue[Span] = asyncio.Queue()
+        self._changed = False  # whether new targets are still to be delivered
         self.started = False  # whether evaluation can begin, with or without scrapes
         self._positions: defaultdict[str, _Position] = defaultdict(_Position)
         self._buffered: list[Reading] = []
         self._first_poll = inf
+
+    def follow(self, cluster: ScrapedCluster) -> None:
+        """Take the cluster's present targets."""
+        self._changed |= cluster != self.cluster
+        self.cluster = cluster
+
+    def deliver(self, span: Span) -> None:
+        if self.started:
+            self.queue.put_nowait(replace(span, cluster=self.cluster if self._changed else None))
+            self._changed = False
+
+    @property
+    def scraped_at(self) -> float:
+        """Return the time of the newest scrape of any member, or 0."""
+        return max((position.at for position in self._positions.values()), default=0.0)
+
+    def is_silent(self, now: float) -> bool:
+        return all(self.silent_for(target, now) for target in self.cluster.targets)
 
     def next_scrape(self, target: Target) -> float:
         """Return the earliest possible timestamp of the target's next scrape."""
@@ -71,12 +94,20 @@ class ClusterFeed:
         due = position.at + SILENT_AFTER_INTERVALS * self.interval + max(self.delay, position.delay)
         return max(now - due, 0.0)
 
-    def target_to_query(self, target: Target, now: float) -> Target:
-        """Return the target to query. Its aliases are included only while it is new or silent."""
-        last = self._positions[target.instance].last
-        if last is None or self.silent_for(target, now):
-            return target
-        return replace(target, labels=last.labels, aliases=())
+    def to_query(self, target: Target, now: float) -> tuple[Target, float]:
+        """Return which label sets of a target to read, and from when.
+
+        Its aliases are read only while it is new, silent or failing.
+        """
+        position = self._positions[target.instance]
+        last = position.last
+        if last is None or not target.aliases or last.labels not in target.label_sets:
+            return target, self.next_scrape(target)
+        if not (position.failing or self.silent_for(target, now)):
+            return replace(target, labels=last.labels, aliases=()), self.next_scrape(target)
+        others = tuple(labels for labels in target.label_sets if labels != last.labels)
+        since = position.at - STALE_AFTER_SCRAPES * self.interval
+        return replace(target, labels=last.labels, aliases=others), since
 
     def take(self, by_instance: Mapping[str, Sequence[Scrapes]], now: float) -> Span:
         """Return the readings in a poll's result that were not delivered before."""
@@ -100,7 +131,7 @@ class ClusterFeed:
             )
             # A delayed minority must not hold up the incidents that the other members show.
             self.delay = max(sorted(delays)[: quorum(len(positions))], default=0.0)
-        self.polled_at = now
+        self.polled_at, self.first_polled_at = now, self.first_polled_at or now
         return Span(now - self.delay, self.interval, self._release_buffered(now), delay=self.delay)
 
     def _complete_readings(
@@ -113,6 +144,14 @@ class ClusterFeed:
             for scrape in merge_scrapes(instance, label_sets)
             if scrape.reading.at > position.at
         ]
+        if not new:
+            return
+        failed = any(scrape.reading.failure for scrape in new)
+        has_aliases = any(t.aliases for t in self.cluster.targets if t.instance == instance)
+        if failed and has_aliases and position.last and not position.failing:
+            position.failing = True
+            return  # the next poll shows whether another replica reaches the member
+        position.failing = failed
         ready = Scrape.without_unfinished(new, position.last)
         if len(ready) == len(new) or now - position.incomplete_since >= COMPLETION_TIMEOUT_SECONDS:
             ready, position.incomplete_since = new, inf

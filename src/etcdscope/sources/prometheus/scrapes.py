@@ -15,7 +15,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from etcdscope.model.reading import Failure, Histogram, Observation, Reading
+from etcdscope.model.reading import Failure, Histogram, Observation, Reading, Value
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     HAS_LEADER,
@@ -28,8 +28,10 @@ from etcdscope.model.signal import (
     SERVER_VERSION,
     UP,
     VERSION,
+    Signal,
 )
 from etcdscope.model.source import SourceName
+from etcdscope.model.timeseries.window import STALE_AFTER_SCRAPES
 from etcdscope.prometheus.client import Series
 from etcdscope.sources.series import (
     GroupIndexes,
@@ -47,6 +49,11 @@ REFUSED_WITHIN_SECONDS: Final = 1.0
 SERIES_NAMES: Final = SeriesNames(SCRAPED, SECONDARY_SCRAPED_SIGNALS)
 # Scrape times jitter, so the next scrape is expected after this fraction of the interval.
 MIN_INTERVAL_RATIO: Final = 0.8
+# VictoriaMetrics rounds a value differently from one answer to the next. A start time is also
+# computed from the boot time, which moves by a second when the clock is adjusted.
+_START_TOLERANCE_SECONDS: Final = 1.001
+# A scrape is expected to have the essential series of this many scrapes before it.
+_COMPARED_SCRAPES: Final = 8
 
 
 class Scrape(Struct, frozen=True):
@@ -59,16 +66,25 @@ class Scrape(Struct, frozen=True):
     @staticmethod
     def without_unfinished(new: "list[Scrape]", previous: "Scrape | None" = None) -> "list[Scrape]":
         """Drop the trailing scrapes that lack series which may still arrive."""
+        recent = (*([previous] if previous else ()), *new[-_COMPARED_SCRAPES:])
+        expected = frozenset().union(*(scrape.essentials for scrape in recent))
         for end in range(len(new), 0, -1):
-            if new[end - 1].is_complete(new[end - 2] if end > 1 else previous):
+            if new[end - 1].is_complete(new[end - 2] if end > 1 else previous, expected):
                 return new[:end]
         return []
 
-    def is_complete(self, previous: "Scrape | None") -> bool:
+    @property
+    def essentials(self) -> frozenset[Signal | str]:
+        """Return which of the series that identify a member and its role this scrape has."""
+        signals = {o.signal for o in self.reading.observations} & {HAS_LEADER, IS_LEADER}
+        return frozenset({*signals, SERVER_ID} if self.reading.member else signals)
+
+    def is_complete(self, previous: "Scrape | None", expected: frozenset[Signal | str]) -> bool:
+        """``expected``: the essentials of other scrapes. A keep list may drop any of them."""
         if self.reading.failure:
             return self.samples > 0  # the scrape duration is needed to classify the failure
         values = {o.signal: o.value for o in self.reading.observations}
-        if not (self.reading.member and HAS_LEADER in values and IS_LEADER in values):
+        if values.keys() <= {METRICS_SECONDS} or not self.essentials >= expected:
             return False
         if previous is None or self.samples >= previous.samples:
             return True
@@ -76,7 +92,12 @@ class Scrape(Struct, frozen=True):
         previous_starts = (
             o.value for o in previous.reading.observations if o.signal is PROCESS_START
         )
-        return any(values.get(PROCESS_START, start) != start for start in previous_starts)
+        return any(not same_start(values.get(PROCESS_START, s), s) for s in previous_starts)
+
+
+def same_start(a: Value, b: Value) -> bool:
+    """Return whether two values of process_start_time_seconds are of one process."""
+    return isinstance(a, float) and isinstance(b, float) and abs(a - b) <= _START_TOLERANCE_SECONDS
 
 
 class Scrapes:
@@ -88,7 +109,9 @@ class Scrapes:
             by_name.setdefault(item.metric.get("__name__", ""), []).append(item)
         self._instance = instance
         up_series = by_name.pop(UP, [])
-        self._up_by_time = dict(up_series[0].values) if up_series else {}
+        # VictoriaMetrics returns the marker of a vanished target as a sample with the value NaN.
+        self._up_by_time = {at: up for s in up_series[:1] for at, up in s.values if not isnan(up)}
+        self.metrics = len(by_name)
         self.labels = {
             k: v for up in up_series[:1] for k, v in up.metric.items() if k != "__name__"
         }
@@ -114,7 +137,7 @@ class Scrapes:
     def __iter__(self) -> Iterator[Scrape]:
         rows = list(zip(*self._columns, strict=True)) if self._columns else []
         for row, reading in zip_longest(rows, self._readings(rows)):
-            yield Scrape(reading, len(row) - row.count(nan) if row else 0, self.labels)
+            yield Scrape(reading, len(row) - sum(map(isnan, row)) if row else 0, self.labels)
 
     def _readings(self, rows: Sequence[Sequence[float]]) -> Iterator[Reading]:
         scrapes = zip(*(_observe_rows(group, rows) for group in self._groups), strict=True)
@@ -148,7 +171,23 @@ class Scrapes:
                         len(self._columns),
                     )
                     self._columns.append(self._column(item.values))
+        for indexes in groups.values():
+            if None not in indexes and len(indexes) > 1:
+                self._columns.append(self._least_sum(indexes))
+                indexes[None] = [len(self._columns) - 1]
         return list(complete_groups(groups))
+
+    def _least_sum(self, buckets: Mapping[float | None, Sequence[int]]) -> Sequence[float]:
+        """Return a lower bound of a histogram's sum, since keep lists often have only buckets."""
+        bounds = sorted(bound for bound in buckets if bound is not None)
+
+        def count(bound: float, row: int) -> float:
+            return sum(self._columns[index][row] for index in buckets[bound])
+
+        return [
+            sum(low * (count(high, row) - count(low, row)) for low, high in pairwise(bounds))
+            for row in range(len(self._row_by_time))
+        ]
 
     def _column(self, values: Sequence[tuple[float, float]]) -> Sequence[float]:
         """Return one value per scrape, with NaN where the series has no sample."""
@@ -166,23 +205,62 @@ class Scrapes:
 
     def _label_by_time(self, series: Iterable[Series], label: str) -> Mapping[float, str]:
         """Return the label's value at each timestamp."""
-        return {at: item.metric.get(label, "") for item in series for at, _ in item.values}
+        return {
+            at: item.metric.get(label, "")
+            for item in series
+            for at, value in item.values
+            if not isnan(value)
+        }
+
+
+def _richest_first(label_sets: Sequence[Scrapes]) -> list[Scrapes]:
+    return sorted(label_sets, key=lambda scrapes: -scrapes.metrics)
+
+
+def scrape_interval(label_sets: Sequence[Scrapes]) -> float:
+    """Return the seconds between a member's merged scrapes, or 0 if unknown."""
+    return next(filter(None, (scrapes.interval for scrapes in _richest_first(label_sets))), 0.0)
 
 
 def merge_scrapes(instance: str, label_sets: Sequence[Scrapes]) -> list[Scrape]:
-    """Return one member's scrapes in order. Later label sets only fill the gaps of earlier ones."""
+    """Return one member's scrapes in order. Further label sets only fill the gaps of the first.
+
+    A failed scrape counts only if no other replica or job reaches the member.
+    """
+    interval = scrape_interval(label_sets) or inf
+    replicas = [[*scrapes] for scrapes in _richest_first(label_sets)]
+    succeeded = [[scrape for scrape in own if not scrape.reading.failure] for own in replicas]
+    failed = [
+        [
+            scrape
+            for scrape in own
+            if scrape.reading.failure
+            and not any(_reaches(other, _time(scrape), interval) for other in replicas)
+        ]
+        for own in replicas
+    ]
     merged: list[Scrape] = []
-    min_gap = MIN_INTERVAL_RATIO * (
-        next((item.interval for item in label_sets if item.interval), 0.0) or inf
-    )
-    for scrapes in label_sets:
-        times = [item.reading.at for item in merged]
+    min_gap = MIN_INTERVAL_RATIO * interval
+    for scrapes in replicas if len(replicas) == 1 else (*succeeded, *failed):
+        times = [*map(_time, merged)]
         for scrape in scrapes:
             at = scrape.reading.at
             if bisect(times, at - min_gap) == bisect(times, at + min_gap):
                 merged.append(replace(scrape, reading=replace(scrape.reading, endpoint=instance)))
-        merged.sort(key=lambda item: item.reading.at)
+        merged.sort(key=_time)
     return merged
+
+
+def _time(scrape: Scrape) -> float:
+    return scrape.reading.at
+
+
+def _reaches(scrapes: Sequence[Scrape], at: float, interval: float) -> bool:
+    """Return whether the latest of these scrapes at that time was recent and successful."""
+    if not (position := bisect(scrapes, at, key=_time)):
+        return False
+    latest = scrapes[position - 1].reading
+    return not latest.failure and at - latest.at < STALE_AFTER_SCRAPES * interval
 
 
 def _parse_bound(text: str) -> float | None:
@@ -209,12 +287,12 @@ def _observe_rows(group: SeriesGroup, rows: Sequence[Sequence[float]]) -> list[O
 
 def _failed_reading(instance: str, at: float, duration: float) -> Reading:
     refused = duration < REFUSED_WITHIN_SECONDS
+    how = "refused at once" if refused else f"no answer for {duration:.0f} s"
     return Reading.failed(
         SourceName.METRICS,
         instance,
         at,
         Failure.REFUSED if refused else Failure.TIMEOUT,
-        f"Prometheus cannot scrape {instance}: "
-        + ("refused at once" if refused else f"no answer for {duration:.0f} s"),
+        f"Prometheus cannot scrape {instance}" + (f": {how}" if duration else ""),
         duration,
     )
