@@ -19,19 +19,23 @@ import asyncio
 import os
 import re
 import struct
-import subprocess
 import tempfile
 import time
-from collections.abc import Coroutine, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Coroutine, Sequence
 from pathlib import Path
 from statistics import median
-from urllib.error import URLError
-from urllib.request import Request, urlopen
 
-import cramjam
 import zstandard
-from tests.etcd.servers import free_port
+from tests.monitoring_stacks.stores import (
+    PROMETHEUS,
+    VICTORIA_METRICS,
+    Paced,
+    database,
+    field,
+    flush,
+    send,
+    varint,
+)
 
 from bench.process_usage import cpu_seconds, resident_mb
 from etcdscope.cli.gc_tuning import collect
@@ -42,24 +46,24 @@ from etcdscope.model.protocols import Evaluation
 from etcdscope.model.signal import BACKEND_COMMIT, SCRAPED, SERVER_ID, SERVER_VERSION, WAL_FSYNC
 from etcdscope.prometheus.client import PrometheusAccess, PrometheusClient
 from etcdscope.scraped import ScrapedEngine
-from etcdscope.sources.prometheus.history import PrometheusHistory, Scope
+from etcdscope.sources.prometheus.discovery import TargetDiscovery
+from etcdscope.sources.prometheus.history import PrometheusHistory
 from etcdscope.sources.prometheus.live import WARM_UP_SECONDS, Poller
-from etcdscope_lab.programs import find
+from etcdscope.sources.prometheus.roster import ClusterRoster
+from etcdscope.sources.prometheus.selectors import Scope
 
 HERE = Path(__file__).parents[1]
 RECORDED = HERE / "tests/recorded/metrics/3.5.30"
-VICTORIA_METRICS, PROMETHEUS = "victoria-metrics", "prometheus"
-REMOTE_WRITE = {
-    "Content-Type": "application/x-protobuf",
-    "Content-Encoding": "snappy",
-    "X-Prometheus-Remote-Write-Version": "0.1.0",
-}
 INTERVAL = 15
 # So long before the end a member dies.
 DIES = 60
 IDS = ("37ecd0dfd165b309", "a44eb1516c9e9da", "b5866298dc7de0ee")
 # Placeholders in the encoded series, replaced by values of the same length.
-CLUSTER, INSTANCE, TIME = b"cluster-#####", b"##.###.###.###:2379", 1 << 40
+CLUSTER, INSTANCE, TIME = (
+    b"cluster-#####",
+    b"ip-10-###-###-###.eu-west-1.compute.internal:2381",
+    1 << 40,
+)
 MEMBERS = (b"#member-number-0", b"#member-number-1", b"#member-number-2")
 
 
@@ -90,7 +94,7 @@ class Body:
         dead = down and self._number == 1
         sent = self._series[-2:] if dead else self._series
         return b"".join(
-            _field(1, labels + _sample(0.0 if dead or lost else value + turns * rise))
+            field(1, labels + _sample(0.0 if dead or lost else value + turns * rise))
             for labels, value, rise in sent
             for lost in [down and b"active_peers" in labels and MEMBERS[1] in labels]
             if not (down and b"received_bytes" in labels and MEMBERS[1] in labels)
@@ -127,26 +131,13 @@ def _labels(series: str, number: int) -> bytes:
     }
     ids = dict(zip(IDS, MEMBERS[number:] + MEMBERS[:number], strict=True))
     return b"".join(
-        _field(1, _field(1, name.encode()) + _field(2, ids.get(value, value.encode())))
+        field(1, field(1, name.encode()) + field(2, ids.get(value, value.encode())))
         for name, value in sorted(labels.items())
     )
 
 
-def _field(number: int, data: bytes) -> bytes:
-    """Return a field of Protocol Buffers that has a length."""
-    return bytes([number << 3 | 2]) + _varint(len(data)) + data
-
-
-def _varint(value: int) -> bytes:
-    more = []
-    while value > 127:
-        more.append(value & 127 | 128)
-        value >>= 7
-    return bytes([*more, value])
-
-
 def _sample(value: float) -> bytes:
-    return _field(2, b"\x09" + struct.pack("<d", value) + b"\x10" + _varint(TIME))
+    return field(2, b"\x09" + struct.pack("<d", value) + b"\x10" + varint(TIME))
 
 
 def write(url: str, clusters: int, begin: int, end: int) -> None:
@@ -156,88 +147,22 @@ def write(url: str, clusters: int, begin: int, end: int) -> None:
         late = second >= end - DIES
         made = [body.at(second, down=late) for body in bodies]
         due = [
-            _named(made[number], cluster, number, second)
+            named(made[number], cluster, number, second)
             for cluster in range(clusters)
             for number in range(3)
             if not (cluster + 5 * number - second) % INTERVAL
         ]
-        body = bytes(cramjam.snappy.compress_raw(b"".join(due)))
-        with urlopen(Request(f"{url}/api/v1/write", body, REMOTE_WRITE)) as answer:
-            assert answer.status < 300
+        send(url, b"".join(due))
 
 
-def _named(body: bytes, cluster: int, number: int, second: int) -> bytes:
-    instance = f"10.{cluster // 200:03}.{cluster % 200:03}.{number:03}:2379"
+def named(body: bytes, cluster: int, number: int, second: int) -> bytes:
+    instance = INSTANCE.replace(b"###", b"%03d") % (cluster // 200, cluster % 200, number)
     body = body.replace(CLUSTER, f"cluster-{cluster:05}".encode())
-    body = body.replace(INSTANCE, instance.encode())
-    body = body.replace(_varint(TIME), _varint(second * 1000))
+    body = body.replace(INSTANCE, instance)
+    body = body.replace(varint(TIME), varint(second * 1000))
     for i, member in enumerate(MEMBERS):
         body = body.replace(member, f"{(0xA << 60) + 16 * cluster + i:x}".encode())
     return body
-
-
-def command(kind: str, folder: Path, port: int) -> tuple[str, ...]:
-    """Return the command of a database that receives remote write."""
-    if kind == VICTORIA_METRICS:
-        return (*find(kind).argv, f"-storageDataPath={folder}", f"-httpListenAddr=127.0.0.1:{port}")
-    config = folder / "prometheus.yml"
-    config.write_text("{}")
-    return (
-        *find(kind, "3.5").argv,
-        f"--config.file={config}",
-        f"--storage.tsdb.path={folder / 'data'}",
-        f"--web.listen-address=127.0.0.1:{port}",
-        "--web.enable-remote-write-receiver",
-    )
-
-
-@contextmanager
-def database(kind: str, folder: Path) -> Iterator[tuple[str, int]]:
-    """Run the database for the length of the block; yield its URL and pid."""
-    port = free_port()
-    url = f"http://127.0.0.1:{port}"
-    running = subprocess.Popen(command(kind, folder, port), stderr=subprocess.DEVNULL)
-    try:
-        while not _answers(f"{url}/-/ready"):
-            if running.poll() is not None:
-                raise RuntimeError(f"{kind} has exited with code {running.returncode}.")
-            time.sleep(0.1)
-        yield url, running.pid
-    finally:
-        running.terminate()
-        running.wait()
-
-
-def _answers(url: str) -> bool:
-    try:
-        with urlopen(url) as answer:
-            return bool(answer.status == 200)
-    except URLError:
-        return False
-
-
-class Paced:
-    """A clock that goes on when somebody sleeps, and everybody else has done his work."""
-
-    def __init__(self, now: float) -> None:
-        self._now = now
-        self._awaited = now
-        self._reached = asyncio.Event()
-
-    def now(self) -> float:
-        return self._now
-
-    async def reaches(self, time: float) -> None:
-        self._awaited = time
-        self._reached.clear()
-        await self._reached.wait()
-
-    async def sleep(self, seconds: float) -> None:
-        for _ in range(10):
-            await asyncio.sleep(0)
-        self._now += max(seconds, 0.0)
-        if self._now >= self._awaited:
-            self._reached.set()
 
 
 async def judge(url: str, database: int, begin: float, seconds: float) -> Sequence[str]:
@@ -250,9 +175,10 @@ async def judge(url: str, database: int, begin: float, seconds: float) -> Sequen
         opened.extend(event for event in events if event.kind is EventKind.OPENED)
 
     async with PrometheusClient(PrometheusAccess(url)) as client:
-        source = PrometheusHistory(client, Scope())
-        clusters = await source.clusters(begin - WARM_UP_SECONDS, begin)
-        poller = Poller(source, clusters, clock, timeout=3600.0)
+        discovery = TargetDiscovery(client, Scope())
+        clusters = await discovery.clusters(begin - WARM_UP_SECONDS, begin)
+        roster = ClusterRoster(discovery, clusters, discovered_at=begin)
+        poller = Poller(PrometheusHistory(client), roster, clock, timeout=3600.0)
         engines = [
             ScrapedEngine(
                 one,
@@ -309,7 +235,7 @@ def measure(kind: str, clusters: int, seconds: int) -> Sequence[str]:
         end = int(time.time())
         write(url, clusters, end - seconds - round(WARM_UP_SECONDS), end)
         if kind == VICTORIA_METRICS:
-            _answers(f"{url}/internal/force_flush")
+            flush(url)
             time.sleep(2)  # until VictoriaMetrics shows what it has
         return asyncio.run(judge(url, pid, end - seconds, seconds))
 
