@@ -15,6 +15,7 @@ from etcdscope.model.signal import (
     COMMITTED_INDEX,
     DB_BYTES,
     DB_IN_USE_BYTES,
+    GRPC_HANDLED,
     LEADER,
     LINEARIZABLE_SECONDS,
     MEMBER_LIST,
@@ -50,6 +51,7 @@ def status(member: str, at: float, *, index: int = 100, size: float = 10e6) -> R
         Observation(APPLIED_INDEX, float(index)),
         Observation(DB_BYTES, size),
         Observation(ALARMS, ()),
+        Observation(GRPC_HANDLED, 1.0, "OK"),
         Observation(DB_IN_USE_BYTES, size / 2),
         Observation(STATUS_SECONDS, 0.002),
     )
