@@ -297,17 +297,20 @@ class Caller:
         self, attempt: Callable[[], Awaitable[_T]], deadline: float
     ) -> _T:
         """Try a read without a token: many releases need none for Status and MemberList."""
-        code = ""
+        login, code = self._login, ""
+        give_up_age = min(login.age + deadline / 2, max(LOGIN_SECONDS, deadline))
         # Without a token, etcd takes a certificate's name for a user, and logs that it is none.
-        if not self._security.cert or self._login.age >= SLOW_LOGIN_SECONDS:
+        if self._security.cert:
+            await login.wait(min(SLOW_LOGIN_SECONDS, give_up_age) - login.age)
+        if login.stalled:
             try:
                 return await attempt()
             except EtcdError as error:
                 if error.failure not in _AUTH_FAILURES:
                     raise
                 code = error.code
-        await self._login.wait(min(deadline / 2, max(LOGIN_SECONDS, deadline) - self._login.age))
-        if not self._login.stalled:
+        await login.wait(give_up_age - login.age)
+        if not login.stalled:
             return await self._call_after_login(attempt)
         reason = "etcd needs a quorum to check a password"
         detail = f"{self._endpoint.address} answers, but the login does not finish: {reason}."
