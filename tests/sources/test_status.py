@@ -6,7 +6,7 @@ from tests.sources.fakes import ENDPOINT, FakeClient, value, values
 from etcdscope.etcd.answers import Status
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model import signal as s
-from etcdscope.model.cluster import Alarm
+from etcdscope.model.cluster import Alarm, Member
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
@@ -110,3 +110,12 @@ def test_status_is_asked_less_often_where_raft_is_seen(
 
     assert source.schedule.interval == interval
     assert (source.schedule.fast_interval or source.schedule.interval) == 0.5
+
+
+def test_status_stays_frequent_until_a_new_member_has_shown_its_raft_status():
+    sources = SourceName.STATUS, SourceName.RAFTVARS
+    targets = {(s, "m1"): TargetHealth(s, "m1", "m1", at=1.0, since=1.0) for s in sources}
+    members = tuple(Member(m, m, (), (f"http://{m}:2379",)) for m in ("m1", "m2"))
+
+    assert raft_status_works(Window(targets=targets, members=members[:1]))
+    assert not raft_status_works(Window(targets=targets, members=members))

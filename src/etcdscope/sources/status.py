@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol
 
+from etcdscope.detect.facts.out_of_reach import is_out_of_reach
 from etcdscope.etcd.answers import Membership, ResponseHeader, Status, hex_id
 from etcdscope.etcd.errors import EtcdError, PasswordWithheldError
 from etcdscope.etcd.probe_key import PROBE_KEY, is_permission_error
@@ -130,6 +131,10 @@ async def _any_header(client: StatusReader) -> ResponseHeader:
 def raft_status_works(window: Window) -> bool:
     """Return whether /debug/vars shows the liveness of every polled member."""
     statuses = [target for target in window.targets.values() if target.source is SourceName.STATUS]
+    polled = {status.member for status in statuses}
+    others = (m for m in window.members if m.started and m.id not in polled)
+    if not all(is_out_of_reach(window, member.id) for member in others):
+        return False  # its first polls are under way, and may find no /debug/vars
     return bool(statuses) and all(
         _shows_liveness(window.targets.get((SourceName.RAFTVARS, status.endpoint)), status)
         for status in statuses
