@@ -35,6 +35,8 @@ REFUSAL_GAP_ENTRIES = thresholds.APPLY_REFUSAL_ENTRIES
 # The agent's own calls can fail too, and always do on a learner. It calls these methods at no more
 # than this rate.
 AGENT_CALLS_PER_SECOND = 2.5
+# Between two scrapes: `check` polls faster than an agent.
+PROBE_BURST_PER_SECOND = 10.0
 AGENT_METHODS = frozenset({"Range", "Status", "MemberList", "Authenticate", "HashKV"})
 # Above this share of all reads and writes, failing requests are critical, whatever their code.
 MOST_REQUESTS, MIN_FAILURES_PER_SECOND = 0.5, 1.0
@@ -116,7 +118,15 @@ def requests_may_fail(window: Window, *, unless_known: bool = False) -> bool:
     ):
         return True
     failures = [calls for member in members for calls in failing_calls(window, member, latest=True)]
+    if all(map(_may_be_probes, failures)):
+        return False
     return failed_share(window, failures, latest=True) > MOST_REQUESTS
+
+
+def _may_be_probes(calls: FailingCalls) -> bool:
+    """On an idle cluster, the reads of a second etcdscope without a role are most requests."""
+    denied_reads = (calls.method, calls.code.name) == ("Range", "PERMISSION_DENIED")
+    return denied_reads and calls.rate < PROBE_BURST_PER_SECOND
 
 
 def severity_of_calls(window: Window, limits: Limits, failing: FailingCalls) -> Severity | None:

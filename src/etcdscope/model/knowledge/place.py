@@ -8,6 +8,7 @@ from typing import Final
 
 KUBEADM: Final = "kubeadm"
 K3S: Final = "k3s"
+K0S: Final = "k0s"
 RKE2: Final = "rke2"
 OPENSHIFT: Final = "openshift"
 # Platforms on which a kubelet runs etcd from a manifest on the node.
@@ -20,7 +21,7 @@ _PLATFORM_BY_PATH: Final[Mapping[str, str]] = {
     "/rancher/k3s/": K3S,
     "/bin/k3s": K3S,  # etcd runs inside this process, and has no command line of its own
     "/rancher/rke2/": RKE2,
-    "/var/lib/k0s/": "k0s",
+    "/var/lib/k0s/": K0S,
     "/system/secrets/etcd": "talos",
     "/etc/kubernetes/static-pod-": OPENSHIFT,
     "/bitnami/": BITNAMI,

@@ -7,7 +7,7 @@ from tests.detect.windows import Away, Signals, ago, found, look, refused, windo
 
 from etcdscope.detect.families.links.advertised import advertised_url_unreachable, urls_to_probe
 from etcdscope.model.records import replace
-from etcdscope.model.signal import ADVERTISED_STATE, PORT_STATE
+from etcdscope.model.signal import ADVERTISED_STATE, PLACE, PORT_STATE
 from etcdscope.model.timeseries.window import Window
 
 OWN = "http://m3:2379"
@@ -47,6 +47,7 @@ REFUSED_ONCE: Signals = {PORT_STATE: {"peer": ago((7.0, "open"), (0.1, "refused"
         pytest.param(advertises(OTHER), None, id="urls_to_probe, not knocked on yet"),
         pytest.param(advertises(OTHER, told=at(OTHER, "open")), None, id="urls_to_probe, and open"),
         pytest.param(advertises(LOCAL), "warning", id="loopback"),
+        pytest.param(advertises(LOCAL, told={PLACE: "k0s"}), None, id="as k0s does"),
         pytest.param(advertises("http://0.0.0.0:2379"), "warning", id="no address at all"),
         pytest.param(advertises(OTHER, told=at(OTHER, "refused")), "warning", id="wrong port"),
         pytest.param(advertises(OTHER, told=at(OTHER, "silent")), "info", id="out of our reach"),

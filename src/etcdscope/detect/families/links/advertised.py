@@ -4,9 +4,11 @@ from collections.abc import Iterator, Mapping
 
 from etcdscope.detect.causality import LINKS, on_member_or_its_links
 from etcdscope.detect.detector import detector
+from etcdscope.detect.facts.place import detect_platform
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.place import K0S
 from etcdscope.model.signal import ADVERTISED_STATE, MEMBER_LIST, PORT_STATE, Signal
 from etcdscope.model.text.addresses import is_local
 from etcdscope.model.text.printable import shell_word
@@ -93,7 +95,8 @@ def _url_state(window: Window, member: str, url: str, is_remote: bool) -> str | 
     if _normalize_url(url) in _polled_urls(window, member):
         return _OPEN
     if is_local(url):
-        return _LOOPBACK if is_remote else None
+        # k0s advertises loopback on purpose: each API server uses only its own member.
+        return _LOOPBACK if is_remote and detect_platform(window) != K0S else None
     return window.string(member, ADVERTISED_STATE, url, within=MAX_URL_PROBE_AGE_SECONDS)
 
 
