@@ -147,7 +147,8 @@ def _vital_signs(
     full_share = limits.get(quota_near.id, quota_near.limits)["warning"]
     return tuple(
         VitalSign(sign.name, "bad", faults[sign.name])
-        if sign.state == "good" and sign.name in faults
+        # Without a member list nothing is measured, but a detector can still prove a lost quorum.
+        if sign.name in faults and (sign.state == "good" or not window.members)
         else sign
         for sign in vital_signs(window, full_share)
     )

@@ -349,7 +349,8 @@ def _state(verdict: Verdict, down: frozenset[str]) -> str:
         return verdict.sentence
     term = f" (term {verdict.term})" if verdict.term else ""
     name = member_name(verdict.leader, verdict.names)
-    leaderless = "no leader" if verdict.voters else "leader unknown"
+    has_leader = any((s.name, s.state) == ("quorum", "good") for s in verdict.vital_signs)
+    leaderless = "no leader" if verdict.voters and not has_leader else "leader unknown"
     leads = f"leader {name}{term}" if verdict.leader else leaderless
     # Followers notice after the election timeout, about a second, that their leader is gone.
     if verdict.leader in down:
