@@ -139,6 +139,7 @@ def _configuration(flags: Mapping[str, str]) -> str:
     """Return the YAML for --config-file."""
     settings: dict[str, object] = {name: _typed(value) for name, value in flags.items()}
     settings["initial-cluster-token"] = flags["initial-cluster-token"]  # can look like a number
+    settings["enable-grpc-gateway"] = True  # for the lab; with a file, etcd 3.4 has it off
     for prefix, section in _TLS_SECTIONS.items():
         names = (*_TLS_FILES, "client-cert-auth")
         settings[section] = {name: settings.pop(prefix + name) for name in names}
