@@ -94,7 +94,7 @@ system-tests: $(VENV)/dev browser
 
 .PHONY: test-live
 test-live: $(VENV)/dev browser ## exact alerts and delays on real clusters; needs root and a quiet machine
-	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS)
+	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS) etcd@3.5.16
 	$(PYTEST) -m live
 
 .PHONY: test-kubernetes
@@ -148,6 +148,7 @@ format: $(VENV)/dev ## format the code with ruff
 docs: $(VENV)/dev ## generate the reference docs and the dashboards
 	$(BIN)/python tools/detectors_page.py
 	$(BIN)/python -m tools.rules_page
+	$(BIN)/python -m tools.platforms_page
 	$(BIN)/python -m tools.commands_page
 	$(BIN)/python -m tools.configuration_page
 	$(BIN)/python -m tools.dashboards

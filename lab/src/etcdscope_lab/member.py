@@ -13,7 +13,7 @@ from etcdscope.model.records import replace
 from etcdscope_lab.certificates import Certificates
 from etcdscope_lab.children import end, spawn
 from etcdscope_lab.network import CLIENT_PORT, METRICS_PORT, PEER_PORT
-from etcdscope_lab.node import GRPC_TUNNEL_PORT, HTTP_TUNNEL_PORT, Node
+from etcdscope_lab.node import GRPC_TUNNEL_PORT, HTTP_TUNNEL_PORT, LabNode
 from etcdscope_lab.platforms import Platform
 from etcdscope_lab.programs import Program
 from etcdscope_lab.spec import SIGNING_KEY, LabError, LabSpec
@@ -133,8 +133,8 @@ class LabMember:
         argv = (*self.inside, *self._environment(), *self.program.argv, *self._arguments())
         self.process = await spawn(argv, lab_id=self.lab_id, log=self.log_path)
 
-    def node(self, platform: Platform) -> Node:
-        return Node(
+    def node(self, platform: Platform) -> LabNode:
+        return LabNode(
             platform,
             self.name,
             self.address,
@@ -144,7 +144,7 @@ class LabMember:
             self.flags.certificates,
         )
 
-    async def _start_on(self, node: Node, program: Program) -> None:
+    async def _start_on(self, node: LabNode, program: Program) -> None:
         await self._relay_ended()
         flags = self._flags() | node.flags
         if self.flags.advertised:
@@ -156,7 +156,7 @@ class LabMember:
         self.process = await spawn(argv, lab_id=self.lab_id, log=self.log_path)
         self.relaying = asyncio.create_task(self._relay(node, self.process))
 
-    async def _relay(self, node: Node, etcd: Process) -> None:
+    async def _relay(self, node: LabNode, etcd: Process) -> None:
         """Run the relays as long as etcd, so that the ports of a dead member refuse connections."""
         argv = (*self.inside, *node.relay_command())
         relay = await spawn(argv, lab_id=self.lab_id, log=self.directory / "relay.log")

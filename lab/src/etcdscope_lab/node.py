@@ -27,7 +27,7 @@ _TLS_SECTIONS: Final = {"": "client-transport-security", "peer-": "peer-transpor
 
 
 @dataclass(frozen=True, slots=True)
-class Node:
+class LabNode:
     """The node of a member. Its files are below `root`."""
 
     platform: Platform

@@ -17,7 +17,7 @@ FRAME_HEADER_BYTES: Final = 9
 PROTOCOLS: Final = ("h2", "http/1.1")
 
 
-class Relay:
+class PortRelay:
     def __init__(self, spec: dict[str, Any]) -> None:
         self.spec = spec
         self.tls = spec.get("tls")
@@ -75,7 +75,7 @@ def version_field(version: str, *, padded: bool = False) -> bytes:
 
 
 async def main() -> None:
-    await asyncio.gather(*(Relay(spec).serve() for spec in json.loads(sys.argv[1])))
+    await asyncio.gather(*(PortRelay(spec).serve() for spec in json.loads(sys.argv[1])))
 
 
 if __name__ == "__main__":
