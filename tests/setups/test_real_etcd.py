@@ -33,6 +33,16 @@ def signs(answer, state):
     return {sign["name"] for sign in answer.get("vital_signs", ()) if sign["state"] == state}
 
 
+def mistakes_without_fault(answer, setup):
+    if (unknown := signs(answer, "unknown")) != setup.unknown_signs:
+        yield f"unknown are {sorted(unknown)}, not {sorted(setup.unknown_signs)}"
+    if bad := signs(answer, "bad"):
+        yield f"bad are {sorted(bad)}"
+    start = "No fault found" if setup.unknown_signs else "Healthy"
+    if not serious(answer) and not answer["summary"].startswith(start):
+        yield f"it does not start with {start!r}"
+
+
 def mistakes(answer, setup, expected, *, exact):
     """Yield what is wrong with an answer."""
     causes = {one["cause"]: one for one in serious(answer)}
@@ -46,13 +56,7 @@ def mistakes(answer, setup, expected, *, exact):
         if expected.verdict == "warning" and (bad := signs(answer, "bad") - {expected.bad_sign}):
             yield f"also bad are {sorted(bad)}"
     else:
-        if (unknown := signs(answer, "unknown")) != setup.unknown_signs:
-            yield f"unknown are {sorted(unknown)}, not {sorted(setup.unknown_signs)}"
-        if bad := signs(answer, "bad"):
-            yield f"bad are {sorted(bad)}"
-        start = "No fault found" if setup.unknown_signs else "Healthy"
-        if not causes and not answer["summary"].startswith(start):
-            yield f"it does not start with {start!r}"
+        yield from mistakes_without_fault(answer, setup)
     others = causes.keys() - {expected.cause, *ALSO_TRUE.get(expected.cause, ())}
     if others and exact:
         yield f"it reports {sorted(others)}"
