@@ -45,7 +45,7 @@ HIDDEN_BY = {
     Lack.PROBE_KEY: (),
     Lack.LOGIN: tuple(set(Kind) - {Kind.REQUESTS_FAIL}),
     Lack.METRICS: (*LINKS, Kind.SLOW_DISK, Kind.STARVED, Kind.REQUESTS_FAIL, Kind.NEARLY_FULL),
-    Lack.RAFT_STATUS: LINKS,
+    Lack.RAFT_STATUS: (*LINKS, Kind.STARVED),
     Lack.ADDRESSES: tuple(set(Kind) - {Kind.NOSPACE, Kind.NEARLY_FULL, Kind.REQUESTS_FAIL}),
 }
 

@@ -38,7 +38,8 @@ def refused_as_learner(window: Window, target: TargetHealth) -> bool:
     They support Status and serializable reads only: isRPCSupportedForLearner in api/v3rpc/util.go.
     """
     member = window.member(target.member)
-    learner = member is not None and member.is_learner
+    # A rare poll is not repeated at once after a promotion.
+    learner = (member is not None and member.is_learner) or "for learner" in target.detail
     return learner and target.failure is Failure.UNSUPPORTED and target.source in _NOT_FOR_LEARNERS
 
 
