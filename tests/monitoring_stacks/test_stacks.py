@@ -108,7 +108,7 @@ def assert_rules(stack, url):
 
 
 def assert_dashboard(stack, url):
-    for at, down in ((285, 0), (780, 1)):
+    for at, down in ((330, 0), (780, 1)):
         shown = [
             asyncio.run(panel(url, title, stack.jobs[0].labels, at))
             for title in ("Leaders", "Members down", "Members that can still fail")
