@@ -55,6 +55,10 @@ class Store(PrometheusHistory):
             yield "etcd_server_id", {"server_id": member}, 1
             yield "etcd_server_has_leader", {}, works
             yield "etcd_server_is_leader", {}, works and member == "m1"
+            yield "etcd_mvcc_db_total_size_in_bytes", {}, 1e6
+            yield "etcd_server_quota_backend_bytes", {}, 2e9
+            call = {"grpc_type": "unary", "grpc_method": "Txn", "grpc_code": "OK"}
+            yield "grpc_server_handled_total", call, 1000 + min(at, self.outage)
             for peer in sorted({*MEMBERS} - {member}):
                 sent = 1000 + (min(at, self.removed) if peer == "m3" else at)
                 yield "etcd_network_peer_sent_bytes_total", {"To": peer}, 500 * sent
@@ -70,7 +74,7 @@ class Store(PrometheusHistory):
         return group_into_clusters([*targets.values()])
 
     async def grpc_matchers(self, *_):
-        return 'grpc_code=""'
+        return 'grpc_code=~"|OK"'
 
     async def query(self, query, end, _):
         now, found = end - T0, {}

@@ -92,8 +92,11 @@ def evaluate(series: Series, minutes: int, expected: Sequence[str], folder: Path
             }
         ],
     }
+    every = "4m" if minutes >= 400 else "1m"
     (folder / "test.yaml").write_text(
-        yaml.safe_dump({"rule_files": ["rules.yaml"], "evaluation_interval": "1m", "tests": [test]})
+        yaml.safe_dump(
+            {"rule_files": ["rules.yaml"], "evaluation_interval": every, "tests": [test]}
+        )
     )
     command = [*find("promtool", "3.5").argv, "test", "rules", str(folder / "test.yaml")]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
