@@ -1,4 +1,4 @@
-"""The "secure" tile of a real agent opens the audit of a real cluster."""
+"""The overview of a real agent opens the audit of a real cluster."""
 
 import pytest
 from tests.e2e.agents import agent
@@ -9,7 +9,7 @@ from etcdscope_lab.cluster import Lab, LabSpec
 pytestmark = [pytest.mark.browser, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="session")]
 
 
-async def test_the_secure_tile_opens_the_audit(pages):
+async def test_the_overview_opens_the_audit(pages):
     spec = LabSpec(version="3.5", network="loopback", tls=True, extra_flags=("--enable-pprof",))
     async with Lab.start(spec) as lab:
         files, times = lab.certificates, []
@@ -17,7 +17,7 @@ async def test_the_secure_tile_opens_the_audit(pages):
         async with agent(",".join(lab.endpoints), *tls) as served:
             for size in (DESKTOP, PHONE):
                 async with pages.at(served.url, "#/c/default", size=size) as look:
-                    await look.sees("TLS on all members")
+                    await look.sees("3 of 3 present")
                     await look.page.get_by_role("link", name="Security audit").click()
                     await look.sees(
                         f"m3: {lab.endpoints[2]}/debug/pprof/ returns HTTP 200",

@@ -59,7 +59,7 @@ class ChipObject(Struct, frozen=True, kw_only=True):
 class TrafficObject(Struct, frozen=True, kw_only=True):
     """What clients do, as totals of the members that respond. Rates are of the last 15 s.
 
-    ``requests_per_s``: gRPC requests without streams, including those of etcdscope.
+    ``requests_per_s``: gRPC requests without streams, and without this agent's own.
     ``writes_per_s``: committed raft entries. ``read_seconds``: the last linearizable read of the
     slowest member. ``write_p99``: of the slowest of Put, Txn and DeleteRange; etcd measures it only
     with ``--metrics=extensive``. ``members``: how many members' requests are counted.

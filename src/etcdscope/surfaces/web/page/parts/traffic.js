@@ -13,7 +13,7 @@ export const Traffic = memo(({ cluster }) => {
   const partly = now.members > 0 && now.members < all ? ` · ${now.members} of ${all} members` : "";
   const writes = known(now.write_p99) ? `write p99 ${millis(now.write_p99)}` : or(now.wal_fsync_p99, (p99) => `WAL fsync p99 ${millis(p99)}`);
   const figures = [
-    ["requests", "Requests", or(requests, rate), or(now.writes_per_s, (one) => `${rate(one).replace("/s", " writes/s")}${partly}`), "gRPC requests of the last 15 s, including those of etcdscope"],
+    ["requests", "Requests", or(requests, rate), or(now.writes_per_s, (one) => `${rate(one).replace("/s", " writes/s")}${partly}`), "gRPC requests of the last 15 s, without this agent's own"],
     ["errors", "Errors", or(errors, rate), requests > 0 && or(errors, (one) => `${share(Math.min(one / requests, 1))} of requests`), "gRPC requests of the last 15 s that did not return OK"],
     ["linearizable-read", "Read latency", or(now.read_seconds, millis), writes, "The last linearizable read of the slowest member"],
     ["db-size", "Size", or(bytes, size), cluster.quota > 0 && or(bytes, (one) => `${share(one / cluster.quota)} of ${size(cluster.quota)}`), "The largest database file, and its quota"],
