@@ -29,6 +29,10 @@ class PartlySeen(fake_data.Cluster):
         *others, last = super().rows
         return [*others, last | {"reachable": False, "seen_by_peers": True, "state": "unreachable"}]
 
+    @property
+    def headline(self):
+        return "No fault found, but free space is unknown."
+
     def vital_signs(self):
         space = {"name": "space", "state": "unknown", "reason": "<b>m3</b>", "fix": "open a tunnel"}
         return [*super().vital_signs()[:3], space]
@@ -54,6 +58,14 @@ async def test_an_unknown_sign_shows_its_fix_and_a_member_that_peers_see_is_not_
         assert await look.page.locator("[data-sign=space] .level.is-unknown").count() == 1
         assert await look.page.locator(".is-lost, .is-dead").count() == 0
         assert await look.barriers() == []
+
+
+async def test_the_fleet_counts_only_proven_clusters_as_healthy(pages):
+    clusters = {"a": PartlySeen("a", time.time()), "b": fake_data.Cluster("b", time.time())}
+    async with FakeAgent(clusters).open() as url, pages.at(url, "#/fleet") as look:
+        await look.sees("1 not proven healthy.", "1 healthy.")
+
+        assert "clusters are healthy" not in await look.text()
 
 
 async def test_a_time_axis_has_at_least_two_labels(pages):

@@ -1,5 +1,6 @@
 """The text of the fleet view: one row a cluster, the most severe first. Pure functions."""
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
 from rich.text import Text
@@ -16,7 +17,7 @@ from etcdscope.surfaces.tui.row import Row, plain
 from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline
 
 CLUSTER = "cluster "
-_WORDS = {Level.WARNING: "degraded", Level.OK: "healthy"}
+_STATE_WORDS = ("critical", "degraded", "unknown", "not proven healthy", "healthy")
 LAST = 60.0  # seconds of the sparkline
 MIN_SCALE = 0.02
 MOST_GROUPS = 3
@@ -27,14 +28,24 @@ def head(cursor: Cursor, clusters: Sequence[Cursor], width: int) -> list[Text]:
     """Return the heading and a summary of all clusters."""
     right = timebar.time_label(cursor.timeline, cursor.when, cursor.now, cursor.zone)
     levels = [s.snapshot.verdict.level if s.snapshot else Level.UNKNOWN for s in clusters]
-    words = ((level, _WORDS.get(level, level.value)) for level in WORST_FIRST)
-    counts = [f"{levels.count(level)} {word}" for level, word in words if level in levels]
+    states = Counter(_state_word(cluster.snapshot) for cluster in clusters)
+    counts = [f"{states[word]} {word}" for word in _STATE_WORDS if word in states]
     sign = LEVELS[min(levels, key=WORST_FIRST.index)]
     text = Text(
         f" {sign.shape} {len(clusters)} clusters: {join_with_and(counts)}.", f"bold {sign.style}"
     )
     together = (cut(Text(f"   {line}", DIM), width) for line in _failing_together(clusters))
     return [heading("fleet", None, right, width), cut(text, width), *together]
+
+
+def _state_word(snapshot: ClusterSnapshot | None) -> str:
+    if snapshot is None:
+        return "unknown"
+    verdict = snapshot.verdict
+    if verdict.level is Level.OK:
+        proven = all(sign.state == "good" for sign in verdict.vital_signs)
+        return "healthy" if proven else "not proven healthy"
+    return "degraded" if verdict.level is Level.WARNING else verdict.level.value
 
 
 def _failing_together(clusters: Sequence[Cursor]) -> Iterator[str]:

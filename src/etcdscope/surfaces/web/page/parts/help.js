@@ -15,7 +15,7 @@ export function Help({ onClose }) {
     </dl>
     <h2>Symbols</h2>
     <ul class="signs">
-      ${[["ok", "healthy"], ["info", "info"], ["warning", "degraded"], ["critical", "critical: act now"], ["unknown", "unknown"]].map(
+      ${[["ok", "no fault found"], ["info", "info"], ["warning", "degraded"], ["critical", "critical: act now"], ["unknown", "unknown"]].map(
         ([level, text]) => html`<li key=${level}><${Level} level=${level} quiet />${text}</li>`,
       )}
     </ul>

@@ -14,7 +14,7 @@ const LEVELS = {
   over: html`<circle class="line" cx="8" cy="8" r="6" />`,
 };
 const WORDS = {
-  ok: "healthy",
+  ok: "no fault found",
   info: "info",
   warning: "warning",
   critical: "critical",

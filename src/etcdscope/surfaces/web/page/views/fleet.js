@@ -130,10 +130,11 @@ function Summary({ all }) {
   const of = (level) => all.filter((one) => one.level === level).length;
   const [critical, warning, unknown] = ["critical", "warning", "unknown"].map(of);
   const level = worstLevel(all) ?? "ok";
-  const parts = [critical && `${critical} critical`, warning && `${warning} degraded`, unknown && `${unknown} unknown`].filter(Boolean);
+  const unproven = all.filter((one) => one.level === "ok" && !one.headline.startsWith("Healthy")).length;
+  const parts = [critical && `${critical} critical`, warning && `${warning} degraded`, unknown && `${unknown} unknown`, unproven && `${unproven} not proven healthy`].filter(Boolean);
   const well = { 1: "The cluster is", 2: "Both clusters are" }[all.length] ?? `All ${all.length} clusters are`;
   const say = all.every((one) => one.stale) ? `No data from the agent: ${plural(all.length, "cluster")} unknown.` : parts.length ? `${parts.join(", ")}.` : `${well} healthy.`;
-  const healthy = all.length - critical - warning - unknown;
+  const healthy = all.length - critical - warning - unknown - unproven;
   return html`<section class=${`headline is-${level} fleet-headline`} aria-label="Verdict">
     <div class="headline-say"><h1><${Level} level=${level} size=${30} /><span>${say}</span></h1>
     ${parts.length > 0 && healthy > 0 && html`<p class="headline-rest">${healthy} healthy.</p>`}</div>
