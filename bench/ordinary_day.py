@@ -105,7 +105,7 @@ DAYS: Final = {
     "ci": Day([*clean_up(600), *pause(2000, "m3", 2), *clean_up(3000), *clean_up(5400)]),
     "staging": Day([*rolling_upgrade(500), *pause(4000, "m2", 8), *election(6000, "m3")]),
     "platform": Day(
-        [*replacement(400, "m3", "m4"), *replacement(900, "m2", "m5"), *pause(5000, "m4", 3)]
+        [*replacement(6300, "m3", "m4"), *replacement(6600, "m2", "m5"), *pause(5000, "m2", 3)]
     ),
     "patroni": Day([*reboot(700, "m1"), *link_drop(2500, "m3"), *crash(4400, "m2")]),
     "cloud": Day([*pause(300, "m2", 30), *pause(1900, "m1", 12), *pause(2800, "m2", 2)]),
