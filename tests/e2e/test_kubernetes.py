@@ -62,6 +62,17 @@ async def test_it_finds_etcd_and_its_certificates_by_the_static_pods(
 
 
 @pytest.mark.etcd
+async def test_a_working_etcd_is_not_healthy_without_a_ready_api_server(lab, tmp_path):
+    async with kubernetes(tmp_path, lab) as (api, config), living(api):
+        api.troubles["/readyz"] = Trouble(500, body=b"[+]etcd ok\n[-]informer-sync failed: x\n")
+        ran = await run("check", "--json", "--kubeconfig", config)
+
+    signs = {sign["name"]: sign["state"] for sign in ran.json["vital_signs"]}
+    assert (signs["quorum"], signs["apiservers"]) == ("good", "bad")
+    assert (ran.code, causes(ran.json)) == (2, {"apiserver-unready"}), ran.json["summary"]
+
+
+@pytest.mark.etcd
 @pytest.mark.live
 async def test_the_misfits_of_the_recording_are_found_and_named(lab: Lab, tmp_path: Path) -> None:
     async with kubernetes(tmp_path, lab) as (api, config):
@@ -122,6 +133,7 @@ async def test_an_api_that_hangs_keeps_nobody_from_seeing_etcd(lab: Lab, tmp_pat
 
     assert ran.code == 0, ran.told
     assert [m["reachable"] for m in ran.json["members"]] == [True] * 3
+    assert ran.json["summary"].startswith("No fault found, but the state of the API servers")
     assert any("no answer yet" in b["why"] for b in ran.json["blind_spots"])
 
 

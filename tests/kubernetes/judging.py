@@ -117,7 +117,8 @@ class World:
 async def judged(world: World) -> DetectionResult:
     """Look twice at all of it, and judge."""
     window = await looked(world)
-    detectors = [d for d in DETECTORS if d.family in FAMILIES]
+    # The members of this world report none of their vital signs.
+    detectors = [d for d in DETECTORS if d.family in FAMILIES and d.id != "vital-sign-unknown"]
     found = run_detectors(detectors, window)
     assert not [f.traceback for f in found.findings if f.traceback]
     return found

@@ -46,7 +46,8 @@ OVERLOADED_MAX_AGE_SECONDS: Final = 40.0
 
 _ALARMS_FIX: Final = "set --user, or --metrics-url to a listener that serves /health"
 _KEEP_FIX: Final = "keep that in metric_relabel_configs and in remote write"
-_ROLE_FIX: Final = "check the kubeconfig, and give its account the role in docs/kubernetes.md"
+_ROLE_FIX: Final = "give etcdscope's account the role in docs/kubernetes.md"
+_CONNECTION_FIX: Final = "check that the API server runs, and can be reached from here"
 
 
 @cached_per_window
@@ -235,7 +236,9 @@ def _apiservers(window: Window) -> VitalSign:
     if not states or None in states.values():
         names = join_with_and(sorted(name for name, ready in states.items() if ready is None))
         reason = f"/readyz of {names} cannot be read" if names else "Kubernetes cannot be read"
-        return VitalSign("apiservers", "unknown", reason, _ROLE_FIX)
+        sources = SourceName.KUBERNETES, SourceName.APISERVER
+        denied = any(t.failure in DENIED for t in window.targets.values() if t.source in sources)
+        return VitalSign("apiservers", "unknown", reason, _ROLE_FIX if denied else _CONNECTION_FIX)
     return VitalSign("apiservers", "good", count)
 
 
