@@ -42,6 +42,25 @@ def test_what_the_labels_leave_open_becomes_a_condition(example, capsys):
     }
 
 
+@pytest.mark.parametrize(
+    ("condition", "severity", "accepted"),
+    [
+        ("matchers = 'cluster=prod-eu, member=m3'", "warning", True),
+        ("matchers = 'member=m1'", "warning", False),
+        ("until = 2020-01-01", "warning", False),
+        ("", "critical", False),
+    ],
+)
+def test_nobody_is_notified_of_what_is_accepted(example, capsys, condition, severity, accepted):
+    with example.open("a") as file:
+        file.write(f"[accept.member-down]\nreason = 'in repair'\n{condition}")
+
+    code = routes(example, "cluster=prod-eu,cause=member-down,member=m3", f"severity={severity}")
+
+    assert code == (1 if accepted else 0)
+    assert ("accepted: in repair" in capsys.readouterr().err) == accepted
+
+
 def test_it_fails_if_nobody_would_be_notified(example, capsys):
     assert routes(example, "cluster=patorni", "severity=info") == 1
     assert "patroni may be meant" in capsys.readouterr().err

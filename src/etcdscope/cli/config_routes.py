@@ -18,7 +18,9 @@ from etcdscope.cli.configuration.receiver_settings import NONE_GIVEN, receivers_
 from etcdscope.cli.configuration.thresholds import default_thresholds
 from etcdscope.cli.output import notice, write_json
 from etcdscope.clock import SystemClock
+from etcdscope.diagnose.accepting import acceptance_of
 from etcdscope.inputs.errors import SettingsError
+from etcdscope.model.acceptance import AcceptedCauses
 from etcdscope.model.episode import NO_WAITS
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Incident
@@ -60,7 +62,13 @@ def routes(
     receivers = receivers_of(NONE_GIVEN, configuration, os.environ)
     verify_receivers(receivers, configuration)
     queues = [queue for one in receivers for queue in one.queues(SystemClock()) if queue.wants]
-    found = sorted(_routed(queues, incident), key=lambda route: not route.notified)
+    accepted = AcceptedCauses(
+        tuple(configuration.acceptances.values()), incident["cluster"], incident
+    )
+    candidates = _candidates(incident, accepted)
+    reasons = sorted({one.accepted for one in candidates if one.accepted})
+    notice(*(f"No receiver gets what is accepted: {reason}" for reason in reasons))
+    found = sorted(_routed(queues, incident, candidates), key=lambda route: not route.notified)
     if json:
         write_json({"labels": incident, "routes": found})
     else:
@@ -86,13 +94,20 @@ def _incident_labels(words: Sequence[str], file: Configuration) -> dict[str, str
     return {"cluster": name} | own | given
 
 
-def _routed(queues: Sequence[ReceiverQueue], labels: Mapping[str, str]) -> Iterator[ReceiverRoute]:
-    """Try every severity and cause that the labels leave open."""
+def _candidates(labels: Mapping[str, str], accepted: AcceptedCauses) -> list[Incident]:
+    """Return an incident for every severity and cause that the labels leave open."""
     severities = [one for one in Severity if labels.get("severity") in (None, str(one))]
     causes = {labels["cause"]} if "cause" in labels else default_thresholds().keys() - AGENT_CAUSES
+    return [_incident(labels, *pair, accepted) for pair in product(causes, severities)]
+
+
+def _routed(
+    queues: Sequence[ReceiverQueue], labels: Mapping[str, str], candidates: Sequence[Incident]
+) -> Iterator[ReceiverRoute]:
+    severities, causes = {one.severity for one in candidates}, {one.cause for one in candidates}
     outbox = Outbox((replace(one, notify_after=NO_WAITS) for one in queues), SystemClock())
     outbox.describe(ClusterLabels(labels["cluster"], labels, alone=True))
-    outbox.put(_opened(labels, cause, severity) for cause, severity in product(causes, severities))
+    outbox.put(Event(EventKind.OPENED, one.opened_at, one.cluster, one) for one in candidates)
     for queue in queues:
         sent = [notification.about for notification in outbox.router.sent_to(queue.name)]
         levels, names = sorted({one.severity for one in sent}), sorted({one.cause for one in sent})
@@ -105,7 +120,9 @@ def _routed(queues: Sequence[ReceiverQueue], labels: Mapping[str, str]) -> Itera
         )
 
 
-def _opened(labels: Mapping[str, str], cause: str, severity: Severity) -> Event:
+def _incident(
+    labels: Mapping[str, str], cause: str, severity: Severity, accepted: AcceptedCauses
+) -> Incident:
     incident = Incident(
         id=f"{cause}-{severity}",
         cluster=labels.get("cluster_id", ""),
@@ -117,7 +134,9 @@ def _opened(labels: Mapping[str, str], cause: str, severity: Severity) -> Event:
         since=0.0,
         opened_at=0.0,
     )
-    return Event(EventKind.OPENED, incident.opened_at, incident.cluster, incident)
+    now = SystemClock().now()
+    acceptance = acceptance_of(incident, [incident.subject], accepted, now, quorum_lost=False)
+    return replace(incident, accepted=acceptance.reason) if acceptance else incident
 
 
 def _lines(labels: Mapping[str, str], found: Sequence[ReceiverRoute]) -> Iterator[str]:

@@ -21,7 +21,9 @@ def mark_accepted(
     quorum_lost = verdict is not None and (verdict.margin or 0) < 0
     incidents, marked_events = [], list(events)
     for before in tracking.open:
-        acceptance = _acceptance_of(before, accepted, tracking.at, quorum_lost=quorum_lost)
+        acceptance = acceptance_of(
+            before.incident, _subjects(before), accepted, tracking.at, quorum_lost=quorum_lost
+        )
         tracked = replace(before, incident=_marked(before.incident, acceptance))
         incidents.append(tracked)
         if tracked.incident != before.incident:
@@ -29,11 +31,15 @@ def mark_accepted(
     return replace(tracking, open=tuple(incidents)), marked_events
 
 
-def _acceptance_of(
-    tracked: OpenIncident, accepted: AcceptedCauses, now: float, *, quorum_lost: bool
+def acceptance_of(
+    incident: Incident,
+    subjects: Sequence[Subject],
+    accepted: AcceptedCauses,
+    now: float,
+    *,
+    quorum_lost: bool,
 ) -> Acceptance | None:
     """Return the acceptance that covers the incident for the longest time."""
-    incident = tracked.incident
     valid = [
         one for one in accepted.acceptances if incident.severity <= one.severity and now < _end(one)
     ]
@@ -41,7 +47,7 @@ def _acceptance_of(
         return None
     covering = []
     for cause in sorted(_causes_to_accept(incident, quorum_lost=quorum_lost)):
-        for subject in _subjects(tracked):
+        for subject in subjects:
             own = built_in_labels(replace(incident, subject=subject), accepted.cluster_name)
             labels = {**accepted.labels, **own}
             matching = [
