@@ -5,10 +5,12 @@ from tests.sinks.fakes import AT, FakeClock, FakeSink, changed
 from tests.sinks.test_routing import silence
 
 from etcdscope.detect.catalog import DETECTORS
+from etcdscope.diagnose.accepting import mark_accepted
 from etcdscope.diagnose.description import Context
 from etcdscope.diagnose.lifecycle.follow import follow
 from etcdscope.diagnose.lifecycle.state import Tracking
 from etcdscope.diagnose.policy.kinds import MEASURED, MEMBER_LOST, URGENT
+from etcdscope.model.acceptance import Acceptance, AcceptedCauses
 from etcdscope.model.episode import DEFAULT_WAITS, NO_WAITS, Waits
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Severity, Subject
 from etcdscope.model.incident import warnings_and_critical
@@ -39,7 +41,8 @@ SLOW = found("wal-fsync-slow", "m3")
 class Monitor:
     """One cluster and one receiver, by default a chat."""
 
-    def __init__(self, **options):
+    def __init__(self, *acceptances, **options):
+        self.accepted = AcceptedCauses(acceptances)
         options = {"pages": True, "summarizes": True, "notify_after": DEFAULT_WAITS} | options
         self.receiver = ReceiverQueue(FakeSink("chat"), **options)
         self.clock, self.tracking, self.events = FakeClock(), Tracking(), []
@@ -50,6 +53,7 @@ class Monitor:
         for _ in range(seconds):
             now = self.clock.now()
             self.tracking, events = follow(self.tracking, findings, now, CATALOG, CONTEXT)
+            self.tracking, events = mark_accepted(self.tracking, events, self.accepted, None)
             self.events += events
             self.outbox.put(events)
             self.outbox.refresh(warnings_and_critical(one.shown for one in self.tracking.open))
@@ -170,6 +174,30 @@ def test_a_critical_moment_reaches_no_pager_through_a_matcher_or_a_reminder():
 
     assert pager.told == []
     assert [one.about.severity for one in reminded.messages] == [Severity.WARNING]
+
+
+def test_an_update_says_that_the_quorum_is_back():
+    chat = Monitor().sees(70, DOWN).sees(20, DOWN, NO_QUORUM).sees(200, DOWN).sees(100)
+
+    assert chat.told[2:] == ["changed member-down m1 (the quorum is back)", "closed member-down m1"]
+
+
+@pytest.mark.parametrize("waits", [NO_WAITS, DEFAULT_WAITS])
+def test_an_outage_that_leaves_an_accepted_fault_is_not_called_accepted(waits):
+    in_repair = Acceptance(causes=frozenset({"member-down"}), reason="in repair")
+    chat = Monitor(in_repair, notify_after=waits)
+
+    chat.sees(70, DOWN).sees(20, DOWN, NO_QUORUM).sees(200, DOWN)
+
+    assert chat.told == ["opened quorum-lost", "closed member-down m1 (the quorum is back)"]
+    assert chat.messages[-1].about.note == "Accepted: in repair"
+
+
+def test_no_reminder_pages_for_an_outage_that_is_over():
+    pager = Monitor(summarizes=False, repeat_seconds=30).sees(70, DOWN).sees(20, DOWN, NO_QUORUM)
+    pager.outbox.queue["chat"].entries.clear()
+
+    assert pager.sees(100, DOWN).told == ["changed member-down m1 (the quorum is back)"]
 
 
 def test_an_alarm_during_an_outage_has_its_own_thread():

@@ -1,9 +1,15 @@
 """Decides when a receiver is reminded of the incidents that are still open."""
 
 from collections.abc import Callable, Iterable
+from typing import Final
 
+from etcdscope.diagnose.lifecycle.severity import DOWNGRADE_AFTER_SECONDS
+from etcdscope.model.finding import Severity
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.tracking import TrackedIncident
+
+# By this time, an update or the end has said that a fault is no longer critical.
+_IMPROVEMENT_SENT_SECONDS: Final = 2 * DOWNGRADE_AFTER_SECONDS
 
 
 def due_reminders(
@@ -26,9 +32,19 @@ def due_reminders(
     # Those that are due soon join the same summary.
     least = interval / 2 if receiver.summarizes else interval
     due = [one for one in known if waited(one) >= least and _persists(one) and not is_silenced(one)]
+    due = [one for one in due if not _has_just_improved(one, name, now)]
     if not due or waited(due[0]) < interval:
         return []
     return due[:1] if receiver.repeat_spacing_seconds else due
+
+
+def _has_just_improved(tracked: TrackedIncident, name: str, now: float) -> bool:
+    """Return whether a reminder would page for a critical fault that is over."""
+    episode = tracked.incident.episode
+    if episode is None or episode.critical is None or episode.ongoing_critical:
+        return False
+    was_critical = tracked.sent[name].about.severity is Severity.CRITICAL
+    return was_critical and now - episode.critical.seen_at < _IMPROVEMENT_SENT_SECONDS
 
 
 def _persists(tracked: TrackedIncident) -> bool:

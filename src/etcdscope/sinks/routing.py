@@ -10,6 +10,7 @@ A receiver without waits gets each event as it comes. For the others, ``policy_s
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
+from etcdscope.diagnose.policy.thread import accepted_end
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident, MemberState
 from etcdscope.model.incident_labels import UNNAMED
@@ -219,7 +220,8 @@ class Router:
         last = tracked.sent[name]
         message = _in_thread_of(last, tracked.event)
         differs = _diagnosis(message.about) != _diagnosis(last.about)
-        if differs and self._receivers[name].follows_policy:
+        is_milder = message.about.severity < last.about.severity
+        if differs and not is_milder and self._receivers[name].follows_policy:
             message = last  # the policy has not passed the change
         self.send(tracked, name, replace(message, kind=EventKind.CHANGED, at=at, reminder=True))
 
@@ -329,7 +331,8 @@ class Router:
         if last is None:
             return
         if left.accepted:
-            event = closing_event(left, event.at, f"Accepted: {left.accepted}")
+            end = accepted_end(last.about, left)
+            event = closing_event(end, event.at, end.note)
         # A note may stay for days, so for people the incident is over when only a note is left.
         elif self._receivers[name].pages and left.severity is Severity.INFO:
             note = left.note or f"Only a note is left: {left.summary}."

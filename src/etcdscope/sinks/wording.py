@@ -81,7 +81,11 @@ def _impact(incident: Incident) -> str:
 def _ending(incident: Incident) -> str:
     note = f"Recovered. {incident.note}" if incident.ended_by == "recovery" else incident.note
     began, ended = incident.outage_began_at, incident.outage_ended_at
-    return f"{note} The outage lasted {elapsed(ended - began)}." if began and ended else note
+    if not (began and ended):
+        return note
+    if incident.accepted and not note.endswith((".", "!", "?")):
+        note += "."
+    return f"{note} The outage lasted {elapsed(ended - began)}."
 
 
 def _with_context(message: Notification, lines: Iterable[str]) -> list[str]:

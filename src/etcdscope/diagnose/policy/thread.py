@@ -23,6 +23,9 @@ from etcdscope.model.thread_state import ThreadState
 SUCCESSION_SECONDS: Final = 5.0
 MAX_REMEMBERED: Final = 50
 _NUMBER: Final = re.compile(r"\b[\d.,]+\b")
+_QUORUM_BACK, _MILDER = "the quorum is back", "no longer critical"
+# What an update adds to a summary. The end of the thread leaves it out.
+_UPDATE_REMARK: Final = re.compile(rf" \((?:{_QUORUM_BACK}|{_MILDER}|as of [\d:]+ UTC)\)")
 
 
 class Thread(Struct, frozen=True):
@@ -78,9 +81,11 @@ def next_message(
     if thread and state.brief and not brief and is_same_fault(thread.told.fault, due.fault):
         due = replace(due, summary=f"{due.cause_summary or due.summary} (this time it lasts)")
     summary = ". Also: ".join(one.summary for one in (due, *others))
+    if thread and due.severity < thread.told.severity:
+        summary += f" ({_improvement(thread.told, (thread.latest, due, *others))})"
     text = f"{due.severity} {summary}"
     if text in state.texts:
-        summary += f" (again at {clock(now, UTC)} UTC)"
+        summary += f" (as of {clock(now, UTC)} UTC)"
     known = state.steps if thread and thread.told.severity == due.severity else ()
     state = ThreadState(
         steps=(*known, *map(next_step, (due, *others)))[-MAX_REMEMBERED:],
@@ -92,13 +97,31 @@ def next_message(
     return replace(due, summary=summary), state
 
 
+def _improvement(told: Incident, present: Sequence[Incident]) -> str:
+    """Say what has become better since a critical message."""
+    in_doubt = any(
+        one.open and (one.severity is Severity.CRITICAL or one.cause in STOPS_WRITES)
+        for one in present
+    )
+    return _QUORUM_BACK if told.cause == "quorum-lost" and not in_doubt else _MILDER
+
+
+def accepted_end(told: Incident, left: Incident) -> Incident:
+    """Return the end of what was told, of which only a milder rest may be accepted."""
+    note = f"Accepted: {left.accepted}"
+    if told.severity is not Severity.CRITICAL or left.severity is Severity.CRITICAL:
+        return replace(left, note=note)
+    return replace(left, note=note, summary=f"{left.summary} ({_improvement(told, [left])})")
+
+
 def last_message(thread: Thread, now: float, *, merged: bool) -> Incident:
     """Return the end of what was told. The incident may have had other causes since."""
     told, latest = thread.told, thread.latest
     ended_at = thread.state.quiet_since or now
     if latest.accepted:
-        note = f"Accepted: {latest.accepted}"
-    elif latest.open and latest.severity is Severity.INFO:
+        end = accepted_end(told, latest)
+        return replace(end, id=told.id, since=told.since, closed_at=ended_at)
+    if latest.open and latest.severity is Severity.INFO:
         note = latest.note or f"Only a note is left: {latest.summary}."
     elif merged or not has_recovered(latest):
         note = latest.note
@@ -106,14 +129,13 @@ def last_message(thread: Thread, now: float, *, merged: bool) -> Incident:
         note = f"Over after {elapsed(ended_at - told.since)}."
     return replace(
         told,
+        summary=_UPDATE_REMARK.sub("", told.summary),
         closed_at=ended_at,
         note=note,
         merged_into=latest.merged_into if merged else "",
         outage_began_at=latest.outage_began_at,
         outage_ended_at=latest.outage_ended_at,
         ended_by=latest.ended_by,
-        accepted=latest.accepted,
-        accepted_until=latest.accepted_until,
     )
 
 
