@@ -15,6 +15,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     CLUSTER_ID,
     HOST_VIEW,
+    LINEARIZABLE_OK,
     LOG_EVENT,
     LOOP_LAG,
     PROC_STATE,
@@ -180,3 +181,15 @@ def test_a_silent_member_stays_down_until_it_responds(
     held = faults(seen, tracking, found).unobserved
 
     assert [finding.key for finding in held] == [down.key] * goes_on
+
+
+@pytest.mark.parametrize(("reads", "goes_on"), [({}, True), ({LINEARIZABLE_OK: 1.0}, False)])
+def test_slow_reads_do_not_resolve_when_no_read_returns_at_all(reads, goes_on):
+    slow = Finding(M2, Severity.WARNING, "reads time out", detector="read-index-slow")
+    incident = Incident("1", "c", slow.detector, M2, slow.severity, slow.summary, 0.9, NOW, NOW)
+    tracking = Tracking(
+        {slow.key: Track(slow, NOW - 60, NOW - 1, 1.0, NOW - 1)},
+        (OpenIncident(incident, frozenset({slow.key})),),
+    )
+
+    assert bool(faults(window({"m2": reads}), tracking).unobserved) == goes_on

@@ -20,9 +20,11 @@ from etcdscope.detect.facts.hashes import (
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.liveness import is_up
 from etcdscope.detect.facts.nodes import apiservers, nodes
+from etcdscope.detect.facts.out_of_reach import awaits_keepalives, is_out_of_reach
 from etcdscope.detect.facts.place import detect_platform
 from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.facts.sources import DENIED
+from etcdscope.detect.facts.streams import rate_span
 from etcdscope.detect.facts.unreadable import missing_from_etcd
 from etcdscope.detect.families.agent.unseen import vital_sign_unknown
 from etcdscope.detect.families.consensus.quorum import (
@@ -41,7 +43,7 @@ from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import APISERVER_START, KUBE_LEASES, KUBERNETES
-from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
+from etcdscope.model.source import DEFAULT_SCRAPE_SECONDS, FAST_POLL_SOURCES, SourceName
 from etcdscope.model.timeseries.window import Window
 
 # `check` polls a troubled cluster for at most so many seconds.
@@ -295,9 +297,20 @@ def _longer_timeout(state: State) -> float | None:
     is_critical = any(i.severity is Severity.CRITICAL and not i.accepted for i in state.incidents)
     if not is_critical and requests_may_fail(state.window, unless_known=True):
         return REQUESTS_TIMEOUT
+    if not is_critical and _awaits_peers(state):
+        return rate_span(state.window) + 2 * DEFAULT_SCRAPE_SECONDS
     if "apiservers" in _unexplained_signs(state):
         return KUBERNETES_TIMEOUT  # a refused connection is tried once more
     return WRITE_TIMEOUT if _awaits_a_write(state) else None
+
+
+def _awaits_peers(state: State) -> bool:
+    """Return whether a member that only its peers can see is still being measured or diagnosed."""
+    window = state.window
+    undiagnosed = "voters" in _unexplained_signs(state)
+    return awaits_keepalives(window) or (
+        undiagnosed and any(is_out_of_reach(window, voter.id) for voter in window.voters)
+    )
 
 
 def _awaits_a_write(state: State) -> bool:

@@ -7,6 +7,7 @@ from etcdscope.detect.detector import Detector
 from etcdscope.model.finding import SELF, BlindSpot, Finding, Limits, Severity
 from etcdscope.model.incident import DetectionResult
 from etcdscope.model.records import replace
+from etcdscope.model.signal import HASHED
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 
@@ -51,6 +52,8 @@ def _is_hidden(detector: Detector, spot: BlindSpot, window: Window) -> bool:
     """Return whether the detector needs a signal of that source, which no other one provides."""
     member = spot.subject.name
     replaced = spot.source == SourceName.STATUS and window.denies_status(member)
+    if replaced and HASHED in detector.needs:  # a hash needs the revision, and the same role
+        return True
     return any(
         signal.read_by == spot.source
         and not ((replaced or signal.fallbacks) and window.fresh(member, signal))

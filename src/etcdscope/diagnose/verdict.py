@@ -36,6 +36,7 @@ from etcdscope.diagnose.causes import (
     DISTURBING,
     EXPLAINS_SILENCE,
     ISOLATED,
+    NEEDS_MEMBERS_BACK,
     OUTAGE,
     STOPS_WRITES,
     UNREACHABLE,
@@ -182,7 +183,8 @@ def _margin(window: Window, incidents: Sequence[Incident]) -> int | None:
     if leader(window) and any(incident.cause in ISOLATED for incident in incidents):
         available -= set(_voters_not_following(window))
     margin = len(available) - window.quorum
-    return None if margin < 0 and read_proves_quorum(window) else margin
+    unseen = any(is_out_of_reach(window, member) for member in voters(window).unsure)
+    return None if unseen or (margin < 0 and read_proves_quorum(window)) else margin
 
 
 def _still_absent(window: Window, incidents: Sequence[Incident]) -> set[str]:
@@ -392,7 +394,14 @@ def most_serious(incidents: Sequence[Incident]) -> str:
 def headline_incident(incidents: Sequence[Incident]) -> Incident:
     """Return the incident that the verdict names, and whose details stand beside it."""
     return max(
-        incidents, key=lambda i: (i.severity, _fails_requests(i), i.confidence, -i.opened_at)
+        incidents,
+        key=lambda i: (
+            i.severity,
+            _fails_requests(i),
+            i.cause in NEEDS_MEMBERS_BACK,
+            i.confidence,
+            -i.opened_at,
+        ),
     )
 
 

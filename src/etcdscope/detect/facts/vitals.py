@@ -11,7 +11,7 @@ from etcdscope.detect.facts.apiservers import (
 from etcdscope.detect.facts.health import is_overloaded, missing_evidence
 from etcdscope.detect.facts.liveness import is_up
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, pods, uses_kine
-from etcdscope.detect.facts.out_of_reach import is_out_of_reach
+from etcdscope.detect.facts.out_of_reach import awaits_keepalives, is_out_of_reach
 from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.facts.sources import DENIED, METRICS_REMEDY
 from etcdscope.detect.facts.storage_writes import (
@@ -115,7 +115,8 @@ def _voters(window: Window) -> VitalSign:
     if states.unsure:
         reason = f"nothing shows the state of {window.labels(states.unsure)}"
         needs_peers = _responding(window) and any(is_out_of_reach(window, m) for m in states.unsure)
-        return VitalSign("voters", "unknown", reason, METRICS_REMEDY if needs_peers else "")
+        fixable = needs_peers and not awaits_keepalives(window)
+        return VitalSign("voters", "unknown", reason, METRICS_REMEDY if fixable else "")
     return VitalSign("voters", "good", f"{total} of {total} present")
 
 

@@ -25,6 +25,7 @@ RULES: Final[Sequence[Callable[[Undetected], Held | None]]] = (
     sources.source_unreadable,
     vitals.member_still_missing,
     vitals.outage_continues,
+    vitals.reads_still_fail,
     vitals.alarm_not_cleared,
     vitals.size_not_measured,
     vitals.vital_sign_not_good,

@@ -12,6 +12,7 @@ from etcdscope.detect.facts.scrapes import failing_target
 from etcdscope.detect.facts.vitals import vital_signs
 from etcdscope.detect.families.agent.unseen import vital_sign_unknown
 from etcdscope.detect.families.consensus.quorum import cluster_unreachable, quorum_lost
+from etcdscope.detect.families.consensus.raft import read_index_slow
 from etcdscope.detect.families.database.data import alarm_corrupt
 from etcdscope.detect.families.database.space import quota_exhausted
 from etcdscope.detect.families.members.member import member_down, member_frozen
@@ -28,7 +29,7 @@ from etcdscope.diagnose.lifecycle.rules import RECOVERY_SECONDS
 from etcdscope.diagnose.lifecycle.state import OpenIncident
 from etcdscope.model.finding import Finding, Severity
 from etcdscope.model.reading import Failure
-from etcdscope.model.signal import ALARMS, DB_BYTES, QUOTA_BYTES
+from etcdscope.model.signal import ALARMS, DB_BYTES, LINEARIZABLE_OK, QUOTA_BYTES
 from etcdscope.model.text.formatting import elapsed
 from etcdscope.model.timeseries.window import Window
 
@@ -76,6 +77,17 @@ def outage_continues(case: Undetected) -> Held | None:
     else:  # if a quorum responds but elects no leader, that becomes the cause
         continues = up < window.quorum or window.now - track.observed < RECOVERY_SECONDS
     return Held(_NO_LEADER_YET) if continues else None
+
+
+def reads_still_fail(case: Undetected) -> Held | None:
+    """Reads through a running member were slow, and none has succeeded since."""
+    window, member = case.window, case.incident.subject.name
+    if case.incident.cause != read_index_slow.id or not _needs_proof(case):
+        return None
+    if any(explanations_for(finding.detector, read_index_slow.id) for finding in case.findings):
+        return None
+    succeeded = window.number(member, LINEARIZABLE_OK) == 1
+    return None if succeeded or not is_up(window, member) else Held("none has succeeded since")
 
 
 def alarm_not_cleared(case: Undetected) -> Held | None:

@@ -49,9 +49,9 @@ from etcdscope.model.incident import Step
 from etcdscope.model.reading import CONNECTION_FAILURES, Failure, TargetHealth
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
-    ACTIVE_PEERS,
     MEMBER_LIST,
     OOM_KILLS,
+    PEER_RECEIVED_BYTES,
     PORT_STATE,
     PROGRESS_MATCH,
     STATUS_SECONDS,
@@ -158,9 +158,9 @@ def _check_peer_connections(window: Window, member: str) -> Iterator[Finding]:
     yield Finding(
         Subject.member(member),
         loss_severity(window),
-        f"{name} is down or cut off: it has no connection to {window.labels(peers.lost)}",
+        f"{name} is down or cut off: nothing from it reaches {window.labels(peers.lost)}",
         tuple(
-            window.evidence(peer, ACTIVE_PEERS, 0.0, says=f"not connected to {name}")
+            window.evidence(peer, PEER_RECEIVED_BYTES, "none", says=f"from {name}")
             for peer in peers.lost
         ),
         confidence=0.75,
