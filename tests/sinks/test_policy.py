@@ -193,6 +193,28 @@ def test_an_outage_that_leaves_an_accepted_fault_is_not_called_accepted(waits):
     assert chat.messages[-1].about.note == "Accepted: in repair"
 
 
+@pytest.mark.parametrize("waits", [NO_WAITS, DEFAULT_WAITS])
+@pytest.mark.parametrize("summarizes", [True, False])
+def test_a_silence_does_not_hide_the_end_of_an_outage_that_has_passed_it(waits, summarizes):
+    receiver = Monitor(notify_after=waits, summarizes=summarizes)
+    silence(receiver.outbox, ends_at=AT + 1000)
+
+    receiver.sees(70, DOWN).sees(20, DOWN, NO_QUORUM).sees(200, DOWN)
+
+    assert [(one.about.cause, one.about.severity) for one in receiver.messages] == [
+        ("quorum-lost", Severity.CRITICAL),
+        ("member-down", Severity.WARNING),
+    ]
+
+
+def test_the_end_of_an_outage_names_a_member_that_is_still_missing():
+    chat = Monitor(matchers=parse_matchers(["severity=critical"]))
+
+    chat.sees(70, DOWN).sees(20, DOWN, HUNG).sees(200, DOWN)
+
+    assert chat.messages[-1].about.note.endswith("Still open: member-down m1.")
+
+
 def test_no_reminder_pages_for_an_outage_that_is_over():
     pager = Monitor(summarizes=False, repeat_seconds=30).sees(70, DOWN).sees(20, DOWN, NO_QUORUM)
     pager.outbox.queue["chat"].entries.clear()

@@ -14,6 +14,7 @@ from etcdscope.diagnose.policy import ending, starting, updating
 from etcdscope.diagnose.policy.kinds import is_part_of_outage
 from etcdscope.diagnose.policy.thread import (
     Thread,
+    is_no_longer_critical,
     last_message,
     next_message,
     precedence,
@@ -97,9 +98,11 @@ class PolicyStage:
         """Start a thread for a fault that is due, or add it to the thread of its problem."""
         shown = tracked.showing(due)
         self.routes.withhold(tracked, self.name, None)  # it no longer waits
-        if self.routes.is_silenced(shown):
+        owner = self._owner_for(shown)
+        has_improved = owner is not None and is_no_longer_critical(self._thread(owner).told, due)
+        if self.routes.is_silenced(shown) and not has_improved:
             return
-        if owner := self._owner_for(shown):
+        if owner:
             self._update(owner, tracked, due, brief=brief)
         elif self._is_routed(shown) and not self.routes.group_was_sent(tracked, self.name):
             others = self._rest_of_outage(shown)
@@ -169,7 +172,8 @@ class PolicyStage:
             now=self.now,
         )
         if decide(ending.RULES, end).action is Action.SEND:
-            told = last_message(end.thread, self.now, merged=end.merged)
+            others = [one.incident for one in self.incidents if one is not owner]
+            told = last_message(end.thread, others, self.now, merged=end.merged)
             self.routes.send_end(owner, self.name, self._following(owner, EventKind.CLOSED, told))
 
     def _owner_for(self, tracked: TrackedIncident) -> TrackedIncident | None:

@@ -10,7 +10,7 @@ A receiver without waits gets each event as it comes. For the others, ``policy_s
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from etcdscope.diagnose.policy.thread import accepted_end
+from etcdscope.diagnose.policy.thread import accepted_end, is_no_longer_critical
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident, MemberState
 from etcdscope.model.incident_labels import UNNAMED
@@ -270,9 +270,11 @@ class Router:
         for name, receiver in self._receivers.items():
             if receiver.follows_policy:
                 continue
+            last = tracked.sent.get(name)
+            muted = silenced and not (last and is_no_longer_critical(last.about, incident))
             if is_over or incident.severity < receiver.lowest_severity:
                 self._end(tracked, name)
-            elif not (tracked.held_until or silenced or receiver.retired):
+            elif not (tracked.held_until or muted or receiver.retired):
                 self._start_or_update(tracked, name, at)
 
     def _start_or_update(self, tracked: TrackedIncident, name: str, at: float) -> None:

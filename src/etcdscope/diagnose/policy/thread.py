@@ -14,7 +14,7 @@ from etcdscope.diagnose.load import loudest_writers
 from etcdscope.diagnose.policy.kinds import is_part_of_outage
 from etcdscope.diagnose.policy.recurrence import Recurrence
 from etcdscope.model.finding import Severity
-from etcdscope.model.incident import Incident
+from etcdscope.model.incident import Incident, warnings_and_critical
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import clock, elapsed
 from etcdscope.model.thread_state import ThreadState
@@ -81,7 +81,7 @@ def next_message(
     if thread and state.brief and not brief and is_same_fault(thread.told.fault, due.fault):
         due = replace(due, summary=f"{due.cause_summary or due.summary} (this time it lasts)")
     summary = ". Also: ".join(one.summary for one in (due, *others))
-    if thread and due.severity < thread.told.severity:
+    if thread and is_no_longer_critical(thread.told, due):
         summary += f" ({_improvement(thread.told, (thread.latest, due, *others))})"
     text = f"{due.severity} {summary}"
     if text in state.texts:
@@ -97,6 +97,10 @@ def next_message(
     return replace(due, summary=summary), state
 
 
+def is_no_longer_critical(told: Incident, present: Incident) -> bool:
+    return told.severity is Severity.CRITICAL and present.severity is not Severity.CRITICAL
+
+
 def _improvement(told: Incident, present: Sequence[Incident]) -> str:
     """Say what has become better since a critical message."""
     in_doubt = any(
@@ -109,12 +113,14 @@ def _improvement(told: Incident, present: Sequence[Incident]) -> str:
 def accepted_end(told: Incident, left: Incident) -> Incident:
     """Return the end of what was told, of which only a milder rest may be accepted."""
     note = f"Accepted: {left.accepted}"
-    if told.severity is not Severity.CRITICAL or left.severity is Severity.CRITICAL:
+    if not is_no_longer_critical(told, left):
         return replace(left, note=note)
     return replace(left, note=note, summary=f"{left.summary} ({_improvement(told, [left])})")
 
 
-def last_message(thread: Thread, now: float, *, merged: bool) -> Incident:
+def last_message(
+    thread: Thread, others: Sequence[Incident], now: float, *, merged: bool
+) -> Incident:
     """Return the end of what was told. The incident may have had other causes since."""
     told, latest = thread.told, thread.latest
     ended_at = thread.state.quiet_since or now
@@ -126,7 +132,7 @@ def last_message(thread: Thread, now: float, *, merged: bool) -> Incident:
     elif merged or not has_recovered(latest):
         note = latest.note
     else:
-        note = f"Over after {elapsed(ended_at - told.since)}."
+        note = f"Over after {elapsed(ended_at - told.since)}.{_still_open(told, others)}"
     return replace(
         told,
         summary=_UPDATE_REMARK.sub("", told.summary),
@@ -137,6 +143,14 @@ def last_message(thread: Thread, now: float, *, merged: bool) -> Incident:
         outage_ended_at=latest.outage_ended_at,
         ended_by=latest.ended_by,
     )
+
+
+def _still_open(told: Incident, others: Sequence[Incident]) -> str:
+    """Name the rest of an outage, which a matcher, silence or acceptance keeps out of a thread."""
+    if not is_part_of_outage(told):
+        return ""
+    present = (one for one in warnings_and_critical(others) if one.fault_is_present)
+    return "".join(f" Still open: {one.summary}." for one in present if is_part_of_outage(one))
 
 
 def has_recovered(incident: Incident) -> bool:
