@@ -11,6 +11,7 @@ from etcdscope.cli.access import Output
 from etcdscope.cli.output import notice, write_json
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.urls import without_invisible
+from etcdscope.model.knowledge.scrape_labels import RULE_CLUSTER_LABELS, RULE_SELECTOR
 from etcdscope.model.records import replace
 
 if TYPE_CHECKING:
@@ -35,10 +36,10 @@ def rules(
     ] = "prometheus",
     selector: Annotated[
         str, Parameter(help="PromQL label selector for etcd's series.")
-    ] = 'job=~".*etcd.*"',
+    ] = RULE_SELECTOR,
     cluster_labels: Annotated[
         str, Parameter(help="Labels that together identify a cluster.")
-    ] = "cluster,k8s_cluster_name,namespace,job",
+    ] = ",".join(RULE_CLUSTER_LABELS),
     runbook_url: Annotated[
         str, Parameter(help="URL prefix for runbook links; the name of the cause is appended.")
     ] = "",

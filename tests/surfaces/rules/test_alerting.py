@@ -238,6 +238,14 @@ def test_a_cluster_that_vanishes_is_an_alert(tmp_path):
 
 
 @pytest.mark.system
+def test_the_outage_of_a_program_beside_etcd_is_no_alert(tmp_path):
+    jobs = ("etcdscope", "monitoring/etcdscope-prod", "garden-etcd-backup", "etcd-operator")
+    stopped = {f'up{{job="{job}", instance="x:80"}}': "1x5 0x30" for job in jobs}
+
+    evaluate(cluster({}, job="etcdscope/etcd") | stopped, 25, [], tmp_path)
+
+
+@pytest.mark.system
 def test_restarts_count_across_the_addresses_of_a_pod(tmp_path):
     series = {}
     for life in range(4):

@@ -19,3 +19,6 @@ MEMBER_NAME_LABELS: Final = ("pod", "node", "nodename", "hostname", "host")
 MEMBER_LABELS: Final = ("instance", *MEMBER_NAME_LABELS, "pod_ip", "controller_revision_hash")
 # These say how a process is scraped.
 JOB_LABELS: Final = ("job", "service", "endpoint", "container", "metrics_path")
+# By default, generated rules select members and separate clusters with these.
+RULE_SELECTOR: Final = 'job=~".*etcd.*", job!~".*etcd(scope[^/]*|-backup|-operator)"'
+RULE_CLUSTER_LABELS: Final = ("cluster", "k8s_cluster_name", "namespace", "job")

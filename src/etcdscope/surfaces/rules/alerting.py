@@ -8,6 +8,7 @@ from types import MappingProxyType
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector
 from etcdscope.diagnose.causes import TABLE
+from etcdscope.model.knowledge.scrape_labels import RULE_CLUSTER_LABELS, RULE_SELECTOR
 from etcdscope.model.text.formatting import numbered_steps
 from etcdscope.reference import rules
 from etcdscope.reference.entries import RuleEntry
@@ -29,8 +30,8 @@ class RuleSettings:
     ``object_labels``: of the PrometheusRule, by which a Prometheus selects it.
     """
 
-    selector: str = 'job=~".*etcd.*"'
-    cluster: tuple[str, ...] = ("cluster", "k8s_cluster_name", "namespace", "job")
+    selector: str = RULE_SELECTOR
+    cluster: tuple[str, ...] = RULE_CLUSTER_LABELS
     runbook_url: str = ""
     object_labels: Mapping[str, str] = field(default_factory=dict)
 
