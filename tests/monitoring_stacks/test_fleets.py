@@ -13,6 +13,9 @@ from tests.sinks.fakes import receiving
 
 from etcdscope.detect.scrapes.cluster import ESSENTIAL_METRICS
 from etcdscope.model.records import replace
+from etcdscope.prometheus.client import PrometheusAccess, PrometheusClient
+from etcdscope.sources.prometheus.history import PrometheusHistory
+from etcdscope.sources.prometheus.targets import Target
 
 pytestmark = pytest.mark.system
 
@@ -57,6 +60,17 @@ def test_a_query_that_the_store_finds_too_long_is_split(url):
     seen = asyncio.run(watch(url, 100, 120))
 
     assert [engine.state.verdict.margin for engine in seen.engines.values()] == [1] * 30
+
+
+async def test_a_target_that_has_only_just_become_due_can_be_read(tmp_path):
+    target = Target({"instance": "10.0.0.1:2379"})
+    with database(PROMETHEUS, tmp_path) as (url, _):
+        async with PrometheusClient(PrometheusAccess(url)) as client:
+            history = PrometheusHistory(client)
+            for seconds in (0.0001, 0.001):
+                read = await history.scrapes([target], T0, T0 + seconds, 'grpc_code=""')
+
+                assert [one for one, _ in read] == [target]
 
 
 def test_a_shard_follows_new_addresses_without_reading_other_clusters(url):

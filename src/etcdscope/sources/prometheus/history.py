@@ -141,7 +141,8 @@ class PrometheusHistory:
         ``max_bytes`` limits the response size per label set.
         """
         # A range selector includes samples at its exact start, which belong to the previous span.
-        time_range = f"[{round((end - start) * 1000) - 1}ms]"
+        # PromQL has no empty range, and a target can be due for less than a millisecond.
+        time_range = f"[{max(round((end - start) * 1000) - 1, 1)}ms]"
         label_sets = series_labels(targets)
 
         async def read(names: str) -> list[Series]:
