@@ -39,6 +39,15 @@ def test_targets_that_never_answered_are_named_with_their_fix(url):
     assert "--listen-metrics-urls" in ran.clusters[0]["summary"]
 
 
+def test_a_mistyped_target_is_forgotten_once_it_is_removed(url):
+    mistyped = replace(labelled(FEW, instance="typo-{n}:2379"), blind_from=0, ends=90)
+    write_samples(url, stored([SOUND, mistyped], until=170))
+
+    ran = check(url, 170)
+
+    assert (ran.code, len(ran.clusters)) == (0, 1)
+
+
 def test_check_prints_the_worst_cluster_first(url):
     jobs = {"a": SOUND, "b": replace(SOUND, ends=1080), "c": FEW}
     write_samples(url, stored([labelled(job, cluster=n) for n, job in jobs.items()], 900, 1200))

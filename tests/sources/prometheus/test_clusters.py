@@ -171,6 +171,16 @@ def failing(*instances, **labels):
             id="another program fails",
         ),
         pytest.param(
+            members(*A, job="etcd") + changed(failing("n:9100", job="node-etcd"), answered=True),
+            {"etcd": 3},
+            id="another exporter has answered",
+        ),
+        pytest.param(
+            changed(failing("n:9979", job="kube-etcd") + failing(*A, job="my-etcd"), answered=True),
+            {"kube-etcd": 1, "my-etcd": 3},
+            id="a keep list leaves only up",
+        ),
+        pytest.param(
             [
                 replace(target, labels={"job": "etcd", "instance": "etcd", "pod": target.host})
                 for target in members(*A)

@@ -118,13 +118,19 @@ class TargetDiscovery:
     ) -> tuple[ScrapedCluster, ...]:
         survey = _Survey(self._splitting, self._scope, where, (start, end), day_before=day_before)
         targets = await survey.targets()
+        removed = await survey.removed_without_answer()
         self.warning = self._client.take_warning()
         if self._external is None:
             self._external = await self._client.external_labels()
         external = dict(self._external)
         if self._scope.name:
             external[self._scope.label or CLUSTER_LABELS[0]] = self._scope.name
-        return group_into_clusters(targets, self._scope.label, external)
+        clusters = group_into_clusters(targets, self._scope.label, external)
+        return tuple(c for c in clusters if self.warning or not _consists_of(c, removed))
+
+
+def _consists_of(cluster: ScrapedCluster, targets: set[LabelSet]) -> bool:
+    return all(label_set(labels) in targets for t in cluster.targets for labels in t.label_sets)
 
 
 def without_retired(clusters: Sequence[ScrapedCluster]) -> Sequence[ScrapedCluster]:
@@ -179,6 +185,12 @@ class _Survey:
         if any(anonymous) or max(uses.values(), default=0) > 1:
             await self._find_lifetimes()
         return [*self._targets.values()]
+
+    async def removed_without_answer(self) -> set[LabelSet]:
+        """Return the targets that never answered and are gone, such as mistyped addresses."""
+        failed = {key for key, t in self._targets.items() if t.recent and not t.answered}
+        present = await self._ask_jobs(lambda m: f"{UP}{{{m}}}") if failed else ()
+        return failed - {label_set(series.metric) for series in present}
 
     async def _find_members(self) -> None:
         signs = [*await self.ids(), *await self._ask(self._signs_without_id)]

@@ -137,7 +137,13 @@ def _add_by_job(groups: list[Group], targets: Group, scope: Sequence[str]) -> li
             next(iter(only.values())).append(target)
         else:
             rest.append([target])
-    return groups + _connect(rest, lambda target: (*places(target), job(target)))
+    new = _connect(rest, lambda target: (*places(target), job(target)))
+    return groups + [group for group in new if not _is_another_program(group)]
+
+
+def _is_another_program(group: Group) -> bool:
+    """It has answered without any metric of etcd, and only the end of its job's name fits."""
+    return any(t.answered for t in group) and not any(t.clearly_etcd for t in group)
 
 
 def _likely_members(targets: Group, groups: list[Group], scope: Sequence[str]) -> Iterator[Target]:

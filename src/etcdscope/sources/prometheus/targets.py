@@ -12,6 +12,8 @@ LabelSet = frozenset[tuple[str, str]]
 _ETCD_JOB: Final = re.compile(
     r"etcd3?([-_](main|events|k8s|metrics|cluster|server|client|headless))?$", re.IGNORECASE
 )
+# Any other prefix may name a program on etcd's hosts, as in node-etcd.
+_PLAIN_ETCD_JOB: Final = re.compile(rf"(.*/|.*kube-)?{_ETCD_JOB.pattern}", re.IGNORECASE)
 _ETCD_PORTS: Final = (":2379", ":2381")
 
 
@@ -66,6 +68,11 @@ class Target:
     def meant_for_etcd(self) -> bool:
         job, instance = self.label("job"), self.label("instance")
         return bool(_ETCD_JOB.search(job)) or instance.endswith(_ETCD_PORTS)
+
+    @property
+    def clearly_etcd(self) -> bool:
+        job, instance = self.label("job"), self.label("instance")
+        return self.proven or bool(_PLAIN_ETCD_JOB.match(job)) or instance.endswith(_ETCD_PORTS)
 
 
 def label_set(labels: Mapping[str, str]) -> LabelSet:
