@@ -16,6 +16,7 @@ from etcdscope.sources.prometheus.clusters import ScrapedCluster, describe_clust
 from etcdscope.sources.prometheus.discovery import TargetDiscovery, without_retired
 from etcdscope.sources.prometheus.naming import with_stored_names
 from etcdscope.sources.prometheus.roster import DISCOVERY_INTERVAL_SECONDS, SMALL_FLEET_CLUSTERS
+from etcdscope.sources.prometheus.rule_labels import advice_for_rules
 
 # Until Prometheus first answers, its failure is reported as that of a cluster with this name.
 STAND_IN: Final = "prometheus"
@@ -75,6 +76,8 @@ def _notices(clusters: Sequence[ScrapedCluster], retired: Sequence[str]) -> Iter
     yield from map(describe_cluster, clusters[:SMALL_FLEET_CLUSTERS])
     if more := clusters[SMALL_FLEET_CLUSTERS:]:
         yield f"… and {len(more)} more."
+    if advice := advice_for_rules(clusters):
+        yield advice
     if retired:
         yield f"Left out, with no scrape for an hour: {join_with_and(retired)}."
     for cluster in clusters:

@@ -9,6 +9,7 @@ from etcdscope.model.records import replace
 from etcdscope.sources.prometheus.clusters import describe_cluster
 from etcdscope.sources.prometheus.grouping import group_into_clusters
 from etcdscope.sources.prometheus.naming import fingerprints, with_stored_names
+from etcdscope.sources.prometheus.rule_labels import advice_for_rules
 from etcdscope.sources.prometheus.targets import Target
 
 
@@ -217,3 +218,13 @@ def test_a_stored_name_outlasts_new_addresses_and_a_neighbour():
     kept = with_stored_names(after, {before.name: fingerprints(before)})
 
     assert {one.name: len(one.targets) for one in kept} == {"etcd": 3, "etcd/a": 1}
+
+
+def test_clusters_that_share_a_job_get_advice_for_the_rules():
+    def advice(**labels):
+        targets = members(*A, job="etcd") + members(*B, job="etcd", **labels)
+        return advice_for_rules(group_into_clusters(targets))
+
+    assert advice(env="dev", team="db").endswith("cluster,k8s_cluster_name,namespace,job,env")
+    assert "its own `cluster` label" in advice()
+    assert not advice(cluster="dev")
