@@ -234,7 +234,16 @@ def test_clusters_are_not_mixed(tmp_path: Path) -> None:
 
 @pytest.mark.system
 def test_a_cluster_that_vanishes_is_an_alert(tmp_path):
-    evaluate(cluster({}) | cluster({"@": GONE}, cluster="edge"), 25, ["EtcdUnseen"], tmp_path)
+    edge = cluster({"process_start_time_seconds": "500x2000", "@": GONE}, cluster="edge")
+
+    evaluate(cluster({}) | edge, 25, ["EtcdUnseen"], tmp_path)
+
+
+@pytest.mark.system
+def test_a_cluster_with_new_labels_has_not_vanished(tmp_path):
+    renamed = {series: "_x10 " + values for series, values in cluster({}, cluster="new").items()}
+
+    evaluate(cluster({"@": GONE}) | renamed, 25, [], tmp_path)
 
 
 @pytest.mark.system
