@@ -48,6 +48,17 @@ def test_a_mistyped_target_is_forgotten_once_it_is_removed(url):
     assert (ran.code, len(ran.clusters)) == (0, 1)
 
 
+@pytest.mark.parametrize("job", ["etcd", "kube-etcd"])
+def test_an_agent_follows_a_corrected_port(url, job):
+    wrong = replace(labelled(FEW, job=job, instance="{ip}:2380"), blind_from=0, ends=1000)
+    write_samples(url, stored([wrong], 850, 1200) | stored([SOUND], 1000, 1200))
+
+    seen = asyncio.run(watch(url, 980, 1180, every=20))
+
+    assert seen.engines.keys() - seen.retired == {"etcd"}
+    assert seen.engines["etcd"].state.verdict.margin == 1
+
+
 def test_check_prints_the_worst_cluster_first(url):
     jobs = {"a": SOUND, "b": replace(SOUND, ends=1080), "c": FEW}
     write_samples(url, stored([labelled(job, cluster=n) for n, job in jobs.items()], 900, 1200))

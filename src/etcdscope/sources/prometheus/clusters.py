@@ -47,6 +47,10 @@ class ScrapedCluster:
         return any(target.recent for target in self.targets)
 
     @property
+    def answered(self) -> bool:
+        return any(target.answered for target in self.targets)
+
+    @property
     def proven(self) -> bool:
         return any(target.proven for target in self.targets)
 
@@ -87,7 +91,7 @@ def describe_grouping(cluster: ScrapedCluster) -> str:
 
 def why_never_scraped(cluster: ScrapedCluster) -> str:
     """Return the problem and its likely fix if no target has answered, else ""."""
-    if not cluster.targets or any(target.answered for target in cluster.targets):
+    if not cluster.targets or cluster.answered:
         return ""
     instances = [target.instance for target in cluster.targets]
     fix = (

@@ -74,7 +74,10 @@ class ClusterRoster:
             await self._discover(now, everything=bool(soon))
         elif now - self._searched_at > SEARCH_SECONDS and (silent := self._just_silent()):
             self._searched_at = now
-            if self.is_small and not self._monitors:
+            if not all(cluster.answered for cluster in silent):
+                # Its addresses may have been corrected, and it has no ids by which to follow it.
+                await self._discover(now, everything=True)
+            elif self.is_small and not self._monitors:
                 start = now - DISCOVERY_INTERVAL_SECONDS
                 self._follow(await self._discovery.clusters(start, now, day_before=False), now)
             else:
@@ -181,6 +184,9 @@ class ClusterRoster:
             if self.is_failing(name):
                 retired = age > FAILING_RETIRED_AFTER_SECONDS
                 reason = "Its targets vanished a day ago. It is not known to have recovered."
+            elif feed.cluster.targets and not feed.cluster.answered:
+                retired = feed.is_silent(newest) if feed.interval else age > RETIRED_AFTER_SECONDS
+                reason = "Its targets never answered, and Prometheus no longer has them."
             elif feed.cluster.targets:
                 retired = age > RETIRED_AFTER_SECONDS
                 reason = "Prometheus has had no target of it for an hour."
