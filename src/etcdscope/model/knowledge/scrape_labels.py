@@ -20,5 +20,6 @@ MEMBER_LABELS: Final = ("instance", *MEMBER_NAME_LABELS, "pod_ip", "controller_r
 # These say how a process is scraped.
 JOB_LABELS: Final = ("job", "service", "endpoint", "container", "metrics_path")
 # By default, generated rules select members and separate clusters with these.
-RULE_SELECTOR: Final = 'job=~".*etcd.*", job!~".*etcd(scope[^/]*|-backup|-operator)"'
+# Prometheus is very slow to parse a negated class such as [^/].
+RULE_SELECTOR: Final = 'job=~".*etcd.*", job!~".*etcd(scope[-_a-z0-9]*|-backup|-operator)"'
 RULE_CLUSTER_LABELS: Final = ("cluster", "k8s_cluster_name", "namespace", "job")
