@@ -5,7 +5,8 @@ import time
 
 import pytest
 from tests.e2e.agents import configured
-from tests.monitoring_stacks.asking import check, command, watch
+from tests.monitoring_stacks.asking import causes, check, command, watch
+from tests.monitoring_stacks.recording import KILL
 from tests.monitoring_stacks.scraping import T0, stored
 from tests.monitoring_stacks.stacks import KUBE_ETCD, PLAIN, labelled
 from tests.monitoring_stacks.stores import PROMETHEUS, VICTORIA_METRICS, database, write_samples
@@ -57,6 +58,14 @@ def test_an_agent_follows_a_corrected_port(url, job):
 
     assert seen.engines.keys() - seen.retired == {"etcd"}
     assert seen.engines["etcd"].state.verdict.margin == 1
+
+
+def test_a_member_that_died_before_the_first_scrape_belongs_to_its_cluster(url):
+    write_samples(url, stored([PLAIN], KILL + 100, KILL + 300))
+
+    (cluster,) = check(url, KILL + 300).clusters
+
+    assert (len(cluster["members"]), causes(cluster)) == (3, ["member-down"])
 
 
 def test_check_prints_the_worst_cluster_first(url):

@@ -42,6 +42,7 @@ _SIGNS_OF_ETCD: Final = (
 )
 # etcd keeps measuring the round trip to a dead peer, and stops when the peer is removed.
 _ROUND_TRIPS: Final = "etcd_network_peer_round_trip_time_seconds_bucket"
+_SEND_FAILURES: Final = "etcd_network_peer_sent_failures_total"
 _EVERYWHERE: Final[Sequence[Mapping[str, str]]] = ({},)
 
 
@@ -177,6 +178,8 @@ class _Survey:
     async def targets(self) -> list[Target]:
         await self._find_members()
         await self._find_peers()
+        if any(target.failing and not target.ids for target in self._targets.values()):
+            await self._find_dead_peers()
         if any(target.ids and not target.peers for target in self._targets.values()):
             for key, target, _ in self._matched(await self._ask(self._maybe_not_alone)):
                 self._targets[key] = replace(target, peers_dropped=not target.peers)
@@ -242,6 +245,13 @@ class _Survey:
                         ids=target.ids or _with(target.ids, series, "Local"),
                         peers=_with(target.peers, series, "Remote", "To"),
                     )
+
+    async def _find_dead_peers(self) -> None:
+        """Add the peers that died before the first scrape. The leader still tries to reach them."""
+        answer = await self._ask(lambda m: f"rate({_SEND_FAILURES}{{{m}}}{self._asked}) > 0")
+        for key, target, series in self._matched(answer):
+            if target.ids and target.peers:
+                self._targets[key] = replace(target, peers=_with(target.peers, series, "To"))
 
     async def _find_lifetimes(self) -> None:
         """Add what tells one process with two targets from two processes that look alike."""
