@@ -17,6 +17,7 @@ from etcdscope.detect.facts.flags import election_timeout
 from etcdscope.detect.facts.liveness import PortState, is_up, port_state
 from etcdscope.detect.facts.member_lists import is_new
 from etcdscope.detect.facts.nodes import pods
+from etcdscope.detect.facts.out_of_reach import is_out_of_reach
 from etcdscope.detect.facts.shutdown import may_be_draining
 from etcdscope.detect.facts.voters import (
     VOTER_TIMEOUT_SECONDS,
@@ -158,7 +159,11 @@ def _quorum_lost_finding(
     leaderless_note = f", and {window.labels(leaderless)} lost the leader" if leaderless else ""
     # If no member responds, the fault may be in etcdscope's own network. If connections to a quorum
     # of hosts time out, etcdscope may be on the minority side of a partition.
-    timed_out = [m for m in unresponsive if port_state(window, m) is PortState.SILENT]
+    timed_out = [
+        m
+        for m in unresponsive
+        if port_state(window, m) is PortState.SILENT or is_out_of_reach(window, m)
+    ]
     certain = bool(up) and len(timed_out) < window.quorum
     test_host = f"the host of {window.label(timed_out[0])}" if timed_out else "a member's host"
     return Finding(

@@ -6,12 +6,14 @@ from etcdscope.detect.causality import LOSS, SLOW_REQUESTS, on_any_subject, on_s
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.cpu import is_cpu_overloaded
 from etcdscope.detect.facts.flags import election_timeout
+from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.leader import has_quorum, leader, quorum_excluding
 from etcdscope.detect.facts.links import LINK_RECONNECT_SECONDS, TEST_MTU
 from etcdscope.detect.facts.liveness import (
     SILENCE_THRESHOLD_SECONDS,
     PortState,
     failed_by,
+    others_up,
     port_evidence,
     port_state,
 )
@@ -248,6 +250,10 @@ def _is_confirmed(window: Window, member: str, leader_loss: NotFollowing) -> boo
     )
 
 
+# By then, any peer that can be read has shown whether it still reaches a silent member.
+UNCONFIRMED_SILENCE_SECONDS = 10.0
+
+
 @detector(
     "member-unreachable",
     traits=Trait.UNREACHABLE | Trait.EPISODIC,
@@ -258,7 +264,7 @@ def _is_confirmed(window: Window, member: str, leader_loss: NotFollowing) -> boo
     explains=(on_same_subject("member-frozen"),),
     kubernetes="one API server",
     impact="etcdscope sees this member only through its peers.",
-    impact_if={"the cluster serves": "The cluster is not affected."},
+    impact_if={"the cluster serves": "The cluster still serves requests."},
     runbook=(
         Step(
             "Test the path from etcdscope's host.", "etcdctl --endpoints {endpoint} endpoint health"
@@ -270,7 +276,8 @@ def member_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
     """The member does not answer etcdscope, but its peers still reach it.
 
     Signal:  no answer from its client port, while another member's received bytes, raft progress or
-             active_peers show that it runs.
+             active_peers show that it runs. If their metrics cannot be read, it is reported after
+             ten seconds, and may be down.
     Source:  TCP probe; /metrics and /debug/vars of the other members.
     Means:   The network between etcdscope and the member is broken, or only its client port is
              closed.
@@ -281,6 +288,9 @@ def member_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
         ):
             continue
         peers = peer_reachability(window, member.id, failed_by(window, member.id))
+        if not (peers.reached or peers.lost) and _peers_cannot_confirm(window, member.id):
+            yield _unconfirmed_finding(window, member.id)
+            return
         if not peers.reached or len(peers.lost) > len(peers.reached):
             continue
         names, verb_suffix = window.labels(peers.reached), "es" if len(peers.reached) == 1 else ""
@@ -305,6 +315,30 @@ def member_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
             confidence=0.92,
         )
         return  # one finding names all unreachable members
+
+
+def _peers_cannot_confirm(window: Window, member: str) -> bool:
+    """Return whether its host stays silent, and peers that could show why have no metrics."""
+    view = observed(window, member)
+    if not view.host_is_silent or view.silent_for < UNCONFIRMED_SILENCE_SECONDS:
+        return False
+    scrapes = (
+        window.targets_of(peer).get(SourceName.METRICS) for peer in others_up(window, member)
+    )
+    return any(scrape and scrape.failure for scrape in scrapes) and not missing_evidence(window)
+
+
+def _unconfirmed_finding(window: Window, member: str) -> Finding:
+    name = window.label(member)
+    return Finding(
+        Subject.member(member),
+        Severity.WARNING,
+        f"{name} may be down: its host does not answer etcdscope, and its peers' metrics, which"
+        " would confirm that, cannot be read",
+        (port_evidence(window, member, "no answer to etcdscope"),),
+        confidence=0.5,
+        next_test=f"Log in to the host of {name}: if etcd runs there, only this path is broken.",
+    )
 
 
 def _is_unreachable(window: Window, member: str) -> bool:
