@@ -17,13 +17,13 @@ _ASIDE: Final = re.compile(r" \([^()]*\)")
 _HOST_NAME: Final = re.compile(r"([A-Za-z][\w-]*)(?:\.[\w-]+){2,}")
 
 
-def headline(incident: Incident, room: int) -> str:
+def headline(incident: Incident, max_length: int) -> str:
     """Return the longest start of the summary that ends with a clause, or else the cause."""
     versions = [*_starts(_without_domains(one_line(incident.summary, _MAX_READ), incident))][::-1]
     if incident.subject.kind not in ("cluster", "self"):
         subject = one_line(subject_label(incident.subject, incident.names))
         versions.append(f"{incident.cause} on {_without_domains(subject, incident)}")
-    return next((text for text in versions if len(text) <= room), incident.cause)
+    return next((text for text in versions if len(text) <= max_length), incident.cause)
 
 
 def _starts(summary: str) -> Iterator[str]:

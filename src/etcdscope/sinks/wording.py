@@ -22,8 +22,8 @@ _ENDS: Final = {"removal": "Removed", "threshold": "Threshold changed", "timeout
 def title(message: Notification) -> str:
     """Return the cluster, the state of the incident, and what is broken."""
     start = f"[{one_line(message.cluster_title, MAX_SCOPE_CHARACTERS)}] {state(message)}: "
-    room = max(MAX_TITLE_CHARACTERS - len(start), _MIN_HEADLINE_CHARACTERS)
-    return start + headline(message.about, room)
+    max_length = max(MAX_TITLE_CHARACTERS - len(start), _MIN_HEADLINE_CHARACTERS)
+    return start + headline(message.about, max_length)
 
 
 def state(message: Notification) -> str:

@@ -111,7 +111,7 @@ def _improvement(told: Incident, present: Sequence[Incident]) -> str:
 
 
 def accepted_end(told: Incident, left: Incident) -> Incident:
-    """Return the end of what was told, of which only a milder rest may be accepted."""
+    """Return the end of what was reported, of which only a milder rest may be accepted."""
     note = f"Accepted: {left.accepted}"
     if not is_no_longer_critical(told, left):
         return replace(left, note=note)
@@ -121,7 +121,7 @@ def accepted_end(told: Incident, left: Incident) -> Incident:
 def last_message(
     thread: Thread, others: Sequence[Incident], now: float, *, merged: bool
 ) -> Incident:
-    """Return the end of what was told. The incident may have had other causes since."""
+    """Return the end of what was reported. The incident may have had other causes since."""
     told, latest = thread.told, thread.latest
     ended_at = thread.state.quiet_since or now
     if latest.accepted:

@@ -23,7 +23,7 @@ class Scope(Struct, frozen=True):
     """The user's selection of series.
 
     ``selector`` has label matchers such as ``job="etcd"``. ``label`` is the label that holds the
-    cluster name, and ``name`` stands in for it where the series have none.
+    cluster name, and ``name`` replaces it where the series have none.
     """
 
     selector: str = ""
