@@ -1,4 +1,4 @@
-"""The agent restarts while an older and a more severe incident are open."""
+"""The agent restarts after a missing member's incident has become a lost quorum."""
 
 import pytest
 from tests.simulation.run import events_of
@@ -18,4 +18,6 @@ SCENARIO = """cluster m1 m2 m3 leader=m1 term=5 writes=50/s
 def test_the_lost_quorum_keeps_its_incident_and_does_not_page_again():
     events = [event for event in events_of(parse(SCENARIO)) if event.incident]
 
-    assert [e.kind.value for e in events if e.incident.cause == "quorum-lost"] == ["opened"]
+    assert [e.kind.value for e in events if e.incident.cause == "quorum-lost"] == ["changed"]
+    assert len({event.incident.id for event in events}) == 1
+    assert all(event.incident.open for event in events)
