@@ -146,6 +146,6 @@ def scraping(lab: Lab) -> dict[str, object]:
 async def annotations(url: str) -> set[str]:
     """Return the incidents that Grafana marks for a cluster without the label ``cluster``."""
     expr = grafana.board("cluster")["annotations"]["list"][1]["expr"]
-    expr = expr.replace("$cluster", "").replace("$namespace", "")
+    expr = expr.replace("$k8s_cluster_name", "").replace("$cluster", "").replace("$namespace", "")
     assert not await query(url, expr.replace("$job", "another"))
     return {one["metric"]["incident"] for one in await query(url, expr.replace("$job", "etcd"))}

@@ -272,7 +272,14 @@ _NO_RESPONSE_REASONS = {
     explains=(
         on_any_subject("quorum-lost", "quorum-margin-zero", before=UNLIMITED_SECONDS, within=30),
         on_any_subject(*WRITES, "member-unreachable", before=UNLIMITED_SECONDS, within=30),
-        on_any_subject("member-down", "member-frozen", before=UNLIMITED_SECONDS, within=10),
+        # A member that is still missing can be diagnosed only once others respond again.
+        on_any_subject(
+            "member-down",
+            "member-frozen",
+            before=UNLIMITED_SECONDS,
+            within=10,
+            may_start_after_cause=True,
+        ),
         on_any_subject(*ELECTIONS, *KUBERNETES, before=UNLIMITED_SECONDS, within=60),
     ),
     kubernetes="writes stop",
