@@ -1,4 +1,4 @@
-"""Values that a released chart took produce the same objects today.
+"""Values that a released chart took produce the same objects today, apart from one added port.
 
 tests/recorded/charts/ has the chart of each release.
 """
@@ -26,6 +26,15 @@ VALUES = {
 }
 
 
+def add_http_port_of_talos(objects):
+    metrics, talos = ({"port": port, "protocol": "TCP"} for port in (2381, 2383))
+    policies = (one for one in objects if one["kind"] == "NetworkPolicy")
+    for rule in (rule for policy in policies for rule in policy["spec"].get("egress", ())):
+        ports = rule.get("ports", [])
+        if metrics in ports and talos not in ports:
+            ports.insert(ports.index(metrics) + 1, talos)
+
+
 @pytest.mark.parametrize("values", VALUES.values(), ids=VALUES)
 @pytest.mark.parametrize("released", RELEASED, ids=lambda path: path.stem)
 def test_objects_are_unchanged(released, values, tmp_path):
@@ -39,6 +48,7 @@ def test_objects_are_unchanged(released, values, tmp_path):
     described = yaml.safe_load((CHART / "Chart.yaml").read_text()) | version
     (today / "Chart.yaml").write_text(yaml.safe_dump(described))
     expected = chart(values, source=released).objects
+    add_http_port_of_talos(expected)
 
     assert chart(values, source=today).objects == expected
 
