@@ -11,7 +11,7 @@ from etcdscope.model.public.reshaping import Moment, moment
 from etcdscope.surfaces.report.availability import ServiceState
 from etcdscope.surfaces.report.history import ClusterHistory
 from etcdscope.surfaces.report.postmortem import Postmortem
-from etcdscope.surfaces.report.short_faults import ShortFaults, short_faults
+from etcdscope.surfaces.report.short_episodes import ShortFaults, short_faults
 
 
 class StatePeriodObject(Struct, frozen=True):

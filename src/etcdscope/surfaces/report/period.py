@@ -13,7 +13,7 @@ from etcdscope.model.text.formatting import elapsed, moment, share, size
 from etcdscope.surfaces.report.availability import Availability, ServiceState
 from etcdscope.surfaces.report.blocks import Block, ChartBlock, HeadingBlock, ListBlock, TableBlock
 from etcdscope.surfaces.report.history import ClusterHistory, DatabaseGrowth
-from etcdscope.surfaces.report.short_faults import short_faults
+from etcdscope.surfaces.report.short_episodes import short_faults
 
 CHARTS: Final = ("db-size", "db-in-use", "wal-fsync-p99", "linearizable-read")
 MOST_ROWS: Final = 20
