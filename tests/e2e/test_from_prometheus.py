@@ -64,7 +64,9 @@ async def test_a_dead_member_is_named_live_and_afterwards(
     (opened,) = watch.events("opened", cause="member-down")
     broken, healthy = replay.json["clusters"]
     (incident,) = (one for one in broken["incidents"] if exact or one["cause"] == "member-down")
-    assert len(watch.complaints) == 2, "how each cluster was grouped"
+    *groupings, about_rules = watch.complaints
+    assert len(groupings) == 2
+    assert "clusters that share a job" in about_rules
     assert incident["cause"] == "member-down"
     assert incident["subject"]["member_id"] == opened["subject"]["member_id"]
     assert [alert["names_cause"] for alert in broken["alerts"]] == [True]

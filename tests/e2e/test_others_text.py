@@ -6,6 +6,7 @@ import re
 from collections.abc import AsyncIterator
 from pathlib import Path
 
+import grpc
 import pytest
 from tests.deadline import HANG_S
 from tests.e2e.agents import Receiver, agent
@@ -35,7 +36,9 @@ async def _status(_: Message, __: object) -> Message:
     )
 
 
-async def _range(asked: Message, _: object) -> Message:
+async def _range(asked: Message, context) -> Message:
+    if not asked.serializable:  # one of two voters is no quorum
+        await context.abort(grpc.StatusCode.UNAVAILABLE, "etcdserver: request timed out")
     end = asked.range_end or asked.key + b"\0"
     found = [key for key in KEYS if asked.key <= key and (end == b"\0" or key < end)]
     answer = method("KV", "Range").answer(header=HEADER, count=len(found))

@@ -20,7 +20,7 @@ from etcdscope.sinks.matchers import parse_matchers
 from etcdscope.sinks.notification import closing_event
 from etcdscope.sinks.outbox import Outbox
 from etcdscope.sinks.tracking import ClusterLabels
-from etcdscope.surfaces.report.short_faults import ShortFaults, short_faults
+from etcdscope.surfaces.report.short_episodes import ShortFaults, short_faults
 
 CATALOG = {detector.id: detector for detector in DETECTORS}
 CONTEXT = Context("c1", {name: name for name in ("m1", "m2", "m3")}, {})
