@@ -44,8 +44,8 @@ from etcdscope.diagnose.step import FLEET_IDLE_INTERVAL_SECONDS, State
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.signal import BACKEND_COMMIT, SCRAPED, SERVER_ID, SERVER_VERSION, WAL_FSYNC
+from etcdscope.monitoring.scraped import ScrapedEngine
 from etcdscope.prometheus.client import PrometheusAccess, PrometheusClient
-from etcdscope.scraped import ScrapedEngine
 from etcdscope.sources.prometheus.discovery import TargetDiscovery
 from etcdscope.sources.prometheus.history import PrometheusHistory
 from etcdscope.sources.prometheus.live import WARM_UP_SECONDS, Poller

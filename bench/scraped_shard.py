@@ -24,8 +24,8 @@ from bench.scraped import INTERVAL, Body, named
 from etcdscope.cli.gc_tuning import collect
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import FLEET_IDLE_INTERVAL_SECONDS, State
+from etcdscope.monitoring.scraped import ScrapedEngine
 from etcdscope.prometheus.client import PrometheusAccess, PrometheusClient
-from etcdscope.scraped import ScrapedEngine
 from etcdscope.sources.prometheus.discovery import TargetDiscovery
 from etcdscope.sources.prometheus.history import PrometheusHistory
 from etcdscope.sources.prometheus.live import WARM_UP_SECONDS, Poller

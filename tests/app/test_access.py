@@ -12,9 +12,9 @@ from tests.kubernetes.stacked import kubernetes
 
 from etcdscope.app.access import EtcdRoute, route_to
 from etcdscope.app.settings import Settings
-from etcdscope.clock import SystemClock
 from etcdscope.etcd.settings import Access
 from etcdscope.kubernetes.kubeconfig import KubernetesSettings
+from etcdscope.runtime.clock import SystemClock
 
 pytestmark = pytest.mark.system
 Asked = tuple[FakeKubernetes, Settings]

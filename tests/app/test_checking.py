@@ -11,12 +11,12 @@ from tests.etcd.servers import free_port, grpc_server
 from etcdscope.app import checking
 from etcdscope.app.checking import Checked, check
 from etcdscope.app.settings import Settings
-from etcdscope.clock import SystemClock
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import FIRST_POLLS_SECONDS
 from etcdscope.etcd.proto import Message
 from etcdscope.etcd.settings import Access
 from etcdscope.model.source import SourceName
+from etcdscope.runtime.clock import SystemClock
 
 pytestmark = pytest.mark.system  # the agent's own intervals pass
 

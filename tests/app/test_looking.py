@@ -10,10 +10,10 @@ from tests.etcd.servers import counting, grpc_server
 
 from etcdscope.app.settings import Settings
 from etcdscope.app.watching import open_engine
-from etcdscope.clock import SystemClock
 from etcdscope.etcd.settings import Access
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation
+from etcdscope.runtime.clock import SystemClock
 
 pytestmark = pytest.mark.system  # the agent's own intervals pass
 

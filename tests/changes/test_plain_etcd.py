@@ -14,7 +14,6 @@ from tests.e2e.commands import run, running
 from tests.undelete.running import SECRET, compact, delete_prefix, revision_of, undelete
 
 from etcdscope.app.changes import stored_revisions
-from etcdscope.clock import SystemClock
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.channel import MAX_RESPONSE_BYTES
 from etcdscope.model.commands.changes import ChangeQuery
@@ -22,6 +21,7 @@ from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
 from etcdscope.net.endpoint import parse_endpoint
+from etcdscope.runtime.clock import SystemClock
 from etcdscope.sources.registry.changes import cluster, scopes
 from etcdscope.sources.registry.changes.cluster import HistoryScan
 from etcdscope.sources.registry.changes.times import RevisionTimes

@@ -25,11 +25,11 @@ from etcdscope.cli.configuration.file import read
 from etcdscope.cli.configuration.settings import access_of, limits_of, only, settings_of
 from etcdscope.cli.errors import complaint
 from etcdscope.cli.serve import Agent, Receivers, agent_settings
-from etcdscope.clock import SystemClock
 from etcdscope.etcd.errors import EtcdError, SettingsError
 from etcdscope.model.public.contract import schema
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
+from etcdscope.runtime.clock import SystemClock
 from etcdscope.sinks.receivers.webhook import WebhookOptions
 from etcdscope.surfaces import upgrade
 from etcdscope_lab.spec import LabError

@@ -22,7 +22,6 @@ from etcdscope.diagnose.step import (
     State,
     step,
 )
-from etcdscope.engine import TICK_SECONDS
 from etcdscope.model.cluster import Alarm, Member, MemberList
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Step
@@ -41,6 +40,7 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
+from etcdscope.monitoring.engine import TICK_SECONDS
 from etcdscope.runbooks.incidents import fit_to
 
 Sweeps = Sequence[tuple[float, tuple[Reading, ...]]]

@@ -19,7 +19,6 @@ from tests.etcd.writer import Writer
 from tests.sources.registry.fakes import Time
 from tests.sources.registry.recorded import agrees, expected, snapshot
 
-from etcdscope.clock import SystemClock
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.families.database.registry import registry_growing
 from etcdscope.diagnose.runner import run_detectors
@@ -30,6 +29,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal import RAFT_LEAD, RAFT_STATE, STATUS_SECONDS
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT
+from etcdscope.runtime.clock import SystemClock
 from etcdscope.sources.registry import offline
 from etcdscope.sources.registry.least_busy import least_busy
 from etcdscope.sources.registry.live import Scan, ScanLimits

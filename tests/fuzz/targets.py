@@ -47,13 +47,13 @@ from etcdscope.model.public import contract
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import HASHED, MEMBER_LIST
 from etcdscope.model.source import SourceName
+from etcdscope.monitoring.scraped import ScrapedJudge
 from etcdscope.net.endpoint import parse_endpoint
 from etcdscope.net.http2 import Http2Connection
 from etcdscope.net.http_connection import FragmentedAnswerError, HttpConnection, LongAnswerError
 from etcdscope.net.http_pool import HttpAnswer
 from etcdscope.prometheus.client import PrometheusAccess, PrometheusClient
 from etcdscope.prometheus.errors import PrometheusError
-from etcdscope.scraped import ScrapedJudge
 from etcdscope.sources.kubernetes import apiserver
 from etcdscope.sources.logs.lines import Splitter
 from etcdscope.sources.logs.source import LogSource

@@ -8,7 +8,6 @@ from tests.live.watched import agent_for, watching
 from tests.versions import SERIES
 
 from etcdscope.app.settings import Settings
-from etcdscope.clock import SystemClock
 from etcdscope.detect.facts.deletions import last_deletion
 from etcdscope.etcd.client import EtcdClient
 from etcdscope.etcd.settings import Access, Security
@@ -16,6 +15,7 @@ from etcdscope.model.finding import Severity
 from etcdscope.model.signal import KEYS
 from etcdscope.model.source import SourceName
 from etcdscope.model.values.deletion import DeletedGroup
+from etcdscope.runtime.clock import SystemClock
 from etcdscope.sources.registry import deleted_keys
 from etcdscope.sources.registry.deleted_keys import KeyComparison
 from etcdscope_lab.cluster import Lab, LabSpec

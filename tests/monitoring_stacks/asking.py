@@ -19,8 +19,8 @@ from etcdscope.diagnose.step import State
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.model.finding import SELF
 from etcdscope.model.incident import warnings_and_critical
+from etcdscope.monitoring.scraped import ScrapedEngine
 from etcdscope.prometheus.client import PrometheusAccess, PrometheusClient
-from etcdscope.scraped import ScrapedEngine
 from etcdscope.sources.prometheus.discovery import TargetDiscovery
 from etcdscope.sources.prometheus.history import PrometheusHistory
 from etcdscope.sources.prometheus.live import Poller

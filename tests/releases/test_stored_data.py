@@ -13,14 +13,14 @@ from tests.inputs.packings import PACKINGS
 from tests.releases.specimens import specimens
 
 from etcdscope.app.replaying import replay
-from etcdscope.clock import SystemClock
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State
-from etcdscope.fleet import ClusterWatcher, SharedParts
 from etcdscope.model.finding import Severity
 from etcdscope.model.protocols import StoreError
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
+from etcdscope.monitoring.fleet import ClusterWatcher, SharedParts
+from etcdscope.runtime.clock import SystemClock
 from etcdscope.sinks.queue_file import QueueFile
 from etcdscope.store import database
 from etcdscope.store.archive import Archive

@@ -9,7 +9,7 @@ from tests.virtual_time import T0
 
 from etcdscope.app.initial_state import initial_state
 from etcdscope.model.incident import EventKind, Level
-from etcdscope.scraped import ScrapedJudge
+from etcdscope.monitoring.scraped import ScrapedJudge
 from etcdscope.sources.prometheus.history import Span
 
 pytestmark = pytest.mark.replay

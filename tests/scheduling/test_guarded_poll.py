@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from tests.test_engine import M1, Fake
+from tests.monitoring.test_engine import M1, Fake
 from tests.virtual_time import T0, VirtualClock, VirtualLoop
 
 from etcdscope.model.reading import Failure

@@ -19,10 +19,10 @@ from etcdscope.app.settings import Settings
 from etcdscope.app.storage import UNKNOWN
 from etcdscope.app.watching import open_engine
 from etcdscope.diagnose.step import State
-from etcdscope.engine import Engine
 from etcdscope.etcd.settings import Access
 from etcdscope.model.episode import NO_WAITS
 from etcdscope.model.incident import Event, Verdict
+from etcdscope.monitoring.engine import Engine
 from etcdscope.scheduling.process_budget import Demand, ProcessBudget
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.notification import Notification

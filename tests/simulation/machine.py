@@ -9,8 +9,8 @@ from unittest.mock import patch
 
 from tests.virtual_time import T0, VirtualLoop
 
+from etcdscope.runtime.threads import complete
 from etcdscope.store.worker import Worker
-from etcdscope.threads import complete
 
 
 class InlineWorker(Worker):
@@ -33,7 +33,9 @@ def virtual_machine(loop: VirtualLoop) -> Iterator[None]:
         return loop.create_task(InlineWorker("blocking").do(work))
 
     replacements = {
-        "etcdscope.clock.time": SimpleNamespace(monotonic=loop.time, time=lambda: T0 + loop.time()),
+        "etcdscope.runtime.clock.time": SimpleNamespace(
+            monotonic=loop.time, time=lambda: T0 + loop.time()
+        ),
         "etcdscope.sources.poll.perf_counter": loop.time,
         "etcdscope.sources.probe.perf_counter": loop.time,
         "etcdscope.sinks.queue.in_thread": in_thread,

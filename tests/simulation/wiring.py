@@ -13,10 +13,10 @@ from tests.simulation.sources import simulated
 from tests.simulation.world import World
 
 from etcdscope.app.access import EtcdRoute
-from etcdscope.engine import Engine
 from etcdscope.model.reading import Observation
 from etcdscope.model.records import replace
 from etcdscope.model.source import FLEET_SCRAPE_SECONDS, SourceName
+from etcdscope.monitoring.engine import Engine
 from etcdscope.sources.hashes import HashesSource
 from etcdscope.sources.liveness import LivenessSource
 

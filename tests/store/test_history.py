@@ -25,12 +25,12 @@ from etcdscope.model.persisted import HighWaterMark, IdentityChange, KnownMember
 from etcdscope.model.protocols import Evaluation, StoreError, StoreHealth
 from etcdscope.model.records import replace
 from etcdscope.model.signal import TABLE
+from etcdscope.runtime.threads import Breaks
 from etcdscope.store.archive import Archive
 from etcdscope.store.charts import Wanted
 from etcdscope.store.database import FILE
 from etcdscope.store.history import History
 from etcdscope.store.settings import StoreSettings
-from etcdscope.threads import Breaks
 
 C = "10e5e39849dab251"
 EVER = (0.0, 1e12)

@@ -2,15 +2,15 @@
 
 from pathlib import Path
 
-from etcdscope.clock import SystemClock
 from etcdscope.diagnose.step import State
-from etcdscope.engine import Engine
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import DB_BYTES, DB_BYTES_LONG
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
+from etcdscope.monitoring.engine import Engine
+from etcdscope.runtime.clock import SystemClock
 from etcdscope.store.history import History
 from etcdscope.store.long_series import restored
 from etcdscope.store.sampler import Sampler

@@ -10,8 +10,8 @@ from etcdscope.app.live import serve
 from etcdscope.app.settings import Settings
 from etcdscope.diagnose.step import State
 from etcdscope.etcd.settings import Access
-from etcdscope.fleet import Publish
 from etcdscope.model.incident import Event, Level
+from etcdscope.monitoring.fleet import Publish
 from etcdscope.surfaces.web.server import Served
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.runaway import rewrite_configmaps

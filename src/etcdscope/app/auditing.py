@@ -26,7 +26,6 @@ from etcdscope.audit.policy import AuditPolicy
 from etcdscope.audit.probes import PortProber
 from etcdscope.audit.report import AuditReport, SecretCount, check_of, report_of
 from etcdscope.audit.targets import targets_of, with_local_pids
-from etcdscope.clock import SystemClock
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.nodes import pods
 from etcdscope.detect.families.members.security import certificate_expiring
@@ -37,8 +36,9 @@ from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.kubernetes import APISERVER
+from etcdscope.runtime.clock import SystemClock
+from etcdscope.runtime.threads import in_thread
 from etcdscope.sources.kubernetes.own_node import local_ca_certificates
-from etcdscope.threads import in_thread
 
 SECRET_CHECKS: Final = frozenset({"secrets-encrypted", "encryption-provider"})
 _TLS_BEFORE: Final = {"1.2": "1.1", "1.3": "1.2"}

@@ -8,13 +8,13 @@ from etcdscope.app.access import endpoints_of, route_to
 from etcdscope.app.checking import check
 from etcdscope.app.settings import Settings
 from etcdscope.app.watching import open_sources
-from etcdscope.clock import SystemClock
 from etcdscope.diagnose.step import State
 from etcdscope.loadtest.options import LoadOptions, OnProgress
 from etcdscope.loadtest.runner import LoadTest
 from etcdscope.loadtest.safety import LoadPlan, plan_load
 from etcdscope.model.commands.bench import BenchResult
 from etcdscope.model.timeseries.window import Window
+from etcdscope.runtime.clock import SystemClock
 
 # The deadline of setup and cleanup, which have to work on a slow cluster too.
 SETUP_SECONDS: Final = 10.0

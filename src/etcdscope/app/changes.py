@@ -7,13 +7,13 @@ from typing import Final
 
 from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
 from etcdscope.app.settings import Settings
-from etcdscope.clock import SystemClock
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.clients import Clients
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import CURRENT_REVISION
+from etcdscope.runtime.clock import SystemClock
 from etcdscope.sources.registry.least_busy import least_busy
 
 READ_SECONDS: Final = 30.0

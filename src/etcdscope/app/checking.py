@@ -9,7 +9,6 @@ from msgspec import Struct
 from etcdscope.app.auxiliary import read_logs
 from etcdscope.app.settings import Settings
 from etcdscope.app.watching import open_engine
-from etcdscope.clock import SystemClock
 from etcdscope.detect.facts.apiservers import all_apiservers_lost_etcd, any_apiserver_ready
 from etcdscope.detect.facts.disk import has_fsync_samples
 from etcdscope.detect.facts.hashes import (
@@ -35,7 +34,6 @@ from etcdscope.detect.families.kubernetes.apiservers import apiserver_unready
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import in_doubt, is_unobserved, unpolled_members
 from etcdscope.diagnose.verdict import verdict as verdict_of
-from etcdscope.engine import Engine
 from etcdscope.etcd.settings import DEFAULT_ENDPOINTS
 from etcdscope.model.finding import BlindSpot, Limits, Severity, Subject
 from etcdscope.model.incident import Event, Incident, Level, MemberState, Verdict
@@ -45,6 +43,8 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import APISERVER_START, KUBE_LEASES, KUBERNETES
 from etcdscope.model.source import DEFAULT_SCRAPE_SECONDS, FAST_POLL_SOURCES, SourceName
 from etcdscope.model.timeseries.window import Window
+from etcdscope.monitoring.engine import Engine
+from etcdscope.runtime.clock import SystemClock
 
 # `check` polls a troubled cluster for at most so many seconds.
 TIMEOUT = 5.0

@@ -9,9 +9,9 @@ from etcdscope.app.scraped_settings import settings_of
 from etcdscope.app.settings import Settings
 from etcdscope.app.storage import resume
 from etcdscope.app.watcher_factory import WatcherFactory
-from etcdscope.fleet import REPORT_EVERY, ClusterWatcher, loop_on_time
 from etcdscope.model.finding import SELF
 from etcdscope.model.incident import warnings_and_critical
+from etcdscope.monitoring.fleet import REPORT_EVERY, ClusterWatcher, loop_on_time
 from etcdscope.sources.prometheus.naming import fingerprints
 
 if TYPE_CHECKING:

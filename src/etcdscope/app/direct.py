@@ -10,14 +10,14 @@ from etcdscope.app.settings import Settings
 from etcdscope.app.watching import open_engine
 from etcdscope.detect.families.agent.unseen import cluster_unobserved
 from etcdscope.diagnose.step import State
-from etcdscope.engine import Deliver
-from etcdscope.fleet import RunningEngine
 from etcdscope.model.incident import warnings_and_critical
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.protocols import LoopClock
 from etcdscope.model.reading import Observation
+from etcdscope.monitoring.engine import Deliver
+from etcdscope.monitoring.fleet import RunningEngine
+from etcdscope.monitoring.scraped import ScrapedEngine
 from etcdscope.scheduling.process_budget import ProcessBudget
-from etcdscope.scraped import ScrapedEngine
 from etcdscope.sources.prometheus.live import Poller
 
 log = logging.getLogger(__name__)

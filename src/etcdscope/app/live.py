@@ -21,14 +21,14 @@ from etcdscope.app.storage import (
 )
 from etcdscope.app.watcher_factory import Troubled, WatcherFactory
 from etcdscope.app.web import Ready, serve_http, show_agents
-from etcdscope.clock import SystemClock
 from etcdscope.diagnose.step import State
-from etcdscope.fleet import (
+from etcdscope.model.incident import Event
+from etcdscope.monitoring.fleet import (
     Named,
     Publish,
     SharedParts,
 )
-from etcdscope.model.incident import Event
+from etcdscope.runtime.clock import SystemClock
 
 if TYPE_CHECKING:
     from etcdscope.app.reloading import ConfigReloader

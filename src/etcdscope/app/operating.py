@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Protocol
 from etcdscope.app.checking import check
 from etcdscope.app.cluster_session import ClusterSession, open_session
 from etcdscope.app.settings import Settings
-from etcdscope.clock import SystemClock
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.commands.operation import OperationRequest, OperationResult, OperationStatus
 from etcdscope.model.knowledge.rbac import with_rule
@@ -33,6 +32,7 @@ from etcdscope.runbooks.fix import QUOTA_EXHAUSTED, plan_fix, plan_member_fix
 from etcdscope.runbooks.leadership import plan_leader_move
 from etcdscope.runbooks.preconditions import Readiness, evaluate, fills_quota
 from etcdscope.runbooks.space import filled_by_live_data, plan_defragmentation, sufficient_quota
+from etcdscope.runtime.clock import SystemClock
 
 if TYPE_CHECKING:
     from etcdscope.diagnose.step import State

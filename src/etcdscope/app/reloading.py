@@ -12,8 +12,8 @@ from typing import Final, Protocol
 from etcdscope.app.settings import Settings
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.text import read_text
+from etcdscope.runtime.threads import Lane, in_thread
 from etcdscope.surfaces.web.control import ReloadStatus, UseTokens
-from etcdscope.threads import Lane, in_thread
 
 log = logging.getLogger(__name__)
 

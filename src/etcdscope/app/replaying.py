@@ -5,12 +5,12 @@ from pathlib import Path
 
 from etcdscope.app.initial_state import initial_state
 from etcdscope.diagnose.step import State, step
-from etcdscope.fleet import Publish
 from etcdscope.model.finding import Limits
 from etcdscope.model.incident import Incident
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.signal import RESUMED
 from etcdscope.model.source import SourceName
+from etcdscope.monitoring.fleet import Publish
 
 
 async def replay(path: Path, publish: Publish, limits: Mapping[str, Limits] | None = None) -> str:

@@ -13,9 +13,9 @@ from etcdscope.diagnose.verdict import verdict
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
+from etcdscope.monitoring.scraped import ScrapedJudge
 from etcdscope.prometheus.client import PrometheusClient
 from etcdscope.prometheus.errors import PrometheusError
-from etcdscope.scraped import ScrapedJudge
 from etcdscope.sources.prometheus.alerts import alerts_for_cluster, fetch_fired_alerts
 from etcdscope.sources.prometheus.clusters import (
     describe_grouping,

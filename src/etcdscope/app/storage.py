@@ -7,11 +7,11 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from etcdscope.app.settings import Settings
-from etcdscope.fleet import ClusterWatcher
 from etcdscope.model.protocols import Clock, StoreError
 from etcdscope.model.reading import Observation
 from etcdscope.model.signal import SINK_DROPPED, SINK_FAILING, STORE_FAILING
-from etcdscope.threads import in_thread
+from etcdscope.monitoring.fleet import ClusterWatcher
+from etcdscope.runtime.threads import in_thread
 
 if TYPE_CHECKING:
     from etcdscope.model.incident import Incident

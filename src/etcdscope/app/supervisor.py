@@ -24,11 +24,11 @@ from etcdscope.app.settings import Assignment, Settings, Workers
 from etcdscope.app.share import Share, balanced
 from etcdscope.app.storage import make_outbox, own_data_dir, reconfigure_outbox
 from etcdscope.app.web import control_of
-from etcdscope.clock import SystemClock
 from etcdscope.diagnose.step import State
-from etcdscope.fleet import Named, bugs_logged
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.records import replace
+from etcdscope.monitoring.fleet import Named, bugs_logged
+from etcdscope.runtime.clock import SystemClock
 from etcdscope.sinks.notification import closing_event
 from etcdscope.sinks.relay import ASSIGNMENT, HEALTH, Relayed, StillOpen, framed, relayed
 from etcdscope.sinks.tracking import ClusterLabels

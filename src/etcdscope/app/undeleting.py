@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
 from etcdscope.app.cluster_session import KEY_PAGE_SECONDS, ClusterSession
 from etcdscope.app.settings import Settings
-from etcdscope.clock import SystemClock
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.model.commands.operation import OperationResult, OperationStatus
 from etcdscope.model.commands.undelete import UndeleteRequest, UndeleteResult
 from etcdscope.model.protocols import Clock
+from etcdscope.runtime.clock import SystemClock
 from etcdscope.sources.registry.selection import may_select_objects
 from etcdscope.undelete.guard import NO_CONNECTION, ClusterGuard
 from etcdscope.undelete.plain import PlainTarget

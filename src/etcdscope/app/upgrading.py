@@ -11,7 +11,6 @@ from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
 from etcdscope.app.checking import check
 from etcdscope.app.local_members import with_surroundings
 from etcdscope.app.settings import Settings
-from etcdscope.clock import SystemClock
 from etcdscope.detect.facts.nodes import kubernetes_fact, pods
 from etcdscope.detect.facts.place import detect_platform
 from etcdscope.diagnose.upgrade.judge import evaluate_upgrade
@@ -40,6 +39,8 @@ from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.kubernetes import ETCD, BackupJob, BackupSnapshot
 from etcdscope.reference import places, step
 from etcdscope.runbooks.advice import advise
+from etcdscope.runtime.clock import SystemClock
+from etcdscope.runtime.threads import in_thread
 from etcdscope.sources.hashes import AUTH_FAILURES
 from etcdscope.sources.pages import PageFetcher, page_url
 from etcdscope.sources.procfs.files import Files
@@ -51,7 +52,6 @@ from etcdscope.sources.start_options import (
     is_snapshot,
     read_files,
 )
-from etcdscope.threads import in_thread
 
 if TYPE_CHECKING:
     from etcdscope.diagnose.step import State

@@ -19,16 +19,16 @@ from etcdscope.app.storage import (
 from etcdscope.app.watching import open_engine
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import FLEET_IDLE_INTERVAL_SECONDS, IDLE_INTERVAL_SECONDS, State
-from etcdscope.engine import Deliver
-from etcdscope.fleet import (
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.model.reading import Observation
+from etcdscope.monitoring.engine import Deliver
+from etcdscope.monitoring.fleet import (
     ClusterWatcher,
     Named,
     Open,
     RunningEngine,
     SharedParts,
 )
-from etcdscope.inputs.errors import SettingsError
-from etcdscope.model.reading import Observation
 from etcdscope.scheduling.process_budget import ProcessBudget
 from etcdscope.store.keyspace_counts import KeyspaceCounts
 from etcdscope.store.locations import EtcdLocations

@@ -16,7 +16,6 @@ from etcdscope.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS
 from etcdscope.detect.families.database.deletions import keys_deleted
 from etcdscope.detect.families.links.advertised import urls_to_probe
 from etcdscope.diagnose.step import IDLE_INTERVAL_SECONDS, State
-from etcdscope.engine import TICK_SECONDS, Deliver, Engine
 from etcdscope.etcd.clients import POLL_DEADLINE_SECONDS, Clients
 from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.settings import Access
@@ -27,6 +26,7 @@ from etcdscope.model.signal import PLACE
 from etcdscope.model.source import FLEET_SCRAPE_SECONDS
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT
+from etcdscope.monitoring.engine import TICK_SECONDS, Deliver, Engine
 from etcdscope.runbooks.connection import DirectConnection, DiscoveredConnection
 from etcdscope.runbooks.incidents import fit_to
 from etcdscope.scheduling.process_budget import ProcessBudget

@@ -8,9 +8,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from etcdscope.app.settings import Settings
-from etcdscope.clock import SystemClock
-from etcdscope.fleet import ClusterWatcher, SharedParts
 from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
+from etcdscope.monitoring.fleet import ClusterWatcher, SharedParts
+from etcdscope.runtime.clock import SystemClock
 from etcdscope.store.bench_records import BenchRecords
 
 if TYPE_CHECKING:

@@ -18,9 +18,9 @@ from etcdscope.model.knowledge.certificates import WARNING_SHARE
 from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import host_of, is_loopback
 from etcdscope.net.endpoint import Endpoint
+from etcdscope.runtime.threads import in_thread
 from etcdscope.sources.ports import MAX_URLS
 from etcdscope.sources.tcp_probe import advertised_port
-from etcdscope.threads import in_thread
 
 _NO_CONNECTION: Final = "etcdscope cannot connect to it from here; run the audit on its host"
 

@@ -20,7 +20,7 @@ from etcdscope.etcd.clients import Clients
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.snapshot_marks import Mark, mark_of
 from etcdscope.inputs.errors import reason_of
-from etcdscope.threads import in_thread
+from etcdscope.runtime.threads import in_thread
 
 _IDLE_SECONDS: Final = 60.0  # the transfer has no time limit while data arrives
 

@@ -27,7 +27,7 @@ from etcdscope.etcd.snapshot_summary import CHANGED
 from etcdscope.inputs.age import Identities
 from etcdscope.inputs.errors import FileContentError, UnsupportedPackingError, reason_of
 from etcdscope.model.records import replace
-from etcdscope.threads import in_thread
+from etcdscope.runtime.threads import in_thread
 
 _CORRUPT_ALARM: Final = (
     "It was taken under a CORRUPT alarm, so it may hold wrong data. Prefer an earlier snapshot."

@@ -219,7 +219,7 @@ async def _save(
     from etcdscope.app.access import endpoints_of, route_to
     from etcdscope.backup.save import save_snapshot
     from etcdscope.backup.source_member import choose_member
-    from etcdscope.clock import SystemClock
+    from etcdscope.runtime.clock import SystemClock
 
     async with AsyncExitStack() as stack:
         route = await route_to(settings, SystemClock(), stack)

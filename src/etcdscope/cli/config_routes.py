@@ -17,7 +17,6 @@ from etcdscope.cli.configuration.matcher_warnings import KnownCluster, matcher_w
 from etcdscope.cli.configuration.receiver_settings import NONE_GIVEN, receivers_of, verify_receivers
 from etcdscope.cli.configuration.thresholds import default_thresholds
 from etcdscope.cli.output import notice, write_json
-from etcdscope.clock import SystemClock
 from etcdscope.diagnose.accepting import acceptance_of
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.acceptance import AcceptedCauses
@@ -27,6 +26,7 @@ from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.incident_labels import AGENT_CAUSES, UNNAMED
 from etcdscope.model.records import replace
 from etcdscope.model.text.printable import one_line
+from etcdscope.runtime.clock import SystemClock
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.matchers import BUILT_IN_LABELS, CAUSE_LABELS, parse_matchers
 from etcdscope.sinks.outbox import Outbox

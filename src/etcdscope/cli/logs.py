@@ -60,9 +60,9 @@ async def _of_pods(cluster: Cluster, folder: Path) -> tuple[tuple[str, ...], str
     """
     from etcdscope.app.access import route_to
     from etcdscope.cli.configuration.settings import settings_of
-    from etcdscope.clock import SystemClock
     from etcdscope.etcd.errors import SettingsError
     from etcdscope.model.knowledge.place import platform_from_flags
+    from etcdscope.runtime.clock import SystemClock
     from etcdscope.sources.kubernetes.pod_logs import save_logs
 
     settings, notices = settings_of(cluster)

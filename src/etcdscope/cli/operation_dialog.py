@@ -9,9 +9,9 @@ from etcdscope.model.commands.operation import CompletedAction, OperationResult
 from etcdscope.model.plan import Action, ClusterState
 from etcdscope.model.text.formatting import duration
 from etcdscope.runbooks.caveats import write_outage
+from etcdscope.runtime.threads import in_thread
 from etcdscope.surfaces.operation.text import Lines, paragraph, plan_lines, title
 from etcdscope.surfaces.spans import unstyled
-from etcdscope.threads import in_thread
 
 
 class TerminalDialog:

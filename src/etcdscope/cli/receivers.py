@@ -20,10 +20,10 @@ from etcdscope.cli.configuration.receiver_settings import (
 )
 from etcdscope.cli.output import write_json
 from etcdscope.cli.running import run
-from etcdscope.clock import SystemClock
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.text.printable import one_line
+from etcdscope.runtime.clock import SystemClock
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.trial import ReceiverReply, try_receiver
 

@@ -205,8 +205,8 @@ class RegistryQuery:
     async def _live(self, since: int) -> "KeyspaceCount":
         from etcdscope.app.access import route_to
         from etcdscope.cli.configuration.settings import settings_of
-        from etcdscope.clock import SystemClock
         from etcdscope.etcd.errors import EtcdError
+        from etcdscope.runtime.clock import SystemClock
 
         settings, notices = settings_of(self._cluster)
         notice(*notices)
@@ -241,7 +241,7 @@ class RegistryQuery:
     async def _scan(
         self, client: "EtcdClient", of: str, limits: "ScanLimits", since: int
     ) -> "KeyspaceCount":
-        from etcdscope.clock import SystemClock
+        from etcdscope.runtime.clock import SystemClock
         from etcdscope.sources.registry.live import Scan, ScanProgress
 
         stop = asyncio.Event()

@@ -199,7 +199,7 @@ class _LiveChanges:
         """Print the summaries, and return the last one."""
         from etcdscope.app.changes import connect_to_follower
         from etcdscope.cli.configuration.settings import settings_of
-        from etcdscope.clock import SystemClock
+        from etcdscope.runtime.clock import SystemClock
         from etcdscope.sources.registry.changes.cluster import HistoryScan
 
         settings, notices = settings_of(self.cluster)

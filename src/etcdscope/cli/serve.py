@@ -23,7 +23,7 @@ from etcdscope.inputs.paths import expand_path
 from etcdscope.model.records import replace
 
 if TYPE_CHECKING:
-    from etcdscope.fleet import Publish
+    from etcdscope.monitoring.fleet import Publish
 
 
 log = logging.getLogger(__name__)

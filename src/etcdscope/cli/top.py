@@ -22,7 +22,7 @@ from etcdscope.inputs.urls import without_invisible
 
 if TYPE_CHECKING:
     from etcdscope.app.settings import Settings
-    from etcdscope.fleet import Publish
+    from etcdscope.monitoring.fleet import Publish
     from etcdscope.surfaces.tui.timeline import Timeline
 
 # Snapshots of each cluster, at least: several clusters share the hour that one gets.

@@ -37,9 +37,9 @@ if TYPE_CHECKING:
 
     from etcdscope.app.settings import Settings
     from etcdscope.diagnose.step import State
-    from etcdscope.fleet import Named, Publish
     from etcdscope.model.finding import Limits
     from etcdscope.model.incident import Event
+    from etcdscope.monitoring.fleet import Named, Publish
     from etcdscope.surfaces.replay.report import ClusterReport
 
     Write = Callable[[Sequence[Event], str], None]

@@ -4,7 +4,6 @@ from collections.abc import Callable
 from math import floor, inf
 from typing import Final
 
-from etcdscope.clock import TimedEvent
 from etcdscope.model.protocols import Clock, Schedule, Source
 from etcdscope.model.source import (
     DEFAULT_SCRAPE_SECONDS,
@@ -12,6 +11,7 @@ from etcdscope.model.source import (
     FLEET_SCRAPE_SECONDS,
     SourceName,
 )
+from etcdscope.runtime.clock import TimedEvent
 
 # A response is overdue this long after the target's usual response time.
 OVERDUE_SECONDS: Final = 0.25

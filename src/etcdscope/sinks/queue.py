@@ -19,8 +19,8 @@ import msgspec
 
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
+from etcdscope.runtime.threads import in_thread
 from etcdscope.sinks.queue_file import QueueEntry, QueueFile, QueueFileError
-from etcdscope.threads import in_thread
 
 log = logging.getLogger(__name__)
 

@@ -30,8 +30,8 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import BACKUP
 from etcdscope.model.source import SourceName
 from etcdscope.model.values.kubernetes import BackupSnapshot
+from etcdscope.runtime.threads import in_thread
 from etcdscope.sources.poll import Poll
-from etcdscope.threads import in_thread
 
 log = logging.getLogger(__name__)
 

@@ -12,9 +12,9 @@ from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import CERTIFICATE, CERTIFICATE_END
 from etcdscope.model.source import SourceName
 from etcdscope.net.endpoint import Endpoint, parse_endpoint
+from etcdscope.runtime.threads import in_thread
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.tcp_probe import advertised_port
-from etcdscope.threads import in_thread
 
 READ_TIMEOUT_SECONDS = 3.0
 

@@ -11,13 +11,13 @@ from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.source import SourceName
 from etcdscope.net.endpoint import parse_endpoint
+from etcdscope.runtime.threads import Lane
 from etcdscope.sources.node_exporter import Exporter
 from etcdscope.sources.pages import PageFetcher
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.procfs.local import LocalProcesses
 from etcdscope.sources.procfs.sockets import Address, unmap_ipv4
 from etcdscope.sources.samples import MalformedError
-from etcdscope.threads import Lane
 
 # Addresses rarely change. A failed or timed-out lookup is also retried only after this time.
 DNS_CACHE_SECONDS = 60.0

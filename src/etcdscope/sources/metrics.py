@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 
-from etcdscope.budget import CpuBudget
 from etcdscope.etcd.call_counts import CallCounts
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.protocols import Schedule
@@ -20,6 +19,7 @@ from etcdscope.model.signal import (
     by_metric,
 )
 from etcdscope.model.source import DEFAULT_SCRAPE_SECONDS, FLEET_SCRAPE_SECONDS, SourceName
+from etcdscope.runtime.budget import CpuBudget
 from etcdscope.sources.exposition import IncrementalParser
 from etcdscope.sources.own_calls import OwnCallFilter
 from etcdscope.sources.pages import PageFetcher, UrlLookup, fetch_page, page_url

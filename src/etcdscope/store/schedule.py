@@ -9,8 +9,8 @@ from math import inf
 from threading import Lock as Mutex
 from typing import Final
 
+from etcdscope.runtime.threads import Breaks
 from etcdscope.store.worker import Worker
-from etcdscope.threads import Breaks
 
 # How long a notification or a reader waits for a write.
 WAIT_SECONDS: Final = 1.0

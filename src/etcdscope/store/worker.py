@@ -7,7 +7,7 @@ from concurrent.futures import Future
 from queue import SimpleQueue
 from typing import Any, Self, TypeVar
 
-from etcdscope.threads import complete
+from etcdscope.runtime.threads import complete
 
 T = TypeVar("T")
 

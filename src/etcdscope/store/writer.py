@@ -13,6 +13,7 @@ import apsw
 
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation, StoreError
+from etcdscope.runtime.threads import Breaks
 from etcdscope.store import flight, ledger, samples
 from etcdscope.store.chunks import LENGTH
 from etcdscope.store.codec import FrameError, FrameTally, decode, frames
@@ -27,7 +28,6 @@ from etcdscope.store.database import (
 from etcdscope.store.facts import UnknownFact
 from etcdscope.store.sampler import SLOT, Sampler, SampleStep
 from etcdscope.store.settings import StoreSettings
-from etcdscope.threads import Breaks
 
 log = logging.getLogger(__name__)
 

@@ -13,6 +13,7 @@ from etcdscope.etcd.history import MAX_REVISIONS, pairs_of
 from etcdscope.etcd.proto import Message
 from etcdscope.model.commands.undelete import DeletionCandidate, KeyState, UndeleteRequest
 from etcdscope.model.text.formatting import clock, count, day
+from etcdscope.runtime.threads import in_thread
 from etcdscope.sources.registry.bursts import last_large
 from etcdscope.sources.registry.deletion_history import (
     Deletion,
@@ -20,7 +21,6 @@ from etcdscope.sources.registry.deletion_history import (
     read_deletions,
     read_last_writes,
 )
-from etcdscope.threads import in_thread
 from etcdscope.undelete.accident import Accident, suggestion
 from etcdscope.undelete.errors import UndeleteError, UnknownStateError
 from etcdscope.undelete.guard import NO_CONNECTION, ClusterGuard

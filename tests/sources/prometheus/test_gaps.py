@@ -13,8 +13,8 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State
 from etcdscope.model.incident import EventKind, Level
 from etcdscope.model.records import replace
+from etcdscope.monitoring.scraped import ScrapedEngine
 from etcdscope.prometheus.client import Series
-from etcdscope.scraped import ScrapedEngine
 from etcdscope.sources.prometheus.grouping import group_into_clusters
 from etcdscope.sources.prometheus.history import PrometheusHistory
 from etcdscope.sources.prometheus.live import Poller

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from rich.console import Console
 
-    from etcdscope.fleet import Publish
+    from etcdscope.monitoring.fleet import Publish
     from etcdscope_lab.demo import Demo
     from etcdscope_lab.tour import ShowCaption, StopResult, TourStop, TourTiming
 

@@ -19,9 +19,9 @@ from etcdscope.cli.configuration.tables import (
     options,
     variables_of,
 )
-from etcdscope.clock import SystemClock
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.records import replace
+from etcdscope.runtime.clock import SystemClock
 from etcdscope.sinks.matchers import (
     MAX_MATCHERS,
     parse_matchers,

@@ -11,9 +11,9 @@ from etcdscope.cli.configuration.file_sd import FILE_SD
 from etcdscope.cli.configuration.matcher_warnings import KnownCluster, matcher_warnings
 from etcdscope.cli.configuration.tables import Keys
 from etcdscope.cli.configuration.thresholds import threshold_warnings
-from etcdscope.clock import SystemClock
 from etcdscope.model.finding import Severity
 from etcdscope.model.public.reshaping import moment
+from etcdscope.runtime.clock import SystemClock
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.matchers import BUILT_IN_LABELS, LabelMatcher, selects_cluster
 from etcdscope.sinks.named import NamedReceiver

@@ -16,6 +16,7 @@ from etcdscope.model.finding import Severity
 from etcdscope.model.protocols import Clock
 from etcdscope.model.text.printable import MAX_LINE_CHARS, one_line
 from etcdscope.model.text.redact import without_secrets
+from etcdscope.runtime.threads import in_thread
 from etcdscope.sinks.chat_text import fitting_lines, heading_of
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import (
@@ -25,7 +26,6 @@ from etcdscope.sinks.http import (
 )
 from etcdscope.sinks.notification import Message
 from etcdscope.sinks.receivers import receiver
-from etcdscope.threads import in_thread
 
 if TYPE_CHECKING:
     import apprise

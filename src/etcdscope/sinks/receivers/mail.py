@@ -21,6 +21,7 @@ from etcdscope.model.protocols import Clock, DeliveryError
 from etcdscope.model.text.addresses import split_url
 from etcdscope.model.text.printable import one_line
 from etcdscope.model.text.redact import without_secrets
+from etcdscope.runtime.threads import in_thread
 from etcdscope.sinks import summary_wording
 from etcdscope.sinks.chat_text import heading_of
 from etcdscope.sinks.deliver import ReceiverQueue
@@ -34,7 +35,6 @@ from etcdscope.sinks.http import (
 from etcdscope.sinks.notification import Message, Notification, Summary
 from etcdscope.sinks.receivers import receiver
 from etcdscope.sinks.wording import full_details, header_text
-from etcdscope.threads import in_thread
 
 TIMEOUT_SECONDS: Final = 30.0
 _KIND: Final = "email"

@@ -9,6 +9,7 @@ from time import monotonic
 from typing import BinaryIO
 
 from etcdscope.model.reading import Failure
+from etcdscope.runtime.threads import in_thread
 from etcdscope.sources.logs.lines import (
     BATCH_BYTES,
     CHUNK_BYTES,
@@ -18,7 +19,6 @@ from etcdscope.sources.logs.lines import (
     LinesError,
     Splitter,
 )
-from etcdscope.threads import in_thread
 
 # A batch is limited both in lines and in chunks, because lines may be long.
 _BATCH_LINES = 4000

@@ -9,7 +9,6 @@ from collections.abc import Awaitable, Callable, Iterator
 from time import perf_counter
 from typing import Final
 
-from etcdscope.budget import CpuBudget
 from etcdscope.etcd.logs.reader import LineTally, Reader, with_member
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Observation, Reading
@@ -17,6 +16,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal import LOG_EVENT
 from etcdscope.model.source import SourceName
 from etcdscope.model.values.logs import SERVER_STARTING, SKIPPED, LogEvent
+from etcdscope.runtime.budget import CpuBudget
 from etcdscope.sources.logs.condense import Condenser
 from etcdscope.sources.logs.lines import Lines, LinesError
 from etcdscope.sources.poll import Poll

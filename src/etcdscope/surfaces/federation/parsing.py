@@ -11,7 +11,7 @@ from typing import Any, cast
 import aiohttp
 from aiohttp.connector import Connection
 
-from etcdscope.budget import CpuBudget
+from etcdscope.runtime.budget import CpuBudget
 
 # So much at once is fine: Python may collect its garbage in the midst of a small answer.
 MOST_SECONDS = 0.5

@@ -14,6 +14,7 @@ from aiohttp.typedefs import Handler, Middleware
 
 from etcdscope.model.incident import Event
 from etcdscope.model.text.addresses import host_port, is_loopback
+from etcdscope.runtime.threads import in_thread
 from etcdscope.surfaces.view.cluster import ClusterPresenter
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.view.incident_history import IncidentHistory
@@ -28,7 +29,6 @@ from etcdscope.surfaces.web.receivers import LocalReceivers
 from etcdscope.surfaces.web.routes import BASE, Presenters
 from etcdscope.surfaces.web.silences import LocalSilences
 from etcdscope.surfaces.web.write_access import TOKENS, AgentTokens, bears
-from etcdscope.threads import in_thread
 
 # /healthz fails if the last evaluation is older; normally there is one per second.
 STALE_SECONDS: Final = 15.0

@@ -11,7 +11,6 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import closing
 
-from etcdscope.clock import TimedEvent
 from etcdscope.diagnose.polling import (
     NON_TRIGGERING_FAILURES,
     falls_silent_at,
@@ -26,6 +25,7 @@ from etcdscope.model.reading import CONNECTION_FAILURES, Failure, Observation, R
 from etcdscope.model.records import replace
 from etcdscope.model.signal import LOOP_LAG
 from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
+from etcdscope.runtime.clock import TimedEvent
 from etcdscope.scheduling.coverage import heartbeat_endpoints
 from etcdscope.scheduling.guarded_poll import failed_by_bug, poll_once
 from etcdscope.scheduling.heartbeat import Heartbeats, Surprise

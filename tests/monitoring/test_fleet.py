@@ -19,16 +19,16 @@ from etcdscope.app.watcher_factory import WatcherFactory
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.families.members.member import member_down
 from etcdscope.diagnose.step import State, step
-from etcdscope.engine import Deliver, Engine
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.settings import Access
-from etcdscope.fleet import FIRST_PAUSE, LONGEST_PAUSE, ClusterWatcher, SharedParts
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.persisted import HighWaterMark, PersistedState
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure, Observation
 from etcdscope.model.records import replace
 from etcdscope.model.signal import CLUSTER_ID
+from etcdscope.monitoring.engine import Deliver, Engine
+from etcdscope.monitoring.fleet import FIRST_PAUSE, LONGEST_PAUSE, ClusterWatcher, SharedParts
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.outbox import Outbox
 from etcdscope.store.history import History

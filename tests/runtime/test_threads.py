@@ -6,8 +6,8 @@ import threading
 import pytest
 from tests.deadline import HANG_S
 
-from etcdscope import threads
-from etcdscope.threads import Breaks, Lane
+from etcdscope.runtime import threads
+from etcdscope.runtime.threads import Breaks, Lane
 
 
 async def test_lane_runs_all_work_in_one_thread() -> None:

@@ -12,13 +12,6 @@ from tests.virtual_time import T0, VirtualClock, VirtualLoop
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS
 from etcdscope.diagnose.step import State, step
-from etcdscope.engine import (
-    OVERDUE_SECONDS,
-    RECHECK_DUPLICATES_SECONDS,
-    REPOLL_SECONDS,
-    TICK_SECONDS,
-    Engine,
-)
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.incident import Event
 from etcdscope.model.persisted import KnownMember, PersistedState
@@ -41,6 +34,13 @@ from etcdscope.model.signal import (
     SINK_FAILING,
 )
 from etcdscope.model.source import SourceName
+from etcdscope.monitoring.engine import (
+    OVERDUE_SECONDS,
+    RECHECK_DUPLICATES_SECONDS,
+    REPOLL_SECONDS,
+    TICK_SECONDS,
+    Engine,
+)
 from etcdscope.scheduling.guarded_poll import TIMEOUT_GRACE_SECONDS
 from etcdscope.scheduling.pacing import APPLY_SECONDS
 

@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, Final, Protocol
 from etcdscope.diagnose.lifecycle.flapping import SOON_SECONDS
 from etcdscope.diagnose.step import State, step
 from etcdscope.diagnose.unavailable import failed_start, unavailable_state
-from etcdscope.engine import Deliver
 from etcdscope.model.incident import Event, Incident, warnings_and_critical
 from etcdscope.model.protocols import Evaluation, LoopClock
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import PERSISTED, RESUMED
+from etcdscope.monitoring.engine import Deliver
 from etcdscope.sinks.past_events import PastEvents
 from etcdscope.store.persisted import PersistedStates
 from etcdscope.surfaces.outlet import is_of_output

@@ -1,0 +1,1 @@
+"""The loops that monitor one cluster, or a fleet."""

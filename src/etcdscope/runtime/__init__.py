@@ -1,0 +1,1 @@
+"""The process's own resources: its clock, its CPU time and its threads."""
