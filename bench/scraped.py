@@ -38,7 +38,7 @@ from tests.monitoring_stacks.stores import (
 )
 
 from bench.process_usage import cpu_seconds, resident_mb
-from etcdscope.cli.gc_tuning import collect
+from etcdscope.cli.process.gc_tuning import collect
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import FLEET_IDLE_INTERVAL_SECONDS, State
 from etcdscope.model.incident import Event, EventKind

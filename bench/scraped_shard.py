@@ -21,7 +21,7 @@ from tests.monitoring_stacks.stores import VICTORIA_METRICS, Paced, database, fl
 
 from bench.process_usage import cpu_seconds, resident_mb
 from bench.scraped import INTERVAL, Body, named
-from etcdscope.cli.gc_tuning import collect
+from etcdscope.cli.process.gc_tuning import collect
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import FLEET_IDLE_INTERVAL_SECONDS, State
 from etcdscope.monitoring.scraped import ScrapedEngine

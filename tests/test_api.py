@@ -14,7 +14,7 @@ from tests.deadline import HANG_S
 
 import etcdscope
 from etcdscope import api
-from etcdscope.cli.explain_input import explained
+from etcdscope.cli.diagnose.explain_input import explained
 from etcdscope_lab.cluster import Lab, LabSpec
 
 PAGE = Path(__file__).parents[1] / "docs" / "python.md"

@@ -12,7 +12,7 @@ from tests.page.fake_agent import FakeAgent, fleet
 
 from etcdscope.app.live import serve
 from etcdscope.app.settings import Settings
-from etcdscope.cli.mcp import mcp
+from etcdscope.cli.setup.mcp import mcp
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.settings import Access

@@ -42,7 +42,8 @@ SAVE = ("backup", "save", "--name=prod", "--keep=1", "--json", f"--command-timeo
 # Runs etcdscope, and kills it once 2 MB of the snapshot have arrived.
 KILLED_MIDWAY = """
 import contextlib, os, sys
-from etcdscope.cli import backup, main
+from etcdscope.cli.validate import backup
+from etcdscope.cli import main
 backup.progress = lambda _: contextlib.nullcontext(lambda n, _: n > 2e6 and os.kill(os.getpid(), 9))
 main(sys.argv[1:])
 """

@@ -3,11 +3,11 @@
 import pytest
 from tests.sinks.fakes import AT, incident
 
-from etcdscope.cli.access import Cluster
 from etcdscope.cli.configuration.acceptances import skipped, too_severe
 from etcdscope.cli.configuration.file import read
 from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.configuration.warnings import file_warnings
+from etcdscope.cli.flags.access import Cluster
 from etcdscope.diagnose.accepting import mark_accepted
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.verdict import is_unobserved

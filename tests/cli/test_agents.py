@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.cli.access import Cluster, Output
-from etcdscope.cli.agents import workers_for
 from etcdscope.cli.configuration.tables import variables_of
-from etcdscope.cli.serve import Agent, agent_settings
+from etcdscope.cli.flags.access import Cluster, Output
+from etcdscope.cli.monitor.agents import workers_for
+from etcdscope.cli.monitor.serve import Agent, agent_settings
 from etcdscope.etcd.errors import SettingsError
 
 

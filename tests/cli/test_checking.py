@@ -3,9 +3,9 @@
 import pytest
 
 from etcdscope.app.settings import Settings
-from etcdscope.cli.checking import plain_flags
 from etcdscope.cli.commands import app
 from etcdscope.cli.configuration.settings import settings_of
+from etcdscope.cli.monitor.checking import plain_flags
 from etcdscope.etcd.settings import access_from
 
 

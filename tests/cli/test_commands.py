@@ -20,11 +20,11 @@ from tests.deadline import HANG_S
 from etcdscope import __version__
 from etcdscope.app.settings import Settings
 from etcdscope.cli import main
-from etcdscope.cli.access import Cluster
 from etcdscope.cli.configuration.file import read
 from etcdscope.cli.configuration.settings import access_of, limits_of, only, settings_of
 from etcdscope.cli.errors import complaint
-from etcdscope.cli.serve import Agent, Receivers, agent_settings
+from etcdscope.cli.flags.access import Cluster
+from etcdscope.cli.monitor.serve import Agent, Receivers, agent_settings
 from etcdscope.etcd.errors import EtcdError, SettingsError
 from etcdscope.model.public.contract import schema
 from etcdscope.model.reading import Failure
@@ -630,7 +630,7 @@ def test_a_command_imports_only_what_it_needs(words: list[str], foreign: list[st
 def test_a_thread_that_waits_for_something_holds_up_no_end_that_has_a_limit() -> None:
     """A name server that does not answer holds such a thread."""
     text = (
-        "import asyncio, time; from etcdscope.cli.running import run;"
+        "import asyncio, time; from etcdscope.cli.process.running import run;"
         "run(asyncio.to_thread(lambda: print('up', flush=True) or time.sleep(600)), within=0.5)"
     )
     with subprocess.Popen([sys.executable, "-c", text], stdout=subprocess.PIPE) as process:

@@ -6,16 +6,16 @@ from pathlib import Path
 import pytest
 import yaml
 
-from etcdscope.cli.access import Cluster
-from etcdscope.cli.agent_settings import NO_FLAGS, agent_settings
-from etcdscope.cli.config import check
 from etcdscope.cli.configuration.discovery import Discovery, discover
 from etcdscope.cli.configuration.file import parse, read
 from etcdscope.cli.configuration.inventory import Inventory, load_inventory
 from etcdscope.cli.configuration.receiver_settings import NONE_GIVEN
 from etcdscope.cli.configuration.renames import identify
 from etcdscope.cli.configuration.settings import settings_of
-from etcdscope.cli.reloading import SettingsLoader
+from etcdscope.cli.flags.access import Cluster
+from etcdscope.cli.monitor.agent_settings import NO_FLAGS, agent_settings
+from etcdscope.cli.monitor.reloading import SettingsLoader
+from etcdscope.cli.setup.config import check
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.timeseries.window import Window
@@ -165,7 +165,7 @@ def test_a_cluster_without_its_password_is_retried_and_stops_no_other(monkeypatc
     loader = SettingsLoader(
         flags, NO_FLAGS, NONE_GIVEN, read(CONFIG), agent_settings(flags)[0], True
     )
-    monkeypatch.setattr("etcdscope.cli.reloading.RETRY_SECONDS", 0)
+    monkeypatch.setattr("etcdscope.cli.monitor.reloading.RETRY_SECONDS", 0)
 
     assert [bool(one.error) for one in loader.load().clusters] == [True, False]
     assert loader.outdated()

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 from tests.virtual_time import VirtualLoop
 
-from etcdscope.cli.gc_tuning import collect_all
+from etcdscope.cli.process.gc_tuning import collect_all
 
 
 @pytest.mark.parametrize(

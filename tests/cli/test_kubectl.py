@@ -7,9 +7,9 @@ import pytest
 
 from etcdscope import cli
 from etcdscope.app.access import _on_another_loopback
-from etcdscope.cli.access import Cluster
 from etcdscope.cli.commands import COMMANDS, app
 from etcdscope.cli.configuration.settings import settings_of
+from etcdscope.cli.flags.access import Cluster
 
 
 def cluster_commands():

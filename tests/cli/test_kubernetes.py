@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.cli.access import Cluster
 from etcdscope.cli.configuration.settings import settings_of
+from etcdscope.cli.flags.access import Cluster
 from etcdscope.etcd.errors import SettingsError
 
 

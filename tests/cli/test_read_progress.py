@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.cli.read_progress import with_progress
+from etcdscope.cli.terminal.read_progress import with_progress
 
 
 @pytest.mark.parametrize("terminal", [True, False])

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from etcdscope.cli.repeated_errors import FORGOTTEN, CountRepeated
+from etcdscope.cli.process.repeated_errors import FORGOTTEN, CountRepeated
 
 
 @pytest.fixture

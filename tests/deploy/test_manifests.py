@@ -12,7 +12,7 @@ from tests.deploy.objects import CHART, DEPLOY, KUSTOMIZE, ROOT, objects_in
 from etcdscope import __version__
 from etcdscope.cli.configuration.file import read
 from etcdscope.cli.configuration.tables import known
-from etcdscope.cli.serve import Agent
+from etcdscope.cli.monitor.serve import Agent
 from etcdscope.sinks.receivers import receivers
 
 CONFIGURATIONS = sorted(DEPLOY.rglob("etcdscope*.toml"))

@@ -5,8 +5,8 @@ import pytest
 from jsonschema import Draft7Validator
 from tools.configuration_page import PAGE, SCHEMA, page, schema
 
-from etcdscope.cli.config import check
-from etcdscope.cli.config_schema import config_schema
+from etcdscope.cli.setup.config import check
+from etcdscope.cli.setup.config_schema import config_schema
 
 
 def test_the_page_and_the_schema_are_current():

@@ -13,8 +13,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from tests.deadline import HANG_S
 from tests.etcd.servers import hang, saying, serving
 
-from etcdscope.cli.access import Cluster
 from etcdscope.cli.configuration.settings import access_of
+from etcdscope.cli.flags.access import Cluster
 from etcdscope.etcd.clients import Clients
 from etcdscope.etcd.discovery import endpoints
 from etcdscope.etcd.errors import EtcdError, SettingsError

@@ -1,6 +1,6 @@
 import pytest
 
-from etcdscope.cli.bench_flags import LoadFlags
+from etcdscope.cli.validate.bench_flags import LoadFlags
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.numbers import parse_rate
 from etcdscope.inputs.sizes import size_or_none

@@ -12,8 +12,8 @@ from tests.live.test_faults import LOAD, Case, breaks_and_heals
 from tests.live.watched import watching
 
 from etcdscope.app.checking import check
-from etcdscope.cli.access import Cluster
 from etcdscope.cli.configuration.settings import settings_of
+from etcdscope.cli.flags.access import Cluster
 from etcdscope.model.source import SourceName
 from etcdscope_lab.children import end, spawn
 from etcdscope_lab.cluster import Lab, LabError, LabSpec

@@ -6,8 +6,8 @@ from math import inf
 import msgspec
 import pytest
 
-from etcdscope.cli.bench import BenchOutputFlags
-from etcdscope.cli.bench_flags import LoadFlags
+from etcdscope.cli.validate.bench import BenchOutputFlags
+from etcdscope.cli.validate.bench_flags import LoadFlags
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.loadtest.bottleneck import IdleReads, StepEvidence
 from etcdscope.loadtest.histogram import LatencyHistogram

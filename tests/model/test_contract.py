@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from jsonschema import Draft202012Validator
 
 from etcdscope.backup import results as backup
-from etcdscope.cli.config_schema import config_schema
+from etcdscope.cli.setup.config_schema import config_schema
 from etcdscope.inspection import results as inspection
 from etcdscope.model.cluster import Role
 from etcdscope.model.finding import (

@@ -38,7 +38,7 @@ def command(*words, at=END):
     with (
         patch("etcdscope.app.scraped.time", lambda: T0 + at),
         patch("etcdscope.app.scraped_settings.time", lambda: T0 + at),
-        patch("etcdscope.cli.access.Output.open_log"),
+        patch("etcdscope.cli.flags.access.Output.open_log"),
         redirect_stdout(out),
         redirect_stderr(err),
     ):

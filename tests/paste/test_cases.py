@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.cli.explain_input import explained
+from etcdscope.cli.diagnose.explain_input import explained
 from etcdscope.reference import errors, messages, places, situations
 from etcdscope.reference import steps as written
 from etcdscope.runbooks.advice import advise

@@ -10,7 +10,7 @@ import pytest
 from tests.paste.advice import variants
 from tests.paste.test_cases import answer, steps
 
-from etcdscope.cli.explain_input import explained
+from etcdscope.cli.diagnose.explain_input import explained
 from etcdscope.paste.ranking.ranks import RESOLVED_RANK
 from etcdscope.reference import places, situations
 from etcdscope.reference.entries import Variant

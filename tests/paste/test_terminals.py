@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from tests.paste.test_cases import answer
 
-from etcdscope.cli.explain_input import explained
+from etcdscope.cli.diagnose.explain_input import explained
 from etcdscope.paste.diagnosis import diagnose
 from etcdscope.paste.reading.origins import OriginSorter, split_by_origin
 

@@ -8,7 +8,7 @@ import pytest
 from tests.paste.test_cases import answer, steps
 from tests.paste.test_kinds import KINDS
 
-from etcdscope.cli import explain_input
+from etcdscope.cli.diagnose import explain_input
 from etcdscope.paste.ranking.causality import SYMPTOMS
 from etcdscope.reference import errors, messages, situations
 from etcdscope.surfaces.explain.rendering import short_page

@@ -5,8 +5,8 @@ from dataclasses import fields
 from pathlib import Path
 
 from etcdscope.cli import commands
-from etcdscope.cli.access import Cluster
-from etcdscope.cli.agent_settings import Agent, agent_settings
+from etcdscope.cli.flags.access import Cluster
+from etcdscope.cli.monitor.agent_settings import Agent, agent_settings
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.etcd.settings import access_from
 from etcdscope.model.signal import TABLE

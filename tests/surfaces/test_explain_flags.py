@@ -2,7 +2,7 @@
 
 import pytest
 
-from etcdscope.cli.explain_input import ExplainArguments, parse_arguments
+from etcdscope.cli.diagnose.explain_input import ExplainArguments, parse_arguments
 from etcdscope.surfaces.explain import ManualPage, alike
 from etcdscope.surfaces.explain.answers import answer_text
 from etcdscope.surfaces.explain.flags import flag_page

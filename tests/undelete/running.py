@@ -10,7 +10,7 @@ from tests.e2e.commands import run
 
 from etcdscope.app import undeleting
 from etcdscope.app.settings import Settings
-from etcdscope.cli.undelete_dialog import KeyListDialog
+from etcdscope.cli.operate.undelete_dialog import KeyListDialog
 from etcdscope.etcd.mvcc import prefix_end
 from etcdscope.etcd.settings import Access
 from etcdscope.model.commands.undelete import KeySelection, UndeleteRequest

@@ -112,7 +112,7 @@ def _failed(words: Sequence[str], otherwise: int = FAILED) -> int:
 
 def _run(words: list[str]) -> int:
     if words[:1] == ["explain"]:
-        from etcdscope.cli.explain_input import answer, parse_arguments
+        from etcdscope.cli.diagnose.explain_input import answer, parse_arguments
 
         if found := parse_arguments(words[1:]):
             try:
@@ -123,7 +123,7 @@ def _run(words: list[str]) -> int:
                 return _complain(f"{error.filename}: {(error.strerror or '').lower()}.", FAILED)
     try:
         if words[:1] == ["check"]:
-            from etcdscope.cli.checking import check_plainly, plain_flags
+            from etcdscope.cli.monitor.checking import check_plainly, plain_flags
 
             if (flags := plain_flags(words[1:], os.environ)) is not None:
                 return check_plainly(flags)

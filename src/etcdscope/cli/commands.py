@@ -16,40 +16,44 @@ from etcdscope.cli import PROGRAM
 # By the heading in --help: each command's module and function, and its summary.
 COMMANDS = {
     "Monitor": {
-        "watching:check": "Checks a cluster once: verdict, evidence, exit code.",
-        "watching:watch": "Reports incidents as they open, change and close.",
-        "top:top": "Shows clusters, members and incidents on one screen.",
-        "serve:serve": "Runs the agent: history, notifications, web UI, API.",
-        "silence:silence": "Adds, lists and expires the silences of an agent.",
+        "monitor.watching:check": "Checks a cluster once: verdict, evidence, exit code.",
+        "monitor.watching:watch": "Reports incidents as they open, change and close.",
+        "monitor.top:top": "Shows clusters, members and incidents on one screen.",
+        "monitor.serve:serve": "Runs the agent: history, notifications, web UI, API.",
+        "monitor.silence:silence": "Adds, lists and expires the silences of an agent.",
     },
     "Diagnose": {
-        "explain:explain": "Explains what you paste: logs, errors, alerts, metrics.",
-        "logs:logs": "Summarizes log files: elections, slow disks and requests.",
-        "registry:registry": "Shows what fills the database, who writes, and what changed.",
-        "inspection:inspect": "Checks the data directories of stopped members.",
-        "watching:replay": "Finds past incidents in Prometheus or a recording.",
-        "history_report:report": "Writes a post-mortem or an availability report.",
+        "diagnose.explain:explain": "Explains what you paste: logs, errors, alerts, metrics.",
+        "diagnose.logs:logs": "Summarizes log files: elections, slow disks and requests.",
+        "diagnose.registry:registry": (
+            "Shows what fills the database, who writes, and what changed."
+        ),
+        "diagnose.inspection:inspect": "Checks the data directories of stopped members.",
+        "monitor.watching:replay": "Finds past incidents in Prometheus or a recording.",
+        "diagnose.history_report:report": "Writes a post-mortem or an availability report.",
     },
     "Operate": {
-        "operations:fix": "Fixes NOSPACE, fragmentation or a slow leader.",
-        "operations:defrag": "Defragments members, one at a time.",
-        "operations:move_leader": "Transfers leadership to a healthy voter.",
-        "undelete:undelete": "Brings back deleted keys or Kubernetes objects.",
-        "operations:ok_to_stop": "Checks whether a member can be stopped.",
+        "operate.operations:fix": "Fixes NOSPACE, fragmentation or a slow leader.",
+        "operate.operations:defrag": "Defragments members, one at a time.",
+        "operate.operations:move_leader": "Transfers leadership to a healthy voter.",
+        "operate.undelete:undelete": "Brings back deleted keys or Kubernetes objects.",
+        "operate.operations:ok_to_stop": "Checks whether a member can be stopped.",
     },
     "Validate": {
-        "bench:bench": "Measures a cluster or a disk, and names the bottleneck.",
-        "audit:audit": "Audits security: TLS, access, files, CVEs, Secrets.",
-        "backup:backup": "Saves snapshots and verifies that they can be restored.",
-        "upgrade:upgrade": "Checks whether a cluster is ready for another version.",
+        "validate.bench:bench": "Measures a cluster or a disk, and names the bottleneck.",
+        "validate.audit:audit": "Audits security: TLS, access, files, CVEs, Secrets.",
+        "validate.backup:backup": "Saves snapshots and verifies that they can be restored.",
+        "validate.upgrade:upgrade": "Checks whether a cluster is ready for another version.",
     },
     "Set up": {
-        "config:config": "Checks a configuration file, tests its routes, or prints its schema.",
-        "receivers:receivers": "Sends a test notification to receivers.",
-        "rules:rules": "Prints alerting rules for Prometheus, or audits yours.",
-        "grafana:dashboard": "Prints dashboards for Grafana.",
-        "mcp:mcp": "Serves read-only tools to AI assistants (MCP).",
-        "explain:completion": "Prints the completion script of a shell.",
+        "setup.config:config": (
+            "Checks a configuration file, tests its routes, or prints its schema."
+        ),
+        "setup.receivers:receivers": "Sends a test notification to receivers.",
+        "setup.rules:rules": "Prints alerting rules for Prometheus, or audits yours.",
+        "setup.grafana:dashboard": "Prints dashboards for Grafana.",
+        "setup.mcp:mcp": "Serves read-only tools to AI assistants (MCP).",
+        "diagnose.explain:completion": "Prints the completion script of a shell.",
     },
 }
 FLAGS = Group("Flags", sort_key=9)
@@ -79,12 +83,12 @@ for _position, (_heading, _commands) in enumerate(COMMANDS.items()):
             f"{_PACKAGE}.{_function}", name=_name, sort_key=_order, group=_group, help=_help
         )
 app.command(
-    f"{_PACKAGE}.explain:install_completion",
+    f"{_PACKAGE}.diagnose.explain:install_completion",
     name="--install-completion",
     group=FLAGS,
     help="Installs completion of commands and flags.",
 )
-app.command(f"{_PACKAGE}.agents:worker", name="worker", show=False)
+app.command(f"{_PACKAGE}.monitor.agents:worker", name="worker", show=False)
 
 
 def use_docstring(command: App) -> None:

@@ -12,7 +12,7 @@ import pytest
 import zstandard
 
 from etcdscope.app.saved_logs import add_file
-from etcdscope.cli.explain_input import explained
+from etcdscope.cli.diagnose.explain_input import explained
 from etcdscope.etcd.logs.exports import normalize_export
 from etcdscope.surfaces.logs.digest import LogDigest
 from etcdscope.surfaces.logs.objects import objects

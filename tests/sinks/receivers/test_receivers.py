@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from tests.sinks.fakes import FakeClock
 
-from etcdscope.cli.serve import Agent
+from etcdscope.cli.monitor.serve import Agent
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.sinks.http import checked_secret
 from etcdscope.sinks.receivers import ReceiverOptions, receivers

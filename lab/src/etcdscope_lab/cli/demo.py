@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Annotated
 from cyclopts import Parameter
 
 from etcdscope.cli import FAILED
-from etcdscope.cli.access import Output
-from etcdscope.cli.running import run
+from etcdscope.cli.flags.access import Output
+from etcdscope.cli.process.running import run
 from etcdscope.etcd.errors import SettingsError
 
 if TYPE_CHECKING:

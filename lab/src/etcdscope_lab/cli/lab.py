@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 from cyclopts import Parameter
 
-from etcdscope.cli.access import Output
+from etcdscope.cli.flags.access import Output
 from etcdscope.etcd.errors import SettingsError
 from etcdscope_lab.platforms import PLATFORMS
 from etcdscope_lab.spec import Distance, LabSpec, LoadSpec, Rights, StatusVersion

@@ -5,9 +5,9 @@ from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any, Final
 
-from etcdscope.cli.access import Cluster
 from etcdscope.cli.configuration.tables import Keys, Table, key_of, known, options
 from etcdscope.cli.configuration.thresholds import Thresholds, overridden, read_thresholds
+from etcdscope.cli.flags.access import Cluster
 from etcdscope.inputs.paths import expand_path
 
 # These take a table by member, as well as a list of MEMBER=VALUE.

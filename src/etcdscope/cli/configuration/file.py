@@ -10,7 +10,6 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
-from etcdscope.cli.access import Cluster
 from etcdscope.cli.configuration.acceptances import ACCEPT, read_acceptances
 from etcdscope.cli.configuration.clusters import ClusterTable, has_address, read_cluster_table
 from etcdscope.cli.configuration.discovery import Discovery, discover
@@ -25,6 +24,7 @@ from etcdscope.cli.configuration.tables import (
     named_tables,
 )
 from etcdscope.cli.configuration.thresholds import Thresholds, overridden, read_thresholds
+from etcdscope.cli.flags.access import Cluster
 from etcdscope.inputs.errors import SettingsError, reason_of
 from etcdscope.model.acceptance import Acceptance
 from etcdscope.model.records import replace

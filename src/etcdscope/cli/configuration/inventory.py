@@ -12,7 +12,7 @@ from etcdscope.app.settings import Settings
 from etcdscope.cli.configuration.discovery import Discovery
 from etcdscope.cli.configuration.file import Configuration
 from etcdscope.cli.configuration.renames import ClusterIdentity, identify
-from etcdscope.cli.output import notice
+from etcdscope.cli.terminal.output import notice
 from etcdscope.inputs.errors import reason_of
 from etcdscope.model.records import replace
 

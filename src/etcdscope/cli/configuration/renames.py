@@ -6,7 +6,7 @@ from itertools import chain, count
 
 from msgspec import Struct
 
-from etcdscope.cli.access import Cluster
+from etcdscope.cli.flags.access import Cluster
 from etcdscope.inputs.urls import base_url
 from etcdscope.model.records import replace
 from etcdscope.store.persisted import REUSED_NAME_MARK

@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from etcdscope import cli
-from etcdscope.cli.access import Cluster
 from etcdscope.cli.configuration.clusters import has_address
 from etcdscope.cli.configuration.file import Configuration, read
 from etcdscope.cli.configuration.thresholds import default_thresholds
+from etcdscope.cli.flags.access import Cluster
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.urls import base_url, without_invisible

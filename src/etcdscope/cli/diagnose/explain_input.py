@@ -1,0 +1,226 @@
+"""The arguments and the input of ``explain``: words, files and standard input, as people have them.
+
+It does without cyclopts, which takes longer to import than an answer takes, and which would read a
+message such as "--initial-cluster has …" as a flag.
+"""
+
+import os
+import stat
+import sys
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, NamedTuple, cast
+
+from etcdscope.cli import MISUSED, report
+from etcdscope.cli.terminal.output import Colour, write, write_spans
+from etcdscope.cli.terminal.read_progress import with_progress
+from etcdscope.etcd.logs.files import chunks
+from etcdscope.model.text.printable import json_text
+
+if TYPE_CHECKING:
+    from etcdscope.surfaces.explain.page import ManualPage
+
+EXPLAINED, NOT_UNDERSTOOD = 0, 1
+_COLOURS: Final = ("auto", "always", "never")
+_WITH_VALUE: Final = ("--color", "--runs-in", "--log-level", "--log-format")
+_WORDS_OF_A_NAME: Final = 5
+_FIRST: Final = 4096  # bytes of a log that have a time
+_NOTHING: Final = (
+    "no known etcd problem in this text. Paste more of etcd's log, or the output of"
+    " `etcdctl endpoint status -w table`."
+)
+
+
+class ExplainArguments(NamedTuple):
+    words: tuple[str, ...]
+    json: bool = False
+    colour: Colour = "auto"
+    runs_in: str = ""
+    verbose: bool = False
+
+
+def parse_arguments(arguments: Sequence[str]) -> ExplainArguments | None:
+    """Return None where cyclopts must answer: for --help and for invalid values."""
+    words, json, values, rest = list[str](), False, dict[str, str](), list(arguments)
+    while rest:
+        word = rest.pop(0)
+        name, mark, value = word.partition("=")
+        if word in ("--help", "-h"):
+            return None
+        if word == "--json":
+            json = True
+        elif word in ("--log-level", "--log-format") and not rest and not words:
+            words.append(word)  # without a value it is etcd's flag, not ours
+        elif name in _WITH_VALUE and " " not in word:
+            values[name] = value if mark else rest.pop(0) if rest else ""
+        elif word not in ("--", "--verbose"):
+            words.append(word)
+    colour, runs_in = values.get("--color", "auto"), values.get("--runs-in")
+    if colour not in _COLOURS or runs_in == "":
+        return None
+    verbose = "--verbose" in arguments
+    return ExplainArguments(tuple(words), json, cast("Colour", colour), runs_in or "", verbose)
+
+
+def answer(found: ExplainArguments) -> int:
+    """Print the answer, and return the exit code."""
+    words = found.words or (("-",) if has_input() else ())
+    if not words:
+        return _contents(found)
+    if runs_in := found.runs_in.lower():
+        from etcdscope.reference import not_a_place
+
+        if why := not_a_place(runs_in):
+            report(f"--runs-in {why}")
+            return MISUSED
+    if all(map(_is_data_directory, words)):
+        from shlex import join
+
+        report(f"explain reads text. To check etcd's files: etcdscope inspect {join(words)}")
+        return NOT_UNDERSTOOD
+    shown = explained(words, runs_in, Path("/"))
+    if "-" not in words and _input_waits():
+        report("standard input was not read. Add - to explain it together with the arguments.")
+    if shown is None:
+        from etcdscope.surfaces.explain import alike
+
+        text = " ".join(words)
+        if len(text.split()) > _WORDS_OF_A_NAME or any(w == "-" or _is_file(w) for w in words):
+            report(_NOTHING)
+            return NOT_UNDERSTOOD
+        near = alike(text)
+        meant = f"Did you mean {', '.join(near)}?" if near else "etcdscope explain lists causes."
+        report(f"there is no entry for {text[:200]!r}. {meant}")
+        return NOT_UNDERSTOOD
+    from etcdscope.surfaces.explain.rendering import page, short_page
+
+    if found.json:
+        _write_json(shown.object())
+    else:
+        render = page if found.verbose else short_page
+        write_spans(lambda width: render(shown, width), found.colour)
+    return NOT_UNDERSTOOD if shown.name == "not-understood" else EXPLAINED
+
+
+def _contents(found: ExplainArguments) -> int:
+    from etcdscope.surfaces.explain.causes import contents, index
+
+    if found.json:
+        names = ("family", "name", "says")
+        _write_json([dict(zip(names, row, strict=True)) for row in contents()])
+    else:
+        write(index, found.colour)
+    return EXPLAINED
+
+
+def _write_json(found: object) -> None:
+    import json
+
+    sys.stdout.write(json_text(json.dumps(found, ensure_ascii=False)) + "\n")
+
+
+def has_input() -> bool:
+    """Return whether something is piped or redirected into this process."""
+    try:
+        mode = os.fstat(sys.stdin.fileno()).st_mode
+    except (OSError, ValueError, AttributeError):
+        return False
+    return stat.S_ISFIFO(mode) or stat.S_ISREG(mode) or stat.S_ISSOCK(mode)
+
+
+def _input_waits() -> bool:
+    """Return whether there are bytes to read. They may be for the loop of a shell, not for us."""
+    if not has_input():
+        return False
+    import fcntl
+    import termios
+
+    with suppress(OSError):
+        return any(fcntl.ioctl(sys.stdin.fileno(), termios.FIONREAD, bytes(4)))
+    return False
+
+
+def explained(
+    words: Sequence[str], runs_in: str = "", host: Path | None = None
+) -> "ManualPage | None":
+    """Return the answer to words, files and ``-`` for standard input, all taken together."""
+    from etcdscope.surfaces.explain.answers import answer_pasted, answer_text
+
+    files = [word for word in words if word == "-" or _is_file(word)]
+    others = [word for word in words if word not in files]
+    if others and all(map(_is_like_a_file, others)):  # a missing log must not read as a quiet one
+        files, others = list(words), []
+    text = _sentences(others)
+    if not files:
+        return answer_text(text, runs_in, host)
+    from etcdscope.paste.reading.origins import OriginSorter
+
+    evidence = OriginSorter()
+    for file in _oldest_first(files):
+        evidence.begin("" if file == "-" else file)
+        evidence.read(with_progress(chunks(file), file))
+    evidence.read([text.encode(errors="replace")])
+    return answer_pasted(evidence.combined, runs_in, host)
+
+
+def _oldest_first(files: list[str]) -> list[str]:
+    """Sort logs by their first time: a shell puts etcd.log before the older etcd.log.1."""
+    from etcdscope.etcd.logs.exports import normalize_export
+    from etcdscope.etcd.logs.wrappings import parse
+
+    def began(file: str) -> str:
+        with suppress(OSError):  # it is reported when the file is read
+            lines = (
+                next(normalize_export(chunks(file)), b"")[:_FIRST]
+                .decode(errors="replace")
+                .splitlines()
+            )
+            return next(filter(None, (parse(one).stamp for one in lines)), "").replace("/", "-")
+        return ""
+
+    can_reread = all(Path(one).is_file() for one in files)
+    return sorted(files, key=lambda one: began(one) or "~") if can_reread else files
+
+
+def _is_file(word: str) -> bool:
+    try:
+        return Path(word).is_file() or Path(word).is_fifo()  # <(kubectl logs etcd-cp-1)
+    except (OSError, ValueError):  # a text that no file can be called
+        return False
+
+
+def _is_data_directory(word: str) -> bool:
+    """A bare word that has an entry, such as "member", stays a term in any working directory."""
+    path = Path(word)
+    try:
+        if not path.is_dir():
+            return False
+        if "/" not in word:
+            return (path / "member").is_dir()
+        return not os.access(path, os.X_OK) or any(
+            (path / part).exists() for part in ("member", "wal", "snap/db", "db")
+        )
+    except (OSError, ValueError):
+        return False
+
+
+def _is_like_a_file(word: str) -> bool:
+    suffixes = set(Path(word).suffixes) if len(word.split()) == 1 and "=" not in word else set()
+    return (
+        bool(suffixes & {".log", ".txt", ".gz", ".xz", ".bz2", ".zst", ".zip", ".json", ".csv"})
+        and '"' not in word
+    )
+
+
+def _sentences(words: Sequence[str]) -> str:
+    """Join single words to one sentence; an argument with spaces is a line of its own."""
+    lines: list[str] = []
+    joined = False
+    for word in words:
+        if joined and " " not in word:
+            lines[-1] += f" {word}"
+        else:
+            lines.append(word)
+        joined = " " not in word
+    return "\n".join(lines)

@@ -1,0 +1,217 @@
+"""The settings of `serve`, from its flags, its configuration file and ETCDSCOPE_* variables."""
+
+import os
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Literal
+from urllib.parse import quote
+
+from cyclopts import Parameter
+
+from etcdscope.cli.configuration.file import AGENT, DEFAULTS, Configuration, read
+from etcdscope.cli.configuration.receiver_settings import (
+    KINDS,
+    NONE_GIVEN,
+    receivers_of,
+    verify_receivers,
+)
+from etcdscope.cli.configuration.settings import Notices, settings_of
+from etcdscope.cli.configuration.tables import FLAGS_ONLY, completed, known, options, variables_of
+from etcdscope.cli.configuration.warnings import discovery_warnings, file_warnings, routing_warnings
+from etcdscope.cli.flags.access import Cluster
+from etcdscope.cli.monitor.agents import addresses
+from etcdscope.cli.monitor.watching import Data, Shard
+from etcdscope.etcd.errors import SettingsError
+from etcdscope.inputs.paths import optional_path
+from etcdscope.inputs.text import read_secret
+from etcdscope.inputs.urls import without_invisible
+from etcdscope.model.records import replace
+from etcdscope.model.text.addresses import split_url
+
+if TYPE_CHECKING:
+    from etcdscope.app.settings import Settings
+    from etcdscope.prometheus.client import PrometheusAccess
+
+ExternalUrl = Annotated[
+    str | None,
+    Parameter(help="URL at which users reach the web UI. Used for links in notifications."),
+]
+
+
+@Parameter(name="*")
+@dataclass(frozen=True, kw_only=True)
+class Agent:
+    """The agent, by flags, by ``[agent]`` of the ``--config`` file or by ETCDSCOPE_* variables."""
+
+    listen: Annotated[
+        str | None,
+        Parameter(
+            help="Address (host:port) on which to serve the web UI and the API. Default:"
+            " 127.0.0.1:2390."
+        ),
+    ] = None
+    token: Annotated[
+        str | None, Parameter(parse=False, help="The token, as an alternative to token-file.")
+    ] = None
+    token_file: Annotated[
+        Path | None,
+        Parameter(
+            help="File with the bearer token that clients must send. A token is required unless"
+            " --listen is a loopback address."
+        ),
+    ] = None
+    write_token: Annotated[
+        str | None,
+        Parameter(parse=False, help="The write token, as an alternative to write-token-file."),
+    ] = None
+    write_token_file: Annotated[
+        Path | None,
+        Parameter(help="File with a second token, which also allows clients to manage silences."),
+    ] = None
+    external_url: ExternalUrl = None
+    data_dir: Data = None
+    history_from: Annotated[
+        str | None,
+        Parameter(
+            help="URL of the Prometheus that --remote-write sends to. Without --data-dir, the"
+            " agent reads its history from there."
+        ),
+    ] = None
+    registry: Annotated[
+        bool | None,
+        Parameter(
+            help="Read keys: count those of a Kubernetes cluster once an hour, identify writers,"
+            " and record deleted namespaces. Default: true."
+        ),
+    ] = None
+    workers: Annotated[
+        int | Literal["auto"] | None,
+        Parameter(
+            help="Number of processes to divide the clusters among, or auto to use all cores."
+            " Default: 1."
+        ),
+    ] = None
+    shard: Shard = None
+    agents: Annotated[
+        tuple[str, ...],
+        Parameter(
+            negative="",
+            show_default=False,
+            help="URLs of other agents. This agent then shows their clusters and monitors none"
+            " itself.",
+        ),
+    ] = ()
+    agents_token: Annotated[
+        str | None, Parameter(parse=False, help="The tokens of the other agents.")
+    ] = None
+    agents_token_file: Annotated[
+        Path | None,
+        Parameter(
+            help="File with one token for all --agents, or one token for each, in the same order."
+        ),
+    ] = None
+
+
+NO_FLAGS = Agent()
+
+
+def agent_options(flags: Agent, file: Configuration, environ: Mapping[str, str]) -> Agent:
+    """Return the flags, completed from the file and then from variables. Errors: SettingsError."""
+    with file.locating(AGENT):
+        known(file.agent, Agent, *KINDS, where=AGENT)
+        return completed(flags, options(file.agent, Agent, AGENT), variables_of(Agent, environ))
+
+
+def agent_settings(
+    cluster: Cluster,
+    agent: Agent = NO_FLAGS,
+    receivers: object = NONE_GIVEN,
+    *,
+    record: Path | None = None,
+    environ: Mapping[str, str] = os.environ,
+    file: Configuration | None = None,
+) -> "tuple[Settings, Notices]":
+    """Return the agent's settings and what the user should know about them."""
+    file = file or read(cluster.config)
+    agent = agent_options(agent, file, environ)
+    # With flags for the cluster, an error that names a flag is not about the file.
+    suspects = () if cluster.given.keys() - FLAGS_ONLY else file.clusters
+    with file.locating(
+        *(("clusters", name) for name in suspects if cluster.cluster in (None, name)),
+        *([DEFAULTS] if suspects else []),
+    ):
+        settings, notices = settings_of(cluster, file=file, record=record, fleet=True)
+    settings = replace(settings, receivers=receivers_of(receivers, file, environ))
+    verify_receivers(settings.receivers, file)
+    with file.locating(AGENT):
+        if agent.agents and (file.clusters or cluster.given.keys() - {"config"}):
+            raise SettingsError(
+                "--agents shows the clusters of other agents; do not configure clusters on this"
+                " one."
+            )
+        if agent.agents and file.receivers:
+            raise SettingsError(
+                "--agents sends no notifications; move [receivers] to those agents."
+            )
+        settings = _with_options(settings, agent, environ)
+    return settings, (
+        *notices,
+        *file_warnings(file),
+        *discovery_warnings(file),
+        *routing_warnings(file, settings.receivers),
+    )
+
+
+def _with_options(settings: "Settings", agent: Agent, environ: Mapping[str, str]) -> "Settings":
+    token = _secret("--token-file", agent.token_file, agent.token)
+    write_token = _secret("--write-token-file", agent.write_token_file, agent.write_token)
+    if write_token and write_token == token:
+        raise SettingsError("--write-token-file: it must differ from the read-only token.")
+    tokens = _secret("--agents-token-file", agent.agents_token_file, agent.agents_token)
+    return replace(
+        settings,
+        data_dir=data_dir_of(agent, environ),
+        listen=agent.listen or settings.listen,
+        token=token,
+        write_token=write_token,
+        external_url=external_url(agent),
+        registry=agent.registry is not False,
+        agents=addresses(agent.agents, tokens.split()),
+        history_from=_history_from(agent.history_from, settings) if agent.history_from else None,
+    )
+
+
+def data_dir_of(agent: Agent, environ: Mapping[str, str]) -> Path | None:
+    state = environ.get("STATE_DIRECTORY", "").partition(":")[0]  # what systemd gives
+    return optional_path(agent.data_dir or state)
+
+
+def external_url(agent: Agent) -> str:
+    """Return the beginning of links to the page, or an empty string. Errors: SettingsError."""
+    if not agent.external_url:
+        return ""
+    url = split_url(without_invisible(agent.external_url))
+    if url.scheme not in ("http", "https") or not url.hostname or "@" in url.netloc or url.query:
+        raise SettingsError(
+            "--external-url: write the address of the web UI, as in https://HOST/PATH."
+        )
+    return f"{url.scheme}://{url.netloc}{quote(url.path, safe='/%')}".rstrip("/")
+
+
+def _history_from(url: str, settings: "Settings") -> "PrometheusAccess":
+    """Return how to read where ``--remote-write`` writes: with the same token and tenant."""
+    from etcdscope.prometheus.client import PrometheusAccess, checked_url
+    from etcdscope.sinks.receivers.remote_write import RemoteWriteOptions
+
+    url = checked_url("--history-from", without_invisible(url))
+    writes = next(one for one in settings.receivers if isinstance(one, RemoteWriteOptions))
+    return PrometheusAccess(url, tenant=writes.tenant, token_file=writes.remote_write_token_file)
+
+
+def _secret(flag: str, file: Path | None, text: str | None) -> str:
+    if file is None:
+        return (text or "").strip()
+    if secret := read_secret(file):
+        return secret
+    raise SettingsError(f"{flag} {file} is empty; write a secret into it.")

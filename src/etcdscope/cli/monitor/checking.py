@@ -1,0 +1,92 @@
+"""The output of ``check``, and a fast path to it for probes and scripts.
+
+They give an address and a certificate, and start it again and again. Such a command line is read
+here, since cyclopts takes a quarter of the whole run to load and to read it.
+"""
+
+import os
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Final
+
+from etcdscope.cli.process.logging_setup import open_log
+from etcdscope.cli.terminal.output import Colour, write, write_json
+
+if TYPE_CHECKING:
+    from etcdscope.app.checking import Checked
+
+_PLAIN: Final = ("--endpoints", "--cacert", "--cert", "--key")
+
+
+def plain_flags(arguments: Sequence[str], environ: Mapping[str, str]) -> dict[str, str] | None:
+    """Return the flags by their names in etcdctl, "json" among them; None: cyclopts must read them.
+
+    That is so for any other flag, for one that is repeated or lacks its value, and where a
+    password may have to be asked for.
+    """
+    flags, rest = dict[str, str](), list(arguments)
+    while rest:
+        word = rest.pop(0)
+        name, equals, value = word.partition("=")
+        if name in _PLAIN and not equals and rest:
+            value = rest.pop(0)
+        known = word == "--json" or (name in _PLAIN and value[:1] not in ("", "-", "["))
+        if not known or name[2:] in flags:
+            return None
+        flags[name[2:]] = value
+    return None if environ.get("ETCDCTL_USER") else flags
+
+
+def check_plainly(flags: Mapping[str, str]) -> int:
+    """Check the cluster that `plain_flags` and ETCDCTL_* name; return the exit code."""
+    from etcdscope.app.checking import check
+    from etcdscope.app.settings import Settings
+    from etcdscope.cli.process.running import run
+    from etcdscope.etcd.settings import access_from
+
+    open_log()
+    access, notices = access_from(flags, os.environ)
+    return print_verdict(run(check(Settings(access=access))), notices, json="json" in flags)
+
+
+def print_verdict(
+    checked: "Checked",
+    notices: Sequence[str],
+    *,
+    json: bool,
+    colour: Colour = "auto",
+    strict: bool = False,
+) -> int:
+    """Print the result, and return the exit code."""
+    found = (checked.verdict, checked.incidents, checked.blind_spots)
+    if json:
+        from etcdscope.model.public.contract import check_object
+
+        write_json(check_object(*found, checked.at))
+    else:
+        from etcdscope.surfaces import text
+
+        notes = (*notices, *checked.notices)
+        at, began = checked.at, checked.at - checked.seconds
+        write(
+            lambda width: text.check(*found, notices=notes, at=at, began=began, width=width), colour
+        )
+    return checked.verdict.exit_code(strict=strict)
+
+
+def print_verdicts(
+    by_name: Mapping[str, "Checked"], *, json: bool, strict: bool, colour: Colour = "auto"
+) -> int:
+    """Print a line for each cluster, the worst first, and return the exit code of the worst."""
+    from etcdscope.model.public.contract import check_object
+    from etcdscope.surfaces import text
+    from etcdscope.surfaces.symbols import WORST_FIRST
+
+    ranked = sorted(by_name.items(), key=lambda item: WORST_FIRST.index(item[1].verdict.level))
+    if json:
+        for name, one in ranked:
+            write_json(check_object(one.verdict, one.incidents, one.blind_spots, one.at, name))
+    else:
+        verdicts = {name: one.verdict for name, one in ranked}
+        write(lambda width: text.check_fleet(verdicts, width), colour)
+    codes = (one.verdict.exit_code(strict=strict) for _, one in ranked)
+    return next(filter(None, codes), 0)

@@ -1,0 +1,261 @@
+"""silence add, list, expire and run."""
+
+import getpass
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Annotated, Final
+from urllib.parse import quote
+
+from cyclopts import App, Parameter
+
+from etcdscope.cli import FAILED
+from etcdscope.cli.configuration.matcher_warnings import KnownCluster, matcher_warnings
+from etcdscope.cli.flags.agent_client import AgentFlags
+from etcdscope.cli.process.running import run
+from etcdscope.cli.terminal.columns import aligned
+from etcdscope.cli.terminal.output import notice, write_json
+from etcdscope.inputs.durations import parse_duration
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.inputs.moments import is_time_of_day, parse_moment
+from etcdscope.model.records import replace
+from etcdscope.model.text.printable import one_line
+from etcdscope.sinks.matchers import parse_matchers
+from etcdscope.surfaces.view.shapes import ClustersObject
+from etcdscope.surfaces.web.answers import Refusal
+from etcdscope.surfaces.web.silences import NewSilence, SilenceObject, SilencesObject
+
+silence = App(name="silence", help="Stops the notifications of matching incidents for a time.")
+
+LOCAL_AGENT: Final = AgentFlags()
+DURATION: Final = "1h"
+_LATE_START_SECONDS: Final = 3600.0
+Matchers = Annotated[
+    str,
+    Parameter(
+        help="Matchers that select incidents, such as cluster=prod or 'cause=~\"member-.*\"'. A"
+        " first argument without an operator is read as a cause."
+    ),
+]
+Comment = Annotated[str, Parameter(name=("--comment", "-c"), help="Why the silence exists.")]
+Author = Annotated[
+    str | None,
+    Parameter(name=("--author", "-a"), help="Author of the silence. Default: your user name."),
+]
+AsJson = Annotated[bool, Parameter(negative="", help="Print the API's response as JSON.")]
+_FOR: Final = ("--for", "--duration", "-d")
+
+
+@silence.command
+def add(
+    *matchers: Matchers,
+    comment: Comment,
+    duration: Annotated[
+        str | None, Parameter(name=_FOR, help=f"Duration of the silence. Default: {DURATION}.")
+    ] = None,
+    start: Annotated[str | None, Parameter(help="When the silence starts. Default: now.")] = None,
+    end: Annotated[
+        str | None, Parameter(help="When the silence ends, such as 18:00 or 2026-01-31T06:00.")
+    ] = None,
+    author: Author = None,
+    json: AsJson = False,
+    agent: AgentFlags = LOCAL_AGENT,
+) -> int:
+    """Create a silence and print its id.
+
+    A lost quorum or corrupt data is still reported, unless a matcher names that cause.
+    """
+    if duration and end:
+        raise SettingsError("Give either --for or --end.")
+    new = _new(matchers, comment, author, duration or DURATION)
+    now = time.time()
+    if start:
+        new = replace(new, starts_at=_start(start, now))
+    if end:
+        # 22:00 to 06:00 is one night, but a duration counts from now.
+        after = new.starts_at if is_time_of_day(end) else None
+        ends_at = parse_moment(end, "--end", after or now, ahead=True)
+        new = replace(new, seconds=None, ends_at=ends_at)
+    created = _create(agent, new)
+    if json:
+        write_json(created)
+    else:
+        _print([created.silences[0].id])
+    return _exit_code(created)
+
+
+@silence.command(name=("list", "query"))
+def list_silences(
+    *matchers: Annotated[str, Parameter(help="List only silences with these matchers.")],
+    expired: Annotated[bool, Parameter(negative="", help="List expired silences instead.")] = False,
+    quiet: Annotated[
+        bool, Parameter(name=("--quiet", "-q"), negative="", help="Print only ids.")
+    ] = False,
+    json: AsJson = False,
+    agent: AgentFlags = LOCAL_AGENT,
+) -> int:
+    """List the active and pending silences."""
+    wanted = {*_normalized(matchers)}
+    found = run(agent.request("GET", "/silences", None, SilencesObject))
+    shown = tuple(
+        one
+        for one in found.silences
+        if (one.state == "expired") == expired and wanted <= {*one.matchers}
+    )
+    if json:
+        write_json(replace(found, silences=shown))
+    elif quiet:
+        _print([one.id for one in shown])
+    else:
+        _print([*_table(shown)] if shown else ["No silences."])
+    return _exit_code(found)
+
+
+@silence.command
+def expire(
+    *ids: Annotated[str, Parameter(help="The ids that `silence list` prints.")],
+    agent: AgentFlags = LOCAL_AGENT,
+) -> int:
+    """End silences now. Their incidents are sent if they are still open."""
+    if not ids:
+        raise SettingsError("Give the id of a silence; `silence list` prints them.")
+    return max(_expire(agent, one) for one in ids)
+
+
+@silence.command(
+    name="run", usage="Usage: etcdscope silence run [OPTIONS] MATCHERS... -- COMMAND..."
+)
+def run_silenced(
+    *words: Annotated[str, Parameter(show=False)],
+    duration: Annotated[
+        str,
+        Parameter(
+            name=_FOR,
+            help="Maximum duration of the silence. It also applies if this process is killed.",
+        ),
+    ] = DURATION,
+    comment: Comment = "",
+    author: Author = None,
+    agent: AgentFlags = LOCAL_AGENT,
+) -> int:
+    """Silence matching incidents while a command runs, and exit with its exit code.
+
+    The command does not start unless the silence was created.
+    """
+    # The parser drops the separator.
+    command = sys.argv[sys.argv.index("--") + 1 :] if "--" in sys.argv else []
+    if not command:
+        raise SettingsError("Give the command after --: silence run cluster=prod -- ./upgrade.sh")
+    if shutil.which(command[0]) is None:
+        raise SettingsError(f"{command[0]} is not a program that can be run.")
+    # Its arguments may contain passwords.
+    comment = comment or f"While {Path(command[0]).name} runs"
+    new = _new(words[: -len(command)], comment, author, duration)
+    created = _create(agent, new)
+    try:
+        return _exit_code(created) or _run_child(command, new.seconds)
+    finally:
+        _expire(agent, created.silences[0].id)
+
+
+def _run_child(command: Sequence[str], seconds: float | None) -> int:
+    with subprocess.Popen(command) as child:
+        interrupt = signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C reaches the child itself
+        for number in (signal.SIGTERM, signal.SIGHUP):
+            signal.signal(number, lambda received, _: child.send_signal(received))
+        try:
+            child.wait(seconds)
+        except subprocess.TimeoutExpired:
+            notice("the silence has reached the end of --for, but the command still runs.")
+        code = child.wait()
+        signal.signal(signal.SIGINT, interrupt)
+    return code if code >= 0 else 128 - code
+
+
+def _normalized(words: Sequence[str]) -> tuple[str, ...]:
+    if words and words[0].replace("-", "").isalnum():  # as amtool takes it for the alert's name
+        words = [f"cause={words[0]}", *words[1:]]
+    return tuple(map(str, parse_matchers(words)))
+
+
+def _new(words: Sequence[str], comment: str, author: str | None, duration: str) -> NewSilence:
+    if not (matchers := _normalized(words)):
+        raise SettingsError("Give at least one matcher, such as cluster=prod.")
+    with suppress(KeyError, OSError):  # a container's user may have no name
+        author = author or getpass.getuser()
+    seconds = parse_duration(duration, "--for")
+    return NewSilence(matchers=matchers, comment=comment, created_by=author or "", seconds=seconds)
+
+
+def _start(text: str, now: float) -> float:
+    """Parse --start. A time of day that has only just passed means today, not tomorrow."""
+    after = now - _LATE_START_SECONDS if is_time_of_day(text) else now
+    return parse_moment(text, "--start", after, ahead=True)
+
+
+def _create(agent: AgentFlags, new: NewSilence) -> SilencesObject:
+    created = run(agent.request("POST", "/silences", new, SilencesObject))
+    one = created.silences[0]
+    span = f"from {_local(one.starts_at)} to {_local(one.ends_at)}"
+    notice(f"{', '.join(one.matchers)} is silenced {span}.")
+    for incident in one.incidents:
+        state = (
+            f"still sent because of {', '.join(incident.passes)}" if incident.passes else "silenced"
+        )
+        notice(f"{state}: {incident.cluster}: {incident.summary}")
+    warnings = run(silence_warnings(agent, one.matchers))
+    if not (warnings or one.selects_cluster):
+        warnings = ["these matchers select none of the agent's clusters."]
+    notice(*(f"warning: {warning}" for warning in warnings))
+    if not created.durable:
+        notice("the agent has no working data directory, so a restart loses this silence.")
+    return created
+
+
+async def silence_warnings(agent: AgentFlags, matchers: Sequence[str]) -> list[str]:
+    """Compare the matchers with the causes, and with the agent's clusters and their members."""
+    clusters = None
+    with suppress(Refusal):  # the silence exists already, and its id must still be printed
+        listed = await agent.request("GET", "/clusters", None, ClustersObject)
+        clusters = [
+            KnownCluster(
+                one.key, one.labels, tuple(m.name for m in one.members), one.cluster_id or ""
+            )
+            for one in listed.clusters
+        ]
+    return [*matcher_warnings(parse_matchers(matchers), clusters)]
+
+
+def _expire(agent: AgentFlags, silence_id: str) -> int:
+    path = f"/silences/{quote(silence_id, safe='')}"
+    try:
+        return _exit_code(run(agent.request("DELETE", path, None, SilencesObject)))
+    except Refusal as refusal:
+        notice(f"silence {silence_id} was not expired. {refusal}")
+        return FAILED
+
+
+def _exit_code(response: SilencesObject) -> int:
+    notice(*response.failures)
+    return FAILED if response.failures else 0
+
+
+def _table(silences: Sequence[SilenceObject]) -> Iterator[str]:
+    rows = [("ID", "STATE", "MATCHERS", "ENDS", "CREATED BY", "COMMENT")]
+    for one in silences:
+        matchers = ", ".join(one.matchers)
+        rows.append((one.id, one.state, matchers, _local(one.ends_at), one.created_by, one.comment))
+    return aligned(rows)
+
+
+def _local(at: float) -> str:
+    return time.strftime("%Y-%m-%d %H:%M:%S %Z", time.localtime(at))
+
+
+def _print(lines: Sequence[str]) -> None:
+    sys.stdout.writelines(f"{one_line(line)}\n" for line in lines)

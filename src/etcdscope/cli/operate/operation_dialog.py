@@ -1,0 +1,72 @@
+"""Shows a plan and its progress, and asks the user."""
+
+import sys
+from collections.abc import Callable
+
+from etcdscope.cli.terminal.confirmation import confirmed
+from etcdscope.cli.terminal.output import Colour, write_spans
+from etcdscope.model.commands.operation import CompletedAction, OperationResult
+from etcdscope.model.plan import Action, ClusterState
+from etcdscope.model.text.formatting import duration
+from etcdscope.runbooks.caveats import write_outage
+from etcdscope.runtime.threads import in_thread
+from etcdscope.surfaces.operation.text import Lines, paragraph, plan_lines, title
+from etcdscope.surfaces.spans import unstyled
+
+
+class TerminalDialog:
+    """Writes to standard output; with ``json`` to standard error."""
+
+    def __init__(
+        self, colour: Colour, *, json: bool, yes: bool = False, dry_run: bool = False
+    ) -> None:
+        self._colour: Colour = colour
+        self._json, self._yes, self._dry_run = json, yes, dry_run
+        self._reason = ""
+        self.running: Action | None = None
+        self._cluster: ClusterState | None = None
+        self._changed = False
+
+    def observed(self, cluster: ClusterState) -> None:
+        if self._cluster is None and (outage := write_outage(cluster)):
+            self.write(lambda width: paragraph(outage, width, "bold"))
+        self._cluster = cluster
+
+    def interruption(self) -> str:
+        """Return what the user must know if the run ends now."""
+        sentences = (
+            "Interrupted.",
+            "" if self._changed else "Nothing was changed.",
+            "etcd finishes the running action by itself." if self.running else "",
+            write_outage(self._cluster or ClusterState(), still=True),
+            "Run the command again to continue.",
+        )
+        return " ".join(filter(None, sentences))
+
+    def show(self, planned: OperationResult) -> None:
+        self.write(lambda width: plan_lines(planned, width, commands=self._dry_run))
+
+    async def approves(self) -> bool:
+        return await in_thread(lambda: confirmed("Run this plan?", yes=self._yes))
+
+    def started(self, action: Action) -> None:
+        self.running, self._reason = action, ""
+        self._changed = True
+        self.write(lambda width: paragraph(f"{title(action)} ...", width))
+
+    def waiting(self, reason: str) -> None:
+        if reason != self._reason:
+            self._reason = reason
+            self.write(lambda width: paragraph(reason, width, "dim", "  " if self.running else ""))
+
+    def completed(self, action: CompletedAction) -> None:
+        self.running = None
+        text = f"{action.result} ({duration(action.seconds)})"
+        self.write(lambda width: paragraph(text, width, indent="  "))
+
+    def write(self, lines: Callable[[int | None], Lines]) -> None:
+        if self._json:
+            sys.stderr.writelines(f"{unstyled(line)}\n" for line in lines(None))
+        else:
+            write_spans(lines, self._colour)
+            sys.stdout.flush()

@@ -1,0 +1,1 @@
+"""A command's process: its event loop, signals, log and garbage collection."""

@@ -1,0 +1,44 @@
+"""Our own log on standard error, as text or as JSON."""
+
+import logging
+import sys
+
+from etcdscope.cli.process.repeated_errors import CountRepeated
+from etcdscope.model.text.printable import json_text, log_record
+
+
+def open_log(level: str = "warning", *, json: bool = False) -> None:
+    """Log to standard error; libraries only warnings, or everything with debug."""
+    level = level.upper()
+    handler = logging.StreamHandler(sys.stderr)
+    handler.setFormatter(_Json() if json else _TEXT)
+    handler.addFilter(CountRepeated())
+    logging.basicConfig(
+        level="WARNING" if level == "INFO" else level, handlers=[handler], force=True
+    )
+    logging.getLogger("etcdscope").setLevel(level)
+
+
+class _Text(logging.Formatter):
+    def format(self, record: logging.LogRecord) -> str:
+        return log_record(super().format(record))
+
+
+_TEXT = _Text("%(asctime)s %(levelname)s %(name)s: %(message)s", "%H:%M:%S")
+
+
+class _Json(logging.Formatter):
+    def format(self, record: logging.LogRecord) -> str:
+        import msgspec
+
+        from etcdscope.model.public.reshaping import moment
+
+        values = {
+            "at": moment(record.created),
+            "level": record.levelname.lower(),
+            "logger": record.name,
+            "message": record.getMessage(),
+        }
+        if record.exc_info:
+            values["traceback"] = self.formatException(record.exc_info)
+        return json_text(msgspec.json.encode(values).decode())

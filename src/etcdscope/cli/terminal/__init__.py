@@ -1,0 +1,1 @@
+"""Output, progress and questions on a terminal."""

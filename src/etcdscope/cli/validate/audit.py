@@ -1,0 +1,116 @@
+"""audit."""
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Literal
+
+from cyclopts import Parameter
+
+from etcdscope.cli.configuration.settings import settings_of
+from etcdscope.cli.flags.access import Cluster, Json, Output
+from etcdscope.cli.flags.identity import IdentityFiles
+from etcdscope.cli.process.running import run
+from etcdscope.cli.terminal.output import notice, write_json
+from etcdscope.inputs.errors import SettingsError, reason_of
+from etcdscope.inputs.paths import expand_path
+from etcdscope.inputs.text import read_text
+
+if TYPE_CHECKING:
+    from etcdscope.audit.authorities import Bundle
+    from etcdscope.audit.policy import AuditPolicy
+    from etcdscope.audit.report import AuditReport
+
+
+def audit(
+    *,
+    snapshot: Annotated[
+        Path | None, Parameter(help="Audit the Secrets in this snapshot instead of a cluster.")
+    ] = None,
+    identity: IdentityFiles = None,
+    skip: Annotated[
+        list[str] | None,
+        Parameter(help="Check id, CIS number or CVE to leave out; repeatable.", negative=""),
+    ] = None,
+    strict: Annotated[
+        bool, Parameter(help="Exit with code 3 if the result of any check is unknown.", negative="")
+    ] = False,
+    min_tls: Annotated[
+        Literal["1.2", "1.3"], Parameter(help="Oldest TLS version that ports may accept.")
+    ] = "1.2",
+    kubernetes_ca: Annotated[
+        Path | None,
+        Parameter(help="CA certificate of Kubernetes; by default from the kubeconfig or the node."),
+    ] = None,
+    etcd_prefix: Annotated[
+        str | None, Parameter(help="The API servers' --etcd-prefix, if it is not the default.")
+    ] = None,
+    verbose: Annotated[
+        bool, Parameter(help="Also print the evidence of passed checks.", negative="")
+    ] = False,
+    json: Json = False,
+    sarif: Annotated[bool, Parameter(help="Print SARIF 2.1.0, for CI.", negative="")] = False,
+    cluster: Cluster = Cluster(),
+    output: Output = Output(),
+) -> int:
+    """Audit TLS, authentication, file permissions, CVEs and Secret encryption. Changes nothing.
+
+    Exit code 0 if no check failed, 2 if one failed, 3 if a member or the file could not be read.
+    """
+    from etcdscope.audit.encryption import PREFIXES
+    from etcdscope.audit.policy import AuditPolicy, skipped_ids
+    from etcdscope.surfaces import audit as surface
+
+    output.open_log()
+    if json and sarif:
+        raise SettingsError("--json and --sarif both write to standard output; use one of them.")
+    if snapshot and cluster.given:
+        raise SettingsError("--snapshot reads only the file; audit the cluster in a separate run.")
+    policy = AuditPolicy(
+        skip=skipped_ids(skip or ()),
+        min_tls=min_tls,
+        kubernetes_ca=_read_ca(kubernetes_ca) if kubernetes_ca else (),
+        prefixes=(etcd_prefix,) if etcd_prefix else PREFIXES,
+    )
+    report = (
+        _of_file(expand_path(snapshot), policy, identity)
+        if snapshot
+        else _of_cluster(cluster, policy)
+    )
+    if json or sarif:
+        write_json(surface.sarif(report) if sarif else report)
+    else:
+        output.write(lambda width: surface.text(report, width, verbose=verbose))
+    return report.exit_code(strict=strict)
+
+
+def _of_cluster(cluster: Cluster, policy: "AuditPolicy") -> "AuditReport":
+    from etcdscope.app import auditing
+    from etcdscope.cli.terminal.progress_bar import bar
+
+    settings, notices = settings_of(cluster)
+    notice(*notices)
+    with bar("auditing", "keys") as progress:
+        return run(auditing.audit(settings, policy, progress))
+
+
+def _of_file(path: Path, policy: "AuditPolicy", identity: list[Path] | None) -> "AuditReport":
+    from etcdscope.app.auditing import audit_snapshot
+    from etcdscope.cli.terminal.progress_bar import bar
+    from etcdscope.inputs.age import read_identities
+
+    try:
+        with bar("reading", "bytes") as progress:
+            return audit_snapshot(path, policy, progress, read_identities(identity))
+    except OSError as error:
+        raise SettingsError(f"--snapshot {path}: {reason_of(error)}.") from None
+
+
+def _read_ca(path: Path) -> "Bundle":
+    from etcdscope.audit.authorities import bundle_of
+
+    try:
+        bundle = bundle_of(read_text(path).encode())
+    except OSError as error:
+        raise SettingsError(f"--kubernetes-ca {path}: {reason_of(error)}.") from None
+    if not bundle:
+        raise SettingsError(f"--kubernetes-ca {path} contains no certificate; use a PEM file.")
+    return bundle
