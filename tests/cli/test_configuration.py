@@ -16,9 +16,9 @@ from etcdscope.app.scraped_settings import settings_of
 from etcdscope.app.share import balanced
 from etcdscope.app.web import control_of
 from etcdscope.cli.configuration.file import read
+from etcdscope.cli.configuration.prometheus import Prometheus
 from etcdscope.cli.configuration.receiver_settings import NONE_GIVEN
 from etcdscope.cli.flags.access import Cluster
-from etcdscope.cli.flags.prometheus import Prometheus
 from etcdscope.cli.monitor.agent_settings import NO_FLAGS, agent_settings
 from etcdscope.cli.monitor.reloading import SettingsLoader
 from etcdscope.cli.setup.config import check

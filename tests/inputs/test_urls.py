@@ -5,10 +5,10 @@ import pytest
 from etcdscope.backup.s3_settings import s3_settings
 from etcdscope.cli.configuration.file import Configuration
 from etcdscope.cli.configuration.file_sd import read_source
+from etcdscope.cli.configuration.prometheus import Prometheus
 from etcdscope.cli.configuration.settings import access_of, settings_of
 from etcdscope.cli.flags.access import Cluster
 from etcdscope.cli.flags.agent_client import AgentFlags
-from etcdscope.cli.flags.prometheus import Prometheus
 from etcdscope.cli.monitor.agent_settings import Agent, external_url
 from etcdscope.cli.monitor.agents import addresses
 from etcdscope.cli.operate import operations

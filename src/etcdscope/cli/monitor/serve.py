@@ -8,12 +8,12 @@ from etcdscope.cli.configuration.discovery import fingerprint
 from etcdscope.cli.configuration.file import (
     parse,
 )
+from etcdscope.cli.configuration.prometheus import Prometheus, through
 from etcdscope.cli.configuration.receiver_settings import (
     NONE_GIVEN,
     Receivers,
 )
 from etcdscope.cli.flags.access import Cluster, Json, Output
-from etcdscope.cli.flags.prometheus import Prometheus, through
 from etcdscope.cli.monitor.agent_settings import (
     NO_FLAGS,
     Agent,

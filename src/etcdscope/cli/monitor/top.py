@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Annotated
 
 from cyclopts import Parameter
 
+from etcdscope.cli.configuration.prometheus import Prometheus, through
 from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.flags.access import Cluster, Output
 from etcdscope.cli.flags.debug_pod import DebugPod
-from etcdscope.cli.flags.prometheus import Prometheus, through
 from etcdscope.cli.flags.storage_flags import Data, Record
 from etcdscope.cli.process.running import run
 from etcdscope.cli.terminal.output import notice

@@ -9,11 +9,7 @@ from cyclopts import Parameter
 from etcdscope.cli import FAILED
 from etcdscope.cli.configuration.acceptances import skipped, too_severe
 from etcdscope.cli.configuration.file import read
-from etcdscope.cli.configuration.settings import limits_of, settings_of
-from etcdscope.cli.flags.access import Cluster, Json, Output
-from etcdscope.cli.flags.debug_pod import DebugPod
-from etcdscope.cli.flags.identity import IdentityFiles
-from etcdscope.cli.flags.prometheus import (
+from etcdscope.cli.configuration.prometheus import (
     LAST,
     PROMETHEUS,
     Login,
@@ -22,6 +18,10 @@ from etcdscope.cli.flags.prometheus import (
     span,
     through,
 )
+from etcdscope.cli.configuration.settings import limits_of, settings_of
+from etcdscope.cli.flags.access import Cluster, Json, Output
+from etcdscope.cli.flags.debug_pod import DebugPod
+from etcdscope.cli.flags.identity import IdentityFiles
 from etcdscope.cli.flags.storage_flags import Data as Data  # noqa: PLC0414
 from etcdscope.cli.flags.storage_flags import Record as Record  # noqa: PLC0414
 from etcdscope.cli.monitor.checking import print_verdict, print_verdicts
