@@ -144,7 +144,7 @@ def test_a_named_receiver_has_variables_of_its_own(path):
     )
 
     (queue,) = (queue for one in settings.receivers for queue in one.queues(FakeClock()))
-    assert (queue.name, queue.sink.post.who) == ("db-team: pagerduty", "http://127.0.0.1:1")
+    assert (queue.name, queue.sink.post.origin) == ("db-team: pagerduty", "http://127.0.0.1:1")
 
 
 def test_the_mail_login_is_inherited_only_together_with_its_server(path):

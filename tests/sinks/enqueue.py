@@ -13,7 +13,7 @@ from etcdscope.sinks.queue_file import QueueFile
 async def main(path: Path) -> None:
     queue = Queue(RealClock(), file=QueueFile(path))
     async with asyncio.TaskGroup() as group:
-        group.create_task(queue.keep())
+        group.create_task(queue.run_writer())
         for number in range(1_000_000):
             queue.put("one" if number % 2 else "two", b"%d" % number)
             if number % 5 == 0:

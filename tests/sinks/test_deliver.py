@@ -7,7 +7,7 @@ from tests.sinks.fakes import AT, FakeClock, FakeSink, incident, opened
 
 from etcdscope.model.incident import EventKind
 from etcdscope.model.protocols import DeliveryError
-from etcdscope.sinks.deliver import Delivery, ReceiverQueue, SinkHealth, encoded
+from etcdscope.sinks.deliver import Delivery, ReceiverQueue, SinkHealth, encode_event
 from etcdscope.sinks.http import BusyError, RefusedError
 from etcdscope.sinks.notification import Notification
 from etcdscope.sinks.queue import Queue
@@ -17,7 +17,7 @@ def make(sink: FakeSink, waiting: int = 0, **options: Any) -> Delivery:
     clock = FakeClock()
     queue = Queue(clock)
     for number in range(waiting):
-        queue.put(sink.name, encoded(opened(incident(number))))
+        queue.put(sink.name, encode_event(opened(incident(number))))
     return Delivery(ReceiverQueue(sink, **options), queue, clock, jitter=lambda _, longest: longest)
 
 
@@ -108,14 +108,14 @@ def test_the_pause_doubles_up_to_a_minute(failures: int, asked: float, seconds: 
     delivery = make(FakeSink())
     delivery.failures, delivery.retry_after = failures, asked
 
-    assert delivery.pause() == seconds
+    assert delivery.retry_delay() == seconds
 
 
 def test_the_pause_has_jitter() -> None:
     delivery = Delivery(ReceiverQueue(FakeSink()), Queue(FakeClock()), FakeClock())
     delivery.failures = 4
 
-    pauses = {delivery.pause() for _ in range(50)}
+    pauses = {delivery.retry_delay() for _ in range(50)}
 
     assert len(pauses) > 10
     assert 2 <= min(pauses) <= max(pauses) <= 4
@@ -140,7 +140,7 @@ async def test_deliveryis_retried_after_a_failure() -> None:
 
 async def test_a_sink_may_be_called_without_new_messages() -> None:
     sink = FakeSink()
-    delivery = make(sink, 1, again=60)
+    delivery = make(sink, 1, resend_seconds=60)
     clock = delivery.clock
     assert isinstance(clock, FakeClock)
     running = asyncio.create_task(delivery.run())
@@ -148,7 +148,7 @@ async def test_a_sink_may_be_called_without_new_messages() -> None:
     await until(lambda: clock.sleepers)
     clock.advance(60)
     await until(lambda: clock.sleepers)
-    delivery.queue.put("fake", encoded(opened(incident(2))))
+    delivery.queue.put("fake", encode_event(opened(incident(2))))
     await until(lambda: len(sink.received) == 3)
 
     running.cancel()
@@ -160,7 +160,7 @@ def test_every_kind_of_event_can_be_queued() -> None:
     delivery = make(FakeSink(), batch=9)
     events = [Notification(kind, AT, "c1") for kind in EventKind]
     for event in events:
-        delivery.queue.put("fake", encoded(event))
+        delivery.queue.put("fake", encode_event(event))
 
     asyncio.run(delivery.deliver_once())
 

@@ -110,7 +110,7 @@ async def test_the_url_may_contain_user_and_password() -> None:
 
     assert there.requests[0].headers["Authorization"] == "Basic bWU6aHVudGVyMg=="
     assert "hunter2" not in repr(sender.receiver)
-    assert sender.who == there.url
+    assert sender.origin == there.url
 
 
 async def test_a_token_file_is_read_for_every_request(
@@ -167,7 +167,7 @@ async def test_the_receivers_clock_offset_is_measured() -> None:
     async with receiving(answers=[web.Response(headers={"Date": date})]) as there:
         sender = await post(Receiver(there.url))
 
-    assert sender.ahead == pytest.approx(90, abs=1)
+    assert sender.clock_offset == pytest.approx(90, abs=1)
 
 
 @pytest.mark.parametrize(

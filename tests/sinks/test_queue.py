@@ -28,7 +28,7 @@ def bodies(queue: Queue, sink: str = "s") -> list[bytes]:
 async def saved(queue: Queue) -> None:
     """Run the writer until all is on disk, then stop it."""
     async with asyncio.TaskGroup() as group:
-        keeper = group.create_task(queue.keep())
+        keeper = group.create_task(queue.run_writer())
         await queue.saved()
         keeper.cancel()
 
@@ -104,7 +104,7 @@ async def test_a_hung_disk_delays_no_message(tmp_path: Path) -> None:
     disk = HungJournal(tmp_path / "queue.db")
     queue = Queue(FakeClock(), file=disk)
     async with asyncio.TaskGroup() as group:
-        keeper = group.create_task(queue.keep())
+        keeper = group.create_task(queue.run_writer())
         queue.put("s", b"a")
         await until(disk.writing.is_set)
         queue.put("s", b"b")
@@ -121,7 +121,7 @@ async def test_a_hung_disk_delays_no_message(tmp_path: Path) -> None:
 async def test_a_stop_in_the_middle_of_a_write_loses_nothing(tmp_path: Path) -> None:
     disk = HungJournal(tmp_path / "queue.db")
     queue = Queue(FakeClock(), file=disk)
-    keeper = asyncio.create_task(queue.keep())
+    keeper = asyncio.create_task(queue.run_writer())
     queue.put("s", b"a")
     await until(disk.writing.is_set)
     queue.put("s", b"b")
@@ -142,7 +142,7 @@ def test_a_hung_disk_does_not_keep_the_agent_from_stopping(
 
     async def agent() -> None:
         queue = Queue(FakeClock(), file=disk)
-        keeper = asyncio.create_task(queue.keep())
+        keeper = asyncio.create_task(queue.run_writer())
         queue.put("s", b"a")
         await until(disk.writing.is_set)
         keeper.cancel()
@@ -164,7 +164,7 @@ async def test_a_full_disk_is_reported_and_retried(
     disk = FullJournal(tmp_path / "queue.db")
     queue = Queue(clock, file=disk)
     async with asyncio.TaskGroup() as group:
-        keeper = group.create_task(queue.keep())
+        keeper = group.create_task(queue.run_writer())
         queue.put("s", b"a")
         queue.put("s", b"b")
         await until(lambda: clock.sleepers)

@@ -22,7 +22,7 @@ from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.signal import DB_BYTES
 from etcdscope.model.source import SourceName
 from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.relay import Relay, StillOpen, relayed
+from etcdscope.sinks.relay import Relay, StillOpen, read_relayed
 from etcdscope.store.archive import Archive
 from etcdscope.store.charts import Wanted
 from etcdscope.store.database import FILE
@@ -193,7 +193,7 @@ class Pipe:
         self.received = []
 
     async def read(self):
-        async for one in relayed(self.reader):
+        async for one in read_relayed(self.reader):
             self.received.append(one)
 
 

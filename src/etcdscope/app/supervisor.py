@@ -30,7 +30,7 @@ from etcdscope.model.records import replace
 from etcdscope.monitoring.fleet import Named, bugs_logged
 from etcdscope.runtime.clock import SystemClock
 from etcdscope.sinks.notification import closing_event
-from etcdscope.sinks.relay import ASSIGNMENT, HEALTH, Relayed, StillOpen, framed, relayed
+from etcdscope.sinks.relay import ASSIGNMENT, HEALTH, Relayed, StillOpen, encode_frame, read_relayed
 from etcdscope.sinks.tracking import ClusterLabels
 from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
 from etcdscope.surfaces.federation.server import serving_agents
@@ -102,7 +102,7 @@ class WorkerProcess:
         )
         assert process.stdin
         assert process.stdout
-        process.stdin.write(framed(pickle.dumps(self._assigned())))
+        process.stdin.write(encode_frame(pickle.dumps(self._assigned())))
         reading = asyncio.create_task(self._read(process.stdout))
         hangs = asyncio.create_task(self.agent.hangs.wait())
         hung = False
@@ -122,7 +122,7 @@ class WorkerProcess:
         return replace(self.assignment, open_incidents=incidents)
 
     async def _read(self, pipe: asyncio.StreamReader) -> None:
-        async for one in relayed(pipe):
+        async for one in read_relayed(pipe):
             if isinstance(one, tuple):
                 self._resume(one)
             else:
@@ -167,7 +167,7 @@ class WorkerProcess:
 
     def send(self, data: bytes) -> None:
         if self.process and self.process.stdin and self.process.returncode is None:
-            self.process.stdin.write(framed(data))
+            self.process.stdin.write(encode_frame(data))
 
 
 async def _ended(process: Process, reading: "asyncio.Task[None]", patience: float) -> None:

@@ -5,7 +5,7 @@ import pickle
 from io import FileIO
 
 from etcdscope.app import live
-from etcdscope.sinks.relay import Relay, frame
+from etcdscope.sinks.relay import Relay, read_frame
 
 
 async def work(events: FileIO, reports: FileIO) -> None:
@@ -13,6 +13,6 @@ async def work(events: FileIO, reports: FileIO) -> None:
     loop = asyncio.get_running_loop()
     reader = asyncio.StreamReader()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), reports)
-    assignment = pickle.loads(await frame(reader))  # noqa: S301  # of the process that started us
+    assignment = pickle.loads(await read_frame(reader))  # noqa: S301  # of the process that started us
     pipe, _ = await loop.connect_write_pipe(asyncio.BaseProtocol, events)
     await live.work(assignment, Relay(pipe, reader))

@@ -1,4 +1,4 @@
-"""Who learns of the agent's own failures, which belong to no cluster."""
+"""Routes the agent's own failures, which belong to no cluster."""
 
 from collections.abc import Iterable, Mapping
 
@@ -21,12 +21,15 @@ def agent_routes(
     It is routed without a cluster, and with each cluster that has an open incident at the failing
     receiver. If no other receiver would get it that way, it is routed with every cluster.
     """
-    own = failure.built_in_labels() | {"cluster": "", "cluster_id": ""}
+    agent_labels = failure.built_in_labels() | {"cluster": "", "cluster_id": ""}
 
     def routes_with(names: Iterable[str]) -> list[Labels]:
         return [
-            own,
-            *({**clusters.get(one, {}), **own, "cluster": one or UNNAMED} for one in names),
+            agent_labels,
+            *(
+                {**clusters.get(one, {}), **agent_labels, "cluster": one or UNNAMED}
+                for one in names
+            ),
         ]
 
     failing = failure.incident.subject.name if failure.incident.cause == RECEIVER_FAILING else ""

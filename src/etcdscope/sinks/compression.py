@@ -8,11 +8,11 @@ _compressor: Final = zstandard.ZstdCompressor()
 _decompressor: Final = zstandard.ZstdDecompressor()
 
 
-def compressed(request: bytes) -> bytes:
+def compress(request: bytes) -> bytes:
     return _compressor.compress(request)
 
 
-def decompressed(body: bytes) -> bytes:
+def decompress(body: bytes) -> bytes:
     """Return the request; version 0.1 queued it uncompressed. Errors: ``ValueError``."""
     if not body.startswith(zstandard.FRAME_HEADER):
         return body

@@ -26,18 +26,18 @@ from etcdscope.sinks.scheduler import Scheduler
 log = logging.getLogger(__name__)
 
 FIRST_RETRY_SECONDS: Final = 0.5
-LAST_RETRY_SECONDS: Final = 60.0
-INCIDENTS: Final = frozenset({EventKind.OPENED, EventKind.CHANGED, EventKind.CLOSED})
+MAX_RETRY_SECONDS: Final = 60.0
+INCIDENT_EVENTS: Final = frozenset({EventKind.OPENED, EventKind.CHANGED, EventKind.CLOSED})
 
-_event: Final = msgspec.msgpack.Decoder(Notification)
+_notification_decoder: Final = msgspec.msgpack.Decoder(Notification)
 
 
-def encoded(event: Event) -> bytes:
+def encode_event(event: Event) -> bytes:
     """Return an event as queued: MessagePack, since JSON has no infinity."""
     return msgspec.msgpack.encode(event)
 
 
-async def _nothing() -> None:
+async def _noop() -> None:
     return
 
 
@@ -46,8 +46,8 @@ class ReceiverQueue:
     """A receiver and how messages are delivered to it.
 
     - ``batch``: the most messages in one delivery. ``timeout``: seconds for one delivery.
-    - ``again``: seconds after which ``deliver`` is called without new messages.
-    - ``wants``, ``lowest``, ``matchers``: the kinds of events, and the incidents, that it gets.
+    - ``resend_seconds``: seconds after which ``deliver`` is called without new messages.
+    - ``wants``, ``min_severity``, ``matchers``: the kinds of events and the incidents that it gets.
     - ``pages``: people read it, so that an incident ends for it when only a note is left,
       and critical incidents go first. Other receivers get their messages strictly in order.
     - ``alerts``: it is a program that notifies people, and so has their waits by default.
@@ -69,15 +69,15 @@ class ReceiverQueue:
     sink: Sink
     batch: int = 1
     timeout: float = 10.0
-    again: float | None = None
-    wants: frozenset[EventKind] = INCIDENTS
+    resend_seconds: float | None = None
+    wants: frozenset[EventKind] = INCIDENT_EVENTS
     resume: Callable[[Sequence[Notification]], None] | None = None
-    close: Callable[[], Awaitable[None]] = _nothing
+    close: Callable[[], Awaitable[None]] = _noop
     history: bool = False
-    decode: Callable[[bytes], Any] = _event.decode
+    decode: Callable[[bytes], Any] = _notification_decoder.decode
     pages: bool = False
     max_bytes: int | None = None
-    lowest: Severity = Severity.INFO
+    min_severity: Severity = Severity.INFO
     matchers: tuple[LabelMatcher, ...] = ()
     group: str = ""
     destination: str = field(default="", repr=False)
@@ -109,10 +109,10 @@ class ReceiverQueue:
         return f"{self.group}: {sink_name}" if self.group else sink_name
 
     @property
-    def lowest_severity(self) -> Severity:
-        return Severity.WARNING if self.pages or self.follows_policy else self.lowest
+    def effective_min_severity(self) -> Severity:
+        return Severity.WARNING if self.pages or self.follows_policy else self.min_severity
 
-    def through(self, post: Post) -> "ReceiverQueue":
+    def using_post(self, post: Post) -> "ReceiverQueue":
         """Return the queue of a sink that sends its messages with ``post``."""
         destination = post.receiver.url + self.destination
         return replace(
@@ -172,7 +172,7 @@ class Delivery:
     def stop_pacing(self) -> None:
         """Send summaries without waiting for more incidents, because the agent stops."""
         self._stopping = True
-        self.queue[self.name].grew.set()
+        self.queue[self.name].appended.set()
 
     async def close(self) -> None:
         for receiver in (*self._replaced, self.receiver):
@@ -201,11 +201,11 @@ class Delivery:
             self._reconfigured.clear()
             while self._replaced:
                 await self._replaced.pop().close()
-            grew = self.queue[self.name].grew
-            grew.clear()
+            appended = self.queue[self.name].appended
+            appended.clear()
             wait = self._select().due_at - self.clock.now()
             if wait > 0 and not self._stopping:
-                await _first_of(self.clock.sleep(wait), grew.wait())
+                await _wait_for_any(self.clock.sleep(wait), appended.wait())
                 continue
             await self.deliver_once()
             if self.failures:
@@ -217,7 +217,7 @@ class Delivery:
         """Try to deliver the next messages now; without any, let the receiver repeat itself."""
         self.queue.trim(self.name)
         selection = self._select()
-        if not selection.pending and self.receiver.again is None:
+        if not selection.pending and self.receiver.resend_seconds is None:
             self.failures = 0  # the message that failed has expired
             return
         self.busy, self.retry_after = True, 0.0
@@ -250,14 +250,14 @@ class Delivery:
             return
         interruptions = [self._reconfigured.wait()]
         if self._scheduler and self._scheduler.suspects_a_message and not self.retry_after:
-            interruptions.append(self.queue[self.name].grew.wait())
-        await _first_of(self.clock.sleep(self.pause()), *interruptions)
+            interruptions.append(self.queue[self.name].appended.wait())
+        await _wait_for_any(self.clock.sleep(self.retry_delay()), *interruptions)
 
-    def pause(self) -> float:
+    def retry_delay(self) -> float:
         """Return the seconds until the next try: doubled each time up to a minute, with jitter."""
-        longest = min(FIRST_RETRY_SECONDS * 2 ** min(self.failures - 1, 10), LAST_RETRY_SECONDS)
-        pause = max(self.jitter(longest / 2, longest), self.retry_after)
-        return min(pause, LAST_RETRY_SECONDS)
+        ceiling = min(FIRST_RETRY_SECONDS * 2 ** min(self.failures - 1, 10), MAX_RETRY_SECONDS)
+        retry_delay = max(self.jitter(ceiling / 2, ceiling), self.retry_after)
+        return min(retry_delay, MAX_RETRY_SECONDS)
 
     async def _deliver(self, entries: Sequence[QueueEntry]) -> None:
         """Call the receiver. Every error, also a bug, becomes a ``DeliveryError``."""
@@ -324,16 +324,16 @@ class Delivery:
 
     async def _wait_for_messages(self) -> None:
         """Wait for a message, or until the receiver wants to repeat itself."""
-        arrived = self.queue[self.name].arrived
-        if arrived.is_set():
+        not_empty = self.queue[self.name].not_empty
+        if not_empty.is_set():
             return
-        if self.receiver.again is None:
-            await arrived.wait()
+        if self.receiver.resend_seconds is None:
+            await not_empty.wait()
             return
-        await _first_of(arrived.wait(), self.clock.sleep(self.receiver.again))
+        await _wait_for_any(not_empty.wait(), self.clock.sleep(self.receiver.resend_seconds))
 
 
-async def _first_of(*awaitables: Awaitable[object]) -> None:
+async def _wait_for_any(*awaitables: Awaitable[object]) -> None:
     waits = [asyncio.ensure_future(one) for one in awaitables]
     try:
         await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)

@@ -14,7 +14,7 @@ class EpisodeLog:
     def __init__(self, queue: Queue) -> None:
         self._queue = queue
         self._by_cluster: dict[str, list[Occurrence]] = {}
-        for cluster, log in queue.recall(_RECORD, list[Occurrence]).items():
+        for cluster, log in queue.load_records(_RECORD, list[Occurrence]).items():
             self._by_cluster[cluster] = recurrence.recent(log, queue.clock.now())
             self.save(cluster)
 
@@ -36,7 +36,7 @@ class EpisodeLog:
             self.save(new)
 
     def save(self, cluster: str) -> None:
-        self._queue.remember(_RECORD, cluster, self._log(cluster) or None)
+        self._queue.save_record(_RECORD, cluster, self._log(cluster) or None)
 
     def _log(self, cluster: str) -> list[Occurrence]:
         return self._by_cluster.get(cluster, [])

@@ -10,28 +10,30 @@ from etcdscope.model.text.printable import one_line
 
 # Two lines of a notification on a phone.
 MAX_TITLE_CHARACTERS: Final = 88
-_MAX_READ: Final = 1_000
+_MAX_SUMMARY_CHARACTERS: Final = 1_000
 # Where a summary can end and still be true. What follows ", but" is often the fault itself.
 _CLAUSE_END: Final = re.compile(r"[.;:] |, (?:although|so) |$")
-_ASIDE: Final = re.compile(r" \([^()]*\)")
+_PARENTHESIS: Final = re.compile(r" \([^()]*\)")
 _HOST_NAME: Final = re.compile(r"([A-Za-z][\w-]*)(?:\.[\w-]+){2,}")
 
 
 def headline(incident: Incident, max_length: int) -> str:
     """Return the longest start of the summary that ends with a clause, or else the cause."""
-    versions = [*_starts(_without_domains(one_line(incident.summary, _MAX_READ), incident))][::-1]
+    versions = [
+        *_prefixes(_without_domains(one_line(incident.summary, _MAX_SUMMARY_CHARACTERS), incident))
+    ][::-1]
     if incident.subject.kind not in ("cluster", "self"):
         subject = one_line(subject_label(incident.subject, incident.names))
         versions.append(f"{incident.cause} on {_without_domains(subject, incident)}")
     return next((text for text in versions if len(text) <= max_length), incident.cause)
 
 
-def _starts(summary: str) -> Iterator[str]:
+def _prefixes(summary: str) -> Iterator[str]:
     """Yield ever more clauses, each time without and with what they have in parentheses."""
     for end in _CLAUSE_END.finditer(summary):
-        start = summary[: end.start()]
-        if start and start.count("(") == start.count(")"):
-            yield from (_ASIDE.sub("", start), start)
+        prefix = summary[: end.start()]
+        if prefix and prefix.count("(") == prefix.count(")"):
+            yield from (_PARENTHESIS.sub("", prefix), prefix)
 
 
 def _without_domains(text: str, incident: Incident) -> str:

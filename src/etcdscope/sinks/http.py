@@ -30,13 +30,13 @@ if TYPE_CHECKING:
     import aiohttp
 
 # Only error messages are read from a response.
-_ANSWER_BYTES: Final = 2_000
-_ANSWER_SHOWN: Final = 200
+_MAX_RESPONSE_BYTES: Final = 2_000
+_MAX_REASON_CHARACTERS: Final = 200
 _CONNECT_SECONDS: Final = 5.0
 # Shorter headers are words such as "1" or "on"; hiding them would make errors unreadable.
-_SECRET_LENGTH: Final = 4
+_MIN_SECRET_LENGTH: Final = 4
 # Common words in the URLs of receivers and in their errors, not secrets.
-_COMMON: Final = frozenset(
+_COMMON_URL_WORDS: Final = frozenset(
     {"alert", "alerts", "event", "events", "hook", "hooks", "services", "webhook", "webhooks"}
 )
 # The receiver rejects the message itself, so that a retry is useless.
@@ -187,19 +187,22 @@ def tls_context() -> ssl.SSLContext:
 class Post:
     """Posts to one receiver, over a session that the first request opens.
 
-    ``final``: the statuses after which a retry is useless.
+    ``permanent_errors``: the statuses after which a retry is useless.
     """
 
     def __init__(
-        self, receiver: Receiver, final: frozenset[int] = INVALID_MESSAGE, method: str = "POST"
+        self,
+        receiver: Receiver,
+        permanent_errors: frozenset[int] = INVALID_MESSAGE,
+        method: str = "POST",
     ) -> None:
         self._method = method
-        self._final = final
+        self._permanent_errors = permanent_errors
         self._proxy = proxy_for(receiver.url)
         self.receiver = receiver.without_userinfo()
-        self.who = self.receiver.origin
+        self.origin = self.receiver.origin
         # Seconds by which the receiver's clock is ahead of ours, from its last Date header.
-        self.ahead = 0.0
+        self.clock_offset = 0.0
         self.reply = ""
         self.accepted_at: float | None = None
         self._session: aiohttp.ClientSession | None = None
@@ -214,12 +217,12 @@ class Post:
         import aiohttp  # noqa: PLC0415  # takes 0.1 s, which `check` saves
 
         secrets = self._secrets(secret)
-        sent = {"Content-Type": "application/json", **self.receiver.headers, **headers}
+        request_headers = {"Content-Type": "application/json", **self.receiver.headers, **headers}
         if secrets.authorization:
-            sent["Authorization"] = secrets.authorization
+            request_headers["Authorization"] = secrets.authorization
         if self._proxy and split_url(self._proxy).scheme not in {"http", "https"}:
             raise DeliveryError(
-                f"{self.who} cannot be reached: receivers need an http:// or https:// proxy;"
+                f"{self.origin} cannot be reached: receivers need an http:// or https:// proxy;"
                 " correct HTTPS_PROXY and HTTP_PROXY, or add the host to NO_PROXY"
             )
         try:
@@ -233,25 +236,25 @@ class Post:
                 self._method,
                 self.receiver.url,
                 data=body,
-                headers=sent,
+                headers=request_headers,
                 proxy=self._proxy or None,
                 allow_redirects=False,  # another host must not get the credentials
-            ) as answer:
-                text = "" if answer.status < 300 else await _start(answer)
+            ) as response:
+                text = "" if response.status < 300 else await _read_body_start(response)
         except aiohttp.ClientSSLError as error:
             await self.close()  # the next request loads the CA certificates again
-            raise DeliveryError(secrets.hide(f"{self.who}: TLS failed: {error}")) from None
+            raise DeliveryError(secrets.redact(f"{self.origin}: TLS failed: {error}")) from None
         except (aiohttp.ClientError, OSError, ValueError) as error:
             # str() of a ClientResponseError contains the whole URL, its message does not.
-            reason = _short(secrets.hide(getattr(error, "message", str(error))))
+            reason = _truncate(secrets.redact(getattr(error, "message", str(error))))
             via = f" through the proxy {Receiver(self._proxy).origin}" if self._proxy else ""
             raise DeliveryError(
-                f"{self.who} cannot be reached{via}: {reason or type(error).__name__}"
+                f"{self.origin} cannot be reached{via}: {reason or type(error).__name__}"
             ) from None
-        self.ahead = _ahead(answer.headers.get("Date", ""), now)
-        self.reply = _short(secrets.hide(f"{answer.status} {answer.reason}"))
-        if answer.status >= 300:
-            raise _error(answer, self.who, secrets.hide(text), self._final)
+        self.clock_offset = _clock_offset(response.headers.get("Date", ""), now)
+        self.reply = _truncate(secrets.redact(f"{response.status} {response.reason}"))
+        if response.status >= 300:
+            raise _error(response, self.origin, secrets.redact(text), self._permanent_errors)
         self.accepted_at = now
 
     async def close(self) -> None:
@@ -263,7 +266,7 @@ class Post:
     def _secrets(self, in_body: str) -> "_Credentials":
         receiver = self.receiver
         words = (w for value in receiver.headers.values() for w in (value, *value.split()[1:]))
-        headers = (word for word in words if len(word) >= _SECRET_LENGTH)
+        headers = (word for word in words if len(word) >= _MIN_SECRET_LENGTH)
         proxy_password = split_url(self._proxy).password or ""
         private = (in_body, proxy_password, receiver.url, *_private_parts(receiver.url), *headers)
         if receiver.token:
@@ -279,61 +282,59 @@ class Post:
 @dataclass(frozen=True, slots=True)
 class _Credentials:
     authorization: str = field(repr=False)
-    never_shown: tuple[str, ...] = field(repr=False)
+    secrets: tuple[str, ...] = field(repr=False)
 
-    def hide(self, text: str) -> str:
+    def redact(self, text: str) -> str:
         """Remove secrets that the receiver or a library repeated in an error."""
-        return without_secrets(text, self.never_shown)
+        return without_secrets(text, self.secrets)
 
 
 def _private_parts(url: str) -> Iterator[str]:
     """Yield the parts of a URL's path and query, encoded and decoded."""
     parts = split_url(url)
     for part in re.split(r"[/?&=;]", f"{parts.path}?{parts.query}"):
-        if len(part) >= _SECRET_LENGTH and part not in _COMMON:
+        if len(part) >= _MIN_SECRET_LENGTH and part not in _COMMON_URL_WORDS:
             yield from (part, unquote(part), quote(unquote(part), safe=""))
 
 
-async def _start(answer: "aiohttp.ClientResponse") -> str:
+async def _read_body_start(response: "aiohttp.ClientResponse") -> str:
     """Return the beginning of the body, not only its first packet: half a secret is not hidden."""
-    read = b""
-    while piece := await answer.content.read(_ANSWER_BYTES - len(read)):
-        read += piece
-    return read.decode(errors="replace")
+    body = b""
+    while chunk := await response.content.read(_MAX_RESPONSE_BYTES - len(body)):
+        body += chunk
+    return body.decode(errors="replace")
 
 
-def _short(text: str) -> str:
-    return " ".join(text.split())[:_ANSWER_SHOWN]
+def _truncate(text: str) -> str:
+    return " ".join(text.split())[:_MAX_REASON_CHARACTERS]
 
 
 def _error(
-    answer: "aiohttp.ClientResponse", who: str, text: str, final: frozenset[int]
+    response: "aiohttp.ClientResponse", origin: str, text: str, permanent_errors: frozenset[int]
 ) -> DeliveryError:
-    status = answer.status
-    reason = _short(text)
-    sentence = f"{who} answered {status}" + (f": {reason}" if reason else "")
-    if status in final:
-        return RefusedError(f"{sentence}; the message is invalid and was dropped", status=status)
+    status = response.status
+    reason = _truncate(text)
+    message = f"{origin} answered {status}" + (f": {reason}" if reason else "")
+    if status in permanent_errors:
+        return RefusedError(f"{message}; the message is invalid and was dropped", status=status)
     failure = DeliveryError if status in _UNAVAILABLE else RejectedError
     if status in {401, 403}:
-        return failure(f"{sentence}; check the user, password or token")
+        return failure(f"{message}; check the user, password or token")
     if status < 400:
-        return DeliveryError(
-            f"{sentence}, a redirect, which is not followed: configure the new URL"
-        )
+        return DeliveryError(f"{message}, a redirect, which is not followed: configure the new URL")
     if status in {404, 405}:
-        return DeliveryError(f"{sentence}; is the URL right?")
-    wait = parse_uint(answer.headers.get("Retry-After", ""))
-    return failure(sentence) if wait is None else BusyError(sentence, wait)
+        return DeliveryError(f"{message}; is the URL right?")
+    wait = parse_uint(response.headers.get("Retry-After", ""))
+    return failure(message) if wait is None else BusyError(message, wait)
 
 
-def _ahead(date: str, now: float) -> float:
+def _clock_offset(date: str, now: float) -> float:
     """Return by how many seconds a Date header is ahead of ``now``."""
     try:
-        theirs = parsedate_to_datetime(date)
+        server_time = parsedate_to_datetime(date)
     except (ValueError, OverflowError):
         return 0.0
-    if theirs.tzinfo is None:
-        theirs = theirs.replace(tzinfo=UTC)
-    ahead = theirs.timestamp() - now
-    return ahead if abs(ahead) > 2 else 0.0  # less may be rounding and latency
+    if server_time.tzinfo is None:
+        server_time = server_time.replace(tzinfo=UTC)
+    offset = server_time.timestamp() - now
+    return offset if abs(offset) > 2 else 0.0  # less may be rounding and latency

@@ -18,13 +18,13 @@ def location_of(incident: Incident, members: Sequence[MemberState]) -> dict[str,
     member_id = incident.subject.name
     hosts = {one.id: host_of(one.endpoint) for one in members}
     host = hosts.get(member_id, "")
-    spread = len({_network(one) for one in hosts.values() if one}) > 1
-    found = {
+    spans_networks = len({_network(one) for one in hosts.values() if one}) > 1
+    location = {
         "member": incident.names.get(member_id, ""),
         "host": host,
-        "network": _network(host) if spread else "",
+        "network": _network(host) if spans_networks else "",
     }
-    return {name: value for name, value in found.items() if value}
+    return {name: value for name, value in location.items() if value}
 
 
 def _network(host: str) -> str:

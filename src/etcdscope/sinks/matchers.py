@@ -40,10 +40,10 @@ class LabelMatcher(Struct, frozen=True):
     def matches(self, labels: Mapping[str, str]) -> bool:
         value = labels.get(self.name, "")
         if self.operator.endswith("~"):
-            found = _compiled(self.value).fullmatch(value) is not None
+            is_match = _compiled(self.value).fullmatch(value) is not None
         else:
-            found = value == self.value
-        return found != self.operator.startswith("!")
+            is_match = value == self.value
+        return is_match != self.operator.startswith("!")
 
     def __str__(self) -> str:
         name = self.name if re.fullmatch(r"[\w./-]+", self.name) else _quoted(self.name)
@@ -73,17 +73,17 @@ def parse_matchers(texts: Iterable[str], limit: int = MAX_MATCHERS) -> tuple[Lab
         if rest.startswith("{") and rest.endswith("}"):
             rest = rest[1:-1].strip()
         while rest:
-            found = _MATCHER.match(rest)
-            if found is None or (found[3][:1] != '"' and _MISTAKEN_VALUE.search(found[3])):
+            match = _MATCHER.match(rest)
+            if match is None or (match[3][:1] != '"' and _MISTAKEN_VALUE.search(match[3])):
                 raise SettingsError(
                     f'{one_line(text, 200)} is not a matcher. Write LABEL="VALUE" with =, !=, =~'
                     " or !~, and separate matchers with commas."
                 )
-            matcher = LabelMatcher(_unquoted(found[1]), found[2], _unquoted(found[3].strip()))
+            matcher = LabelMatcher(_unquoted(match[1]), match[2], _unquoted(match[3].strip()))
             if len(matchers) >= limit:
                 raise SettingsError(f"There may be at most {MAX_MATCHERS:,} matchers in all.")
             matchers.append(matcher)
-            rest = rest[found.end() :]
+            rest = rest[match.end() :]
     for matcher in matchers:
         _validate(matcher)
     return tuple(matchers)
@@ -109,7 +109,7 @@ def _compiled(pattern: str) -> re.Pattern[str]:
 
 def _unquoted(text: str) -> str:
     bare = text[1:-1] if text.startswith('"') else text
-    return re.sub(r"\\.", lambda found: _ESCAPES.get(found[0], found[0]), bare)
+    return re.sub(r"\\.", lambda match: _ESCAPES.get(match[0], match[0]), bare)
 
 
 def _quoted(text: str) -> str:

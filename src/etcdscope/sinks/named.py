@@ -40,7 +40,7 @@ def _queues_of_table(table: Sequence[ReceiverOptions], clock: Clock) -> Iterator
     waits = _waits_in(table)
     for options in table:
         for queue in options.queues(clock):
-            has_own_interval = queue.group or queue.again or queue.repeat_seconds
+            has_own_interval = queue.group or queue.resend_seconds or queue.repeat_seconds
             yield replace(
                 queue,
                 repeat_seconds=queue.repeat_seconds if has_own_interval else interval,

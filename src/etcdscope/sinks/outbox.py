@@ -10,7 +10,7 @@ from typing import Final
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
-from etcdscope.sinks.compression import compressed
+from etcdscope.sinks.compression import compress
 from etcdscope.sinks.deliver import Delivery, ReceiverQueue, SinkHealth
 from etcdscope.sinks.queue import Bounds, Queue
 from etcdscope.sinks.queue_file import QueueFile
@@ -46,29 +46,32 @@ class Outbox:
         path: Path | None = None,
         bounds: Bounds | None = None,
     ) -> None:
-        named = _by_name(receivers)
-        self.queue = Queue(clock, bounds, QueueFile(path) if path else None, _sizes(named))
+        by_name = _by_name(receivers)
+        self.queue = Queue(clock, bounds, QueueFile(path) if path else None, _size_limits(by_name))
         self.durable = path is not None
         self.receipts = ReceiptStore(self.queue)
         self.router = Router(self.queue, self.receipts)
-        self.deliveries = [*map(self._delivery, named.values())]
+        self.deliveries = [*map(self._delivery, by_name.values())]
         self._failed_names: set[str] = set()
-        self._woken = asyncio.Event()
-        before = self.queue.recall(_RECORD, dict[str, str]).get("", {})
-        now = {name: fingerprint(receiver) for name, receiver in named.items()}
-        renamed = successors(before, now, before)
-        for shared in before.keys() - renamed.keys():
-            self._split(shared, taken={*renamed.values()})
-        self._route(renamed, gone=before)
+        self._wakeup = asyncio.Event()
+        saved_fingerprints = self.queue.load_records(_RECORD, dict[str, str]).get("", {})
+        fingerprints = {name: fingerprint(receiver) for name, receiver in by_name.items()}
+        renamed = successors(saved_fingerprints, fingerprints, saved_fingerprints)
+        for shared in saved_fingerprints.keys() - renamed.keys():
+            self._split(shared, used_names={*renamed.values()})
+        self._route(renamed, previous_names=saved_fingerprints)
 
     def _delivery(self, receiver: ReceiverQueue) -> Delivery:
         return Delivery(receiver, self.queue, self.queue.clock, receipts=self.receipts)
 
-    def _split(self, shared: str, taken: Collection[str]) -> None:
+    def _split(self, shared: str, used_names: Collection[str]) -> None:
         """Copy a queue and its open incidents to the receivers that have shared it."""
         entries = [*self.queue[shared].entries]
         for receiver in (delivery.receiver for delivery in self.deliveries):
-            if receiver.qualified(receiver.split_from) == shared and receiver.name not in taken:
+            if (
+                receiver.qualified(receiver.split_from) == shared
+                and receiver.name not in used_names
+            ):
                 for entry in entries:
                     self.queue.put(receiver.name, entry.body)
                 self.queue.remove(shared, entries)
@@ -76,40 +79,40 @@ class Outbox:
 
     def reconfigure(self, receivers: Iterable[ReceiverQueue]) -> None:
         """Change the receivers while ``run`` runs. Queues and open incidents are kept."""
-        named = _by_name(receivers)
+        by_name = _by_name(receivers)
         failing = {one.name for one in self.deliveries if one.failing_since is not None}
         self._failed_names |= failing
         renamed = successors(
             {delivery.name: fingerprint(delivery.receiver) for delivery in self.deliveries},
-            {name: fingerprint(receiver) for name, receiver in named.items()},
+            {name: fingerprint(receiver) for name, receiver in by_name.items()},
             failing,
         )
-        self.queue.max_bytes = _sizes(named)
+        self.queue.max_bytes = _size_limits(by_name)
         for delivery in self.deliveries:
             if delivery.name in renamed:
-                delivery.continue_with(named.pop(renamed[delivery.name]))
+                delivery.continue_with(by_name.pop(renamed[delivery.name]))
             elif not delivery.receiver.retired:
-                before = delivery.name
+                old_name = delivery.name
                 self._retire(delivery)
-                renamed[before] = delivery.name
-        self.deliveries += map(self._delivery, named.values())
+                renamed[old_name] = delivery.name
+        self.deliveries += map(self._delivery, by_name.values())
         self._route(renamed)
         self._resume_receivers()
-        self._woken.set()
+        self._wakeup.set()
 
     def _retire(self, delivery: Delivery) -> None:
-        taken = {other.name for other in self.deliveries}
+        used_names = {other.name for other in self.deliveries}
         names = (f"{delivery.name} (removed {number})" for number in count(1))
-        delivery.name = next(name for name in names if name not in taken)
+        delivery.name = next(name for name in names if name not in used_names)
         delivery.receiver = replace(delivery.receiver, retired=True, history=False, evaluated=None)
 
-    def _route(self, renamed: Mapping[str, str], gone: Iterable[str] = ()) -> None:
-        """Apply new queue names. Of the names in ``gone``, those without a successor are freed."""
-        moves = {name: f"{name} (gone)" for name in gone if name in renamed.values()}
+    def _route(self, renamed: Mapping[str, str], previous_names: Iterable[str] = ()) -> None:
+        """Apply new queue names. ``previous_names`` without a successor are freed."""
+        moves = {name: f"{name} (gone)" for name in previous_names if name in renamed.values()}
         moves = {old: new for old, new in {**moves, **renamed}.items() if old != new}
         receivers = {delivery.name: delivery.receiver for delivery in self.deliveries}
         self.queue.rename(moves)
-        self.queue.remember(_RECORD, "", {name: fingerprint(r) for name, r in receivers.items()})
+        self.queue.save_record(_RECORD, "", {name: fingerprint(r) for name, r in receivers.items()})
         self.router.configure(receivers, moves)
 
     def resume(self, incidents: Sequence[Incident], *, complete: bool = True) -> None:
@@ -133,13 +136,13 @@ class Outbox:
         """Queue events without waiting."""
         for event in events:
             self.router.follow(event)
-            self._woken.set()
+            self._wakeup.set()
 
     def refresh(self, incidents: Sequence[Incident]) -> None:
         """Take the open incidents of a cluster."""
         self.router.refresh(incidents)
         if incidents:
-            self._woken.set()
+            self._wakeup.set()
 
     def evaluated(self, incidents: Sequence[Incident]) -> None:
         """Take the open incidents of a cluster, which also proves that evaluation works."""
@@ -154,7 +157,7 @@ class Outbox:
 
     def put_history(self, request: bytes) -> None:
         """Queue a part of the history, for the receivers that want it."""
-        body = compressed(request)
+        body = compress(request)
         for delivery in self.deliveries:
             if delivery.receiver.history:
                 self.queue.put(delivery.name, body)
@@ -164,7 +167,7 @@ class Outbox:
         tasks: dict[Delivery, asyncio.Task[None]] = {}
         try:
             async with asyncio.TaskGroup() as group:
-                group.create_task(self.queue.keep())
+                group.create_task(self.queue.run_writer())
                 while True:
                     for delivery in self.deliveries:
                         if delivery not in tasks:
@@ -182,9 +185,9 @@ class Outbox:
         """Wait for a moment; without incidents and removed receivers, until something happens."""
         idle = self.router.is_idle and not any(one.receiver.retired for one in self.deliveries)
         if idle:
-            await self._woken.wait()
+            await self._wakeup.wait()
         await asyncio.sleep(TICK_SECONDS)
-        self._woken.clear()
+        self._wakeup.clear()
 
     def _is_finished(self, delivery: Delivery) -> bool:
         if not delivery.receiver.retired:
@@ -217,13 +220,13 @@ class Outbox:
                 await self.queue.saved()
         except TimeoutError:
             pass
-        left = [health for health in self.health() if health.pending]
-        for health in left:
-            fate = "wait on disk" if self.durable else "are lost: there is no data directory"
+        backlogged = [health for health in self.health() if health.pending]
+        for health in backlogged:
+            outcome = "wait on disk" if self.durable else "are lost: there is no data directory"
             log.warning(
-                "%s: %d messages were not delivered and %s", health.name, health.pending, fate
+                "%s: %d messages were not delivered and %s", health.name, health.pending, outcome
             )
-        return not left
+        return not backlogged
 
     def health(self) -> tuple[SinkHealth, ...]:
         """Return the state of each receiver. A name that a reload has freed no longer fails."""
@@ -232,13 +235,13 @@ class Outbox:
 
 
 def _by_name(receivers: Iterable[ReceiverQueue]) -> dict[str, ReceiverQueue]:
-    named = {}
+    by_name = {}
     for receiver in receivers:
-        if receiver.name in named:
+        if receiver.name in by_name:
             raise ValueError(f"two receivers are called {receiver.name!r}: rename one of them")
-        named[receiver.name] = receiver
-    return named
+        by_name[receiver.name] = receiver
+    return by_name
 
 
-def _sizes(receivers: Mapping[str, ReceiverQueue]) -> dict[str, int]:
+def _size_limits(receivers: Mapping[str, ReceiverQueue]) -> dict[str, int]:
     return {name: one.max_bytes for name, one in receivers.items() if one.max_bytes}

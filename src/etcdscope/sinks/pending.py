@@ -20,8 +20,9 @@ class Priority(IntEnum):
 class Pending:
     """A queued notification. Those with one ``thread`` are about one fault, and keep their order.
 
-    ``rejections``: errors of the receiver that may have been about this message. ``alone``: it
-    must not be part of a summary. ``set_aside``: the receiver accepts others, but not this one.
+    ``rejections``: errors of the receiver that may have been about this message.
+    ``send_separately``: it must not be part of a summary.
+    ``quarantined``: the receiver accepts others, but not this one.
     """
 
     entry: QueueEntry
@@ -30,8 +31,8 @@ class Pending:
     priority: Priority = Priority.NORMAL
     rejections: int = 0
     failed_probes: int = 0
-    alone: bool = False
-    set_aside: bool = False
+    send_separately: bool = False
+    quarantined: bool = False
 
     @classmethod
     def of(cls, entry: QueueEntry, message: Notification) -> "Pending":

@@ -40,12 +40,12 @@ class Routes(Protocol):
     def wants(self, receiver: ReceiverQueue, tracked: TrackedIncident) -> bool: ...
     def is_silenced(self, tracked: TrackedIncident) -> bool: ...
     def group_was_sent(self, tracked: TrackedIncident, name: str) -> bool: ...
-    def first(self, tracked: TrackedIncident, name: str, at: float) -> Notification: ...
+    def first_message(self, tracked: TrackedIncident, name: str, at: float) -> Notification: ...
     def url_of(self, tracked: TrackedIncident) -> str: ...
     def send(self, tracked: TrackedIncident, name: str, message: Notification) -> None: ...
     def send_end(self, tracked: TrackedIncident, name: str, message: Notification) -> None: ...
     def withhold(
-        self, tracked: TrackedIncident, name: str, why: withheld.Withheld | None
+        self, tracked: TrackedIncident, name: str, reason: withheld.Withheld | None
     ) -> None: ...
     def save(self, tracked: TrackedIncident) -> None: ...
 
@@ -65,12 +65,12 @@ class PolicyStage:
             if tracked.needs_attention and self.name in tracked.sent:
                 self._set_quiet_since(tracked, None)
             if not tracked.held_until and not self.receiver.retired:
-                self._consider(tracked)
+                self._evaluate(tracked)
         for tracked in self.incidents:
             if self.name in tracked.sent and not tracked.needs_attention:
                 self._end_if_over(tracked)
 
-    def _consider(self, tracked: TrackedIncident) -> None:
+    def _evaluate(self, tracked: TrackedIncident) -> None:
         incident = tracked.incident
         if incident.accepted:
             return
@@ -82,32 +82,38 @@ class PolicyStage:
             starting.RULES, starting.OpenFault(incident, self.receiver.waits, recurrence)
         )
         if decision.action not in (Action.SEND, Action.SEND_COUNT):
-            self._explain(tracked, decision)
+            self._record_withheld(tracked, decision)
         elif tracked.needs_attention:
             due, brief = replace(incident, severity=severity), decision.action is Action.SEND_COUNT
-            self._offer(tracked, with_count(due, recurrence) if brief else due, brief=brief)
+            self._start_or_join_thread(
+                tracked, with_count(due, recurrence) if brief else due, brief=brief
+            )
 
-    def _explain(self, tracked: TrackedIncident, decision: Decision) -> None:
+    def _record_withheld(self, tracked: TrackedIncident, decision: Decision) -> None:
         # An incident that has become a note was a warning while it waited.
         severity = max(tracked.incident.severity, Severity.WARNING)
-        routed = self._is_routed(tracked.showing(replace(tracked.incident, severity=severity)))
-        why = withheld.by_policy(decision, tracked.incident, self.receiver.waits)
-        self.routes.withhold(tracked, self.name, why if routed else None)
+        routed = self._is_routed(
+            tracked.with_incident(replace(tracked.incident, severity=severity))
+        )
+        reason = withheld.by_policy(decision, tracked.incident, self.receiver.waits)
+        self.routes.withhold(tracked, self.name, reason if routed else None)
 
-    def _offer(self, tracked: TrackedIncident, due: Incident, *, brief: bool) -> None:
+    def _start_or_join_thread(
+        self, tracked: TrackedIncident, due: Incident, *, brief: bool
+    ) -> None:
         """Start a thread for a fault that is due, or add it to the thread of its problem."""
-        shown = tracked.showing(due)
+        candidate = tracked.with_incident(due)
         self.routes.withhold(tracked, self.name, None)  # it no longer waits
-        owner = self._owner_for(shown)
+        owner = self._owner_for(candidate)
         has_improved = owner is not None and is_no_longer_critical(self._thread(owner).told, due)
-        if self.routes.is_silenced(shown) and not has_improved:
+        if self.routes.is_silenced(candidate) and not has_improved:
             return
         if owner:
             self._update(owner, tracked, due, brief=brief)
-        elif self._is_routed(shown) and not self.routes.group_was_sent(tracked, self.name):
-            others = self._rest_of_outage(shown)
-            told, state = next_message(None, due, others, self.now, brief=brief)
-            first = self.routes.first(tracked.showing(told), self.name, self.now)
+        elif self._is_routed(candidate) and not self.routes.group_was_sent(tracked, self.name):
+            others = self._rest_of_outage(candidate)
+            content, state = next_message(None, due, others, self.now, brief=brief)
+            first = self.routes.first_message(tracked.with_incident(content), self.name, self.now)
             self._send(tracked, self._with_unused_id(first), state, others)
 
     def _with_unused_id(self, first: Notification) -> Notification:
@@ -121,7 +127,7 @@ class PolicyStage:
     def _update(
         self, owner: TrackedIncident, tracked: TrackedIncident, due: Incident, *, brief: bool
     ) -> None:
-        thread, others = self._thread(owner), self._rest_of_outage(tracked.showing(due))
+        thread, others = self._thread(owner), self._rest_of_outage(tracked.with_incident(due))
         update = updating.ThreadUpdate(
             thread=thread,
             due=due,
@@ -139,8 +145,10 @@ class PolicyStage:
         if action is Action.WITHHOLD:
             tracked.behind.discard(self.name)
         elif action is Action.SEND:
-            told, state = next_message(thread, due, others, self.now, brief=brief)
-            self._send(tracked, self._following(tracked, EventKind.CHANGED, told), state, others)
+            content, state = next_message(thread, due, others, self.now, brief=brief)
+            self._send(
+                tracked, self._next_in_thread(tracked, EventKind.CHANGED, content), state, others
+            )
 
     def _send(
         self,
@@ -158,10 +166,12 @@ class PolicyStage:
 
     def _end_if_over(self, owner: TrackedIncident) -> None:
         thread = self._thread(owner)
-        rest = [one for one in self.incidents if one.needs_attention]
-        goes_on = any(self.name not in one.sent and self._belongs_to(thread, one) for one in rest)
+        unresolved = [one for one in self.incidents if one.needs_attention]
+        goes_on = any(
+            self.name not in one.sent and self._belongs_to(thread, one) for one in unresolved
+        )
         self._set_quiet_since(owner, None if goes_on else thread.state.quiet_since or self.now)
-        reported = {one.incident.id for one in rest if self.name in one.sent}
+        reported = {one.incident.id for one in unresolved if self.name in one.sent}
         end = ending.ThreadEnd(
             thread=self._thread(owner),
             recurrence=self.routes.episodes.of(
@@ -173,8 +183,10 @@ class PolicyStage:
         )
         if decide(ending.RULES, end).action is Action.SEND:
             others = [one.incident for one in self.incidents if one is not owner]
-            told = last_message(end.thread, others, self.now, merged=end.merged)
-            self.routes.send_end(owner, self.name, self._following(owner, EventKind.CLOSED, told))
+            content = last_message(end.thread, others, self.now, merged=end.merged)
+            self.routes.send_end(
+                owner, self.name, self._next_in_thread(owner, EventKind.CLOSED, content)
+            )
 
     def _owner_for(self, tracked: TrackedIncident) -> TrackedIncident | None:
         owners = {one.incident.id: one for one in self.incidents if self.name in one.sent}
@@ -209,11 +221,15 @@ class PolicyStage:
         last = owner.sent[self.name]
         return Thread(last.about, last.state, owner.incident)
 
-    def _following(self, owner: TrackedIncident, kind: EventKind, told: Incident) -> Notification:
+    def _next_in_thread(
+        self, owner: TrackedIncident, kind: EventKind, content: Incident
+    ) -> Notification:
         """Return the next message of a thread. It links to the incident that owns the thread."""
         last = owner.sent[self.name]
         thread = replace(last.thread, url=self.routes.url_of(owner))
-        return Notification.of(replace(owner.event, kind=kind, at=self.now, incident=told), thread)
+        return Notification.of(
+            replace(owner.event, kind=kind, at=self.now, incident=content), thread
+        )
 
     def _hand_over(self, owner: TrackedIncident, successor: TrackedIncident) -> None:
         successor.sent[self.name] = owner.sent.pop(self.name)

@@ -45,7 +45,7 @@ class Bounds:
 class Backlog:
     """The undelivered messages of one receiver.
 
-    ``arrived``: is set while there are any. ``grew``: is set by each new one.
+    ``not_empty``: is set while there are any. ``appended``: is set by each new one.
     """
 
     entries: deque[QueueEntry] = field(default_factory=deque)
@@ -53,12 +53,12 @@ class Backlog:
     dropped: int = 0
     dropped_logged: int = 0
     next_seq: int = 1
-    arrived: asyncio.Event = field(default_factory=asyncio.Event)
-    grew: asyncio.Event = field(default_factory=asyncio.Event)
+    not_empty: asyncio.Event = field(default_factory=asyncio.Event)
+    appended: asyncio.Event = field(default_factory=asyncio.Event)
 
 
 class Queue:
-    """A backlog for each receiver, all in one event loop. Only ``keep`` touches the disk."""
+    """A backlog for each receiver, all in one event loop. Only ``run_writer`` touches the disk."""
 
     def __init__(
         self,
@@ -77,14 +77,14 @@ class Queue:
         self._added: dict[tuple[str, int], QueueEntry] = {}
         self._removed: set[tuple[str, int]] = set()
         self._dropped: set[str] = set()
-        self._recalled = file.records() if file else {}
+        self._loaded_records = file.records() if file else {}
         self._records: dict[tuple[str, str], bytes | None] = {}  # not yet written
-        self.has_records = bool(self._recalled)
+        self.has_records = bool(self._loaded_records)
         self._dirty = asyncio.Event()
         self._writing: asyncio.Future[None] | None = None
         self._being_written: Mapping[tuple[str, int], QueueEntry] = {}
         self._write_ended = asyncio.Event()
-        self._disk_keeps_up = file is not None
+        self._disk_is_healthy = file is not None
         self._saved = asyncio.Event()
         self._saved.set()
         if file:
@@ -100,8 +100,8 @@ class Queue:
         backlog.next_seq += 1
         backlog.entries.append(entry)
         backlog.bytes += len(body)
-        backlog.arrived.set()
-        backlog.grew.set()
+        backlog.not_empty.set()
+        backlog.appended.set()
         self._added[sink, entry.seq] = entry
         self.trim(sink)
         self._changed()
@@ -144,17 +144,19 @@ class Queue:
             self._added |= {(name, entry.seq): entry for entry in backlog.entries}
             self._changed()
 
-    def recall(self, kind: str, shape: type[Stored]) -> dict[str, Stored]:
+    def load_records(self, kind: str, record_type: type[Stored]) -> dict[str, Stored]:
         """Return the records of one kind that the previous run has left, by key."""
-        found = {}
-        for key in [key for of, key in self._recalled if of == kind]:
+        records = {}
+        for key in [key for record_kind, key in self._loaded_records if record_kind == kind]:
             try:
-                found[key] = msgspec.msgpack.decode(self._recalled.pop((kind, key)), type=shape)
+                records[key] = msgspec.msgpack.decode(
+                    self._loaded_records.pop((kind, key)), type=record_type
+                )
             except ValueError as error:
                 log.warning("the saved %s %s cannot be read: %s", kind, key, error)
-        return found
+        return records
 
-    def remember(self, kind: str, key: str, value: object) -> None:
+    def save_record(self, kind: str, key: str, value: object) -> None:
         """Save a record together with the messages queued so far. None deletes it."""
         if self.file is not None:
             self._records[kind, key] = None if value is None else msgspec.msgpack.encode(value)
@@ -168,11 +170,11 @@ class Queue:
         """Wait until these messages and their events are on disk, unless it fails or is slow."""
         try:
             async with asyncio.timeout(WRITE_AHEAD_SECONDS):
-                while self._disk_keeps_up and any(map(self._is_unsaved, entries)):
+                while self._disk_is_healthy and any(map(self._is_unsaved, entries)):
                     self._write_ended.clear()
                     await self._write_ended.wait()
         except TimeoutError:
-            self._disk_keeps_up = False
+            self._disk_is_healthy = False
         if self.events_written:
             await self.events_written()
 
@@ -180,7 +182,7 @@ class Queue:
         key = (entry.sink, entry.seq)
         return key in self._added or key in self._being_written
 
-    async def keep(self) -> None:
+    async def run_writer(self) -> None:
         """Copy changes to disk until cancelled, then write the last ones."""
         if self.file is None:
             return
@@ -188,10 +190,10 @@ class Queue:
             while True:
                 await self._dirty.wait()
                 self._being_written = self._added
-                self._disk_keeps_up = await self._write(self.file)
+                self._disk_is_healthy = await self._write(self.file)
                 self._being_written = {}
                 self._write_ended.set()
-                if not self._disk_keeps_up:
+                if not self._disk_is_healthy:
                     await self.clock.sleep(RETRY_DISK_SECONDS)
         finally:
             await self._finish(self.file)
@@ -248,10 +250,10 @@ class Queue:
         del backlog.entries[position]
         backlog.bytes -= len(entry.body)
         if not backlog.entries:
-            backlog.arrived.clear()
-        at = (entry.sink, entry.seq)
-        if self._added.pop(at, None) is None:
-            self._removed.add(at)
+            backlog.not_empty.clear()
+        key = (entry.sink, entry.seq)
+        if self._added.pop(key, None) is None:
+            self._removed.add(key)
         if dropped:
             backlog.dropped += 1
             self._dropped.add(entry.sink)
@@ -262,7 +264,7 @@ class Queue:
             backlog.entries.append(entry)
             backlog.bytes += len(entry.body)
             backlog.next_seq = entry.seq + 1
-            backlog.arrived.set()
+            backlog.not_empty.set()
         for sink, count in file.dropped().items():
             self[sink].dropped = count
         for sink in self._backlogs:

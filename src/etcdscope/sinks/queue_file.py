@@ -102,19 +102,19 @@ class QueueFile:
 
     def _open_or_replace(self) -> apsw.Connection:
         try:
-            return _opened(self.path)
+            return _connect(self.path)
         except (apsw.NotADBError, apsw.CorruptError) as error:
             renamed = self.path.with_suffix(".damaged")
             self.path.replace(renamed)
-            for tail in ("-wal", "-shm"):  # they belong to the damaged file
-                Path(f"{self.path}{tail}").unlink(missing_ok=True)
+            for suffix in ("-wal", "-shm"):  # they belong to the damaged file
+                Path(f"{self.path}{suffix}").unlink(missing_ok=True)
             self.damage = (
                 f"{self.path} was damaged ({error}): its messages are lost, the file is {renamed}"
             )
-            return _opened(self.path)
+            return _connect(self.path)
 
 
-def _opened(path: Path) -> apsw.Connection:
+def _connect(path: Path) -> apsw.Connection:
     path.parent.mkdir(parents=True, exist_ok=True)
     path.touch(mode=0o600)  # messages contain the names and addresses of members
     connection = apsw.Connection(str(path))
@@ -126,9 +126,9 @@ def _opened(path: Path) -> apsw.Connection:
             raise apsw.CantOpenError(f"a newer etcdscope wrote it in format {version}")
         if version < FORMAT:
             connection.execute(f"{_SCHEMA} PRAGMA user_version = {FORMAT}")
-        checked = connection.execute("PRAGMA quick_check(1)").fetchall()
-        if checked != [("ok",)]:
-            raise apsw.CorruptError(str(checked))
+        integrity = connection.execute("PRAGMA quick_check(1)").fetchall()
+        if integrity != [("ok",)]:
+            raise apsw.CorruptError(str(integrity))
     except apsw.Error:
         connection.close()
         raise

@@ -52,7 +52,7 @@ class _Header(Struct):
         return f"{self.cluster_name} {self.incident.id}"
 
 
-_header: Final = msgspec.msgpack.Decoder(_Header)
+_header_decoder: Final = msgspec.msgpack.Decoder(_Header)
 
 
 class ReceiptStore:
@@ -61,7 +61,7 @@ class ReceiptStore:
     def __init__(self, queue: Queue) -> None:
         self.former_names: dict[str, tuple[str, ...]] = {}  # by the present name of a cluster
         self._queue = queue
-        saved = queue.recall(_RECORD, _IncidentReceipts)
+        saved = queue.load_records(_RECORD, _IncidentReceipts)
         self._incidents = dict(sorted(saved.items(), key=lambda item: item[1].created_at))
 
     def delivered(self, receiver: str, entries: Iterable[QueueEntry], *, in_summary: bool) -> None:
@@ -78,31 +78,33 @@ class ReceiptStore:
             self._receipt(header.key, receiver).dropped += 1
             self._save(header.key)
 
-    def withhold(self, cluster: str, incident_id: str, receiver: str, why: Withheld | None) -> None:
+    def withhold(
+        self, cluster: str, incident_id: str, receiver: str, reason: Withheld | None
+    ) -> None:
         """Record why a receiver gets no message. That another incident covers it stays true."""
         key = f"{cluster} {incident_id}"
         before = self._incidents[key].withheld.get(receiver) if key in self._incidents else None
-        if why == before or (before and before.reported_in):
+        if reason == before or (before and before.reported_in):
             return
-        if why is None:
+        if reason is None:
             del self._incidents[key].withheld[receiver]
         else:
-            self._record(key).withheld[receiver] = why
+            self._record(key).withheld[receiver] = reason
         self._save(key)
 
     def withheld(self, cluster: str, incident_id: str) -> dict[str, Withheld]:
         records = map(self._incidents.get, self._keys(cluster, incident_id))
-        return {name: why for one in records if one for name, why in one.withheld.items()}
+        return {name: reason for one in records if one for name, reason in one.withheld.items()}
 
     def of_incident(self, cluster: str, incident_id: str) -> dict[str, Receipt]:
         """Return the receipts by the name that each receiver had at the time."""
-        found: dict[str, Receipt] = {}
+        receipts: dict[str, Receipt] = {}
         for key in self._keys(cluster, incident_id):
             if key in self._incidents:
                 for receiver, receipt in self._incidents[key].by_receiver.items():
-                    first = found.get(receiver, receipt).notified_at or receipt.notified_at
-                    found[receiver] = replace(receipt, notified_at=first)
-        return found
+                    first = receipts.get(receiver, receipt).notified_at or receipt.notified_at
+                    receipts[receiver] = replace(receipt, notified_at=first)
+        return receipts
 
     def pending(self, receiver: str, cluster: str, incident_id: str) -> int:
         """Return how many messages about the incident are in the receiver's queue."""
@@ -121,7 +123,7 @@ class ReceiptStore:
         return record
 
     def _save(self, key: str) -> None:
-        self._queue.remember(_RECORD, key, self._incidents.get(key))
+        self._queue.save_record(_RECORD, key, self._incidents.get(key))
 
     def _keys(self, cluster: str, incident_id: str) -> list[str]:
         """Return all possible keys, the oldest first. The events of a sole cluster have no name."""
@@ -132,5 +134,5 @@ class ReceiptStore:
 def _headers(entries: Iterable[QueueEntry]) -> Iterator[_Header]:
     for entry in entries:
         with suppress(ValueError):  # it is not about an incident
-            if not (header := _header.decode(entry.body)).reminder:
+            if not (header := _header_decoder.decode(entry.body)).reminder:
                 yield header

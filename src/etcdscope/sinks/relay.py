@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from etcdscope.model.incident import Event, Incident
-from etcdscope.sinks.deliver import SinkHealth, encoded
+from etcdscope.sinks.deliver import SinkHealth, encode_event
 from etcdscope.sinks.outbox import FLUSH_SECONDS
 from etcdscope.sinks.tracking import ClusterLabels
 
@@ -34,8 +34,8 @@ _DECODE: Final[Mapping[bytes, Callable[[bytes], Any]]] = {
     _CLUSTER: msgspec.msgpack.Decoder(ClusterLabels).decode,
     _RESUMED: msgspec.msgpack.Decoder(tuple[Incident, ...]).decode,
 }
-_health: Final = msgspec.msgpack.Decoder(tuple[SinkHealth, ...])
-_LENGTH: Final = 4
+_health_decoder: Final = msgspec.msgpack.Decoder(tuple[SinkHealth, ...])
+_LENGTH_PREFIX_BYTES: Final = 4
 
 
 class AgentGone(Exception):
@@ -53,7 +53,7 @@ class Relay:
         self.assignments: asyncio.Queue[bytes] = asyncio.Queue()
         self.events_written: Callable[[], Awaitable[None]] | None = None  # of the history
         self._held: list[bytes] = []  # frames from the first event on that may not be written yet
-        self._holds = asyncio.Event()
+        self._holding = asyncio.Event()
         self._pipe = pipe
         self._reports = reports
         self._receivers: tuple[SinkHealth, ...] = ()
@@ -64,8 +64,8 @@ class Relay:
 
     def put(self, events: Iterable[Event]) -> None:
         for event in events:
-            self._holds.set()
-            self._send(_EVENT, encoded(event))
+            self._holding.set()
+            self._send(_EVENT, encode_event(event))
 
     def describe(self, cluster: ClusterLabels) -> None:
         self._send(_CLUSTER, msgspec.msgpack.encode(cluster))
@@ -86,11 +86,11 @@ class Relay:
         """Pass on events and take reports until cancelled. Errors: ``AgentGone``."""
         releasing = asyncio.create_task(self._release_when_written())
         try:
-            while report := await frame(self._reports):
+            while report := await read_frame(self._reports):
                 if report.startswith(ASSIGNMENT):
                     self.assignments.put_nowait(report[1:])
                 else:
-                    self._receivers = _health.decode(report[1:])
+                    self._receivers = _health_decoder.decode(report[1:])
         finally:
             releasing.cancel()
             self._release(len(self._held))
@@ -98,7 +98,7 @@ class Relay:
 
     async def _release_when_written(self) -> None:
         while True:
-            await self._holds.wait()
+            await self._holding.wait()
             count = len(self._held)
             if self.events_written:
                 await self.events_written()
@@ -108,7 +108,7 @@ class Relay:
         self._pipe.write(b"".join(self._held[:count]))
         del self._held[:count]
         if not self._held:
-            self._holds.clear()
+            self._holding.clear()
 
     async def flush(self, seconds: float = FLUSH_SECONDS) -> bool:
         """Wait until all is in the pipe; return whether it is."""
@@ -119,27 +119,29 @@ class Relay:
         return False
 
     def _send(self, kind: bytes, data: bytes) -> None:
-        if self._holds.is_set():
-            self._held.append(framed(kind + data))
+        if self._holding.is_set():
+            self._held.append(encode_frame(kind + data))
         else:
-            self._pipe.write(framed(kind + data))
+            self._pipe.write(encode_frame(kind + data))
 
 
-def framed(data: bytes) -> bytes:
-    return len(data).to_bytes(_LENGTH, "big") + data
+def encode_frame(data: bytes) -> bytes:
+    return len(data).to_bytes(_LENGTH_PREFIX_BYTES, "big") + data
 
 
-async def frame(pipe: asyncio.StreamReader) -> bytes:
+async def read_frame(pipe: asyncio.StreamReader) -> bytes:
     """Return the next frame, empty at the end."""
     try:
-        return await pipe.readexactly(int.from_bytes(await pipe.readexactly(_LENGTH), "big"))
+        return await pipe.readexactly(
+            int.from_bytes(await pipe.readexactly(_LENGTH_PREFIX_BYTES), "big")
+        )
     except asyncio.IncompleteReadError:
         return b""
 
 
-async def relayed(
+async def read_relayed(
     pipe: asyncio.StreamReader,
 ) -> AsyncIterator[Relayed | tuple[Incident, ...]]:
     """Yield what a worker has passed on, until it ends. A tuple has the resumed incidents."""
-    while data := await frame(pipe):
+    while data := await read_frame(pipe):
         yield _DECODE[data[:1]](data[1:])

@@ -24,14 +24,18 @@ def due_reminders(
     def waited(tracked: TrackedIncident) -> float:
         return now - tracked.sent[name].at
 
-    known = sorted((one for one in incidents if name in one.sent), key=waited, reverse=True)
-    if not known or waited(known[0]) < interval:
+    notified = sorted((one for one in incidents if name in one.sent), key=waited, reverse=True)
+    if not notified or waited(notified[0]) < interval:
         return []
-    if waited(known[-1]) < receiver.repeat_spacing_seconds:
+    if waited(notified[-1]) < receiver.repeat_spacing_seconds:
         return []
     # Those that are due soon join the same summary.
-    least = interval / 2 if receiver.summarizes else interval
-    due = [one for one in known if waited(one) >= least and _persists(one) and not is_silenced(one)]
+    min_wait = interval / 2 if receiver.summarizes else interval
+    due = [
+        one
+        for one in notified
+        if waited(one) >= min_wait and _persists(one) and not is_silenced(one)
+    ]
     due = [one for one in due if not _has_just_improved(one, name, now)]
     if not due or waited(due[0]) < interval:
         return []

@@ -18,7 +18,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.printable import truncate_middle
 from etcdscope.sinks import withheld
 from etcdscope.sinks.agent_routes import agent_routes
-from etcdscope.sinks.deliver import ReceiverQueue, encoded
+from etcdscope.sinks.deliver import ReceiverQueue, encode_event
 from etcdscope.sinks.episode_log import EpisodeLog
 from etcdscope.sinks.location import location_of
 from etcdscope.sinks.matchers import all_match, selects_cluster
@@ -52,7 +52,7 @@ class Router:
         self._queue = queue
         self._receipts = receipts
         self._receivers: Mapping[str, ReceiverQueue] = {}
-        self._tracked = queue.recall(_RECORD, TrackedIncident)
+        self._tracked = queue.load_records(_RECORD, TrackedIncident)
         self._labels: dict[str, Mapping[str, str]] = {}
         self._members: dict[str, Sequence[MemberState]] = {}
         self._only_cluster = ""
@@ -96,7 +96,7 @@ class Router:
             self._without_quorum = self._without_quorum - {old} | {new}
         for tracked in [one for one in self._tracked.values() if one.cluster == old]:
             del self._tracked[tracked.record_key]
-            self._queue.remember(_RECORD, tracked.record_key, None)
+            self._queue.save_record(_RECORD, tracked.record_key, None)
             tracked.cluster = new
             self._tracked[tracked.record_key] = tracked
             self.save(tracked)
@@ -112,10 +112,10 @@ class Router:
 
     def open_incidents(self) -> dict[str, tuple[Incident, ...]]:
         """Return the incidents that have not ended, by the configured name of their cluster."""
-        found: dict[str, tuple[Incident, ...]] = {}
+        by_cluster: dict[str, tuple[Incident, ...]] = {}
         for tracked in self._open:
-            found[tracked.cluster] = (*found.get(tracked.cluster, ()), tracked.incident)
-        return found
+            by_cluster[tracked.cluster] = (*by_cluster.get(tracked.cluster, ()), tracked.incident)
+        return by_cluster
 
     def sent_to(self, name: str) -> list[Notification]:
         """Return the last notification of each incident whose end this receiver is owed."""
@@ -125,7 +125,7 @@ class Router:
         """Yield the open incidents that match, each with the causes for which it passes."""
         for tracked in self._open:
             if all_match(silence.matchers, self._labels_of(tracked)):
-                yield tracked, silence.unnamed(self._protected(tracked))
+                yield tracked, silence.unnamed_causes(self._protected(tracked))
 
     def selects_any_cluster(self, silence: Silence) -> bool:
         return any(
@@ -174,12 +174,12 @@ class Router:
             self._without_quorum.discard(cluster)
         for name, receiver in self._receivers.items():
             if event.kind in receiver.wants:
-                self._queue.put(name, encoded(event))
+                self._queue.put(name, encode_event(event))
 
     def catch_up(self) -> None:
         """Send reminders, and what the policy, a silence or the old configuration has kept back."""
         now, silences = self._queue.clock.now(), self.silences.active()
-        everything = self._outdated or silences != self._applied_silences
+        recheck_all = self._outdated or silences != self._applied_silences
         self._outdated, self._applied_silences = False, silences
         started, self._start_was_queued = self._start_was_queued, False
         clusters = set()
@@ -188,7 +188,7 @@ class Router:
             if released:
                 tracked.held_until = 0.0
             # A failing receiver affects more clusters as their messages get stuck.
-            if everything or released or (started and tracked.agent):
+            if recheck_all or released or (started and tracked.agent):
                 self._notify(tracked, now)
                 clusters.add(tracked.cluster)
             elif any(last.state.quiet_since for last in tracked.sent.values()):
@@ -214,7 +214,7 @@ class Router:
             for tracked in incidents:
                 if not (tracked.incident.open or tracked.sent):
                     del self._tracked[tracked.record_key]
-                    self._queue.remember(_RECORD, tracked.record_key, None)
+                    self._queue.save_record(_RECORD, tracked.record_key, None)
 
     def _remind(self, tracked: TrackedIncident, name: str, at: float) -> None:
         last = tracked.sent[name]
@@ -244,7 +244,7 @@ class Router:
             episode = tracked.incident.episode
             still_waited = receiver.follows_policy and episode and episode.short
             if self.wants(receiver, tracked) and not still_waited:
-                tracked.sent[name] = self.first(tracked, name, tracked.incident.opened_at)
+                tracked.sent[name] = self.first_message(tracked, name, tracked.incident.opened_at)
         self.save(tracked)
 
     def _advance(self, tracked: TrackedIncident, event: Event) -> None:
@@ -265,14 +265,18 @@ class Router:
         """Send the start, the latest change or the end to the receivers without waits."""
         incident, silenced = tracked.incident, self.is_silenced(tracked)
         if incident.open and incident.severity > Severity.INFO:
-            self.withhold(tracked, withheld.EVERYBODY, self._obstacle(tracked, silenced=silenced))
+            self.withhold(
+                tracked,
+                withheld.ALL_RECEIVERS,
+                self._reason_to_withhold(tracked, silenced=silenced),
+            )
         is_over = not incident.open or bool(incident.accepted)
         for name, receiver in self._receivers.items():
             if receiver.follows_policy:
                 continue
             last = tracked.sent.get(name)
             muted = silenced and not (last and is_no_longer_critical(last.about, incident))
-            if is_over or incident.severity < receiver.lowest_severity:
+            if is_over or incident.severity < receiver.effective_min_severity:
                 self._end(tracked, name)
             elif not (tracked.held_until or muted or receiver.retired):
                 self._start_or_update(tracked, name, at)
@@ -281,12 +285,14 @@ class Router:
         receiver, last = self._receivers[name], tracked.sent.get(name)
         if last is None:
             if self.wants(receiver, tracked) and not self.group_was_sent(tracked, name):
-                self.send(tracked, name, self.first(tracked, name, at))
+                self.send(tracked, name, self.first_message(tracked, name, at))
         elif name in tracked.behind:
             change = replace(tracked.event, kind=EventKind.CHANGED, at=at)
             self.send(tracked, name, _in_thread_of(last, change))
 
-    def _obstacle(self, tracked: TrackedIncident, *, silenced: bool) -> withheld.Withheld | None:
+    def _reason_to_withhold(
+        self, tracked: TrackedIncident, *, silenced: bool
+    ) -> withheld.Withheld | None:
         """Return what keeps an incident from all receivers."""
         if tracked.incident.accepted:
             return withheld.accepted(tracked.incident)
@@ -294,18 +300,20 @@ class Router:
             return None if tracked.sent else withheld.UNROUTED
         return withheld.SILENCED if silenced else None
 
-    def withhold(self, tracked: TrackedIncident, name: str, why: withheld.Withheld | None) -> None:
+    def withhold(
+        self, tracked: TrackedIncident, name: str, reason: withheld.Withheld | None
+    ) -> None:
         if name not in tracked.sent:
-            self._receipts.withhold(tracked.event.cluster_name, tracked.incident.id, name, why)
+            self._receipts.withhold(tracked.event.cluster_name, tracked.incident.id, name, reason)
 
     def send(self, tracked: TrackedIncident, name: str, message: Notification) -> None:
-        self._queue.put(name, encoded(message))
+        self._queue.put(name, encode_event(message))
         self._start_was_queued |= message.kind is EventKind.OPENED
         tracked.sent[name] = message
         tracked.behind.discard(name)
         self.save(tracked)
 
-    def first(self, tracked: TrackedIncident, name: str, at: float) -> Notification:
+    def first_message(self, tracked: TrackedIncident, name: str, at: float) -> Notification:
         incident, key = self._with_group(tracked, self._receivers[name]), tracked.fault_key()
         # Another open incident may have begun with this cause and subject.
         if any(last.thread.key == key for last in self.sent_to(name)):
@@ -329,20 +337,20 @@ class Router:
         return incident_url(self.external_url, tracked.cluster, tracked.incident.id)
 
     def _end(self, tracked: TrackedIncident, name: str) -> None:
-        last, event, left = tracked.sent.get(name), tracked.event, tracked.incident
+        last, event, current = tracked.sent.get(name), tracked.event, tracked.incident
         if last is None:
             return
-        if left.accepted:
-            end = accepted_end(last.about, left)
+        if current.accepted:
+            end = accepted_end(last.about, current)
             event = closing_event(end, event.at, end.note)
         # A note may stay for days, so for people the incident is over when only a note is left.
-        elif self._receivers[name].pages and left.severity is Severity.INFO:
-            note = left.note or f"Only a note is left: {left.summary}."
-            event = closing_event(replace(last.about, ended_by=left.ended_by), event.at, note)
+        elif self._receivers[name].pages and current.severity is Severity.INFO:
+            note = current.note or f"Only a note is left: {current.summary}."
+            event = closing_event(replace(last.about, ended_by=current.ended_by), event.at, note)
         self.send_end(tracked, name, _in_thread_of(last, event))
 
     def send_end(self, tracked: TrackedIncident, name: str, message: Notification) -> None:
-        self._queue.put(name, encoded(message))
+        self._queue.put(name, encode_event(message))
         del tracked.sent[name]
         self.save(tracked)
         for other in self._rest_of_group(tracked):
@@ -353,7 +361,7 @@ class Router:
             EventKind.OPENED in receiver.wants
             and not receiver.retired
             and not tracked.incident.accepted
-            and tracked.incident.severity >= receiver.lowest_severity
+            and tracked.incident.severity >= receiver.effective_min_severity
             and self._matches(receiver, tracked)
         )
 
@@ -366,7 +374,7 @@ class Router:
     def is_silenced(self, tracked: TrackedIncident) -> bool:
         labels, protected = self._labels_of(tracked), self._protected(tracked)
         return any(
-            all_match(silence.matchers, labels) and not silence.unnamed(protected)
+            all_match(silence.matchers, labels) and not silence.unnamed_causes(protected)
             for silence in self.silences.active()
         )
 
@@ -393,7 +401,7 @@ class Router:
         return replace(tracked.incident, summary=f"{tracked.incident.summary} ({also})")
 
     def save(self, tracked: TrackedIncident) -> None:
-        self._queue.remember(_RECORD, tracked.record_key, tracked)
+        self._queue.save_record(_RECORD, tracked.record_key, tracked)
 
 
 def _in_thread_of(last: Notification, event: Event) -> Notification:

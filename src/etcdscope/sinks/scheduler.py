@@ -1,7 +1,7 @@
 """Chooses the next message for a receiver that people read, so that none blocks the others.
 
 An error such as 500 does not say whether the receiver is down or dislikes one message. After a few
-of them, another message is tried. If that one is accepted, the rejected one is set aside.
+of them, another message is tried. If that one is accepted, the rejected one is quarantined.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -15,7 +15,7 @@ from etcdscope.sinks.pending import Pending, Selection, most_urgent
 from etcdscope.sinks.queue_file import QueueEntry
 
 REJECTIONS_BEFORE_PROBE: Final = 3
-# Of a message that was set aside. With the pauses between them, these take about three minutes.
+# Of a message that was quarantined. With the pauses between them, these take about three minutes.
 REJECTIONS_BEFORE_DROP: Final = 10
 
 
@@ -37,7 +37,7 @@ class Scheduler:
     def suspects_a_message(self) -> bool:
         """Return whether the receiver may accept a new message although it fails."""
         return any(
-            one.set_aside or one.rejections >= REJECTIONS_BEFORE_PROBE
+            one.quarantined or one.rejections >= REJECTIONS_BEFORE_PROBE
             for one in self._pending.values()
         )
 
@@ -46,17 +46,17 @@ class Scheduler:
         self._pending = {one.seq: known.get(one.seq) or self._read(one) for one in entries}
         if candidates := self._probe_candidates():
             return Selection([most_urgent(candidates)], probe=True)
-        pending = [one for one in self._pending.values() if not one.set_aside]
+        pending = [one for one in self._pending.values() if not one.quarantined]
         if not pending:
             return Selection([*self._pending.values()][:1])
-        if self._pacer and not any(one.alone for one in pending):
+        if self._pacer and not any(one.send_separately for one in pending):
             return self._pacer.select(pending, now)
         return Selection([most_urgent(pending)])
 
     def delivered(self, selection: Selection, now: float) -> list[QueueEntry]:
         """Drop what it has overtaken in its thread: a start after the end would stay open."""
         if selection.probe:
-            self._blame(self._suspected)
+            self._isolate(self._suspected)
         self._suspected = ()
         if self._pacer:
             self._pacer.delivered(selection, now)
@@ -70,7 +70,7 @@ class Scheduler:
         self._suspected = ()
         if len(selection.pending) == 1:
             return selection.entries
-        self._blame(selection.pending)
+        self._isolate(selection.pending)
         return []
 
     def failed(self, selection: Selection, *, rejected: bool) -> list[QueueEntry]:
@@ -82,7 +82,7 @@ class Scheduler:
             one.rejections += 1
             one.failed_probes += selection.probe
         first = selection.pending[0]
-        if first.set_aside:
+        if first.quarantined:
             return [first.entry] if first.rejections >= REJECTIONS_BEFORE_DROP else []
         if first.rejections >= REJECTIONS_BEFORE_PROBE and not selection.probe:
             self._suspected = selection.pending
@@ -90,16 +90,16 @@ class Scheduler:
                 self._suspected = ()
         return []
 
-    def _blame(self, rejected: Sequence[Pending]) -> None:
+    def _isolate(self, rejected: Sequence[Pending]) -> None:
         for one in rejected:
-            one.rejections, one.alone, one.set_aside = 0, True, len(rejected) == 1
+            one.rejections, one.send_separately, one.quarantined = 0, True, len(rejected) == 1
 
     def _probe_candidates(self) -> list[Pending]:
         """Return the other notifications that were probed least often."""
         if not self._suspected:
             return []
         single = self._suspected[0] if len(self._suspected) == 1 else None
-        others = [one for one in self._pending.values() if not (one.set_aside or one is single)]
+        others = [one for one in self._pending.values() if not (one.quarantined or one is single)]
         fewest = min((one.failed_probes for one in others), default=0)
         return [one for one in others if one.failed_probes == fewest]
 
@@ -108,4 +108,4 @@ class Scheduler:
             message = self._decode(entry.body)
             if not is_note(message):
                 return Pending.of(entry, message)
-        return Pending(entry, alone=True)
+        return Pending(entry, send_separately=True)

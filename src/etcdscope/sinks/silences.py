@@ -39,7 +39,7 @@ class Silence(Struct, frozen=True, kw_only=True):
             return "expired"
         return "active" if now >= self.starts_at else "pending"
 
-    def unnamed(self, causes: Iterable[str]) -> set[str]:
+    def unnamed_causes(self, causes: Iterable[str]) -> set[str]:
         """Return the causes that no matcher spells out. A wildcard or a negation names none."""
         return set(causes) - {
             word
@@ -54,7 +54,7 @@ class SilenceStore:
 
     def __init__(self, queue: Queue) -> None:
         self._queue = queue
-        self._silences = queue.recall(_RECORD, Silence)
+        self._silences = queue.load_records(_RECORD, Silence)
 
     def all(self) -> list[Silence]:
         """Return the silences, ordered by their end."""
@@ -80,8 +80,12 @@ class SilenceStore:
         if silence.id not in self._silences and len(self._silences) >= MAX_SILENCES:
             self._evict(now)
         self._save(silence)
-        about = f"{', '.join(map(str, silence.matchers))} by {silence.created_by or 'anonymous'}"
-        log.info("silence %s until %s: %s", silence.id, moment(silence.ends_at), one_line(about))
+        description = (
+            f"{', '.join(map(str, silence.matchers))} by {silence.created_by or 'anonymous'}"
+        )
+        log.info(
+            "silence %s until %s: %s", silence.id, moment(silence.ends_at), one_line(description)
+        )
 
     def expire(self, silence_id: str) -> Silence | None:
         """End a silence now and return it; None if the id is unknown."""
@@ -97,8 +101,8 @@ class SilenceStore:
         if oldest.ends_at > now:
             raise SettingsError(f"There are {MAX_SILENCES} silences already. Expire some of them.")
         del self._silences[oldest.id]
-        self._queue.remember(_RECORD, oldest.id, None)
+        self._queue.save_record(_RECORD, oldest.id, None)
 
     def _save(self, silence: Silence) -> None:
         self._silences[silence.id] = silence
-        self._queue.remember(_RECORD, silence.id, silence)
+        self._queue.save_record(_RECORD, silence.id, silence)

@@ -24,12 +24,12 @@ def successors(
     A ``replaceable`` queue also passes to another destination under the same name, as when a wrong
     URL is corrected.
     """
-    found = {name: name for name in old if new.get(name) == old[name]}
-    for before in [name for name in old if name not in found]:
-        same = (name for name in new if new[name] == old[before] and name not in found.values())
-        if after := next(same, None):
-            found[before] = after
+    renamed = {name: name for name in old if new.get(name) == old[name]}
+    for old_name in [name for name in old if name not in renamed]:
+        same = (name for name in new if new[name] == old[old_name] and name not in renamed.values())
+        if new_name := next(same, None):
+            renamed[old_name] = new_name
     for name in replaceable:
-        if name not in found and name in new and name not in found.values():
-            found[name] = name
-    return found
+        if name not in renamed and name in new and name not in renamed.values():
+            renamed[name] = name
+    return renamed

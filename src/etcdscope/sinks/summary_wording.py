@@ -55,13 +55,13 @@ def severity(summary: Summary) -> Severity | None:
 def title(summary: Summary) -> str:
     groups = _groups(summary)
     causes = {group.cause for group in groups}
-    about = groups[0].cause if len(causes) == 1 else f"{len(causes)} causes"
+    topic = groups[0].cause if len(causes) == 1 else f"{len(causes)} causes"
     counts = Counter(_IN_TITLE.get(group.state, "firing") for group in groups for _ in group.latest)
     if groups[0].severity is None:
         ended = "Closed" if "closed" in counts else "Resolved"
-        return f"[{_scope(summary)}] {ended}: {counts.total()} incidents, {about}"
+        return f"[{_scope(summary)}] {ended}: {counts.total()} incidents, {topic}"
     states = ", ".join(f"{count} {state}" for state, count in counts.items())
-    return f"[{_scope(summary)}] {groups[0].severity}: {states}, {about}"
+    return f"[{_scope(summary)}] {groups[0].severity}: {states}, {topic}"
 
 
 def _scope(summary: Summary) -> str:
@@ -78,7 +78,7 @@ def _scope(summary: Summary) -> str:
 
 def versions(summary: Summary, command: str) -> Iterator[list[str]]:
     """Yield the text for a chat, and then ever shorter versions of it."""
-    groups, everything = _groups(summary), len(summary.notifications)
+    groups, all_names = _groups(summary), len(summary.notifications)
 
     def version(max_names: int, *, with_examples: bool) -> list[str]:
         lines: list[str] = []
@@ -88,8 +88,8 @@ def versions(summary: Summary, command: str) -> Iterator[list[str]]:
                 lines += _example(group, command)
         return [one_line(line) for line in lines]
 
-    yield version(everything, with_examples=True)
-    yield version(everything, with_examples=False)
+    yield version(all_names, with_examples=True)
+    yield version(all_names, with_examples=False)
     for max_names in _NAME_LIMITS:
         yield version(max_names, with_examples=True)
     yield version(_NAME_LIMITS[-1], with_examples=False)
@@ -113,16 +113,16 @@ def _groups(summary: Summary) -> list[_Group]:
     by_incident = defaultdict[tuple[str, str], list[Notification]](list)
     for one in summary.notifications:
         by_incident[one.cluster_title, one.about.id].append(one)
-    alike = defaultdict[tuple[_State, Severity | None, str], list[Notification]](list)
+    by_group = defaultdict[tuple[_State, Severity | None, str], list[Notification]](list)
     for _, notifications in sorted(by_incident.items()):
         last = notifications[-1]
         level = None if last.resolved else last.about.severity
-        alike[_state(notifications), level, last.about.cause].append(last)
-    groups = [_Group(*key, latest) for key, latest in alike.items()]
-    return sorted(groups, key=_position)
+        by_group[_state(notifications), level, last.about.cause].append(last)
+    groups = [_Group(*key, latest) for key, latest in by_group.items()]
+    return sorted(groups, key=_sort_key)
 
 
-def _position(group: _Group) -> tuple[bool, int, int]:
+def _sort_key(group: _Group) -> tuple[bool, int, int]:
     return group.severity is not Severity.CRITICAL, [*_State].index(group.state), -len(group.latest)
 
 
@@ -169,8 +169,8 @@ def _names(group: _Group, max_names: int) -> Iterator[str]:
 def _example(group: _Group, command: str) -> Iterator[str]:
     first = group.latest[0]
     if group.severity is not None:
-        which = f"For example {first.cluster_title}: " if len(group.latest) > 1 else ""
-        yield f"{which}{first.about.summary}"
+        prefix = f"For example {first.cluster_title}: " if len(group.latest) > 1 else ""
+        yield f"{prefix}{first.about.summary}"
         if first.about.impact:
             yield f"Impact: {first.about.impact}"
         yield from wording.first_step(first.about, command)

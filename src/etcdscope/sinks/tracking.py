@@ -53,7 +53,7 @@ class TrackedIncident(Struct):
     def needs_attention(self) -> bool:
         return self.incident.open and bool(needing_attention([self.incident]))
 
-    def showing(self, incident: Incident) -> "TrackedIncident":
+    def with_incident(self, incident: Incident) -> "TrackedIncident":
         """Return a copy with the version of the incident that a receiver is to get."""
         return replace(self, event=replace(self.event, incident=incident))
 

@@ -10,7 +10,7 @@ from etcdscope.model.incident import Incident
 from etcdscope.model.text.formatting import elapsed
 
 # In place of a receiver's name, for a reason that applies to all.
-EVERYBODY: Final = ""
+ALL_RECEIVERS: Final = ""
 
 
 class Withheld(Struct, frozen=True):
@@ -29,8 +29,10 @@ def accepted(incident: Incident) -> Withheld:
     return Withheld("accepted", f"Accepted: {incident.accepted}")
 
 
-def in_thread_of(told: Incident) -> Withheld:
-    return Withheld("same-problem", "It is part of a problem that was already reported.", told.id)
+def in_thread_of(reported: Incident) -> Withheld:
+    return Withheld(
+        "same-problem", "It is part of a problem that was already reported.", reported.id
+    )
 
 
 def by_policy(decision: Decision, incident: Incident, waits: Waits) -> Withheld:

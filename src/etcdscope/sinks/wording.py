@@ -16,7 +16,7 @@ MAX_SCOPE_CHARACTERS: Final = 200
 # A long name of a cluster makes the title longer, and not the headline useless.
 _MIN_HEADLINE_CHARACTERS: Final = 40
 RESOLVED: Final = "Resolved"
-_ENDS: Final = {"removal": "Removed", "threshold": "Threshold changed", "timeout": "Closed"}
+_END_LABELS: Final = {"removal": "Removed", "threshold": "Threshold changed", "timeout": "Closed"}
 
 
 def title(message: Notification) -> str:
@@ -32,7 +32,7 @@ def state(message: Notification) -> str:
     if incident.merged_into:
         return "Continues in another incident"
     if message.kind is EventKind.CLOSED:
-        return "Accepted" if incident.accepted else _ENDS.get(incident.ended_by, RESOLVED)
+        return "Accepted" if incident.accepted else _END_LABELS.get(incident.ended_by, RESOLVED)
     if message.reminder:
         return f"{incident.severity}, still open"
     if message.kind is EventKind.CHANGED:
@@ -128,6 +128,6 @@ def reasons(incident: Incident) -> Iterator[str]:
             yield f"• {format_evidence(evidence, incident.names)}"
 
 
-def header_text(text: str, longest: int) -> str:
+def header_text(text: str, max_length: int) -> str:
     """Return text for a header, in which ``=?`` would begin an encoded word (RFC 2047)."""
-    return one_line(text, longest).replace("=?", "= ?")
+    return one_line(text, max_length).replace("=?", "= ?")

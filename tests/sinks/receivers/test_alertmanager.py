@@ -211,7 +211,7 @@ async def test_info_is_not_sent_unless_wanted(alertmanager: FakeAlertmanager) ->
     info = incident(severity=Severity.INFO)
     assert await alertmanager.publish(opened(info), closed(info)) == []
 
-    eager = FakeAlertmanager(alertmanager.server, lowest=Severity.INFO)
+    eager = FakeAlertmanager(alertmanager.server, min_severity=Severity.INFO)
     assert brief(await eager.publish(opened(info))) == [("wal-fsync-slow", "info", ALIVE)]
     await eager.close()
 
@@ -325,9 +325,9 @@ async def test_an_alert_whose_request_failed_may_have_arrived_and_is_resolved(
 async def test_alert_times_allow_for_the_receivers_clock(
     alertmanager: FakeAlertmanager, ahead: float, lives_until: float, ended_at: float
 ) -> None:
-    alertmanager.sink.post.ahead = ahead
+    alertmanager.sink.post.clock_offset = ahead
     (alive,) = await alertmanager.publish(opened(incident()))
-    alertmanager.sink.post.ahead = ahead
+    alertmanager.sink.post.clock_offset = ahead
     (ended,) = await alertmanager.publish(closed(incident()))
 
     assert alive["endsAt"] == moment(lives_until)

@@ -7,7 +7,7 @@ from etcdscope.model.finding import Severity
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.sinks.http import Receiver
 from etcdscope.sinks.receivers.google_chat import (
-    LONGEST,
+    MAX_CHARACTERS,
     GoogleChatOptions,
     GoogleChatSink,
     text,
@@ -66,7 +66,7 @@ def test_member_cannot_call_everybody_by_its_name() -> None:
 def test_a_long_message_is_shortened() -> None:
     shown = text(opened(incident(impact="x" * 4000, summary="y" * 4000)))
 
-    assert len(shown) <= LONGEST
+    assert len(shown) <= MAX_CHARACTERS
     assert shown.endswith("`etcdctl move-leader a1`")
 
 

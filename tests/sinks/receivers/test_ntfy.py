@@ -9,7 +9,7 @@ from etcdscope.model.incident import EventKind
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.model.records import replace
 from etcdscope.sinks.http import Receiver
-from etcdscope.sinks.receivers.ntfy import MOST_BYTES, NtfyOptions, NtfySink, headers_for, text
+from etcdscope.sinks.receivers.ntfy import MAX_BYTES, NtfyOptions, NtfySink, headers_for, text
 
 TOPIC = "https://ntfy.sh/etcd-s3cr3t"
 
@@ -81,7 +81,7 @@ async def test_a_long_message_does_not_become_an_attachment() -> None:
         await sink.post.close()
 
     (request,) = there.requests
-    assert len(request.body) <= MOST_BYTES
+    assert len(request.body) <= MAX_BYTES
     assert request.body.decode().endswith("etcdctl move-leader a1")
 
 

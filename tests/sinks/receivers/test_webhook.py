@@ -13,7 +13,7 @@ from etcdscope.model.incident import Event, EventKind, Level, Verdict
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.model.public.contract import IncidentLine, line
 from etcdscope.model.records import replace
-from etcdscope.sinks.deliver import Delivery, encoded
+from etcdscope.sinks.deliver import Delivery, encode_event
 from etcdscope.sinks.http import Receiver, Secret
 from etcdscope.sinks.notification import Notification
 from etcdscope.sinks.queue import Queue
@@ -61,7 +61,7 @@ def test_an_event_names_its_cluster_if_there_are_several(event: Event) -> None:
 
 def test_events_queued_by_an_earlier_version_are_delivered() -> None:
     """It knew no names of clusters."""
-    kept = msgspec.msgpack.decode(encoded(EFFECTS[0]))
+    kept = msgspec.msgpack.decode(encode_event(EFFECTS[0]))
     del kept["thread"], kept["cluster_name"], kept["incident"]["cluster_name"]
 
     assert msgspec.msgpack.decode(msgspec.msgpack.encode(kept), type=Notification) == EFFECTS[0]
@@ -93,7 +93,7 @@ async def test_each_event_is_one_request_and_is_retried_on_failure() -> None:
         way = queue_for(settings, clock)
         queue = Queue(clock)
         for event in EFFECTS:
-            queue.put(way.sink.name, encoded(event))
+            queue.put(way.sink.name, encode_event(event))
         delivery = Delivery(way, queue, clock)
         await delivery.deliver_once()
         there.usual = 204

@@ -91,7 +91,9 @@ def routing_warnings(
     undiscovered = syntax_only and file.sources
     queues = [] if syntax_only else _incident_queues(receivers)
     for receiver in named:
-        severities = (queue.lowest_severity for queue in queues if queue.group == receiver.name)
+        severities = (
+            queue.effective_min_severity for queue in queues if queue.group == receiver.name
+        )
         lowest = min(severities, default=Severity.INFO)
         for warning in matcher_warnings(receiver.matchers, None if undiscovered else known, lowest):
             yield f"receivers.{receiver.name}: {warning}"

@@ -33,9 +33,9 @@ from etcdscope.sinks.notification import Notification, NotificationThread
 from etcdscope.sinks.receivers import receiver
 
 API: Final = "/api/v2/alerts"
-LIVES_RESENDS: Final = 4
+EXPIRY_RESENDS: Final = 4
 # One request covers this many events; it contains all open incidents in any case.
-_BATCH: Final = 1_000
+_BATCH_SIZE: Final = 1_000
 
 Labels = tuple[tuple[str, str], ...]
 
@@ -46,7 +46,7 @@ class AlertmanagerSettings:
 
     receivers: tuple[Receiver, ...]
     resend_seconds: float = 60.0
-    lowest: Severity = Severity.WARNING
+    min_severity: Severity = Severity.WARNING
     timeout_seconds: float = 10.0
 
 
@@ -85,13 +85,13 @@ def queues_for(settings: AlertmanagerSettings, clock: Clock) -> tuple[ReceiverQu
 def _queue(sink: "AlertmanagerSink", settings: AlertmanagerSettings) -> ReceiverQueue:
     return ReceiverQueue(
         sink,
-        batch=_BATCH,
+        batch=_BATCH_SIZE,
         timeout=settings.timeout_seconds,
-        again=settings.resend_seconds,
+        resend_seconds=settings.resend_seconds,
         resume=sink.resume,
-        lowest=settings.lowest,
+        min_severity=settings.min_severity,
         alerts=True,
-    ).through(sink.post)
+    ).using_post(sink.post)
 
 
 class AlertmanagerSink:
@@ -107,13 +107,13 @@ class AlertmanagerSink:
         receiver = receiver.without_userinfo()
         url = receiver.url.rstrip("/").removesuffix(API) + API
         self.post = Post(replace(receiver, url=url))
-        self.name = name or f"alertmanager {self.post.who}"
+        self.name = name or f"alertmanager {self.post.origin}"
         self.settings = settings
         self.clock = clock
         self._open: dict[str, Incident] = {}
         self._ended: dict[str, Incident] = {}
         self._threads: dict[str, NotificationThread] = {}
-        self._was: dict[str, str] = {}
+        self._previous_names: dict[str, str] = {}
         self._sent: dict[Labels, Incident] = {}
         self._resumed: tuple[float, frozenset[str]] | None = None
 
@@ -122,7 +122,7 @@ class AlertmanagerSink:
         incidents = [last.about for last in sent]
         self._threads |= {last.about.id: last.thread for last in sent}
         self._resumed = (self.clock.now(), frozenset(i.id for i in incidents))
-        self._open |= {i.id: i for i in incidents if i.severity >= self.settings.lowest}
+        self._open |= {i.id: i for i in incidents if i.severity >= self.settings.min_severity}
         self._sent |= {self._labels(i): i for i in self._open.values()}
 
     async def deliver(self, messages: Sequence[Notification]) -> None:
@@ -130,21 +130,21 @@ class AlertmanagerSink:
         for event in messages:
             if event.incident is not None:
                 self._update(event, event.incident)
-        wanted = {self._labels(i): i for i in reversed(list(self._open.values()))}
-        alerts = self._alerts(wanted)
-        self._sent |= wanted  # a request that fails may have arrived all the same
+        firing = {self._labels(i): i for i in reversed(list(self._open.values()))}
+        alerts = self._alerts(firing)
+        self._sent |= firing  # a request that fails may have arrived all the same
         try:
             if alerts:
                 await self.post.send(msgspec.json.encode(alerts), {}, self.clock.now())
         except RefusedError:  # Alertmanager has accepted the valid ones
-            self._settle(wanted)
+            self._mark_sent(firing)
             raise
-        self._settle(wanted)
+        self._mark_sent(firing)
 
     def _update(self, event: Notification, incident: Incident) -> None:
         self._threads[incident.id] = event.thread
-        over = event.kind is EventKind.CLOSED or self._is_from_previous_run(event, incident)
-        if over or incident.severity < self.settings.lowest:
+        is_over = event.kind is EventKind.CLOSED or self._is_from_previous_run(event, incident)
+        if is_over or incident.severity < self.settings.min_severity:
             self._open.pop(incident.id, None)
             self._ended[incident.id] = incident
         else:
@@ -154,42 +154,42 @@ class AlertmanagerSink:
         """Return whether version 0.1 queued it and nothing will end it, as the router would."""
         if self._resumed is None or event.thread.key:
             return False
-        began, going_on = self._resumed
-        return event.at < began and incident.id not in going_on
+        resumed_at, still_open = self._resumed
+        return event.at < resumed_at and incident.id not in still_open
 
-    def _alerts(self, wanted: Mapping[Labels, Incident]) -> list[Alert]:
+    def _alerts(self, firing: Mapping[Labels, Incident]) -> list[Alert]:
         """Return resolved alerts, then open ones, each set of labels once."""
         now = self.clock.now()
-        before = {i.id: labels for labels, i in self._sent.items()}
+        previous_labels = {i.id: labels for labels, i in self._sent.items()}
         alerts: dict[Labels, Alert] = {}
         for labels, incident in self._sent.items():
             ended = self._ended.get(incident.id, incident)
-            now_labels = self._labels(self._open.get(incident.id, ended))
-            became = _known_as(now_labels) if now_labels != labels else ""
-            ends = min(ended.closed_at or now, now)
-            alerts[labels] = self._alert(labels, ended, ends, became=became)
+            current_labels = self._labels(self._open.get(incident.id, ended))
+            became = _alert_name(current_labels) if current_labels != labels else ""
+            ends_at = min(ended.closed_at or now, now)
+            alerts[labels] = self._alert(labels, ended, ends_at, became=became)
         for incident in self._ended.values():  # alerts of the previous run, or never sent
             labels = self._labels(incident)
-            if labels not in alerts and incident.severity >= self.settings.lowest:
+            if labels not in alerts and incident.severity >= self.settings.min_severity:
                 alerts[labels] = self._alert(labels, incident, min(incident.closed_at or now, now))
-        lives = LIVES_RESENDS * self.settings.resend_seconds
-        for labels, incident in wanted.items():
-            if before.get(incident.id, labels) != labels:
-                self._was[incident.id] = _known_as(before[incident.id])
-            was = self._was.get(incident.id, "")
-            alerts[labels] = self._alert(labels, incident, now + lives, was=was)
+        lifetime = EXPIRY_RESENDS * self.settings.resend_seconds
+        for labels, incident in firing.items():
+            if previous_labels.get(incident.id, labels) != labels:
+                self._previous_names[incident.id] = _alert_name(previous_labels[incident.id])
+            was = self._previous_names.get(incident.id, "")
+            alerts[labels] = self._alert(labels, incident, now + lifetime, was=was)
         return list(alerts.values())
 
-    def _settle(self, wanted: Mapping[Labels, Incident]) -> None:
+    def _mark_sent(self, firing: Mapping[Labels, Incident]) -> None:
         """Remember which alerts Alertmanager has now."""
-        self._sent = dict(wanted)
-        self._was = {k: v for k, v in self._was.items() if k in self._open}
+        self._sent = dict(firing)
+        self._previous_names = {k: v for k, v in self._previous_names.items() if k in self._open}
         self._threads = {k: v for k, v in self._threads.items() if k in self._open}
         self._ended.clear()
 
     def _labels(self, incident: Incident) -> Labels:
         """Return the labels. All agents use the same ones for the same fault."""
-        about = msgspec.to_builtins(subject_object(incident.subject, incident.names))
+        subject = msgspec.to_builtins(subject_object(incident.subject, incident.names))
         thread = self._threads[incident.id]
         cluster = {
             "cluster": incident.cluster,
@@ -201,23 +201,23 @@ class AlertmanagerSink:
             "job": "etcdscope",
             "severity": str(incident.severity),
             **({"agent": thread.agent} if thread.agent else cluster),
-            "subject": about.pop("kind"),
-            **about,
+            "subject": subject.pop("kind"),
+            **subject,
         }
         return tuple(sorted((k, one_line(v)) for k, v in labels.items() if v))
 
     def _alert(
-        self, labels: Labels, incident: Incident, ends: float, *, was: str = "", became: str = ""
+        self, labels: Labels, incident: Incident, ends_at: float, *, was: str = "", became: str = ""
     ) -> Alert:
         # Alertmanager compares with its own clock. If that differs from ours, an open alert must
         # not look resolved, nor a resolved one open.
-        firing = ends > self.clock.now()
-        ends += max(self.post.ahead, 0.0) if firing else min(self.post.ahead, 0.0)
+        firing = ends_at > self.clock.now()
+        ends_at += max(self.post.clock_offset, 0.0) if firing else min(self.post.clock_offset, 0.0)
         return Alert(
             labels=dict(labels),
             annotations=annotations(incident, was=was, became=became),
-            starts_at=moment(min(incident.since, ends)),
-            ends_at=moment(ends),
+            starts_at=moment(min(incident.since, ends_at)),
+            ends_at=moment(ends_at),
             generator_url=self._threads[incident.id].url,
         )
 
@@ -241,11 +241,11 @@ def annotations(incident: Incident, *, was: str = "", became: str = "") -> dict[
         "note": incident.note,
     }
     # Alertmanager's templates do not escape them.
-    shown = {k: one_line(v) for k, v in texts.items() if v}
+    sanitized = {k: one_line(v) for k, v in texts.items() if v}
     runbook = "\n".join(map(one_line, numbered_steps(incident.runbook)))
-    return {**shown, "runbook": runbook} if runbook else shown
+    return {**sanitized, "runbook": runbook} if runbook else sanitized
 
 
-def _known_as(labels: Labels) -> str:
+def _alert_name(labels: Labels) -> str:
     named = dict(labels)
     return f"{named['alertname']}, {named['severity']}"

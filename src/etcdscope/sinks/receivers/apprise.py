@@ -104,7 +104,7 @@ class AppriseSink:
     def _notify(self, messages: Sequence[Message]) -> None:
         _warnings.set(["the service did not accept it"])
         for message in messages:
-            title, body = self._fitting(message)
+            title, body = self._title_and_body(message)
             sent = self._service.notify(
                 title=title,
                 body=body,
@@ -113,27 +113,29 @@ class AppriseSink:
             )
             if not sent:
                 reason = _warnings.get()[-1]
-                hidden = one_line(without_secrets(reason, self._secrets), 200)
+                redacted = one_line(without_secrets(reason, self._secrets), 200)
                 # Apprise does not say whether the message or the service is at fault.
-                raise RejectedError(f"{self.name} failed: {hidden}")
+                raise RejectedError(f"{self.name} failed: {redacted}")
 
-    def _fitting(self, message: Message) -> tuple[str, str]:
+    def _title_and_body(self, message: Message) -> tuple[str, str]:
         """Return title and body within the limit of the service, which may count both together."""
         heading, plugin = heading_of(message), self._service[0]
-        room = plugin.body_maxlen - _RESERVED_CHARACTERS
+        max_length = plugin.body_maxlen - _RESERVED_CHARACTERS
         if plugin.overflow_mode == "split":  # the URL asks for several messages instead
-            room = max(room, MAX_LINE_CHARS)
-        max_title = min(plugin.title_maxlen or room, room * 2 // 3)
-        title = one_line(_plain(heading.title), max_title)
-        room -= len(title)
-        url = heading.url if len(heading.url) <= room // 2 else ""
+            max_length = max(max_length, MAX_LINE_CHARS)
+        max_title = min(plugin.title_maxlen or max_length, max_length * 2 // 3)
+        title = one_line(_defuse_markup(heading.title), max_title)
+        max_length -= len(title)
+        url = heading.url if len(heading.url) <= max_length // 2 else ""
 
         def body(lines: Sequence[str]) -> str:
-            return "\n".join(line for line in (*map(_plain, lines), url) if line)
+            return "\n".join(line for line in (*map(_defuse_markup, lines), url) if line)
 
-        fitting = body(fitting_lines(message, lambda lines: len(body(lines)) <= room))
-        return title, fitting or one_line(_plain(heading.title), room)  # Apprise needs a body
+        fitting = body(fitting_lines(message, lambda lines: len(body(lines)) <= max_length))
+        return title, fitting or one_line(
+            _defuse_markup(heading.title), max_length
+        )  # Apprise needs a body
 
 
-def _plain(text: str) -> str:
+def _defuse_markup(text: str) -> str:
     return _MARKUP.sub(r"\g<0> ", text)

@@ -22,9 +22,9 @@ from etcdscope.sinks.receivers import receiver
 
 TIMEOUT_SECONDS: Final = 30.0
 # EX_DATAERR of sysexits.h: the program rejects this incident, so that a retry is useless.
-REFUSED: Final = 65
+REFUSED_EXIT_CODE: Final = 65
 # These variables may contain etcd passwords; the program must not see them.
-_PRIVATE: Final = ("ETCDCTL_", "ETCDSCOPE_")
+_SECRET_PREFIXES: Final = ("ETCDCTL_", "ETCDSCOPE_")
 
 
 @receiver
@@ -61,14 +61,14 @@ class CommandSink:
         """Run the program. Errors: ``DeliveryError`` unless it exits with 0."""
         for event in messages:
             code = await self._run(_line(event) + b"\n")
-            if code == REFUSED:
+            if code == REFUSED_EXIT_CODE:
                 raise RefusedError(f"{self.name} refused an incident with exit code {code}")
             if code:
-                ended = f"exit code {code}" if code > 0 else signal.Signals(-code).name
-                raise DeliveryError(f"{self.name} failed with {ended}")
+                exit_status = f"exit code {code}" if code > 0 else signal.Signals(-code).name
+                raise DeliveryError(f"{self.name} failed with {exit_status}")
 
     async def _run(self, body: bytes) -> int:
-        environ = {k: v for k, v in os.environ.items() if not k.startswith(_PRIVATE)}
+        environ = {k: v for k, v in os.environ.items() if not k.startswith(_SECRET_PREFIXES)}
         try:
             process = await asyncio.create_subprocess_exec(
                 self.program,

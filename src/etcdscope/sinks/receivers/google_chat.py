@@ -21,10 +21,10 @@ from etcdscope.sinks.notification import Message, Notification
 from etcdscope.sinks.receivers import receiver
 
 # Google Chat refuses a text of more than 4096 characters.
-LONGEST: Final = 4_000
+MAX_CHARACTERS: Final = 4_000
 # Without it, Google Chat ignores the thread.
-_IN_THREAD: Final = "messageReplyOption=REPLY_MESSAGE_FALLBACK_TO_NEW_THREAD"
-# <users/all> calls everybody, <URL|text> hides where a link goes. Members choose their names.
+_THREAD_PARAMETER: Final = "messageReplyOption=REPLY_MESSAGE_FALLBACK_TO_NEW_THREAD"
+# <users/all> notifies everybody, <URL|text> hides where a link goes. Members choose their names.
 _MARKUP: Final = re.compile(r"<(?=\w)")
 
 
@@ -48,15 +48,15 @@ class GoogleChatOptions:
         ):
             name = numbered("google-chat", number)
             sink = GoogleChatSink(space, name, clock)
-            yield ReceiverQueue(sink, pages=True, summarizes=True).through(sink.post)
+            yield ReceiverQueue(sink, pages=True, summarizes=True).using_post(sink.post)
 
 
 class GoogleChatSink:
-    """Posts what is at least a warning."""
+    """Posts warnings and critical incidents."""
 
     def __init__(self, space: Receiver, name: str, clock: Clock) -> None:
         url = split_url(space.url)
-        query = "&".join(filter(None, (url.query, _IN_THREAD)))
+        query = "&".join(filter(None, (url.query, _THREAD_PARAMETER)))
         self.post = Post(replace(space, url=url._replace(query=query).geturl()))
         self.name = name
         self.clock = clock
@@ -74,8 +74,8 @@ class GoogleChatSink:
 def text(event: Message) -> str:
     heading = heading_of(event)
 
-    def whole(details: Sequence[str]) -> str:
+    def render(details: Sequence[str]) -> str:
         lines = (f"*{heading.title}*", *details, heading.url)
         return _MARKUP.sub("< ", "\n".join(line for line in lines if line))
 
-    return whole(fitting_lines(event, lambda lines: len(whole(lines)) <= LONGEST, "`{}`"))
+    return render(fitting_lines(event, lambda lines: len(render(lines)) <= MAX_CHARACTERS, "`{}`"))

@@ -17,9 +17,9 @@ from etcdscope.sinks.http import (
 )
 from etcdscope.sinks.receivers import receiver
 
-INTERVAL: Final = "1m"
+DEFAULT_INTERVAL: Final = "1m"
 # An older evaluation does not prove that the agent still works.
-FRESH_SECONDS: Final = 60.0
+MAX_EVALUATION_AGE_SECONDS: Final = 60.0
 _BODIES: Final = {"POST": b"{}", "GET": b""}
 
 
@@ -33,7 +33,8 @@ class HeartbeatOptions:
         metadata={"help": "URL of a dead man's switch, called while evaluation works; repeatable."},
     )
     heartbeat_interval: str | None = field(
-        default=None, metadata={"help": f"Time between two heartbeats. Default: {INTERVAL}."}
+        default=None,
+        metadata={"help": f"Time between two heartbeats. Default: {DEFAULT_INTERVAL}."},
     )
     heartbeat_method: str | None = field(
         default=None, metadata={"help": "HTTP method of a heartbeat: POST (the default) or GET."}
@@ -43,15 +44,19 @@ class HeartbeatOptions:
     )
 
     def queues(self, clock: Clock) -> Iterator[ReceiverQueue]:
-        interval = parse_duration(self.heartbeat_interval or INTERVAL, "--heartbeat-interval")
+        interval = parse_duration(
+            self.heartbeat_interval or DEFAULT_INTERVAL, "--heartbeat-interval"
+        )
         method = (self.heartbeat_method or "POST").strip().upper()
         if method not in _BODIES:
             raise SettingsError("--heartbeat-method must be POST or GET.")
         switches = receivers_at("--heartbeat", self.heartbeat, self.heartbeat_file)
         for number, switch in enumerate(switches, 1):
             sink = HeartbeatSink(switch, numbered("heartbeat", number), interval, clock, method)
-            queue = ReceiverQueue(sink, again=1.0, wants=frozenset(), evaluated=sink.evaluated)
-            yield queue.through(sink.post)
+            queue = ReceiverQueue(
+                sink, resend_seconds=1.0, wants=frozenset(), evaluated=sink.evaluated
+            )
+            yield queue.using_post(sink.post)
 
 
 class HeartbeatSink:
@@ -60,7 +65,7 @@ class HeartbeatSink:
     def __init__(
         self, switch: Receiver, name: str, interval: float, clock: Clock, method: str
     ) -> None:
-        self.post = Post(switch, final=frozenset(), method=method)
+        self.post = Post(switch, permanent_errors=frozenset(), method=method)
         self._body = _BODIES[method]
         self.name = name
         self._interval = interval
@@ -72,7 +77,7 @@ class HeartbeatSink:
 
     async def deliver(self, messages: Sequence[object]) -> None:  # noqa: ARG002
         now = self._clock.now()
-        fresh = self._evaluated_at > max(self._sent_at, now - FRESH_SECONDS)
+        fresh = self._evaluated_at > max(self._sent_at, now - MAX_EVALUATION_AGE_SECONDS)
         if fresh and now - self._sent_at >= self._interval:
             await self.post.send(self._body, {}, now)
             self._sent_at = now

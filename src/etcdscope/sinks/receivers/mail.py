@@ -114,8 +114,8 @@ class EmailOptions:
         if url.scheme not in _PORTS or not url.hostname:
             raise SettingsError("--smtp: write smtp://HOST:587 or smtps://HOST:465.")
         user, tls = self.smtp_user or unquote(url.username or ""), url.scheme == "smtps"
-        given = self.smtp_password or unquote(url.password or "")
-        password = checked_secret("--smtp-password-file", self.smtp_password_file, given)
+        inline_password = self.smtp_password or unquote(url.password or "")
+        password = checked_secret("--smtp-password-file", self.smtp_password_file, inline_password)
         if bool(user) != bool(password):
             raise SettingsError("--smtp-user and --smtp-password-file must be given together.")
         if user and self.smtp_plaintext and not tls:
@@ -125,10 +125,10 @@ class EmailOptions:
 
 
 def _addresses(option: str, text: str) -> list[str]:
-    found = [address for _, address in getaddresses([text])]
-    if not (found and text.isprintable() and all(_ADDRESS.fullmatch(one) for one in found)):
+    addresses = [address for _, address in getaddresses([text])]
+    if not (addresses and text.isprintable() and all(_ADDRESS.fullmatch(one) for one in addresses)):
         raise SettingsError(f"{option} {one_line(text, 100)} is not an e-mail address.")
-    return found
+    return addresses
 
 
 class EmailSink:
@@ -150,7 +150,7 @@ class EmailSink:
     async def deliver(self, messages: Sequence[Message]) -> None:
         import aiosmtplib  # noqa: PLC0415  # only loaded if e-mail is used
 
-        password, who = self._server.password.read(), f"the mail server {self._server.host}"
+        password, server = self._server.password.read(), f"the mail server {self._server.host}"
         for message in messages:
             try:
                 await self._send(self._mail(message), password)
@@ -158,15 +158,15 @@ class EmailSink:
                 refusal = error.recipients[0]
                 reason = one_line(without_secrets(refusal.message, [password]), 300)
                 raise DeliveryError(
-                    f"{who} refused {self._recipient}: {refusal.code} {reason}"
+                    f"{server} refused {self._recipient}: {refusal.code} {reason}"
                 ) from None
             except (aiosmtplib.SMTPException, OSError, ValueError) as error:
                 reason = one_line(without_secrets(str(error), [password]), 300)
                 if not isinstance(error, aiosmtplib.SMTPDataError):
-                    raise DeliveryError(f"{who} did not accept a message: {reason}") from None
+                    raise DeliveryError(f"{server} did not accept a message: {reason}") from None
                 if error.code >= 500:
-                    raise RefusedError(f"{who} refused a message: {reason}; dropped") from None
-                raise RejectedError(f"{who} deferred a message: {reason}") from None
+                    raise RefusedError(f"{server} refused a message: {reason}; dropped") from None
+                raise RejectedError(f"{server} deferred a message: {reason}") from None
 
     async def _send(self, mail: EmailMessage, password: str) -> None:
         import aiosmtplib  # noqa: PLC0415

@@ -30,17 +30,17 @@ class NotifyAfterOptions:
         text = str(self.notify_after)
         if "=" not in text:
             return Waits(warning=_seconds(text), critical=_seconds(text))
-        given: dict[str, float] = {}
+        by_severity: dict[str, float] = {}
         for part in text.split(","):
             severity, _, duration = (word.strip() for word in part.partition("="))
-            if severity not in ("warning", "critical") or severity in given:
+            if severity not in ("warning", "critical") or severity in by_severity:
                 raise SettingsError(
                     f"--notify-after {text}: name each severity at most once, as in"
                     " warning=5m,critical=30s."
                 )
-            given[severity] = _seconds(duration)
-        warning = given.get("warning", max(DEFAULT_WAITS.warning, *given.values()))
-        critical = given.get("critical", min(DEFAULT_WAITS.critical, warning))
+            by_severity[severity] = _seconds(duration)
+        warning = by_severity.get("warning", max(DEFAULT_WAITS.warning, *by_severity.values()))
+        critical = by_severity.get("critical", min(DEFAULT_WAITS.critical, warning))
         if critical > warning:
             raise SettingsError(
                 f"--notify-after {text}: a critical fault must not wait longer than a warning."

@@ -21,8 +21,8 @@ from etcdscope.sinks.receivers import receiver
 from etcdscope.sinks.wording import header_text
 
 # ntfy turns a message of more than 4096 bytes into an attachment.
-MOST_BYTES: Final = 4_000
-TITLE: Final = 200
+MAX_BYTES: Final = 4_000
+MAX_TITLE_CHARACTERS: Final = 200
 # Priorities go from 1 to 5. Phones ring for 4 and 5.
 _PRIORITIES: Final = {None: "3", Severity.WARNING: "4", Severity.CRITICAL: "5"}
 
@@ -48,11 +48,11 @@ class NtfyOptions:
                 raise SettingsError(f"--ntfy: write the topic, too: {topic.origin}/TOPIC.")
             name = numbered("ntfy", number)
             sink = NtfySink(replace(topic, token=token), name, clock)
-            yield ReceiverQueue(sink, pages=True, summarizes=True).through(sink.post)
+            yield ReceiverQueue(sink, pages=True, summarizes=True).using_post(sink.post)
 
 
 class NtfySink:
-    """Publishes what is at least a warning."""
+    """Publishes warnings and critical incidents."""
 
     def __init__(self, topic: Receiver, name: str, clock: Clock) -> None:
         self.post = Post(topic)
@@ -71,7 +71,7 @@ def headers_for(event: Message) -> dict[str, str]:
     heading = heading_of(event)
     return {
         "Content-Type": "text/plain; charset=utf-8",
-        "Title": header_text(heading.title, TITLE),
+        "Title": header_text(heading.title, MAX_TITLE_CHARACTERS),
         "Priority": _PRIORITIES[heading.severity],
         "Tags": "white_check_mark" if heading.severity is None else "warning",
         **({"Click": heading.url} if heading.url else {}),
@@ -80,6 +80,6 @@ def headers_for(event: Message) -> dict[str, str]:
 
 def text(event: Message) -> str:
     def fits(lines: Sequence[str]) -> bool:
-        return len("\n".join(lines).encode()) <= MOST_BYTES
+        return len("\n".join(lines).encode()) <= MAX_BYTES
 
     return "\n".join(fitting_lines(event, fits))

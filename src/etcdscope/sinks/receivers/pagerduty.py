@@ -78,7 +78,7 @@ class PagerDutyOptions:
             resume=sink.resume,
             repeat_seconds=RESEND_SECONDS,
             repeat_spacing_seconds=RESEND_SPACING_SECONDS,
-        ).through(sink.post)
+        ).using_post(sink.post)
 
 
 class _WrongKeyError(DeliveryError):
@@ -132,7 +132,7 @@ class PagerDutySink:
         except RefusedError as error:
             # A wrong key is a 400 too, but the page must wait until it is corrected.
             if re.search("routing.key", str(error), re.IGNORECASE):
-                raise _WrongKeyError(f"{self.post.who} rejects the integration key") from None
+                raise _WrongKeyError(f"{self.post.origin} rejects the integration key") from None
             raise
 
 

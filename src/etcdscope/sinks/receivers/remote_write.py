@@ -10,7 +10,7 @@ from typing import Final
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
-from etcdscope.sinks.compression import decompressed
+from etcdscope.sinks.compression import decompress
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import (
     Post,
@@ -31,13 +31,13 @@ HEADERS: Final = {
     "User-Agent": "etcdscope",
 }
 # Queued requests, of one cluster and five seconds each, that are joined into one.
-_BATCH: Final = 200
+_BATCH_SIZE: Final = 200
 _TIMEOUT_SECONDS: Final = 30.0
 # How Prometheus and others reject a sample that they already have.
 _ALREADY_STORED: Final = ("out of order", "duplicate sample", "out-of-order")
 # The specification forbids retrying a 4xx other than 429. The further exceptions are not about the
 # samples, which wait until somebody has corrected the credentials, the URL or the proxy.
-_FINAL: Final = frozenset(range(400, 500)) - {401, 403, 404, 405, 407, 408, 429}
+_PERMANENT_ERRORS: Final = frozenset(range(400, 500)) - {401, 403, 404, 405, 407, 408, 429}
 QUEUE_MIB: Final = 64
 
 
@@ -93,22 +93,22 @@ def _header(text: str) -> tuple[str, str]:
 def _queue(sink: "RemoteWriteSink", mib: int) -> ReceiverQueue:
     return ReceiverQueue(
         sink,
-        batch=_BATCH,
+        batch=_BATCH_SIZE,
         timeout=_TIMEOUT_SECONDS,
         wants=frozenset(),
         history=True,
-        decode=decompressed,
+        decode=decompress,
         max_bytes=mib << 20,
-    ).through(sink.post)
+    ).using_post(sink.post)
 
 
 class RemoteWriteSink:
     """Joins queued requests and posts them."""
 
     def __init__(self, receiver: Receiver, clock: Clock, name: str = "") -> None:
-        self.post = Post(receiver, _FINAL)
+        self.post = Post(receiver, _PERMANENT_ERRORS)
         self.clock = clock
-        self.name = name or f"remote write {self.post.who}"
+        self.name = name or f"remote write {self.post.origin}"
 
     async def deliver(self, messages: Sequence[bytes]) -> None:
         """Post the requests as one. Errors: ``DeliveryError``.

@@ -19,10 +19,10 @@ from etcdscope.sinks.notification import Message
 from etcdscope.sinks.receivers import receiver
 
 # Slack advises texts of at most 4,000 characters.
-LONGEST: Final = 4_000
+MAX_CHARACTERS: Final = 4_000
 _COLOURS: Final = {None: "good", Severity.WARNING: "warning", Severity.CRITICAL: "danger"}
-# <!channel> calls everybody, <URL|text> hides where a link goes. Members choose their names.
-_ESCAPED: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;"})
+# <!channel> notifies everybody, <URL|text> hides where a link goes. Members choose their names.
+_ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;"})
 
 
 @receiver
@@ -42,11 +42,11 @@ class SlackOptions:
         """Yield a queue for each channel. All have one host, so they are numbered."""
         for number, channel in enumerate(receivers_at("--slack", self.slack, self.slack_file), 1):
             sink = SlackSink(channel, numbered("slack", number), clock)
-            yield ReceiverQueue(sink, pages=True, summarizes=True).through(sink.post)
+            yield ReceiverQueue(sink, pages=True, summarizes=True).using_post(sink.post)
 
 
 class SlackSink:
-    """Posts what is at least a warning."""
+    """Posts warnings and critical incidents."""
 
     def __init__(self, channel: Receiver, name: str, clock: Clock) -> None:
         self.post = Post(channel)
@@ -66,11 +66,11 @@ def message(event: Message) -> dict[str, Any]:
     heading = heading_of(event)
 
     def text(lines: Sequence[str]) -> str:
-        return "\n".join(line for line in (*lines, heading.url) if line).translate(_ESCAPED)
+        return "\n".join(line for line in (*lines, heading.url) if line).translate(_ESCAPES)
 
-    details = text(fitting_lines(event, lambda lines: len(text(lines)) <= LONGEST, "`{}`"))
+    details = text(fitting_lines(event, lambda lines: len(text(lines)) <= MAX_CHARACTERS, "`{}`"))
     return {
-        "text": f"*{heading.title}*".translate(_ESCAPED),
+        "text": f"*{heading.title}*".translate(_ESCAPES),
         "attachments": [
             {"color": _COLOURS[heading.severity], "text": details, "mrkdwn_in": ["text"]}
         ],

@@ -43,7 +43,7 @@ class TeamsOptions:
     def queues(self, clock: Clock) -> Iterator[ReceiverQueue]:
         for number, workflow in enumerate(receivers_at("--teams", self.teams, self.teams_file), 1):
             sink = TeamsSink(workflow, numbered("teams", number), clock)
-            yield ReceiverQueue(sink, pages=True, summarizes=True).through(sink.post)
+            yield ReceiverQueue(sink, pages=True, summarizes=True).using_post(sink.post)
 
 
 class TeamsSink:
@@ -54,10 +54,10 @@ class TeamsSink:
 
     async def deliver(self, messages: Sequence[Message]) -> None:
         for message in messages:
-            await self.post.send(_fitting(message), {}, self._clock.now())
+            await self.post.send(_request_body(message), {}, self._clock.now())
 
 
-def _fitting(message: Message) -> bytes:
+def _request_body(message: Message) -> bytes:
     """Return the request, with as many lines as Teams accepts."""
     heading = heading_of(message)
 

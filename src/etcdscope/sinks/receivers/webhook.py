@@ -16,7 +16,7 @@ from etcdscope.model.protocols import Clock
 from etcdscope.model.public import contract
 from etcdscope.model.public.json_schemas import schema_of
 from etcdscope.model.public.reshaping import Moment, moment
-from etcdscope.sinks.deliver import INCIDENTS, ReceiverQueue
+from etcdscope.sinks.deliver import INCIDENT_EVENTS, ReceiverQueue
 from etcdscope.sinks.http import (
     NO_SECRET,
     Post,
@@ -42,7 +42,7 @@ class WebhookSettings:
     receiver: Receiver
     name: str = ""
     secret: Secret = NO_SECRET
-    events: frozenset[EventKind] = INCIDENTS
+    events: frozenset[EventKind] = INCIDENT_EVENTS
     agent: str = field(default_factory=socket.gethostname)
     timeout_seconds: float = 10.0
 
@@ -91,7 +91,7 @@ def queue_for(settings: WebhookSettings, clock: Clock) -> ReceiverQueue:
         batch=1,
         timeout=settings.timeout_seconds,
         wants=settings.events,
-    ).through(sink.post)
+    ).using_post(sink.post)
 
 
 class WebhookSink:
@@ -101,7 +101,7 @@ class WebhookSink:
         self.settings = settings
         self.clock = clock
         self.post = Post(settings.receiver)
-        self.name = settings.name or f"webhook {self.post.who}"
+        self.name = settings.name or f"webhook {self.post.origin}"
 
     async def deliver(self, messages: Sequence[Notification]) -> None:
         """Post the events in order. Errors: ``DeliveryError``."""
@@ -133,18 +133,18 @@ def request(event: Notification, settings: WebhookSettings) -> tuple[bytes, dict
 
 def identity(event: Event, agent: str) -> str:
     """Return an id that is unique to this event and agent, also after a restart."""
-    about: object = event.cluster
+    subject: object = event.cluster
     if event.incident:
-        about = event.incident.id
+        subject = event.incident.id
     elif event.blind_spot:
-        about = (event.blind_spot.source, event.blind_spot.subject)
-    key = msgspec.json.encode((agent, event.cluster, event.kind, event.at, about))
+        subject = (event.blind_spot.source, event.blind_spot.subject)
+    key = msgspec.json.encode((agent, event.cluster, event.kind, event.at, subject))
     return hashlib.sha256(key).hexdigest()[:32]
 
 
 def schema() -> dict[str, Any]:
     lines = contract.schema()["watch-line.schema.json"]
     envelope = schema_of("webhook", "What etcdscope posts to a webhook", Envelope)
-    shape = envelope["$defs"]["Envelope"]
-    shape["properties"]["event"] = {"oneOf": lines["oneOf"]}
-    return {**envelope, "$defs": {"Envelope": shape, **lines["$defs"]}}
+    definition = envelope["$defs"]["Envelope"]
+    definition["properties"]["event"] = {"oneOf": lines["oneOf"]}
+    return {**envelope, "$defs": {"Envelope": definition, **lines["$defs"]}}
