@@ -23,7 +23,7 @@ from etcdscope.net.http2 import frame, header_block
 from etcdscope.store.codec import encode
 from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
 from etcdscope.surfaces.federation.clusters import Federation
-from etcdscope.surfaces.web.events import wire
+from etcdscope.surfaces.web.events import encode_event
 
 RECORDED = Path(__file__).parents[1] / "recorded"
 # Longer inputs are slow to change; a few lines of each kind are enough.
@@ -69,7 +69,7 @@ def _other_agent() -> Iterator[bytes]:
     page = Federation([RemoteAgent(AgentAddress("prod"))], lambda: NOW)
     summary = msgspec.json.encode(page.clusters["prod"].summary())
     listed = b'{"at":1,"clusters":[%s]}' % summary
-    streamed = wire("cluster", 1, summary) + wire("incident", 2, b'{"key":"prod"}')
+    streamed = encode_event("cluster", 1, summary) + encode_event("incident", 2, b'{"key":"prod"}')
     about = b"# HELP margin Voters.\n# TYPE margin gauge\n"
     yield b"\0".join((listed, streamed, about + b'margin{cluster="prod"} 1.0\nmargin 2e+09\n'))
 

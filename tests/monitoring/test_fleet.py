@@ -28,7 +28,12 @@ from etcdscope.model.reading import Failure, Observation
 from etcdscope.model.records import replace
 from etcdscope.model.signal import CLUSTER_ID
 from etcdscope.monitoring.engine import Deliver, Engine
-from etcdscope.monitoring.fleet import FIRST_PAUSE, LONGEST_PAUSE, ClusterWatcher, SharedParts
+from etcdscope.monitoring.fleet import (
+    FIRST_RETRY_SECONDS,
+    MAX_RETRY_SECONDS,
+    ClusterWatcher,
+    SharedParts,
+)
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.outbox import Outbox
 from etcdscope.store.history import History
@@ -93,12 +98,12 @@ def watching(
 
     return ClusterWatcher(
         name=name,
-        called=name,
+        fallback_key=name,
         shared=SharedParts(clock, history, outbox, reader=history.archive if history else None),
-        opened=opened(clock, *lives),  # type: ignore[arg-type]
-        given=given,
+        open_engine=opened(clock, *lives),  # type: ignore[arg-type]
+        resolve_endpoints=given,
         publish=publish,
-        alone=alone,
+        is_only_cluster=alone,
         start=State(DETECTORS, name=name),
     )
 
@@ -143,16 +148,16 @@ async def test_failed_cluster_is_retried_while_others_are_monitored(
     no_name = EtcdError(Failure.DNS, "no such name")
     bad, good = watching(clock, no_name, no_name, calm), watching(clock, calm, name="b")
     async with running(bad, good):
-        await until(lambda: bad.trouble)
-        trouble = bad.trouble
+        await until(lambda: bad.failure)
+        trouble = bad.failure
         await until(lambda: bad.state.window.now)
         await until(lambda: good.state.window.now)
 
     assert trouble == "etcdscope cannot monitor this cluster: no such name."
-    assert bad.trouble == ""
+    assert bad.failure == ""
     assert [record.getMessage() for record in caplog.records] == [f"a: {trouble}"]
-    assert FIRST_PAUSE in clock.slept
-    assert 2 * FIRST_PAUSE in clock.slept
+    assert FIRST_RETRY_SECONDS in clock.slept
+    assert 2 * FIRST_RETRY_SECONDS in clock.slept
 
 
 async def test_bug_is_logged_with_its_traceback(caplog: pytest.LogCaptureFixture) -> None:
@@ -179,7 +184,7 @@ async def test_retry_pause_is_at_most_a_minute() -> None:
     async with running(bad):
         await until(lambda: len(clock.slept) > 12)
 
-    assert max(clock.slept) == LONGEST_PAUSE
+    assert max(clock.slept) == MAX_RETRY_SECONDS
 
 
 async def test_failure_of_the_only_cluster_ends_the_agent() -> None:
@@ -238,7 +243,7 @@ async def test_events_name_their_cluster_if_there_are_several(
         history.append("prod", Evaluation(BEGAN, ()), told)
         await history.flush()
         one = watching(clock, down, name="prod", alone=alone, history=history, outbox=outbox)
-        await one.recall(("prod",))
+        await one.restore(("prod",))
         async with running(one):
             sending = asyncio.create_task(outbox.run())
             async with asyncio.timeout(HANG_S):  # the outbox writes in a thread
@@ -270,9 +275,9 @@ async def test_open_incidents_continue_after_a_restart_of_the_watch() -> None:
     one = watching(Still(), failing, calm)
     one.incidents = (LEADER_DOWN,)
     async with running(one):
-        await until(lambda: one.trouble)
+        await until(lambda: one.failure)
         between = one.state.incidents
-        await until(lambda: not one.trouble and one.state.window.now > BEGAN + 5)
+        await until(lambda: not one.failure and one.state.window.now > BEGAN + 5)
         after = one.state.incidents
 
     # Until its cause is found again, it has only the impact that holds in every state.
@@ -316,7 +321,7 @@ async def test_history_is_found_by_the_configured_name(tmp_path: Path) -> None:
         found = {}
         for name in ("a", "b", "c"):
             one = watching(clock, calm, name=name, history=history)
-            await one.recall(clusters)
+            await one.restore(clusters)
             found[name] = ({i.cluster for i in one.incidents}, one.stored_as)
 
     assert found["a"] == ({"cdf8"}, ("a", "cdf8"))
@@ -360,7 +365,7 @@ def evaluated(one: ClusterWatcher, at: float) -> bool:
 async def test_a_cluster_that_cannot_be_opened_for_a_minute_is_a_warning():
     clock, seen = Still(), []
     watcher = watching(clock, EtcdError(Failure.TLS_EXPIRED, "the certificate has expired"))
-    watcher.also_publish(lambda events, _: seen.extend(events))
+    watcher.add_publisher(lambda events, _: seen.extend(events))
 
     running = asyncio.create_task(watcher.run())
     await until(lambda: clock.at > BEGAN + 400)

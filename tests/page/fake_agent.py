@@ -59,8 +59,8 @@ class FakeAgent:
         base, files = BASE, assets.read()
         app.add_routes(
             [
-                web.get("/", assets.shell(files)),
-                web.get("/assets/{path:.+}", assets.part(files)),
+                web.get("/", assets.index_handler(files)),
+                web.get("/assets/{path:.+}", assets.file_handler(files)),
                 *(
                     web.route(one.method, base + one.path, one.handler())
                     for one in (

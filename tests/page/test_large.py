@@ -29,7 +29,7 @@ async def showing(agent: FakeAgent) -> None:
 
 def test_all_files_together_are_small() -> None:
     files = assets.read().values()
-    packed = sum(len(one.packed or one.body) for one in files if one.type != "text/plain")
+    packed = sum(len(one.compressed or one.body) for one in files if one.type != "text/plain")
 
     assert packed <= 350_000
 

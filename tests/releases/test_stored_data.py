@@ -86,15 +86,15 @@ async def upgraded_agent(directory):
     async with History.open(directory) as history:
         watcher = ClusterWatcher(
             name="prod",
-            called="prod",
+            fallback_key="prod",
             shared=SharedParts(SystemClock(), history, reader=history.archive),
-            opened=None,
-            given=no_endpoints,
+            open_engine=None,
+            resolve_endpoints=no_endpoints,
             publish=None,
-            alone=directory.name == "single",
+            is_only_cluster=directory.name == "single",
             start=State(DETECTORS),
         )
-        await watcher.recall(await history.archive.clusters())
+        await watcher.restore(await history.archive.clusters())
         saved = await PersistedStates(history, "prod").recall((), watcher.stored_as)
         state = replace(watcher.state, window=Window(now=now, persisted=saved))
         handle = ClusterHandle(

@@ -140,7 +140,7 @@ async def test_page_and_figures_are_served_from_the_wheel(
         await process.communicate()
 
     assert "assets/app.js" in parts
-    assert shell.encode() == assets.PAGE.joinpath(assets.SHELL).read_bytes()
+    assert shell.encode() == assets.PAGE.joinpath(assets.INDEX).read_bytes()
     assert "etcd-mixin" in figures
 
 

@@ -12,8 +12,8 @@ from tests.surfaces.test_web import state
 from tests.virtual_time import VirtualLoop
 
 from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web.connections import STRANGER_SECONDS, Connections
-from etcdscope.surfaces.web.history import MOST_WAITING
+from etcdscope.surfaces.web.connections import UNAUTHORIZED_TIMEOUT_SECONDS, Connections
+from etcdscope.surfaces.web.history import MAX_WAITING_REQUESTS
 from etcdscope.surfaces.web.server import serving
 
 
@@ -72,7 +72,7 @@ class Port:
 @asynccontextmanager
 async def accepting(most: int) -> AsyncIterator[Port]:
     connections = Connections(most)
-    async with connections.accepted(lambda: Greeter(connections), "127.0.0.1", 0) as address:
+    async with connections.listen(lambda: Greeter(connections), "127.0.0.1", 0) as address:
         port = Port(address[1])
         try:
             yield port
@@ -113,7 +113,9 @@ def test_silent_connection_ends_by_itself() -> None:
         return asyncio.get_running_loop().time()
 
     with asyncio.Runner(loop_factory=VirtualLoop) as runner:
-        assert STRANGER_SECONDS <= runner.run(story()) < STRANGER_SECONDS + 5
+        assert (
+            UNAUTHORIZED_TIMEOUT_SECONDS <= runner.run(story()) < UNAUTHORIZED_TIMEOUT_SECONDS + 5
+        )
 
 
 async def test_kernel_ends_a_connection_whose_client_reads_nothing() -> None:
@@ -123,7 +125,7 @@ async def test_kernel_ends_a_connection_whose_client_reads_nothing() -> None:
         def connection_made(self, transport: asyncio.BaseTransport) -> None:
             made.set_result(transport.get_extra_info("socket"))
 
-    async with Connections(3).accepted(Noting, "127.0.0.1", 0) as address:
+    async with Connections(3).listen(Noting, "127.0.0.1", 0) as address:
         with socket.create_connection(address):
             ours = await made
 
@@ -157,7 +159,7 @@ async def slow() -> AsyncIterator[tuple[SlowArchive, str]]:
 
 async def test_expensive_requests_take_turns_and_end_with_their_clients() -> None:
     async with slow() as (archive, url), aiohttp.ClientSession() as session:
-        waiting = [asyncio.ensure_future(session.get(url)) for _ in range(MOST_WAITING)]
+        waiting = [asyncio.ensure_future(session.get(url)) for _ in range(MAX_WAITING_REQUESTS)]
         await until(lambda: archive.asked)
         async with session.get(url) as answer:
             assert answer.status == 503

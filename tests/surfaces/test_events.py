@@ -15,7 +15,13 @@ from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
 from etcdscope.surfaces.view.cluster import ClusterPresenter
 from etcdscope.surfaces.view.handle import ClusterHandle
-from etcdscope.surfaces.web.events import RING, WAITING, Hub, Subscriber, stream
+from etcdscope.surfaces.web.events import (
+    MAX_QUEUED_EVENTS,
+    MAX_RING_EVENTS,
+    Hub,
+    Subscriber,
+    stream,
+)
 
 OPENED = event(EventKind.OPENED, AT, incident=LEADER_DOWN)
 CALM = State((), verdict=healthy(), window=Window(now=AT))
@@ -32,7 +38,7 @@ class World:
 
     def __post_init__(self) -> None:
         presenters = {key: ClusterPresenter(ClusterHandle(key, self._look)) for key in ("a", "b")}
-        self.hub = Hub(presenters, lambda: self.now, at_once=0.0)
+        self.hub = Hub(presenters, lambda: self.now, tick_seconds=0.0)
 
     def _look(self) -> State:
         self.looked += 1
@@ -72,7 +78,7 @@ async def shown(world: World) -> AsyncIterator[None]:
 
 def test_stream_starts_with_the_current_states() -> None:
     world = World()
-    with world.hub.listening("", None) as everybody, world.hub.listening("b", None) as one:
+    with world.hub.subscribe("", None) as everybody, world.hub.subscribe("b", None) as one:
         first = list(parsed(everybody.take()))
         second = list(parsed(one.take()))
 
@@ -87,9 +93,9 @@ def test_stream_starts_with_the_current_states() -> None:
 def test_incident_is_sent_immediately_to_clients_of_its_cluster() -> None:
     world = World()
     with (
-        world.hub.listening("", None) as everybody,
-        world.hub.listening("a", None) as its_own,
-        world.hub.listening("b", None) as another,
+        world.hub.subscribe("", None) as everybody,
+        world.hub.subscribe("a", None) as its_own,
+        world.hub.subscribe("b", None) as another,
     ):
         for listener in (everybody, its_own, another):
             listener.take()
@@ -97,7 +103,7 @@ def test_incident_is_sent_immediately_to_clients_of_its_cluster() -> None:
         ((name, _, data),) = parsed(everybody.take())
 
         assert names(its_own) == ["incident"]
-        assert not another.news.is_set()
+        assert not another.has_data.is_set()
 
     assert name == "incident"
     assert next(iter(data)) == "key"
@@ -113,7 +119,7 @@ def test_incident_is_sent_immediately_to_clients_of_its_cluster() -> None:
 )
 def test_event_names(told: Event, name: str) -> None:
     world = World()
-    with world.hub.listening("", None) as listener:
+    with world.hub.subscribe("", None) as listener:
         listener.take()
         world.hub.publish("a", [told])
 
@@ -125,14 +131,14 @@ def test_event_names(told: Event, name: str) -> None:
 
 def test_reconnecting_client_gets_missed_events_once() -> None:
     world = World()
-    with world.hub.listening("a", None) as listener:
+    with world.hub.subscribe("a", None) as listener:
         listener.take()
         world.hub.publish("a", [OPENED])
         ((_, seen, _),) = parsed(listener.take())
     world.hub.publish("a", [event(EventKind.CLOSED, AT + 1, incident=LEADER_DOWN)])
     world.hub.publish("b", [OPENED])
 
-    with world.hub.listening("a", seen) as again:
+    with world.hub.subscribe("a", seen) as again:
         reported = list(parsed(again.take()))
 
     assert [name for name, _, _ in reported] == ["hello", "incident", "cluster"]
@@ -141,7 +147,7 @@ def test_reconnecting_client_gets_missed_events_once() -> None:
 
 @pytest.mark.parametrize("last", [0, 5, int(AT * 1000) - 1, int(AT * 1000) + 10**6])
 def test_event_id_of_the_previous_run_causes_a_reset(last: int) -> None:
-    with World().hub.listening("", last) as listener:
+    with World().hub.subscribe("", last) as listener:
         assert names(listener) == ["hello", "reset", "cluster", "cluster"]
 
 
@@ -149,10 +155,10 @@ def test_events_no_longer_in_the_ring_cause_a_reset() -> None:
     world = World()
     world.hub.publish("a", [OPENED])
     first = int(AT * 1000) + 1
-    world.hub.publish("a", [OPENED] * RING)  # the first one falls out
-    with world.hub.listening("a", first) as just:
+    world.hub.publish("a", [OPENED] * MAX_RING_EVENTS)  # the first one falls out
+    with world.hub.subscribe("a", first) as just:
         assert names(just)[:2] == ["hello", "incident"]
-    with world.hub.listening("a", first - 1) as late:
+    with world.hub.subscribe("a", first - 1) as late:
         assert names(late)[:2] == ["hello", "reset"]
 
 
@@ -179,7 +185,7 @@ async def test_state_is_sent_once_a_second_or_after_an_event() -> None:
         return names(listener)
 
     async with shown(world):
-        with world.hub.listening("a", None) as listener:
+        with world.hub.subscribe("a", None) as listener:
             listener.take()
             world.later(5.0)
             first = await until_shown()
@@ -203,7 +209,7 @@ async def test_summary_with_only_new_numbers_is_sent_less_often() -> None:
     world = World()
     heard: list[int] = []
     async with shown(world):
-        with world.hub.listening("", None) as listener:
+        with world.hub.subscribe("", None) as listener:
             for seconds, state in ((5.0, None), (1.0, None), (1.0, None), (1.0, "worse")):
                 listener.take()
                 worse = State((), verdict=leader_killed()) if state else None
@@ -220,20 +226,20 @@ async def test_summary_with_only_new_numbers_is_sent_less_often() -> None:
 
 async def test_slow_client_is_disconnected() -> None:
     world = World()
-    with world.hub.listening("a", None) as slow, world.hub.listening("a", None) as quick:
-        for _ in range(WAITING):
+    with world.hub.subscribe("a", None) as slow, world.hub.subscribe("a", None) as quick:
+        for _ in range(MAX_QUEUED_EVENTS):
             world.hub.publish("a", [OPENED])
             quick.take()
         reported = [some async for some in stream(slow)]
 
-        assert slow.gone
+        assert slow.closed
         assert reported == []  # what came after a gap must not look as if there was none
-        assert not quick.gone
-        assert len(slow.waiting) == WAITING
+        assert not quick.closed
+        assert len(slow.queue) == MAX_QUEUED_EVENTS
 
 
 async def test_heartbeat_without_events() -> None:
-    with World().hub.listening("", None) as listener:
+    with World().hub.subscribe("", None) as listener:
         reported = stream(listener, heartbeat=0.01)
         first = await anext(reported)
         second = await anext(reported)
@@ -244,7 +250,7 @@ async def test_heartbeat_without_events() -> None:
 
 async def test_shutdown_ends_the_stream() -> None:
     world = World()
-    with world.hub.listening("", None) as listener:
+    with world.hub.subscribe("", None) as listener:
         listener.take()
         waiting = asyncio.create_task(anext(stream(listener), b"the end"))
         await asyncio.sleep(0)
@@ -256,6 +262,6 @@ async def test_shutdown_ends_the_stream() -> None:
 def test_cluster_is_shown_while_somebody_listens_to_its_details() -> None:
     hub = World().hub
 
-    with hub.listening("", None), hub.listening("a", None):
+    with hub.subscribe("", None), hub.subscribe("a", None):
         assert (hub.shows("a"), hub.shows("b")) == (True, False)
     assert not hub.shows("a")

@@ -13,7 +13,7 @@ def captions(listener: Subscriber) -> list[dict[str, object]]:
 
 def test_caption_is_sent_to_all_clients() -> None:
     hub = Hub({}, lambda: 0.0)
-    with hub.listening("", None) as all_of_them, hub.listening("prod", None) as one:
+    with hub.subscribe("", None) as all_of_them, hub.subscribe("prod", None) as one:
         hub.caption("Killing m1.", "As a crash does.", 1, 5)
         reported = [captions(all_of_them), captions(one)]
 
@@ -25,12 +25,12 @@ def test_new_client_gets_only_the_last_caption() -> None:
     hub = Hub({}, lambda: 0.0)
     hub.caption("Killing m1.", "", 1, 5)
     hub.caption("Healing m1.", "", 1, 5)
-    with hub.listening("", None) as late:
+    with hub.subscribe("", None) as late:
         reported = [one["title"] for one in captions(late)]
 
     assert reported == ["Healing m1."]
 
 
 def test_without_a_tour_no_caption_is_sent() -> None:
-    with Hub({}, lambda: 0.0).listening("", None) as listener:
+    with Hub({}, lambda: 0.0).subscribe("", None) as listener:
         assert captions(listener) == []

@@ -34,7 +34,7 @@ from etcdscope.surfaces.federation.metrics import merged
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.web import assets
 from etcdscope.surfaces.web.exposition import exposition
-from etcdscope.surfaces.web.server import MOST_BYTES, STALE_SECONDS, ListenError, serving
+from etcdscope.surfaces.web.server import MAX_BODY_BYTES, STALE_SECONDS, ListenError, serving
 from etcdscope_lab.programs import find
 
 TOKEN = "kein-wört-davon"
@@ -446,7 +446,7 @@ async def test_log_lines_are_accepted() -> None:
     ("member", "body", "kind", "status"),
     [
         pytest.param("m1", b"{}", "text/plain", 415, id="what any page in a browser can send"),
-        pytest.param("m1", b"x" * (MOST_BYTES + 1), "application/x-ndjson", 413, id="too much"),
+        pytest.param("m1", b"x" * (MAX_BODY_BYTES + 1), "application/x-ndjson", 413, id="too much"),
         pytest.param("m9", b"{}", "application/json", 409, id="a log that is read elsewhere"),
     ],
 )
@@ -463,7 +463,7 @@ async def test_rejected_log_lines(member: str, body: bytes, kind: str, status: i
         pytest.param(b"", "", 404, id="empty"),
         pytest.param(b"/etc/passwd", "", 404, id="a path is no file to read"),
         pytest.param(b"quorum", "text/plain", 415, id="what any page in a browser can send"),
-        pytest.param(b"x" * (MOST_BYTES + 1), "", 413, id="too much"),
+        pytest.param(b"x" * (MAX_BODY_BYTES + 1), "", 413, id="too much"),
     ],
 )
 async def test_pasted_texts(body: bytes, kind: str, status: int) -> None:
@@ -564,8 +564,8 @@ def test_only_files_of_the_page_are_served(tmp_path: Path) -> None:
 
     assert sorted(found) == ["index.html", "vendor/lib.mjs"]
     assert found["vendor/lib.mjs"].type == "text/javascript"
-    assert found["index.html"].packed
-    assert not found["vendor/lib.mjs"].packed  # it would only grow
+    assert found["index.html"].compressed
+    assert not found["vendor/lib.mjs"].compressed  # it would only grow
 
 
 async def test_every_response_has_security_headers() -> None:

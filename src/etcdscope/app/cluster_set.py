@@ -11,7 +11,7 @@ from etcdscope.app.storage import resume
 from etcdscope.app.watcher_factory import WatcherFactory
 from etcdscope.model.finding import SELF
 from etcdscope.model.incident import warnings_and_critical
-from etcdscope.monitoring.fleet import REPORT_EVERY, ClusterWatcher, loop_on_time
+from etcdscope.monitoring.fleet import REPORT_INTERVAL_SECONDS, ClusterWatcher, wait_for_idle_loop
 from etcdscope.sources.prometheus.naming import fingerprints
 
 if TYPE_CHECKING:
@@ -60,7 +60,7 @@ class ClusterSet:
         """A worker whose clusters have all retired must not look stalled to its agent."""
         shared, workers = self._factory.shared, self._factory.settings.workers
         while self._factory.poller and shared.outbox and workers and workers.count > 1:
-            await shared.clock.sleep(REPORT_EVERY)
+            await shared.clock.sleep(REPORT_INTERVAL_SECONDS)
             if not self._clusters:
                 shared.outbox.evaluated(())
         await asyncio.Event().wait()
@@ -127,7 +127,7 @@ class ClusterSet:
 
     async def _add(self, settings: Settings) -> _Monitored:
         new = self._build(settings)
-        new.watcher.essential = False
+        new.watcher.failure_is_fatal = False
         await resume([new.watcher], self._factory.shared.reader, None)
         if self._factory.poller is None or settings.name in self._clusters:
             new.watcher.incidents = ()  # the history may be a moment behind
@@ -158,7 +158,7 @@ class ClusterSet:
         for one in clusters:
             one.task = self._tasks.create_task(one.watcher.run())
             if self._factory.poller is None:
-                await loop_on_time()
+                await wait_for_idle_loop()
 
     async def _stop(self, clusters: Sequence[_Monitored]) -> None:
         tasks = {one.task for one in clusters if one.task}

@@ -24,8 +24,8 @@ from etcdscope.app.web import Ready, serve_http, show_agents
 from etcdscope.diagnose.step import State
 from etcdscope.model.incident import Event
 from etcdscope.monitoring.fleet import (
-    Named,
     Publish,
+    PublishFactory,
     SharedParts,
 )
 from etcdscope.runtime.clock import SystemClock
@@ -40,7 +40,7 @@ async def watch(
     settings: Settings,
     publish: Publish | None = None,
     *,
-    named: Named | None = None,
+    named: PublishFactory | None = None,
     troubled: Troubled | None = None,
     shown: bool = False,
 ) -> None:
@@ -55,7 +55,7 @@ async def watch(
 
 async def serve(
     settings: Settings,
-    named: Named,
+    named: PublishFactory,
     ready: Ready | None = None,
     reloader: "ConfigReloader | None" = None,
 ) -> None:
@@ -89,7 +89,7 @@ def _nobody(_: Sequence[Event], __: State) -> None:
 
 async def _live(
     settings: Settings,
-    named: Named,
+    named: PublishFactory,
     *,
     serves: bool,
     ready: Ready | None = None,

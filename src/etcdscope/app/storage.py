@@ -147,7 +147,7 @@ async def resume(
     """
     clusters = await _known(reader) if reader else ()
     for one in watchers:
-        await one.recall(clusters)
+        await one.restore(clusters)
         if incidents is not None:
             one.incidents = ()
         by_name = (notified or {}) if incidents is None else incidents

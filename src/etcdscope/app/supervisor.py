@@ -27,7 +27,7 @@ from etcdscope.app.web import control_of
 from etcdscope.diagnose.step import State
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.records import replace
-from etcdscope.monitoring.fleet import Named, bugs_logged
+from etcdscope.monitoring.fleet import PublishFactory, bugs_logged
 from etcdscope.runtime.clock import SystemClock
 from etcdscope.sinks.notification import closing_event
 from etcdscope.sinks.relay import ASSIGNMENT, HEALTH, Relayed, StillOpen, encode_frame, read_relayed
@@ -187,7 +187,7 @@ async def _ended(process: Process, reading: "asyncio.Task[None]", patience: floa
 async def supervise(
     settings: Settings,
     split: Workers,
-    named: Named,
+    named: PublishFactory,
     ready: "Ready | None" = None,
     reloader: "ConfigReloader | None" = None,
 ) -> None:
@@ -214,7 +214,12 @@ class _Pool:
     """The workers of an agent, connected to its outbox and its standard output."""
 
     def __init__(
-        self, settings: Settings, split: Workers, folder: Path, outbox: "Outbox", named: Named
+        self,
+        settings: Settings,
+        split: Workers,
+        folder: Path,
+        outbox: "Outbox",
+        named: PublishFactory,
     ) -> None:
         self._folder, self._outbox, self._named = folder, outbox, named
         shares = assignments(settings, split.count, folder, exports=outbox.wants_history)

@@ -24,8 +24,8 @@ from etcdscope.model.reading import Observation
 from etcdscope.monitoring.engine import Deliver
 from etcdscope.monitoring.fleet import (
     ClusterWatcher,
-    Named,
-    Open,
+    EngineFactory,
+    PublishFactory,
     RunningEngine,
     SharedParts,
 )
@@ -55,7 +55,7 @@ class WatcherFactory:
 
     settings: Settings
     shared: SharedParts
-    named: Named
+    named: PublishFactory
     serves: bool
     troubled: Troubled | None = None
     poller: "Poller | None" = None
@@ -121,33 +121,33 @@ class WatcherFactory:
                 counting=counting if self.serves and self.settings.registry else None,
                 locations=EtcdLocations(shared.history),
                 members=[member.id for member in persisted.members] if persisted else (),
-                shown=lambda: watcher.shown(),  # noqa: PLW0108 - the page replaces it later
+                shown=lambda: watcher.has_viewers(),  # noqa: PLW0108 - the page replaces it later
             )
 
         watcher = self._watcher(one, start, scraped.open if scraped else opened, scraped)
         keys = KeyspaceCounts(shared.history, watcher.key)
-        watcher.also_publish(lambda _, state: keys.keep(state.window))
+        watcher.add_publisher(lambda _, state: keys.keep(state.window))
         self.configure(watcher, one)
         return watcher, logs
 
     def _watcher(
-        self, one: Settings, start: State, opened: Open, scraped: ScrapedOpener | None
+        self, one: Settings, start: State, opened: EngineFactory, scraped: ScrapedOpener | None
     ) -> ClusterWatcher:
         key = one.history_key if self.shared.history else ""  # remote write uses the name
         watcher = ClusterWatcher(
             name=one.name,
-            called=key or start.name,
+            fallback_key=key or start.name,
             former_names=one.former_names,
             shared=self.shared,
-            opened=opened,
-            given=lambda: endpoints_of(one.access),
+            open_engine=opened,
+            resolve_endpoints=lambda: endpoints_of(one.access),
             publish=self.named(one.name),
-            alone=self.alone,
+            is_only_cluster=self.alone,
             start=start,
-            troubled=partial(self.troubled, one.name) if self.troubled else None,
-            switches=scraped.switches if scraped else None,
+            on_failure=partial(self.troubled, one.name) if self.troubled else None,
+            should_switch=scraped.switches if scraped else None,
         )
-        watcher.shown = lambda: self.shown
+        watcher.has_viewers = lambda: self.shown
         return watcher
 
     def _start(self, one: Settings) -> State:

@@ -52,15 +52,15 @@ class ClusterPages:
             state=lambda: watcher.state,
             archive=self._shared.reader,
             stored_as=lambda: watcher.stored_as,
-            trouble=lambda: watcher.trouble,
+            trouble=lambda: watcher.failure,
             take=logs.take if logs else None,
             bench_records=self._bench_records,
             audit=partial(_audit, one, watcher, reads_keys=self._reads_keys),
             changes=_changes(one, watcher) if self._reads_keys and not one.scraped else None,
         )
         self._server.add(handle)
-        watcher.also_publish(lambda events, _: self._server.publish(handle.key, events))
-        watcher.shown = partial(self._server.shows, handle.key)
+        watcher.add_publisher(lambda events, _: self._server.publish(handle.key, events))
+        watcher.has_viewers = partial(self._server.shows, handle.key)
 
     def remove(self, names: Sequence[str]) -> None:
         from etcdscope.surfaces.view.handle import ONLY
@@ -74,7 +74,7 @@ def _changes(
     from etcdscope.app.load_view import RecentChanges
 
     recent = RecentChanges(one, lambda: watcher.state.window)
-    watcher.also_publish(lambda _, state: recent.times.observe(state.window))
+    watcher.add_publisher(lambda _, state: recent.times.observe(state.window))
     return recent.summary
 
 

@@ -30,16 +30,19 @@ if TYPE_CHECKING:
     from etcdscope.store.remote_write import HistoryExporter
 
 Publish = Callable[[Sequence[Event], State], None]
-Named = Callable[[str], Publish]  # makes the ``publish`` of a cluster by its name
+PublishFactory = Callable[[str], Publish]  # makes the ``publish`` of a cluster by its name
 log = logging.getLogger(__name__)
 
 # Seconds until a failed cluster is retried; doubled after each failure.
-FIRST_PAUSE: Final = 2.0
-LONGEST_PAUSE: Final = 60.0
+FIRST_RETRY_SECONDS: Final = 2.0
+MAX_RETRY_SECONDS: Final = 60.0
 # The next cluster starts once so many short sleeps in a row were hardly late, or after a second.
-NAPS, NAP_SECONDS, MAX_LATE_RATIO, LONGEST_TURN_SECONDS = 4, 0.02, 0.3, 1.0
+LAG_SAMPLES: Final = 4
+LAG_SAMPLE_SECONDS: Final = 0.02
+MAX_LAG_RATIO: Final = 0.3
+MAX_START_DELAY_SECONDS: Final = 1.0
 # Seconds between two reports to the outbox that a cluster is still evaluated.
-REPORT_EVERY: Final = 5.0
+REPORT_INTERVAL_SECONDS: Final = 5.0
 
 
 class RunningEngine(Protocol):
@@ -57,7 +60,9 @@ class RunningEngine(Protocol):
 
 
 # (callback for every evaluation, persisted state) → the running engine
-Open = Callable[[Deliver, "PersistedState | None"], AbstractAsyncContextManager[RunningEngine]]
+EngineFactory = Callable[
+    [Deliver, "PersistedState | None"], AbstractAsyncContextManager[RunningEngine]
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,57 +80,57 @@ class SharedParts:
 class ClusterWatcher:
     """Monitors one cluster and restarts its engine after a failure.
 
-    ``called``: its name in the history until its id is known. ``opened``: creates the engine.
-    ``alone``: it is the only cluster, so that its failure ends the agent, unless a reload has
-    cleared ``essential``. ``troubled``: receives the reason of a failure, and empty text once the
-    cluster is monitored again. ``switches``: returns whether another engine is to go on from this
-    state. ``shown``: returns whether somebody looks at its numbers. ``key``: its name in the
-    history for good, if it is one of several.
+    - ``key``: its permanent name in the history, if it is one of several clusters.
+    - ``fallback_key``: its name in the history until its id is known.
+    - ``failure_is_fatal``: a failure ends the agent. True for the only cluster, until a reload.
+    - ``on_failure``: receives the reason, and empty text once the cluster is monitored again.
+    - ``should_switch``: returns whether another engine must take over from this state.
+    - ``has_viewers``: returns whether the web UI or `top` shows its measurements.
     """
 
     def __init__(
         self,
         *,
         name: str,
-        called: str,
+        fallback_key: str,
         shared: SharedParts,
-        opened: Open,
-        given: Callable[[], Awaitable[tuple[str, ...]]],
+        open_engine: EngineFactory,
+        resolve_endpoints: Callable[[], Awaitable[tuple[str, ...]]],
         publish: Publish,
-        alone: bool,
+        is_only_cluster: bool,
         start: State,
-        troubled: Callable[[str], None] | None = None,
-        switches: Callable[[State], bool] | None = None,
+        on_failure: Callable[[str], None] | None = None,
+        should_switch: Callable[[State], bool] | None = None,
         former_names: tuple[str, ...] = (),
     ) -> None:
         self.former_names = former_names
-        self.trouble = ""
-        self.essential = alone
+        self.failure = ""
+        self.failure_is_fatal = is_only_cluster
         self.labels: dict[str, str] = {}
         self._reported_at = float("-inf")
         self._configured: State | None = None
-        self.shown: Callable[[], bool] = lambda: False
+        self.has_viewers: Callable[[], bool] = lambda: False
         self.incidents: tuple[Incident, ...] = ()
-        self.name, self._called = name, called
+        self.name, self._fallback_key = name, fallback_key
         self._shared = shared
-        self._opened = opened
-        self._given = given
+        self._open_engine = open_engine
+        self._resolve_endpoints = resolve_endpoints
         self._publishers = [publish]
-        self._alone = alone
-        self._troubled = troubled or (lambda _: None)
-        self._switches = switches
+        self._is_only_cluster = is_only_cluster
+        self._on_failure = on_failure or (lambda _: None)
+        self._should_switch = should_switch
         self._switched = asyncio.Event()
         self._state = start
         self._engine: RunningEngine | None = None
         self._unavailable: State | None = None  # while no engine can be opened
         # etcd derives a cluster id from the peer URLs, so that sites built alike have the same.
-        self.key = "" if alone else called
+        self.key = "" if is_only_cluster else fallback_key
         self._persisted_states = PersistedStates(shared.history, name, self.key)
         self._persisted: PersistedState | None = None
-        self._before: tuple[Reading, ...] = ()
+        self._restored_readings: tuple[Reading, ...] = ()
         self._closed: tuple[Incident, ...] = ()
         self._claimed: tuple[str, ...] = ()
-        self._noticed: set[str] = set()
+        self._logged_notices: set[str] = set()
         self._past_events: PastEvents | None = None  # until an engine has reached the present
 
     @property
@@ -137,11 +142,17 @@ class ClusterWatcher:
     def stored_as(self) -> tuple[str, ...]:
         """Return the names of this cluster in the history, the newest first."""
         persisted = self.state.window.persisted
-        known = (self._cluster(), persisted.cluster, persisted.home, *self._claimed, self._called)
+        known = (
+            self._cluster(),
+            persisted.cluster,
+            persisted.home,
+            *self._claimed,
+            self._fallback_key,
+        )
         remote = () if self._shared.history else self.former_names
         return tuple(dict.fromkeys(name for name in (self.key, *known, *remote) if name))
 
-    def also_publish(self, publish: Publish) -> None:
+    def add_publisher(self, publish: Publish) -> None:
         self._publishers.append(publish)
 
     def configure(self, start: State, labels: Mapping[str, str]) -> None:
@@ -190,9 +201,9 @@ class ClusterWatcher:
     def end_series(self) -> None:
         """Mark the series that remote write has sent under this name as stale."""
         if self._shared.exporter:
-            self._shared.exporter.remove(self.name or self._cluster() or self._called)
+            self._shared.exporter.remove(self.name or self._cluster() or self._fallback_key)
 
-    async def recall(self, clusters: Sequence[str]) -> None:
+    async def restore(self, clusters: Sequence[str]) -> None:
         """Restore the state saved by the previous run. ``clusters``: all names in the history."""
         reader = self._shared.reader
         if reader is None:
@@ -203,35 +214,39 @@ class ClusterWatcher:
         self._persisted = await self._persisted_states.recall(
             await self._addresses(), self._claimed
         )
-        homes = (self._persisted.home, self._persisted.cluster) if self._persisted else ()
-        own = {*self._claimed, *homes, self._called} & {*clusters}
-        if self._alone and self._shared.history:  # a Prometheus has those of other agents too
-            own = {*clusters}
-        found = [await reader.open_incidents(cluster) for cluster in sorted(own)]
+        saved_ids = (self._persisted.home, self._persisted.cluster) if self._persisted else ()
+        own_keys = {*self._claimed, *saved_ids, self._fallback_key} & {*clusters}
+        if (
+            self._is_only_cluster and self._shared.history
+        ):  # a Prometheus has those of other agents too
+            own_keys = {*clusters}
+        found = [await reader.open_incidents(cluster) for cluster in sorted(own_keys)]
         # One etcd cluster may be monitored under several names.
         names = ("", self.name, *self.former_names)
         same = (i for one in found for i in one if i.cluster_name in names)
         self.incidents = tuple(map(self._named, same))
         now = self._shared.clock.now()
-        self._before = await restored(reader, now, sorted(own))
+        self._restored_readings = await restored(reader, now, sorted(own_keys))
         if self._shared.history:  # a fault that has just paged may be about to recur
-            spans = [await reader.incidents(name, now - SOON_SECONDS, now) for name in sorted(own)]
+            spans = [
+                await reader.incidents(name, now - SOON_SECONDS, now) for name in sorted(own_keys)
+            ]
             closed = (i for one in spans for i in one if i.state == "resolved")
             self._closed = tuple(i for i in closed if i.cluster_name in names)
 
     async def _addresses(self) -> tuple[str, ...]:
         try:
-            return await self._given()
+            return await self._resolve_endpoints()
         except Exception:
-            if self.essential:
+            if self.failure_is_fatal:
                 raise
             return ()  # ``run`` reports the error
 
     # --- monitoring ------------------------------------------------------------------------------
 
     async def run(self) -> None:
-        """Monitor until cancelled. Of the only cluster errors leave that are no bugs."""
-        clock, pause = self._shared.clock, FIRST_PAUSE
+        """Monitor until cancelled. With ``failure_is_fatal``, raise every error except a bug."""
+        clock, retry_delay = self._shared.clock, FIRST_RETRY_SECONDS
         while True:
             began = clock.now()
             try:
@@ -240,28 +255,28 @@ class ClusterWatcher:
                     self._switched.clear()
                     continue
             except Exception as error:  # a failure of one cluster must not affect the others
-                if self.essential and not _is_bug(error):
+                if self.failure_is_fatal and not _is_bug(error):
                     raise
                 self._report(error)
                 self._evaluate_failure(error)
-            if clock.now() - began > LONGEST_PAUSE:
-                pause = FIRST_PAUSE
-            await clock.sleep(pause)
-            pause = min(2 * pause, LONGEST_PAUSE)
+            if clock.now() - began > MAX_RETRY_SECONDS:
+                retry_delay = FIRST_RETRY_SECONDS
+            await clock.sleep(retry_delay)
+            retry_delay = min(2 * retry_delay, MAX_RETRY_SECONDS)
 
     def _report(self, error: Exception) -> None:
         """Log the failure once, a bug always and with its traceback."""
-        trouble = f"etcdscope cannot monitor this cluster: {_why(error)}"
+        failure = f"etcdscope cannot monitor this cluster: {_error_message(error)}"
         bug = _is_bug(error)
-        if bug or trouble != self.trouble:
-            log.error("%s: %s", self.name, trouble, exc_info=error if bug else None)
-        self.trouble = trouble
-        self._troubled(trouble)
+        if bug or failure != self.failure:
+            log.error("%s: %s", self.name, failure, exc_info=error if bug else None)
+        self.failure = failure
+        self._on_failure(failure)
 
     def _evaluate_failure(self, error: Exception) -> None:
         """Open a warning once the attempts to monitor the cluster have failed for a minute."""
         shared, now = self._shared, self._shared.clock.now()
-        evaluation = Evaluation(now, (failed_start(_first(error), now),))
+        evaluation = Evaluation(now, (failed_start(_first_error(error), now),))
         with bugs_logged():
             before = self._unavailable or unavailable_state(self._state, self.incidents, now)
             state, events = step(before, evaluation.readings, now)
@@ -271,14 +286,14 @@ class ClusterWatcher:
                 if shared.outbox:
                     shared.outbox.put(changes)
                 if shared.history:
-                    shared.history.append(self.key or self._called, evaluation, changes)
+                    shared.history.append(self.key or self._fallback_key, evaluation, changes)
                 for publish in self._publishers:
                     publish(changes, state)
             if shared.outbox:
                 shared.outbox.refresh(self._faults(state))
 
     async def _watch(self) -> None:
-        async with self._opened(self._deliver, self._persisted) as engine:
+        async with self._open_engine(self._deliver, self._persisted) as engine:
             # Discovery may have found the endpoints only now.
             self._persisted = self._persisted or await self._persisted_states.recall(
                 engine.given, self._claimed
@@ -288,26 +303,26 @@ class ClusterWatcher:
             self._past_events = self._past_events or PastEvents(now, self.incidents)
             resumed = engine.state.resumed(incidents, now)
             engine.state = replace(self._as_configured(resumed), blind=self._state.blind)
-            engine.restore(self._before)
+            engine.restore(self._restored_readings)
             if incidents:  # a replay needs them too
                 engine.receive(Observation(RESUMED, (now, incidents)))
             if self._persisted:
                 engine.receive(Observation(PERSISTED, self._persisted))
-            self.trouble = ""
-            self._troubled("")
+            self.failure = ""
+            self._on_failure("")
             try:
                 await self._run(engine)
             finally:
                 self._persisted_states.keep(engine.state.window, last=True)
                 # The next engine continues with this state.
                 self._engine, self._state = None, engine.state
-                self.incidents, self._before = engine.state.incidents, ()
+                self.incidents, self._restored_readings = engine.state.incidents, ()
                 self._closed = engine.state.tracking.closed
                 self._persisted = engine.state.window.persisted
 
     async def _run(self, engine: RunningEngine) -> None:
-        """Run the engine until another one is to go on."""
-        if self._switches is None:
+        """Run the engine until another one must take over."""
+        if self._should_switch is None:
             await engine.run()
             return
         async with asyncio.TaskGroup() as group:
@@ -321,9 +336,9 @@ class ClusterWatcher:
         for publish in self._publishers:
             with bugs_logged():
                 publish(events, engine.state)
-        for notice in set(engine.notices) - self._noticed:
-            self._noticed.add(notice)
-            log.warning("%s", notice if self._alone else f"{self.name}: {notice}")
+        for notice in set(engine.notices) - self._logged_notices:
+            self._logged_notices.add(notice)
+            log.warning("%s", notice if self._is_only_cluster else f"{self.name}: {notice}")
         events = tuple(map(self._with_cluster_name, events))
         if shared.outbox:
             with bugs_logged():
@@ -331,16 +346,16 @@ class ClusterWatcher:
         if shared.history:
             with bugs_logged():
                 self._persisted_states.keep(engine.state.window)
-                key = self.key or self._cluster() or self._called
+                key = self.key or self._cluster() or self._fallback_key
                 shared.history.append(key, evaluation, events)
         if shared.exporter and shared.outbox and shared.outbox.wants_history:
             with bugs_logged():
-                name = self.name or self._cluster() or self._called
+                name = self.name or self._cluster() or self._fallback_key
                 shared.exporter.append(name, evaluation, engine.state.incidents, self.labels)
         if shared.recorder:
             with bugs_logged():
                 self._record(shared.recorder, evaluation)
-        if self._switches and self._switches(engine.state):
+        if self._should_switch and self._should_switch(engine.state):
             self._switched.set()
 
     def _notify(self, outbox: "Outbox | Relay", at: float, events: Sequence[Event]) -> None:
@@ -351,7 +366,7 @@ class ClusterWatcher:
             events, self._past_events = (*held.outcome(), *events), None
         outbox.put(events)
         now, state = self._shared.clock.now(), self.state
-        if now - self._reported_at >= REPORT_EVERY:
+        if now - self._reported_at >= REPORT_INTERVAL_SECONDS:
             self._reported_at = now
             outbox.evaluated(self._faults(state))
         elif state.detectors_ran_at == at and (faults := self._faults(state)):
@@ -362,10 +377,10 @@ class ClusterWatcher:
 
     def _named(self, incident: Incident) -> Incident:
         """Add the cluster's configured name, if there are several clusters."""
-        return incident if self._alone else replace(incident, cluster_name=self.name)
+        return incident if self._is_only_cluster else replace(incident, cluster_name=self.name)
 
     def _with_cluster_name(self, event: Event) -> Event:
-        if self._alone:
+        if self._is_only_cluster:
             return event
         incident = event.incident and self._named(event.incident)
         return replace(event, incident=incident, cluster_name=self.name)
@@ -373,7 +388,7 @@ class ClusterWatcher:
     def _record(self, recorder: "Recorder", evaluation: Evaluation) -> None:
         failed = bool(recorder.error)
         # The recorder writes the name with its first frame.
-        recorder.cluster = self._cluster() or self._called
+        recorder.cluster = self._cluster() or self._fallback_key
         recorder.append(evaluation)
         if recorder.error and not failed:
             log.error("%s", recorder.error)
@@ -384,13 +399,13 @@ class ClusterWatcher:
         return (verdict.cluster if verdict else "") or self.state.window.persisted.cluster
 
 
-def _why(error: BaseException) -> str:
+def _error_message(error: BaseException) -> str:
     """Return the error message as a sentence."""
-    error = _first(error)
+    error = _first_error(error)
     return f"{str(error) or type(error).__name__}".rstrip(".") + "."
 
 
-def _first(error: BaseException) -> BaseException:
+def _first_error(error: BaseException) -> BaseException:
     """Return the error, or the first one of a group."""
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]
@@ -398,15 +413,15 @@ def _first(error: BaseException) -> BaseException:
 
 
 def _is_bug(error: BaseException) -> bool:
-    """Return whether only we can mend it. Our own errors are sentences that say what to do."""
-    error = _first(error)
+    """Return whether the error is unexpected. Our own exceptions tell the user what to do."""
+    error = _first_error(error)
     ours = type(error).__module__.startswith("etcdscope")
     return not (ours or is_of_output(error) or (isinstance(error, OSError) and error.filename))
 
 
 @contextmanager
 def bugs_logged() -> Iterator[None]:
-    """Let a bug in one receiver of an evaluation not keep it from the others."""
+    """Log a bug in one consumer of an evaluation, so that the others still get it."""
     try:
         yield
     except Exception as error:
@@ -415,16 +430,16 @@ def bugs_logged() -> Iterator[None]:
         log.exception("an evaluation was not delivered everywhere")
 
 
-async def loop_on_time() -> None:
+async def wait_for_idle_loop() -> None:
     """Wait until the event loop has time to spare, but not for long.
 
     A cluster begins with thirty TLS handshakes, and with its fastest polls. If many did so at once,
     their handshakes would time out and be repeated without end.
     """
     loop = asyncio.get_running_loop()
-    until = loop.time() + LONGEST_TURN_SECONDS
+    until = loop.time() + MAX_START_DELAY_SECONDS
     while (began := loop.time()) < until:
-        for _ in range(NAPS):
-            await asyncio.sleep(NAP_SECONDS)
-        if loop.time() - began < (1 + MAX_LATE_RATIO) * NAPS * NAP_SECONDS:
+        for _ in range(LAG_SAMPLES):
+            await asyncio.sleep(LAG_SAMPLE_SECONDS)
+        if loop.time() - began < (1 + MAX_LAG_RATIO) * LAG_SAMPLES * LAG_SAMPLE_SECONDS:
             return

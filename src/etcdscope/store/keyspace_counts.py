@@ -27,25 +27,25 @@ class KeyspaceCounts:
     def __init__(self, history: "History | None", key: str = "") -> None:
         self._history = history
         self._key = key
-        self._kept = CountHistory()
+        self._last_saved = CountHistory()
 
     async def recall(self, cluster: str) -> CountHistory:
         """Return the counts under the key, else those under that id."""
         for name in filter(None, (self._key, cluster)):
-            found = await self._history.recall(name, _KEY) if self._history else None
-            if isinstance(found, CountHistory):
-                self._kept = found
-                return found
+            stored = await self._history.recall(name, _KEY) if self._history else None
+            if isinstance(stored, CountHistory):
+                self._last_saved = stored
+                return stored
         return CountHistory()
 
     def keep(self, window: Window) -> None:
         point, cluster = window.last(REGISTRY_ENDPOINT, REGISTRY), window.persisted.home
-        known = point.value if point else None
-        if self._history is None or not cluster or known is self._kept:
+        counts = point.value if point else None
+        if self._history is None or not cluster or counts is self._last_saved:
             return
-        if isinstance(known, CountHistory):
-            self._history.persist(self._key or cluster, _KEY, known)
-            self._kept = known
+        if isinstance(counts, CountHistory):
+            self._history.persist(self._key or cluster, _KEY, counts)
+            self._last_saved = counts
 
 
 async def nearest(directory: Path, at: float, cluster: str = "") -> KeyspaceCount:
@@ -56,9 +56,9 @@ async def nearest(directory: Path, at: float, cluster: str = "") -> KeyspaceCoun
     from etcdscope.store.archive import Archive  # noqa: PLC0415  # `check` works without SQLite
 
     async with Archive.open(directory) as archive:
-        found, names = await archive.recall_all(_KEY), await archive.recall_all(NAME)
+        stored, names = await archive.recall_all(_KEY), await archive.recall_all(NAME)
     counts: dict[str, list[KeyspaceCount]] = {}
-    for key, one in found.items():
+    for key, one in stored.items():
         if isinstance(one, CountHistory) and one.keyspaces:
             counts.setdefault(str(names.get(key, key)), []).extend(one.keyspaces)
     if not counts:

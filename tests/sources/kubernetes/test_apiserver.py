@@ -1,4 +1,4 @@
-"""One API server: its health comes even where its metrics do not."""
+"""Reading the health and the metrics of one API server."""
 
 import pytest
 from tests.kubernetes.server import TOKEN, FakeKubernetes, Trouble, serving
@@ -17,14 +17,14 @@ from etcdscope.model.values.kubernetes import Health
 from etcdscope.sources.kubernetes import apiserver
 from etcdscope.sources.kubernetes.apiserver import ApiserverSource, parse_readyz
 
-AT = "apiserver:cp-1"
+ENDPOINT = "apiserver:cp-1"
 
 
 async def read(api: FakeKubernetes, times: int = 1) -> tuple[Reading, ApiserverSource]:
     async with serving(api), KubernetesClient(Credentials(server=api.url, token=TOKEN)) as client:
         source = ApiserverSource(client, api.url, "cp-1")
         for _ in range(times):
-            reading = await source.read(AT, 1000.0)
+            reading = await source.read(ENDPOINT, 1000.0)
     return reading, source
 
 
@@ -69,7 +69,7 @@ async def test_checks_that_fail_are_named() -> None:
         ),
     ],
 )
-async def test_health_comes_even_where_the_metrics_do_not(
+async def test_health_is_reported_when_the_metrics_fail(
     monkeypatch: pytest.MonkeyPatch, trouble: Trouble, failure: Failure
 ) -> None:
     monkeypatch.setattr(apiserver, "METRICS_TIMEOUT_SECONDS", 0.5)
@@ -80,24 +80,26 @@ async def test_health_comes_even_where_the_metrics_do_not(
     assert not source.unreachable
 
 
-async def test_one_that_never_answers_is_unreachable_and_one_that_did_is_not() -> None:
-    never, away = await read(FakeKubernetes(troubles={"/readyz": Trouble(404)}))
-    once, back = await read(FakeKubernetes(troubles={"/readyz": Trouble(401, times=0)}), times=2)
+async def test_only_a_server_that_never_responded_is_unreachable() -> None:
+    failed, failed_source = await read(FakeKubernetes(troubles={"/readyz": Trouble(404)}))
+    succeeded, working_source = await read(
+        FakeKubernetes(troubles={"/readyz": Trouble(401, times=0)}), times=2
+    )
 
-    assert (never.failure, away.unreachable) == (Failure.UNSUPPORTED, True)
-    assert (once.failure, back.unreachable) == (None, False)
+    assert (failed.failure, failed_source.unreachable) == (Failure.UNSUPPORTED, True)
+    assert (succeeded.failure, working_source.unreachable) == (None, False)
 
 
-def test_a_page_without_checks_is_no_check() -> None:
+def test_a_plain_ok_counts_no_checks() -> None:
     assert parse_readyz(True, "ok") == Health(True, (), 0)
 
 
-async def test_in_lasting_trouble_only_the_health_is_read_more_often() -> None:
+async def test_during_a_long_incident_only_the_health_is_read_more_often() -> None:
     api = FakeKubernetes()
     api.metrics = b'apiserver_storage_objects{resource="pods"} 3\n'
     async with serving(api), KubernetesClient(Credentials(server=api.url, token=TOKEN)) as client:
         source = ApiserverSource(client, api.url)
-        read = [await source.read(AT, float(at)) for at in range(0, 60, 5)]
+        read = [await source.read(ENDPOINT, float(at)) for at in range(0, 60, 5)]
 
     assert all(value(one, APISERVER_HEALTH) for one in read)
     assert [one.at for one in read if values(one, APISERVER_OBJECTS)] == [0, 5, 10, 15, 20, 35, 50]

@@ -18,18 +18,18 @@ from etcdscope.sources.kubernetes.source import KubernetesSource
 
 
 def etcd(node: str, **flags: str) -> StaticPod:
-    told = tuple((name.replace("_", "-"), value) for name, value in flags.items())
-    return StaticPod(ETCD, f"etcd-{node}", node, f"10.0.0.{node[-1]}", flags=told)
+    arguments = tuple((name.replace("_", "-"), value) for name, value in flags.items())
+    return StaticPod(ETCD, f"etcd-{node}", node, f"10.0.0.{node[-1]}", flags=arguments)
 
 
 def apiserver(node: str, servers: str, **flags: str) -> StaticPod:
-    told = tuple((name.replace("_", "-"), value) for name, value in flags.items())
+    arguments = tuple((name.replace("_", "-"), value) for name, value in flags.items())
     return StaticPod(
         APISERVER,
         f"kube-apiserver-{node}",
         node,
         f"10.0.0.{node[-1]}",
-        flags=(("etcd-servers", servers), *told),
+        flags=(("etcd-servers", servers), *arguments),
     )
 
 
@@ -55,25 +55,25 @@ def test_etcd_is_where_its_pods_advertise_it() -> None:
 
 
 @pytest.mark.parametrize(
-    ("present", "shown"),
+    ("present", "expected"),
     [
         pytest.param(("server", "healthcheck-client"), "healthcheck-client", id="that of probes"),
         pytest.param(("server",), "server", id="a member's own where there is no other"),
         pytest.param((), "", id="none that may be read"),
     ],
 )
-def test_the_certificate_that_may_do_the_least_is_shown(
-    tmp_path: Path, present: tuple[str, ...], shown: str
+def test_the_least_privileged_certificate_is_used(
+    tmp_path: Path, present: tuple[str, ...], expected: str
 ) -> None:
     pod = etcd("n1", advertise_client_urls="https://10.0.0.1:2379", **pki(tmp_path, *present))
 
     found = discover_etcd([pod], ())
 
-    assert (found.security is None) == (not shown)
+    assert (found.security is None) == (not expected)
     if found.security and found.security.cert:
-        assert found.security.cert.stem == shown
-    assert any(shown in n for n in found.notices)
-    assert bool(found.locked) == (not shown)
+        assert found.security.cert.stem == expected
+    assert any(expected in n for n in found.notices)
+    assert bool(found.locked) == (not expected)
     assert list(found.pods) == ["https://10.0.0.1:2379"]
 
 
@@ -89,11 +89,11 @@ async def test_openshift_has_its_etcd_in_a_namespace_of_its_own(tmp_path: Path) 
     for node in api.lists[recorded.NODES]:
         node["status"]["nodeInfo"]["osImage"] = "Red Hat Enterprise Linux CoreOS 9.6"
     pods = api.lists[recorded.PODS]
-    theirs = [p for p in pods if p["metadata"]["name"].startswith("etcd-")]
-    for pod in theirs:
+    etcd_pods = [p for p in pods if p["metadata"]["name"].startswith("etcd-")]
+    for pod in etcd_pods:
         pods.remove(pod)
         pod["metadata"]["namespace"] = "openshift-etcd"
-    api.lists["/api/v1/namespaces/openshift-etcd/pods"] = theirs
+    api.lists["/api/v1/namespaces/openshift-etcd/pods"] = etcd_pods
     async with serving(api):
         config = kubeconfig(tmp_path / "config", api.url, Path(__file__))
         async with Kubernetes(KubernetesSettings(kubeconfig=config), lambda: 0.0) as kubernetes:
@@ -102,13 +102,15 @@ async def test_openshift_has_its_etcd_in_a_namespace_of_its_own(tmp_path: Path) 
     assert {pod.namespace for pod in found.pods.values()} == {"openshift-etcd"}
 
 
-def test_metrics_are_read_where_others_reach_them() -> None:
+def test_a_metrics_listener_on_loopback_is_not_used() -> None:
     url = "https://10.0.0.1:2379"
-    near = etcd("n1", advertise_client_urls=url, listen_metrics_urls="http://127.0.0.1:2381")
-    far = etcd("n1", advertise_client_urls=url, listen_metrics_urls="http://10.0.0.1:2381")
+    on_loopback = etcd("n1", advertise_client_urls=url, listen_metrics_urls="http://127.0.0.1:2381")
+    on_node_address = etcd(
+        "n1", advertise_client_urls=url, listen_metrics_urls="http://10.0.0.1:2381"
+    )
 
-    assert discover_etcd([near], ()).metrics == {}
-    assert discover_etcd([far], ()).metrics == {url: "http://10.0.0.1:2381"}
+    assert discover_etcd([on_loopback], ()).metrics == {}
+    assert discover_etcd([on_node_address], ()).metrics == {url: "http://10.0.0.1:2381"}
 
 
 @pytest.mark.parametrize(("host", "everywhere"), [("10.0.0.1", "0.0.0.0"), ("[fd00::1]", "[::]")])
@@ -131,7 +133,7 @@ def test_without_pods_of_etcd_it_is_what_the_api_servers_dial() -> None:
     assert found.endpoints == ("https://10.0.0.1:2379", "https://e:2379")
 
 
-def test_where_flags_stand_in_a_file_it_is_the_nodes_with_the_role() -> None:
+def test_with_a_config_file_the_nodes_with_the_etcd_role_are_used() -> None:
     nodes = [Node("n1", ("10.0.0.1",), ("etcd",)), Node("n2", ("fd00::2",), ("control-plane",))]
 
     assert discover_etcd([etcd("n1", config_file="/x")], nodes).endpoints == (
@@ -139,13 +141,13 @@ def test_where_flags_stand_in_a_file_it_is_the_nodes_with_the_role() -> None:
     )
 
 
-def test_where_nothing_is_shown_it_is_managed_and_says_so() -> None:
+def test_a_cluster_without_a_visible_control_plane_is_reported_as_managed() -> None:
     found = discover_etcd((), (Node("w1", ("10.0.0.9",), ()),))
 
     assert (found.endpoints, found.missing) == ((), MANAGED_NOTICE)
 
 
-async def test_the_recorded_cluster_tells_its_endpoints_and_its_api_servers() -> None:
+async def test_the_api_servers_of_the_recorded_cluster_are_discovered() -> None:
     api = FakeKubernetes(lists=recorded.healthy(recorded.RECORDED_AT))
     async with serving(api), KubernetesClient(Credentials(server=api.url, token=TOKEN)) as client:
         source = KubernetesSource(client, lambda: recorded.RECORDED_AT)
@@ -164,9 +166,9 @@ async def test_without_tls_only_the_server_of_the_kubeconfig_is_asked(tmp_path: 
         settings = KubernetesSettings(kubeconfig=kubeconfig(tmp_path / "config", api.url, ca))
         async with Kubernetes(settings, lambda: recorded.RECORDED_AT) as kubernetes:
             await kubernetes.find(5.0)
-            asked = [*kubernetes.sources()]
+            sources = [*kubernetes.sources()]
 
-    assert asked == [KUBERNETES, f"{APISERVER_PREFIX}{host(api.url)}"]
+    assert sources == [KUBERNETES, f"{APISERVER_PREFIX}{host(api.url)}"]
 
 
 @pytest.mark.parametrize(

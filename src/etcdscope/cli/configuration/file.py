@@ -66,9 +66,9 @@ class Configuration:
         }
         return {name: one for name, one in found.items() if has_address(one) or not self.sources}
 
-    def discovered(self, before: Discovery) -> "Configuration":
+    def discovered(self, previous: Discovery) -> "Configuration":
         """Return the configuration with the clusters that its file_sd files have now."""
-        return replace(self, discovery=discover(self.sources, before, time.time()))
+        return replace(self, discovery=discover(self.sources, previous, time.time()))
 
     def table_of(self, name: str) -> ClusterTable:
         """Return all that the file sets for a cluster. One that it lacks gets the defaults."""
@@ -80,8 +80,8 @@ class Configuration:
     def chosen(self, name: str | None) -> Mapping[str, Cluster]:
         """Return the cluster of that name; all of them where no name is given."""
         if self.sources and not self.clusters:
-            none = f"{FILE_SD} finds no cluster; check its files and matchers."
-            raise ConfigFileError(next(iter(self.discovery.problems), none))
+            message = f"{FILE_SD} finds no cluster; check its files and matchers."
+            raise ConfigFileError(next(iter(self.discovery.problems), message))
         if name is None:
             return self.clusters
         if name not in self.clusters:
@@ -103,37 +103,44 @@ class Configuration:
         except ConfigFileError:
             raise
         except WrongKeyError as error:
-            raise self._at(error.keys, str(error)) from None
+            raise self._error_at(error.keys, str(error)) from None
         except SettingsError as error:
-            raise self._attributed(str(error), tables) from None
+            raise self._with_location(str(error), tables) from None
         except OSError as error:
-            raise self._attributed(f"{error.filename}: {reason_of(error)}.", tables) from None
+            raise self._with_location(f"{error.filename}: {reason_of(error)}.", tables) from None
 
-    def _attributed(self, message: str, tables: tuple[Keys, ...]) -> SettingsError:
+    def _with_location(self, message: str, tables: tuple[Keys, ...]) -> SettingsError:
         """Find the key of a message that names a flag or quotes a value."""
         from etcdscope.cli.configuration.toml_lines import value_at
 
-        if named := re.match(rf"--config: clusters\.({NAME}): ", message):
-            tables, message = (("clusters", named[1]), DEFAULTS), message[named.end() :]
+        if cluster_match := re.match(rf"--config: clusters\.({NAME}): ", message):
+            tables, message = (
+                (("clusters", cluster_match[1]), DEFAULTS),
+                message[cluster_match.end() :],
+            )
         document = tomllib.loads(self.text)
         for table in tables:
             values = value_at(document, table)
-            key = _mentioned(message, values) if isinstance(values, dict) else None
+            key = _key_mentioned_in(message, values) if isinstance(values, dict) else None
             if key:
-                whose = f", for {named[1]}" if named and table == DEFAULTS else ""
-                return self._at((*table, key), f"in {'.'.join(table)}.{key}{whose}: {message}")
-        if named or (tables and tables[0][0] == "receivers"):
-            return self._at(tables[0], f"in {'.'.join(tables[0])}: {message}")
+                for_cluster = (
+                    f", for {cluster_match[1]}" if cluster_match and table == DEFAULTS else ""
+                )
+                return self._error_at(
+                    (*table, key), f"in {'.'.join(table)}.{key}{for_cluster}: {message}"
+                )
+        if cluster_match or (tables and tables[0][0] == "receivers"):
+            return self._error_at(tables[0], f"in {'.'.join(tables[0])}: {message}")
         return SettingsError(message)  # it is about a flag or a variable
 
-    def _at(self, keys: Keys, message: str) -> SettingsError:
+    def _error_at(self, keys: Keys, message: str) -> SettingsError:
         from etcdscope.cli.configuration.toml_lines import line_of
 
         line = line_of(self.text, keys) or line_of(self.text, keys[:-1])
         return ConfigFileError(f"{self.path}, line {line}: {message}" if line else message)
 
 
-def _mentioned(message: str, table: Table) -> str | None:
+def _key_mentioned_in(message: str, table: Table) -> str | None:
     flags = re.findall(r"(?:^(?:--)?|--)([a-z][a-z-]*)", message)
     by_flag = (key for flag in flags for key in (flag, f"{flag}s") if key in table)
     by_value = (
@@ -173,8 +180,8 @@ def parse(path: Path | None) -> Configuration:
     file = Configuration(path=path, text=text)
     with file.locating():
         known(raw, also=SECTIONS)
-        shared = converted(raw.get("defaults", {}), dict[str, Any], DEFAULTS)
-        defaults = read_cluster_table(shared, DEFAULTS)
+        raw_defaults = converted(raw.get("defaults", {}), dict[str, Any], DEFAULTS)
+        defaults = read_cluster_table(raw_defaults, DEFAULTS)
         limits = read_thresholds(named_tables(raw, "limits"), ("limits",))
         return replace(
             file,

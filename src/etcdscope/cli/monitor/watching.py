@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from etcdscope.diagnose.step import State
     from etcdscope.model.finding import Limits
     from etcdscope.model.incident import Event
-    from etcdscope.monitoring.fleet import Named, Publish
+    from etcdscope.monitoring.fleet import Publish, PublishFactory
     from etcdscope.surfaces.replay.report import ClusterReport
 
     Write = Callable[[Sequence[Event], str], None]
@@ -273,7 +273,7 @@ def several(settings: "Settings") -> bool:
     return bool(settings.also or settings.prometheus or settings.discovers)
 
 
-def printers(*, json: bool, output: Output, several: bool = False) -> "Named":
+def printers(*, json: bool, output: Output, several: bool = False) -> "PublishFactory":
     """Return what prints the events of each cluster, with its name where there are ``several``."""
     write = _json_printer() if json else _text_printer(output)
 

@@ -26,6 +26,8 @@ from etcdscope.paste.reading.evidence import PastedText
 from etcdscope.reference import situations
 from etcdscope.reference.entries import Entry, ErrorEntry, SituationEntry
 
+# An alarm comes first, unless another finding outranks it by at least this much.
+_ALARM_RANK_BONUS: Final = 10
 _LEADER_FINDINGS: Final = ("member-cut-off", "member-without-leader")
 _GOOD_RESPONSE: Final = regex(r' is healthy: |[|│,] ++true\b|"raftTerm"')
 _ETCDCTL_ERROR: Final = regex(
@@ -50,7 +52,7 @@ def rank_with_outputs(
     worst, *other_findings = sorted(evaluated, key=lambda problem: -problem.rank)
     # Alarms are matched as lines of text.
     alarms, _ = find_problems(PastedText.of("\n".join(_alarm_lines(outputs))))
-    if alarms and alarms[0].rank > worst.rank - 10:
+    if alarms and alarms[0].rank + _ALARM_RANK_BONUS > worst.rank:
         resolved = {problem.match.name for problem in logged if problem.rank == RESOLVED_RANK}
         if any(_alarm_lines(current)) and alarms[0].match.name not in resolved:
             more_severe = (problem for problem in logged if problem.rank > alarms[0].rank)
@@ -61,23 +63,34 @@ def rank_with_outputs(
                 *_demote_resolved(other_findings, active),
             ]
         worst, other_findings = alarms[0], [worst, *other_findings]
-    logged = [problem for problem in logged if not _repeats_etcdctl(problem.entry)]
-    if worst.match.name in _LEADER_FINDINGS:  # these already cover the ERRORS column
-        logged = [problem for problem in logged if problem.match.name != "no-quorum"]
-    problems = _demote_resolved([worst, *other_findings], active)
-    if worst.rank >= ACTIONABLE_RANK > problems[0].rank:
-        return [*(problem for problem in logged if _outlasts_recovery(problem, text)), *problems]
-    if _is_failure(worst) and any(len(output.rows) > 1 for output in current):
+    additional = [problem for problem in logged if not _is_covered(problem, worst)]
+    findings = _demote_resolved([worst, *other_findings], active)
+    has_recovered = worst.rank >= ACTIONABLE_RANK > findings[0].rank
+    if has_recovered:
+        return [*(one for one in additional if _outlasts_recovery(one, text)), *findings]
+    return [*_ranked_above(worst, additional, current), *findings]
+
+
+def _is_covered(logged: RankedProblem, finding: RankedProblem) -> bool:
+    """Return whether a logged problem adds nothing to a finding in etcdctl's output."""
+    in_errors_column = finding.match.name in _LEADER_FINDINGS and logged.match.name == "no-quorum"
+    return in_errors_column or _repeats_etcdctl(logged.entry)
+
+
+def _ranked_above(
+    finding: RankedProblem, logged: list[RankedProblem], outputs: list[EtcdctlOutput]
+) -> list[RankedProblem]:
+    """Return the logged problems to report before the worst finding, the highest rank first."""
+    if _is_failure(finding) and any(len(output.rows) > 1 for output in outputs):
         # With several endpoints, the number that fail matters more than the error of one.
         logged = [problem for problem in logged if problem.match.name != "connection refused"]
-    _, *logged = promote_specific_cause([worst, *logged])
+    _, *promoted = promote_specific_cause([finding, *logged])
     # If the output is healthy, the user is asking about the other lines, even minor ones.
-    min_rank = max(worst.rank, NOTABLE_RANK) if _is_failure(worst) else STARTUP_RANK
-    from_logs = sorted(
-        (problem for problem in logged if problem.rank > min_rank),
+    min_rank = max(finding.rank, NOTABLE_RANK) if _is_failure(finding) else STARTUP_RANK
+    return sorted(
+        (problem for problem in promoted if problem.rank > min_rank),
         key=lambda problem: -problem.rank,
     )
-    return [*from_logs, *problems]
 
 
 def _unresponsive_endpoints(outputs: list[EtcdctlOutput]) -> list[RankedProblem]:

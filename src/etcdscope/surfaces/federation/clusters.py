@@ -105,7 +105,7 @@ class Federation:
             del self.clusters[key]
         for one in listed:
             self._show(agent, one)
-            self.hub.hang_up(self.key(agent, one.key))  # its agent streams the details again
+            self.hub.disconnect(self.key(agent, one.key))  # its agent streams the details again
         if gone:
             self.hub.forget(gone)
 

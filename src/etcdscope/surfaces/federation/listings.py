@@ -22,7 +22,7 @@ from etcdscope.surfaces.web.receivers import (
     NotificationsQuery,
     ReceiversObject,
 )
-from etcdscope.surfaces.web.routes import one_of
+from etcdscope.surfaces.web.routes import find_cluster
 
 Listing = TypeVar("Listing")
 
@@ -59,7 +59,7 @@ class FederatedReceivers:
         return ReceiversObject(receivers=tuple(receivers), failures=tuple(failures))
 
     async def notifications(self, query: NotificationsQuery) -> NotificationsObject:
-        cluster = one_of(self._federation.clusters, query.cluster)
+        cluster = find_cluster(self._federation.clusters, query.cluster)
         own = urlencode({"cluster": cluster.own_key, "incident": query.incident})
         return await _ask(cluster.agent, f"/notifications?{own}", NotificationsObject)
 

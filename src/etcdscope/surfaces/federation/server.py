@@ -24,13 +24,18 @@ from etcdscope.surfaces.federation.listings import FederatedReceivers, federated
 from etcdscope.surfaces.federation.metrics import merged
 from etcdscope.surfaces.federation.silences import FederatedSilences
 from etcdscope.surfaces.web import fleet_incidents
-from etcdscope.surfaces.web.answers import EVENT_STREAM, Refusal, error
+from etcdscope.surfaces.web.answers import EVENT_STREAM_HEADERS, Refusal, error
 from etcdscope.surfaces.web.api import Api
-from etcdscope.surfaces.web.clusters import WRITE_SECONDS, EventsQuery, fleet, listened
+from etcdscope.surfaces.web.clusters import (
+    WRITE_TIMEOUT_SECONDS,
+    EventsQuery,
+    fleet_routes,
+    stream_events,
+)
 from etcdscope.surfaces.web.control import NO_CONTROL, AgentControl
 from etcdscope.surfaces.web.receivers import LocalReceivers
-from etcdscope.surfaces.web.routes import BASE, asked, one_of
-from etcdscope.surfaces.web.server import Served, answering, page
+from etcdscope.surfaces.web.routes import BASE, find_cluster, parse_query
+from etcdscope.surfaces.web.server import Served, serving_routes, ui_routes
 from etcdscope.surfaces.web.silences import LocalSilences
 from etcdscope.surfaces.web.write_access import require_write_access
 
@@ -77,7 +82,7 @@ async def serving_agents(
     """Show the clusters of these agents until the block ends. Errors: ListenError."""
     all_ = Federation(agents, now)
     routes = [*_routes(all_, now, control)]
-    async with answering(listen, token, routes, all_.hub, ready, control=control) as url:
+    async with serving_routes(listen, token, routes, all_.hub, ready, control=control) as url:
         server = FederationServer(url, all_)
         try:
             await server.follow([agent.address for agent in agents])
@@ -89,11 +94,11 @@ async def serving_agents(
 def _routes(
     all_: Federation, now: Callable[[], float], control: AgentControl
 ) -> Iterator[web.RouteDef]:
-    yield from page()
+    yield from ui_routes()
     yield web.get("/healthz", _healthz(all_))
     yield web.get("/metrics", _metrics(all_, control))
     yield web.get(f"{BASE}/events", _events(all_))
-    own = {route.path: route for route in fleet(all_.clusters, all_.hub, now)}
+    own = {route.path: route for route in fleet_routes(all_.clusters, all_.hub, now)}
     own["/incidents"] = fleet_incidents.route(partial(federated_incidents, all_))
     silences = LocalSilences(control.outbox) if control.outbox else FederatedSilences(all_)
     receivers = LocalReceivers(control.outbox) if control.outbox else FederatedReceivers(all_)
@@ -124,7 +129,7 @@ def _forward(all_: Federation, *, writes: bool = False) -> Handler:
             names = [*all_.clusters]
             only = names[0] if len(names) == 1 else ""
             key = request.match_info.get("cluster", only)
-            cluster = one_of(all_.clusters, key)
+            cluster = find_cluster(all_.clusters, key)
             rest = request.rel_url.raw_path.removeprefix(f"{BASE}/clusters/").partition("/")[2]
             path = f"{BASE}/clusters/{quote(cluster.own_key, safe='')}/{rest}".rstrip("/")
             if "cluster" not in request.match_info:
@@ -167,12 +172,12 @@ def _events(all_: Federation) -> Handler:
     async def events(request: web.Request) -> web.StreamResponse:
         """Stream all clusters, or the details of one as its agent does."""
         try:
-            query = asked(request.query, EventsQuery)
-            cluster = one_of(all_.clusters, query.cluster) if query.cluster else None
+            query = parse_query(request.query, EventsQuery)
+            cluster = find_cluster(all_.clusters, query.cluster) if query.cluster else None
             if cluster:  # the request may have a former name
                 query = replace(query, cluster=cluster.summary().key)
             if cluster is None or cluster.agent.trouble:
-                return await listened(request, query, all_.hub)
+                return await stream_events(request, query, all_.hub)
             return await _streamed(request, cluster, query.cluster)
         except Refusal as refusal:
             return error(refusal.status, str(refusal))
@@ -184,14 +189,14 @@ async def _streamed(request: web.Request, cluster: RemoteCluster, key: str) -> w
     """Pass on the stream of the cluster's agent until either side ends it."""
     last = request.headers.get("Last-Event-ID", "")
     path = f"{BASE}/events?cluster={quote(cluster.own_key, safe='')}"
-    response = web.StreamResponse(headers=EVENT_STREAM)
+    response = web.StreamResponse(headers=EVENT_STREAM_HEADERS)
     try:
         async with await cluster.agent.request(
             "GET", path, {"Last-Event-ID": last} if last else {}
         ) as answer:
             await response.prepare(request)
             async for block in blocks(answer.content.readany):
-                async with asyncio.timeout(WRITE_SECONDS):
+                async with asyncio.timeout(WRITE_TIMEOUT_SECONDS):
                     await response.write(renamed(block, cluster.own_key, key) + b"\n\n")
     except TimeoutError:
         if request.transport:

@@ -16,7 +16,7 @@ from etcdscope.surfaces.tui.timeline import ClusterSnapshot
 
 # Periods of the charts in seconds; + and - switch between them.
 SPANS = (60.0, 300.0, 900.0, 3600.0)
-_SIDE = 11  # columns of the members' names
+_NAME_COLUMNS = 11  # columns of the members' names
 _GAP = 2
 
 
@@ -27,7 +27,7 @@ class Measure(NamedTuple):
     """
 
     name: str
-    of: Callable[[MemberState], float | None]
+    value_of: Callable[[MemberState], float | None]
     min_scale: float
     format: Callable[[float], str] = duration
     detector: str = ""
@@ -47,13 +47,13 @@ MEASURES = (
 
 
 def _charts_per_row(width: int) -> int:
-    return 1 + sum(width >= least for least in (110, 150, 190))
+    return 1 + sum(width >= min_width for min_width in (110, 150, 190))
 
 
 def rows_from(first: int, width: int) -> list[Sequence[Measure]]:
     """Return all measures in rows of charts, beginning with the one at ``first``."""
-    ordered, most = (*MEASURES[first:], *MEASURES[:first]), _charts_per_row(width)
-    return [ordered[start : start + most] for start in range(0, len(ordered), most)]
+    ordered, per_row = (*MEASURES[first:], *MEASURES[:first]), _charts_per_row(width)
+    return [ordered[start : start + per_row] for start in range(0, len(ordered), per_row)]
 
 
 def charts(
@@ -61,31 +61,39 @@ def charts(
     span: float, width: int,
 ) -> Iterator[Text]:  # fmt: skip
     """Yield a heading, then a row for each member."""
-    room = (width - _SIDE - 1 - _GAP * len(measures)) // (len(measures) + 1)
-    axis = Axis(end, span, max(min(room, int(span)), 1))
+    chart_width = (width - _NAME_COLUMNS - 1 - _GAP * len(measures)) // (len(measures) + 1)
+    axis = Axis(end, span, max(min(chart_width, int(span)), 1))
     members = [m.id for m in verdict.members]
-    drawn = [_drawn(snapshots, members, measure, axis) for measure in measures]
+    sparklines = [_sparklines(snapshots, members, measure, axis) for measure in measures]
     last = f"LAST {duration(span)}"
-    head = Text(f" {last if len(last) < _SIDE - 1 else duration(span):{_SIDE - 1}}", DIM)
-    for measure, (tallest, _) in zip(measures, drawn, strict=True):
-        head.append(f"{measure.name} ≤ {measure.format(tallest)}"[:room].ljust(axis.columns + _GAP))
-    yield cut(head.append("ROLES"), width)
-    signs = marks(verdict.names)
+    heading = Text(
+        f" {last if len(last) < _NAME_COLUMNS - 1 else duration(span):{_NAME_COLUMNS - 1}}", DIM
+    )
+    for measure, (scale, _) in zip(measures, sparklines, strict=True):
+        heading.append(
+            f"{measure.name} ≤ {measure.format(scale)}"[:chart_width].ljust(axis.columns + _GAP)
+        )
+    yield cut(heading.append("ROLES"), width)
+    symbols = marks(verdict.names)
     for member in verdict.members_by_name:
-        row = table.marked(member, signs[member.id])
-        for _, lines in drawn:
+        row = table.marked(member, symbols[member.id])
+        for _, lines in sparklines:
             row.append_text(lines[member.id]).append(" " * _GAP)
         yield cut(row.append_text(roles(snapshots, member.id, axis)), width)
 
 
-def _drawn(
+def _sparklines(
     snapshots: Sequence[ClusterSnapshot], members: Sequence[str], measure: Measure, axis: Axis
 ) -> tuple[float, dict[str, Text]]:
     """Return the highest value, and each member's bars on the same scale."""
-    seen = {m: slowest(points(snapshots, m, measure.of), axis) for m in members}
-    tallest = max([measure.min_scale, *(v for row in seen.values() for v in row if v is not None)])
+    values_by_member = {m: slowest(points(snapshots, m, measure.value_of), axis) for m in members}
+    scale = max(
+        [measure.min_scale, *(v for row in values_by_member.values() for v in row if v is not None)]
+    )
     limits = measure.limits()
-    return tallest, {who: bars(values, tallest, limits) for who, values in seen.items()}
+    return scale, {
+        member: bars(values, scale, limits) for member, values in values_by_member.items()
+    }
 
 
 def of_member(
@@ -93,14 +101,14 @@ def of_member(
     member: str,
     measures: Sequence[Measure],
     axis: Axis,
-    lead: Text,
+    prefix: Text,
 ) -> Iterator[Text]:
-    """Yield a member's role, then its measures. ``lead``: text before the first row."""
-    indent = " " * lead.cell_len
-    yield lead.append_text(roles(snapshots, member, axis)).append("  role", DIM)
+    """Yield a member's role, then its measures. ``prefix``: text before the first row."""
+    indent = " " * prefix.cell_len
+    yield prefix.append_text(roles(snapshots, member, axis)).append("  role", DIM)
     for measure in measures:
-        tallest, lines = _drawn(snapshots, [member], measure, axis)
-        label = f"  {measure.name} ≤ {measure.format(tallest)}"
+        scale, lines = _sparklines(snapshots, [member], measure, axis)
+        label = f"  {measure.name} ≤ {measure.format(scale)}"
         yield Text(indent).append_text(lines[member]).append(label, DIM)
 
 
@@ -111,10 +119,10 @@ def roles(snapshots: Sequence[ClusterSnapshot], member: str, axis: Axis) -> Text
 def points(
     snapshots: Sequence[ClusterSnapshot],
     member: str,
-    of: Callable[[MemberState], float | str | None],
+    value_of: Callable[[MemberState], float | str | None],
 ) -> Iterator[SparkPoint]:
     """Yield one value of a member over time, except while it was unreachable."""
     for snapshot in snapshots:
         for state in snapshot.verdict.members:
             if state.id == member and state.reachable:
-                yield SparkPoint(snapshot.at, of(state))
+                yield SparkPoint(snapshot.at, value_of(state))

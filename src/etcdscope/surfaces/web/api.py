@@ -45,7 +45,7 @@ class Api:
             Route("/check", "The output of `etcdscope check --json`, with a single cluster.",
                   self._check, CheckObject, missing="This agent monitors several clusters."),
             Route("/openapi.json", "This document.", self._openapi, dict[str, Any]),
-            *clusters.fleet(presenters, hub, now),
+            *clusters.fleet_routes(presenters, hub, now),
             *clusters.routes(presenters, now),
             fleet_incidents.route(fleet_incidents.local_incidents(presenters, histories, now)),
             *history.routes(presenters, histories, now),
@@ -65,6 +65,6 @@ class Api:
 
     async def _check(self, _: Call[NoQuery]) -> bytes:
         if len(self._presenters) != 1:
-            why = "This agent monitors several clusters. Use /api/v1/clusters/KEY/check."
-            raise Refusal(404, why)
-        return clusters.checked(next(iter(self._presenters.values())), self._now())
+            message = "This agent monitors several clusters. Use /api/v1/clusters/KEY/check."
+            raise Refusal(404, message)
+        return clusters.check_json(next(iter(self._presenters.values())), self._now())

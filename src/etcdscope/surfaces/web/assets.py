@@ -10,18 +10,18 @@ from typing import Final
 from aiohttp import web
 from aiohttp.typedefs import Handler
 
-from etcdscope.surfaces.web.answers import REVALIDATE, gzipped, has, tag_of, takes_gzip
+from etcdscope.surfaces.web.answers import REVALIDATE, accepts_gzip, etag_of, gzipped, matches_etag
 
 PAGE: Final = Path(__file__).parent / "page"
-SHELL: Final = "index.html"
+INDEX: Final = "index.html"
 # Only files from this server and nothing inline: text from a cluster (member names, keys, log
 # lines) can never run as a script.
-POLICY: Final = (
+CONTENT_SECURITY_POLICY: Final = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:;"
     " font-src 'self'; connect-src 'self'; manifest-src 'self'; base-uri 'none';"
     " form-action 'none'; frame-ancestors 'none'"
 )
-_TYPES: Final = {
+_MEDIA_TYPES: Final = {
     ".js": "text/javascript",
     ".mjs": "text/javascript",
     ".css": "text/css",
@@ -33,17 +33,17 @@ _TYPES: Final = {
     ".txt": "text/plain",
     ".md": "text/plain",
 }
-_TEXTS: Final = ("text/", "image/svg", "application/json", "application/manifest")
+_COMPRESSIBLE_TYPES: Final = ("text/", "image/svg", "application/json", "application/manifest")
 
 
 @dataclass(frozen=True, slots=True)
 class Asset:
-    """One file. ``packed``: compressed body, empty if that is not smaller."""
+    """One file. ``compressed``: compressed body, empty if that is not smaller."""
 
     body: bytes
-    packed: bytes
+    compressed: bytes
     type: str
-    tag: str
+    etag: str
 
 
 @cache
@@ -58,40 +58,44 @@ def read(directory: Path = PAGE) -> Mapping[str, Asset]:
 
 def _asset(path: Path) -> Asset:
     body = path.read_bytes()
-    kind = (
-        _TYPES.get(path.suffix) or mimetypes.guess_type(path.name)[0] or "application/octet-stream"
+    media_type = (
+        _MEDIA_TYPES.get(path.suffix)
+        or mimetypes.guess_type(path.name)[0]
+        or "application/octet-stream"
     )
-    packed = gzipped(body, 9) if kind.startswith(_TEXTS) else b""
-    return Asset(body, packed if len(packed) < len(body) else b"", kind, tag_of(body))
+    compressed = gzipped(body, 9) if media_type.startswith(_COMPRESSIBLE_TYPES) else b""
+    return Asset(
+        body, compressed if len(compressed) < len(body) else b"", media_type, etag_of(body)
+    )
 
 
-def shell(assets: Mapping[str, Asset]) -> Handler:
+def index_handler(assets: Mapping[str, Asset]) -> Handler:
     async def handler(request: web.Request) -> web.Response:
-        return _sent(request, assets.get(SHELL))
+        return _response(request, assets.get(INDEX))
 
     return handler
 
 
-def part(assets: Mapping[str, Asset]) -> Handler:
+def file_handler(assets: Mapping[str, Asset]) -> Handler:
     async def handler(request: web.Request) -> web.Response:
-        return _sent(request, assets.get(request.match_info["path"]))
+        return _response(request, assets.get(request.match_info["path"]))
 
     return handler
 
 
-def _sent(request: web.Request, asset: Asset | None) -> web.Response:
+def _response(request: web.Request, asset: Asset | None) -> web.Response:
     if asset is None:
         raise web.HTTPNotFound(text="File not found.\n")
     headers = {
-        "ETag": asset.tag,
+        "ETag": asset.etag,
         "Cache-Control": REVALIDATE,
         "Vary": "Accept-Encoding",
-        "Content-Security-Policy": POLICY,
+        "Content-Security-Policy": CONTENT_SECURITY_POLICY,
     }
-    if has(request, asset.tag):
+    if matches_etag(request, asset.etag):
         return web.Response(status=304, headers=headers)
     body = asset.body
-    if asset.packed and takes_gzip(request):
-        body, headers["Content-Encoding"] = asset.packed, "gzip"
+    if asset.compressed and accepts_gzip(request):
+        body, headers["Content-Encoding"] = asset.compressed, "gzip"
     charset = "utf-8" if asset.type.startswith(("text/", "image/svg")) else None
     return web.Response(body=body, content_type=asset.type, charset=charset, headers=headers)

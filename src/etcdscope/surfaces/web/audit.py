@@ -7,10 +7,10 @@ from typing import Final
 
 from etcdscope.audit.report import AuditReport
 from etcdscope.surfaces.web.answers import Refusal
-from etcdscope.surfaces.web.routes import Call, NoQuery, Presenters, Route, one_of
+from etcdscope.surfaces.web.routes import Call, NoQuery, Presenters, Route, find_cluster
 
 # An audit reads all Secrets and leaves rejected handshakes in etcd's log, so requests share one.
-REUSED_SECONDS: Final = 60.0
+CACHE_SECONDS: Final = 60.0
 
 
 def routes(presenters: Presenters) -> Iterator[Route]:
@@ -19,12 +19,12 @@ def routes(presenters: Presenters) -> Iterator[Route]:
 
     async def audit(call: Call[NoQuery]) -> AuditReport:
         key = call.names["cluster"]
-        start = one_of(presenters, key).watched.audit
+        start = find_cluster(presenters, key).watched.audit
         if start is None:
             raise Refusal(404, "This cluster cannot be audited from here; run etcdscope audit.")
 
         def finished(_: object) -> None:
-            expires[key] = time.monotonic() + REUSED_SECONDS
+            expires[key] = time.monotonic() + CACHE_SECONDS
 
         if time.monotonic() >= expires.get(key, 0.0):
             runs[key], expires[key] = asyncio.ensure_future(start()), float("inf")

@@ -2,12 +2,12 @@
 
 from etcdscope.model.commands.bench import BenchRecord
 from etcdscope.surfaces.web.answers import Refusal
-from etcdscope.surfaces.web.routes import Call, NoQuery, Presenters, Route, json_body, one_of
+from etcdscope.surfaces.web.routes import Call, NoQuery, Presenters, Route, find_cluster, json_body
 
 
 def route(presenters: Presenters) -> Route:
-    async def keep(call: Call[NoQuery]) -> BenchRecord:
-        presenter = one_of(presenters, call.names["cluster"])
+    async def store(call: Call[NoQuery]) -> BenchRecord:
+        presenter = find_cluster(presenters, call.names["cluster"])
         record = await json_body(call.request, BenchRecord)
         if record.cluster_id != presenter.summary().cluster_id:
             raise Refusal(400, "cluster_id: the result belongs to another cluster.")
@@ -17,7 +17,7 @@ def route(presenters: Presenters) -> Route:
     return Route(
         "/clusters/{cluster}/bench",
         'Store the output of `etcdscope bench --json`, which the "fast" tile then shows.',
-        keep,
+        store,
         BenchRecord,
         body="application/json",
         accepts=BenchRecord,

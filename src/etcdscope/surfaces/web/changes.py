@@ -11,7 +11,7 @@ from etcdscope.model.commands.changes import ChangeQuery
 from etcdscope.model.commands.undelete import KeySelection
 from etcdscope.surfaces.registry.change_objects import ChangesObject, changes_object
 from etcdscope.surfaces.web.answers import Refusal
-from etcdscope.surfaces.web.routes import Call, Moment, Presenters, Route, one_of
+from etcdscope.surfaces.web.routes import Call, Moment, Presenters, Route, find_cluster
 
 _Name = Annotated[str, Meta(max_length=1_000)]
 
@@ -29,7 +29,7 @@ class ChangesQuery(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
 
 def routes(presenters: Presenters) -> Iterator[Route]:
     async def changes(call: Call[ChangesQuery]) -> ChangesObject:
-        read = one_of(presenters, call.names["cluster"]).watched.changes
+        read = find_cluster(presenters, call.names["cluster"]).watched.changes
         if read is None:
             raise Refusal(
                 404,
@@ -51,15 +51,15 @@ def routes(presenters: Presenters) -> Iterator[Route]:
     )
 
 
-def _query(asked: ChangesQuery) -> ChangeQuery:
-    if asked.last and asked.since is not None:
+def _query(query: ChangesQuery) -> ChangeQuery:
+    if query.last and query.since is not None:
         raise Refusal(400, "Give either last or since.")
-    since = time.time() - asked.last if asked.last else asked.since
-    if since and asked.until is not None and asked.until < since:
+    since = time.time() - query.last if query.last else query.since
+    if since and query.until is not None and query.until < since:
         raise Refusal(400, "until is before since.")
     selection = KeySelection(
-        prefixes=(asked.prefix.encode(errors="replace"),) if asked.prefix else (),
-        namespaces=frozenset(filter(None, [asked.namespace])),
-        resources=frozenset(filter(None, [asked.resource])),
+        prefixes=(query.prefix.encode(errors="replace"),) if query.prefix else (),
+        namespaces=frozenset(filter(None, [query.namespace])),
+        resources=frozenset(filter(None, [query.resource])),
     )
-    return ChangeQuery(selection=selection, since=since, until=asked.until, hashed=True)
+    return ChangeQuery(selection=selection, since=since, until=query.until, hashed=True)

@@ -13,19 +13,19 @@ from etcdscope.model.records import replace
 from etcdscope.surfaces.symbols import WORST_FIRST
 from etcdscope.surfaces.view.cluster import ClusterPresenter, blind_spot_lines
 from etcdscope.surfaces.view.shapes import ClustersObject, ClusterView, TrafficObject
-from etcdscope.surfaces.web.answers import EVENT_STREAM, Refusal
-from etcdscope.surfaces.web.events import LISTENERS, Hub, Presenter, stream
+from etcdscope.surfaces.web.answers import EVENT_STREAM_HEADERS, Refusal
+from etcdscope.surfaces.web.events import MAX_SUBSCRIBERS, Hub, Presenter, stream
 from etcdscope.surfaces.web.routes import (
     UNKNOWN_CLUSTER,
     Call,
     NoQuery,
     Presenters,
     Route,
-    one_of,
+    find_cluster,
 )
 
 # Timeout of one write to an event stream. Slow clients are disconnected and reconnect.
-WRITE_SECONDS = 10.0
+WRITE_TIMEOUT_SECONDS = 10.0
 
 
 class EventsQuery(Struct, frozen=True, forbid_unknown_fields=True):
@@ -40,7 +40,7 @@ class BlindSpots(Struct, frozen=True, kw_only=True):
     blind_spots: tuple[BlindSpotLine, ...]
 
 
-def fleet(
+def fleet_routes(
     presenters: Mapping[str, Presenter], hub: Hub, now: Callable[[], float]
 ) -> Iterator[Route]:
     """Yield the routes about all clusters."""
@@ -56,8 +56,8 @@ def fleet(
     async def events(call: Call[EventsQuery]) -> web.StreamResponse:
         query = call.query
         if query.cluster:
-            query = replace(query, cluster=one_of(presenters, query.cluster).summary().key)
-        return await listened(call.request, query, hub)
+            query = replace(query, cluster=find_cluster(presenters, query.cluster).summary().key)
+        return await stream_events(call.request, query, hub)
 
     yield Route("/clusters", "All clusters, the worst first.", clusters, ClustersObject)
     yield Route(
@@ -67,7 +67,7 @@ def fleet(
         Any,
         EventsQuery,
         missing=UNKNOWN_CLUSTER,
-        kind="text/event-stream",
+        media_type="text/event-stream",
     )
 
 
@@ -75,49 +75,49 @@ def routes(presenters: Presenters, now: Callable[[], float]) -> Iterator[Route]:
     """Yield the routes about one cluster."""
 
     async def cluster(call: Call[NoQuery]) -> ClusterView:
-        return one_of(presenters, call.names["cluster"]).whole()
+        return find_cluster(presenters, call.names["cluster"]).whole()
 
     async def check(call: Call[NoQuery]) -> bytes:
-        return checked(one_of(presenters, call.names["cluster"]), now())
+        return check_json(find_cluster(presenters, call.names["cluster"]), now())
 
     async def blind_spots(call: Call[NoQuery]) -> BlindSpots:
-        state = one_of(presenters, call.names["cluster"]).watched.state()
+        state = find_cluster(presenters, call.names["cluster"]).watched.state()
         return BlindSpots(blind_spots=blind_spot_lines(state))
 
     async def traffic(call: Call[NoQuery]) -> TrafficObject:
-        return one_of(presenters, call.names["cluster"]).traffic()
+        return find_cluster(presenters, call.names["cluster"]).traffic()
 
-    one = "/clusters/{cluster}"
-    yield Route(one, "One cluster with all data.", cluster, ClusterView)
-    yield Route(f"{one}/check", "The output of `etcdscope check --json`.", check, CheckObject)
-    yield Route(f"{one}/traffic", "Requests, errors, latency, watchers.", traffic, TrafficObject)
-    yield Route(f"{one}/blind-spots", "Missing data, and why.", blind_spots, BlindSpots)
+    prefix = "/clusters/{cluster}"
+    yield Route(prefix, "One cluster with all data.", cluster, ClusterView)
+    yield Route(f"{prefix}/check", "The output of `etcdscope check --json`.", check, CheckObject)
+    yield Route(f"{prefix}/traffic", "Requests, errors, latency, watchers.", traffic, TrafficObject)
+    yield Route(f"{prefix}/blind-spots", "Missing data, and why.", blind_spots, BlindSpots)
 
 
-def checked(presenter: ClusterPresenter, now: float) -> bytes:
+def check_json(presenter: ClusterPresenter, now: float) -> bytes:
     """Return the output of ``check --json``. Errors: Refusal, if there is no state."""
-    state, trouble = presenter.watched.state(), presenter.watched.trouble()
-    if state.verdict is None or trouble:
-        raise Refusal(503, trouble or "No data yet.")
+    state, failure = presenter.watched.state(), presenter.watched.trouble()
+    if state.verdict is None or failure:
+        raise Refusal(503, failure or "No data yet.")
     return check_object(state.verdict, state.incidents, state.judged.blind_spots, now)
 
 
-async def listened(request: web.Request, query: EventsQuery, hub: Hub) -> web.StreamResponse:
+async def stream_events(request: web.Request, query: EventsQuery, hub: Hub) -> web.StreamResponse:
     """Send events until the client disconnects or is too slow."""
-    if len(hub) >= LISTENERS:
-        raise Refusal(503, f"Too many event streams ({LISTENERS}). Try again later.")
+    if len(hub) >= MAX_SUBSCRIBERS:
+        raise Refusal(503, f"Too many event streams ({MAX_SUBSCRIBERS}). Try again later.")
     last_id = request.headers.get("Last-Event-ID", "")
     valid = last_id.isascii() and last_id.isdecimal() and len(last_id) < 17
-    answer = web.StreamResponse(headers=EVENT_STREAM)
-    with hub.listening(query.cluster, int(last_id) if valid else None) as listener:
+    response = web.StreamResponse(headers=EVENT_STREAM_HEADERS)
+    with hub.subscribe(query.cluster, int(last_id) if valid else None) as subscriber:
         try:
-            await answer.prepare(request)
-            async for data in stream(listener):
-                async with asyncio.timeout(WRITE_SECONDS):
-                    await answer.write(data)
+            await response.prepare(request)
+            async for data in stream(subscriber):
+                async with asyncio.timeout(WRITE_TIMEOUT_SECONDS):
+                    await response.write(data)
         except (ClientConnectionResetError, ConnectionResetError):
             pass
         except TimeoutError:
             if request.transport:
                 request.transport.abort()  # else the end of the response waits for the client too
-    return answer
+    return response

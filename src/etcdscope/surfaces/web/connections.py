@@ -1,4 +1,4 @@
-"""Inbound connections: how many there may be, how long they may idle, and which one makes room.
+"""Inbound connections: how many there may be, how long they may idle, and which one is evicted.
 
 Any client that reaches the port can connect. A new connection is always accepted, so that a flood
 of connections blocks neither ``/healthz`` nor the page; an older one is closed for it.
@@ -14,23 +14,23 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-MOST: Final = 512
+MAX_CONNECTIONS: Final = 512
 # A connection without an allowed request ends after this time, whatever it sends or reads.
-STRANGER_SECONDS: Final = 30.0
+UNAUTHORIZED_TIMEOUT_SECONDS: Final = 30.0
 # An idle connection of a client ends after this time. Proxies keep theirs for 60 s and expect that
 # the server does not close them first.
-IDLE_SECONDS: Final = 75.0
+IDLE_TIMEOUT_SECONDS: Final = 75.0
 # The kernel ends a connection whose client reads nothing for this time.
-UNREAD_SECONDS: Final = 30.0
+SEND_TIMEOUT_SECONDS: Final = 30.0
 SWEEP_SECONDS: Final = 1.0
 
-Protocols = Callable[[], asyncio.BaseProtocol]
+ProtocolFactory = Callable[[], asyncio.BaseProtocol]
 Address = tuple[str, int]
 
 
-def most_connections() -> int:
+def connection_limit() -> int:
     """Return how many connections there may be: half of the descriptors are for our own polls."""
-    return min(MOST, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 2)
+    return min(MAX_CONNECTIONS, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 2)
 
 
 @dataclass(slots=True)
@@ -43,12 +43,12 @@ class _Peer:
 class Connections:
     """Accepts connections for an HTTP server.
 
-    When there are ``most``, one is closed: of those without an allowed request if there are any,
+    At the ``limit``, one is closed: of those without an allowed request if there are any,
     and the oldest one of the address that has the most.
     """
 
-    def __init__(self, most: int) -> None:
-        self._most = most
+    def __init__(self, limit: int) -> None:
+        self._limit = limit
         self._peers: dict[asyncio.Transport, _Peer] = {}
 
     def allow(self, transport: asyncio.BaseTransport | None) -> None:
@@ -63,17 +63,19 @@ class Connections:
                 transport.abort()
 
     @asynccontextmanager
-    async def accepted(self, serve: Protocols, host: str, port: int) -> AsyncIterator[Address]:
+    async def listen(
+        self, protocol_factory: ProtocolFactory, host: str, port: int
+    ) -> AsyncIterator[Address]:
         """Accept connections until the block ends; yields the address. Errors: OSError.
 
-        ``serve`` makes the protocol that answers on a new connection. ``host``: an address, or the
-        path of a socket.
+        ``protocol_factory`` makes the protocol that answers on a new connection.
+        ``host``: an address, or the path of a socket.
         """
-        admit, loop = partial(self._admit, serve), asyncio.get_running_loop()
+        admit, loop = partial(self._admit, protocol_factory), asyncio.get_running_loop()
         if local := host.startswith("/"):
-            server = await loop.create_unix_server(lambda: _Arrival(admit), host)
+            server = await loop.create_unix_server(lambda: _AdmissionProtocol(admit), host)
         else:
-            server = await loop.create_server(lambda: _Arrival(admit), host, port)
+            server = await loop.create_server(lambda: _AdmissionProtocol(admit), host, port)
         sweeping = asyncio.create_task(self._sweep())
         try:
             yield (host, 0) if local else server.sockets[0].getsockname()[:2]
@@ -85,34 +87,34 @@ class Connections:
     async def _sweep(self) -> None:
         """Close connections that send no allowed request, until cancelled."""
         while True:
-            strangers = (peer.since for peer in self._peers.values() if not peer.allowed)
-            due = min(strangers, default=_now()) + STRANGER_SECONDS
+            unauthorized = (peer.since for peer in self._peers.values() if not peer.allowed)
+            due = min(unauthorized, default=_now()) + UNAUTHORIZED_TIMEOUT_SECONDS
             await asyncio.sleep(max(due - _now(), SWEEP_SECONDS))
             self._forget_closed()
-            oldest = _now() - STRANGER_SECONDS
+            oldest = _now() - UNAUTHORIZED_TIMEOUT_SECONDS
             for transport, peer in self._peers.items():
                 if not peer.allowed and peer.since < oldest:
                     transport.abort()
 
-    def _admit(self, serve: Protocols, transport: asyncio.Transport) -> None:
-        if len(self._peers) >= self._most:
+    def _admit(self, protocol_factory: ProtocolFactory, transport: asyncio.Transport) -> None:
+        if len(self._peers) >= self._limit:
             self._forget_closed()
-        if len(self._peers) >= self._most:
-            self._make_room()
+        if len(self._peers) >= self._limit:
+            self._evict_one()
         address = str((transport.get_extra_info("peername") or ("",))[0])
         self._peers[transport] = _Peer(address, _now())
         if (accepted := transport.get_extra_info("socket")).family != socket.AF_UNIX:
-            unread = round(UNREAD_SECONDS * 1000)
-            accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, unread)
-        protocol = serve()
+            timeout_ms = round(SEND_TIMEOUT_SECONDS * 1000)
+            accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, timeout_ms)
+        protocol = protocol_factory()
         transport.set_protocol(protocol)
         protocol.connection_made(transport)
 
-    def _make_room(self) -> None:
-        strangers = {t: p for t, p in self._peers.items() if not p.allowed}
-        peers = strangers or self._peers
-        greediest = Counter(peer.address for peer in peers.values()).most_common(1)[0][0]
-        oldest = next(t for t, peer in peers.items() if peer.address == greediest)
+    def _evict_one(self) -> None:
+        unauthorized = {t: p for t, p in self._peers.items() if not p.allowed}
+        peers = unauthorized or self._peers
+        busiest_address = Counter(peer.address for peer in peers.values()).most_common(1)[0][0]
+        oldest = next(t for t, peer in peers.items() if peer.address == busiest_address)
         oldest.abort()
         del self._peers[oldest]
 
@@ -123,7 +125,7 @@ class Connections:
         }
 
 
-class _Arrival(asyncio.Protocol):
+class _AdmissionProtocol(asyncio.Protocol):
     """Registers a new connection; then the HTTP server's protocol takes its place."""
 
     def __init__(self, admit: Callable[[asyncio.Transport], None]) -> None:

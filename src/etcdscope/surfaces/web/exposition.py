@@ -74,14 +74,14 @@ class _Agent(Collector):
 
 
 def _verdicts(states: Mapping[str, State]) -> Iterator[Metric]:
-    judged = {name: s.verdict or Verdict(Level.UNKNOWN, "") for name, s in states.items()}
+    verdicts = {name: s.verdict or Verdict(Level.UNKNOWN, "") for name, s in states.items()}
     yield _gauge(
         "etcdscope_verdict",
         "1 for the current verdict, 0 for the others.",
         ("cluster", "verdict"),
         (
             ((name, level.value), float(level is verdict.level))
-            for name, verdict in judged.items()
+            for name, verdict in verdicts.items()
             for level in Level
         ),
     )
@@ -91,7 +91,7 @@ def _verdicts(states: Mapping[str, State]) -> Iterator[Metric]:
         ("cluster", "sign", "state"),
         (
             ((name, sign.name, state), float(state == sign.state))
-            for name, verdict in judged.items()
+            for name, verdict in verdicts.items()
             for sign in verdict.vital_signs
             for state in get_args(VitalState)
         ),
@@ -100,13 +100,13 @@ def _verdicts(states: Mapping[str, State]) -> Iterator[Metric]:
         "etcdscope_cluster_info",
         "Always 1; the labels hold the cluster's id and version.",
         ("cluster", "cluster_id", "version"),
-        (((name, v.cluster, v.version), 1.0) for name, v in judged.items() if v.version),
+        (((name, v.cluster, v.version), 1.0) for name, v in verdicts.items() if v.version),
     )
     yield _gauge(
         "etcdscope_margin",
         "How many more voters can fail; negative: no quorum.",
         ("cluster",),
-        (((name,), v.margin) for name, v in judged.items() if v.margin is not None),
+        (((name,), v.margin) for name, v in verdicts.items() if v.margin is not None),
     )
     yield _gauge(
         "etcdscope_blind_spots",
@@ -176,8 +176,8 @@ def _dropped(states: Iterable[State], *, openmetrics: bool) -> Iterator[Metric]:
     """
     rows, name = [*_worst(states, SINK_DROPPED)], "etcdscope_sink_dropped_total"
     family = UnknownMetricFamily if openmetrics else CounterMetricFamily
-    means = "Notifications that a receiver will never get."
-    yield _filled(family(name, means, labels=("sink",)), rows)
+    help_text = "Notifications that a receiver will never get."
+    yield _with_series(family(name, help_text, labels=("sink",)), rows)
     if rows:
         yield _gauge("etcdscope_sink_dropped", f"Deprecated: use {name}.", ("sink",), rows)
 
@@ -194,11 +194,11 @@ def _worst(states: Iterable[State], signal: Signal) -> Rows:
     return worst.items()
 
 
-def _gauge(name: str, means: str, labels: tuple[str, ...], rows: Rows) -> Metric:
-    return _filled(GaugeMetricFamily(name, means, labels=labels), rows)
+def _gauge(name: str, help_text: str, labels: tuple[str, ...], rows: Rows) -> Metric:
+    return _with_series(GaugeMetricFamily(name, help_text, labels=labels), rows)
 
 
-def _filled(
+def _with_series(
     family: GaugeMetricFamily | CounterMetricFamily | UnknownMetricFamily, rows: Rows
 ) -> Metric:
     """Add each series once: Prometheus rejects a whole scrape because of one duplicate."""

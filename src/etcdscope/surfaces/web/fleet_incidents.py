@@ -57,11 +57,11 @@ IncidentSource = Callable[[FleetIncidentsQuery], Awaitable[FleetIncidentsObject]
 
 
 def route(source: IncidentSource) -> Route:
-    async def listed(call: Call[FleetIncidentsQuery]) -> FleetIncidentsObject:
+    async def list_incidents(call: Call[FleetIncidentsQuery]) -> FleetIncidentsObject:
         return await source(call.query)
 
-    does = "The incidents of all clusters."
-    return Route("/incidents", does, listed, FleetIncidentsObject, FleetIncidentsQuery)
+    summary = "The incidents of all clusters."
+    return Route("/incidents", summary, list_incidents, FleetIncidentsObject, FleetIncidentsQuery)
 
 
 def local_incidents(
@@ -69,7 +69,7 @@ def local_incidents(
 ) -> IncidentSource:
     """Return the source for this agent's clusters. Only closed incidents need the history."""
 
-    async def listed(query: FleetIncidentsQuery) -> FleetIncidentsObject:
+    async def list_incidents(query: FleetIncidentsQuery) -> FleetIncidentsObject:
         begin = now() - DEFAULT_SPAN_SECONDS if query.from_ is None else query.from_
         rows: list[FleetIncident] = []
         for key, presenter in tuple(presenters.items()):
@@ -81,20 +81,20 @@ def local_incidents(
                 rows += (_row(key, one) for one in presenter.watched.state().incidents)
         return most_important(rows)
 
-    return listed
+    return list_incidents
 
 
 def most_important(
     rows: Sequence[FleetIncident], failures: Iterable[str] = (), *, truncated: bool = False
 ) -> FleetIncidentsObject:
     return FleetIncidentsObject(
-        incidents=tuple(sorted(rows, key=_position)[:MAX_INCIDENTS]),
+        incidents=tuple(sorted(rows, key=_sort_key)[:MAX_INCIDENTS]),
         truncated=truncated or len(rows) > MAX_INCIDENTS,
         failures=tuple(failures),
     )
 
 
-def _position(row: FleetIncident) -> tuple[int, float, str]:
+def _sort_key(row: FleetIncident) -> tuple[int, float, str]:
     state = row.severity if row.until is None else "closed"
     return ("critical", "warning", "info", "closed").index(state), -row.since, row.key
 

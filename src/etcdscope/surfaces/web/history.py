@@ -36,22 +36,22 @@ from etcdscope.surfaces.view.shapes import (
     StoryObject,
 )
 from etcdscope.surfaces.web.answers import Refusal
-from etcdscope.surfaces.web.routes import Call, Moment, NoQuery, Presenters, Route, one_of
+from etcdscope.surfaces.web.routes import Call, Moment, NoQuery, Presenters, Route, find_cluster
 
 DAY: Final = 86_400.0
 # More points than a screen has columns.
-MOST_POINTS: Final = 2_000
-USUAL_POINTS: Final = 300
+MAX_POINTS: Final = 2_000
+DEFAULT_POINTS: Final = 300
 # The history keeps samples for thirty days, incidents for a year.
-LONGEST: Final = 31 * DAY
+MAX_SPAN_SECONDS: Final = 31 * DAY
 HOUR: Final = 3_600.0
 # Seconds that charts show before and after an incident.
 CROP_BEFORE, CROP_AFTER = 60.0, 60.0
 YEAR: Final = 366 * DAY
 # Past states in the cache, for moving the time slider.
-MOMENTS: Final = 64
+MAX_CACHED_STATES: Final = 64
 # Expensive requests that wait for their turn.
-MOST_WAITING: Final = 32
+MAX_WAITING_REQUESTS: Final = 32
 
 
 class SpanQuery(Struct, frozen=True, forbid_unknown_fields=True):
@@ -60,14 +60,14 @@ class SpanQuery(Struct, frozen=True, forbid_unknown_fields=True):
     from_: Moment | None = field(default=None, name="from")
     to: Moment | None = None
 
-    def span(self, now: float, longest: float = LONGEST) -> tuple[float, float]:
+    def span(self, now: float, max_seconds: float = MAX_SPAN_SECONDS) -> tuple[float, float]:
         """Return (begin, end). Errors: Refusal."""
         end = now if self.to is None else self.to
         begin = max(end - HOUR, 0.0) if self.from_ is None else self.from_
         if begin >= end:
             raise Refusal(400, f"from ({begin:.0f}) must be before to ({end:.0f}).")
-        if end - begin > longest:
-            raise Refusal(400, f"from and to must be at most {longest / DAY:.0f} days apart.")
+        if end - begin > max_seconds:
+            raise Refusal(400, f"from and to must be at most {max_seconds / DAY:.0f} days apart.")
         return begin, end
 
 
@@ -76,11 +76,11 @@ class RangeQuery(SpanQuery, frozen=True, forbid_unknown_fields=True):
 
     step: Annotated[float, Meta(ge=1, le=7 * DAY)] | None = None
 
-    def drawn(self, now: float) -> chart_data.TimeSpan:
+    def chart_span(self, now: float) -> chart_data.TimeSpan:
         """Return the range of the chart. Errors: Refusal."""
         begin, end = self.span(now)
-        wanted = self.step or (end - begin) / USUAL_POINTS
-        return chart_data.TimeSpan(begin, end, max(wanted, (end - begin) / MOST_POINTS))
+        wanted = self.step or (end - begin) / DEFAULT_POINTS
+        return chart_data.TimeSpan(begin, end, max(wanted, (end - begin) / MAX_POINTS))
 
 
 class RangesQuery(RangeQuery, frozen=True, forbid_unknown_fields=True):
@@ -103,36 +103,36 @@ class MomentQuery(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)
-class Past:
+class HistoryHandlers:
     """The handlers of these routes, for all clusters."""
 
     presenters: Presenters
     histories: Mapping[str, IncidentHistory]
     now: Callable[[], float]
-    moments: OrderedDict[tuple[str, float], bytes] = field_(default_factory=OrderedDict)
-    one: asyncio.Semaphore = field_(default_factory=lambda: asyncio.Semaphore(1))
+    state_cache: OrderedDict[tuple[str, float], bytes] = field_(default_factory=OrderedDict)
+    lock: asyncio.Semaphore = field_(default_factory=lambda: asyncio.Semaphore(1))
     waiting: set[object] = field_(default_factory=set)
 
     @asynccontextmanager
-    async def _turn(self) -> AsyncIterator[None]:
+    async def _exclusive(self) -> AsyncIterator[None]:
         """Wait until no other expensive request runs. Errors: Refusal, if too many wait.
 
         They take CPU time from the evaluation, and keep all others from reading the history.
         """
-        if len(self.waiting) >= MOST_WAITING:
+        if len(self.waiting) >= MAX_WAITING_REQUESTS:
             raise Refusal(503, "Too many requests for the history. Try again in a second.")
-        place = object()
-        self.waiting.add(place)
+        ticket = object()
+        self.waiting.add(ticket)
         try:
-            async with self.one:
+            async with self.lock:
                 yield
         finally:
-            self.waiting.discard(place)
+            self.waiting.discard(ticket)
 
     # --- charts ----------------------------------------------------------------------------------
 
     async def charts(self, call: Call[NoQuery]) -> ChartsObject:
-        state = one_of(self.presenters, call.names["cluster"]).watched.state()
+        state = find_cluster(self.presenters, call.names["cluster"]).watched.state()
         return ChartsObject(
             charts=tuple(
                 reshape(ChartObject, chart, limit=limit(chart, state), kind="line")
@@ -141,12 +141,12 @@ class Past:
         )
 
     async def chart(self, call: Call[RangeQuery]) -> bytes:
-        presenter = one_of(self.presenters, call.names["cluster"])
+        presenter = find_cluster(self.presenters, call.names["cluster"])
         drawn = await self._draw(presenter, [_chart(call.names["chart"])], call.query)
         return await _encoded(lambda: chart_data.shown(drawn[0], presenter.watched.state()))
 
     async def ranges(self, call: Call[RangesQuery]) -> bytes:
-        presenter = one_of(self.presenters, call.names["cluster"])
+        presenter = find_cluster(self.presenters, call.names["cluster"])
         ids = [one for one in call.query.charts.split(",") if one]
         charts = [_chart(one) for one in dict.fromkeys(ids)] or CHARTS
         drawn = await self._draw(presenter, charts, call.query)
@@ -163,19 +163,19 @@ class Past:
         query: RangeQuery,
     ) -> tuple[chart_data.Drawn, ...]:
         watched = presenter.watched
-        span = query.drawn(self.now())
-        async with self._turn():
+        span = query.chart_span(self.now())
+        async with self._exclusive():
             return await chart_data.draw(
                 charts, span, watched.state(), watched.archive, watched.stored_as()
             )
 
     async def lanes(self, call: Call[SpanQuery]) -> LanesObject:
-        watched = one_of(self.presenters, call.names["cluster"]).watched
+        watched = find_cluster(self.presenters, call.names["cluster"]).watched
         span = call.query.span(self.now())
         history = self.histories[watched.key]
         incidents = await history.incidents(*span)
         verdicts = await history.verdicts(*span)
-        async with self._turn():
+        async with self._exclusive():
             return await roles.lanes(
                 watched.state(), watched.archive, watched.stored_as(), incidents, verdicts, span
             )
@@ -183,7 +183,7 @@ class Past:
     # --- incidents -------------------------------------------------------------------------------
 
     async def incidents(self, call: Call[IncidentsQuery]) -> bytes:
-        key = one_of(self.presenters, call.names["cluster"]).watched.key
+        key = find_cluster(self.presenters, call.names["cluster"]).watched.key
         query = call.query
         now = self.now()
         if query.from_ is None:
@@ -199,7 +199,7 @@ class Past:
         return await _encoded(lambda: IncidentsObject(incidents=incident_lines(chosen)))
 
     async def incident(self, call: Call[NoQuery]) -> StoryObject:
-        presenter = one_of(self.presenters, call.names["cluster"])
+        presenter = find_cluster(self.presenters, call.names["cluster"])
         history = self.histories[presenter.watched.key]
         incident = await history.incident(call.names["incident"])
         if incident is None:
@@ -229,14 +229,14 @@ class Past:
         if incident.closed_at is None:
             return ()
         watched, span = presenter.watched, ending.span_of(incident, incident.closed_at)
-        async with self._turn():
+        async with self._exclusive():
             charts = await chart_data.draw(
                 ending.CHARTS, span, watched.state(), watched.archive, watched.stored_as()
             )
         return ending.what_ended(incident, charts, verdicts)
 
     async def findings(self, call: Call[NoQuery]) -> FindingsObject:
-        state = one_of(self.presenters, call.names["cluster"]).watched.state()
+        state = find_cluster(self.presenters, call.names["cluster"]).watched.state()
         names = {m.id: m.label for m in state.window.members}
         return FindingsObject(
             at=state.window.now,
@@ -256,21 +256,21 @@ class Past:
     # --- past states -----------------------------------------------------------------------------
 
     async def at(self, call: Call[MomentQuery]) -> bytes:
-        presenter = one_of(self.presenters, call.names["cluster"])
+        presenter = find_cluster(self.presenters, call.names["cluster"])
         when = round(call.query.time, 1)
         if when > self.now():
             raise Refusal(400, "time is in the future.")
-        asked = (presenter.watched.key, when)
-        if asked in self.moments:
-            self.moments.move_to_end(asked)
-            return self.moments[asked]
-        async with self._turn():
-            found = await self._rebuilt(presenter, when)
+        cache_key = (presenter.watched.key, when)
+        if cache_key in self.state_cache:
+            self.state_cache.move_to_end(cache_key)
+            return self.state_cache[cache_key]
+        async with self._exclusive():
+            body = await self._rebuilt(presenter, when)
         if self.now() - when > time_travel.GAP:  # newer readings may not be written yet
-            self.moments[asked] = found
-        if len(self.moments) > MOMENTS:
-            self.moments.popitem(last=False)
-        return found
+            self.state_cache[cache_key] = body
+        if len(self.state_cache) > MAX_CACHED_STATES:
+            self.state_cache.popitem(last=False)
+        return body
 
     async def _rebuilt(self, presenter: ClusterPresenter, when: float) -> bytes:
         watched = presenter.watched
@@ -327,21 +327,22 @@ async def _logs(presenter: ClusterPresenter, incident: Incident) -> tuple[LogObj
 def routes(
     presenters: Presenters, histories: Mapping[str, IncidentHistory], now: Callable[[], float]
 ) -> tuple[Route, ...]:
-    past = Past(presenters, histories, now)
-    one = "/clusters/{cluster}"
+    handlers = HistoryHandlers(presenters, histories, now)
+    prefix = "/clusters/{cluster}"
     return (
-        Route(f"{one}/at", "The cluster at a past time.", past.at, ClusterView, MomentQuery,
+        Route(f"{prefix}/at", "The cluster at a past time.", handlers.at, ClusterView, MomentQuery,
               missing=_NO_DATA),
-        Route(f"{one}/incidents", "Incidents, the newest first.", past.incidents, IncidentsObject,
-              IncidentsQuery),
-        Route(f"{one}/incidents/{{incident}}", "One incident with its timeline.", past.incident,
-              StoryObject, missing="Unknown incident.", whole="incident"),
-        Route(f"{one}/findings", "All current findings.", past.findings, FindingsObject),
-        Route(f"{one}/charts", "All charts, with their thresholds.", past.charts, ChartsObject),
-        Route(f"{one}/charts/{{chart}}", "The data of one chart.", past.chart, RangeObject,
+        Route(f"{prefix}/incidents", "Incidents, the newest first.",
+              handlers.incidents, IncidentsObject, IncidentsQuery),
+        Route(f"{prefix}/incidents/{{incident}}", "One incident with its timeline.",
+              handlers.incident, StoryObject, missing="Unknown incident.", wildcard="incident"),
+        Route(f"{prefix}/findings", "All current findings.", handlers.findings, FindingsObject),
+        Route(f"{prefix}/charts", "All charts, with their thresholds.",
+              handlers.charts, ChartsObject),
+        Route(f"{prefix}/charts/{{chart}}", "The data of one chart.", handlers.chart, RangeObject,
               RangeQuery, missing=_UNKNOWN_CHART),
-        Route(f"{one}/ranges", "The data of several charts.", past.ranges, RangesObject,
+        Route(f"{prefix}/ranges", "The data of several charts.", handlers.ranges, RangesObject,
               RangesQuery, missing=_UNKNOWN_CHART),
-        Route(f"{one}/lanes", "Raft roles over time, with elections, incidents and planned work.",
-              past.lanes, LanesObject, SpanQuery),
+        Route(f"{prefix}/lanes", "Raft roles over time, with elections, incidents and planned work.",
+              handlers.lanes, LanesObject, SpanQuery),
     )  # fmt: skip

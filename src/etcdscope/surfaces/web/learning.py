@@ -119,12 +119,12 @@ def _read() -> str:
 
 
 def routes() -> Iterator[Route]:
-    measured, missing = _read(), "This build does not include the benchmark results."
+    markdown, missing = _read(), "This build does not include the benchmark results."
 
     async def benchmarks(_: Call[NoQuery]) -> BenchmarksObject:
-        if not measured:
+        if not markdown:
             raise Refusal(404, missing)
-        return BenchmarksObject(markdown=measured)
+        return BenchmarksObject(markdown=markdown)
 
     yield Route(
         "/explain",

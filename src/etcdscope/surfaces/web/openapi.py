@@ -14,7 +14,7 @@ from etcdscope.surfaces.view.shapes import HelloObject, LiveObject, ResetObject,
 from etcdscope.surfaces.web.routes import BASE, UNKNOWN_CLUSTER, Route
 
 _REFERENCE = "#/components/schemas/{name}"
-_NAMED: Mapping[str, tuple[str, dict[str, Any]]] = {
+_PATH_PARAMETERS: Mapping[str, tuple[str, dict[str, Any]]] = {
     "cluster": (
         "Cluster key: its name in the configuration, else `default`.",
         {"type": "string", "minLength": 1},
@@ -24,7 +24,7 @@ _NAMED: Mapping[str, tuple[str, dict[str, Any]]] = {
     "chart": ("Chart id.", {"type": "string", "minLength": 1}),
     "member": ("Member name or hex id.", {"type": "string", "minLength": 1}),
 }
-_ASKED: Mapping[str, str] = {
+_QUERY_PARAMETERS: Mapping[str, str] = {
     "incident": "The id of an incident.",
     "from": "Start, unix seconds. Default: an hour before `to` (incidents: a week;"
     " of all clusters: a day).",
@@ -59,10 +59,13 @@ resumes the stream."""
 
 
 def document(routes: Sequence[Route]) -> dict[str, Any]:
-    carried = (SummaryObject, LiveObject, HelloObject, ResetObject)  # by events
-    shapes = [*(route.gives for route in routes if _is_struct(route.gives)), *carried]
-    shapes += [route.accepts for route in routes if route.accepts]
-    _, parts = components(shapes, _REFERENCE)
+    event_types = (SummaryObject, LiveObject, HelloObject, ResetObject)  # by events
+    types = [
+        *(route.response_type for route in routes if _is_struct(route.response_type)),
+        *event_types,
+    ]
+    types += [route.accepts for route in routes if route.accepts]
+    _, schemas = components(types, _REFERENCE)
     paths: dict[str, dict[str, Any]] = {}
     for route in routes:
         paths.setdefault(BASE + route.path, {})[route.method.lower()] = _operation(route)
@@ -80,7 +83,7 @@ def document(routes: Sequence[Route]) -> dict[str, Any]:
         "security": [{}, {"token": []}],
         "paths": paths | _logs(),
         "components": {
-            "schemas": {**_tidied(parts), "Error": _error()},
+            "schemas": {**_with_markdown(schemas), "Error": _error()},
             "securitySchemes": {
                 "token": {
                     "type": "http",
@@ -92,12 +95,12 @@ def document(routes: Sequence[Route]) -> dict[str, Any]:
     }
 
 
-def _tidied(parts: Mapping[str, Any]) -> dict[str, Any]:
+def _with_markdown(schemas: Mapping[str, Any]) -> dict[str, Any]:
     """Return the schemas by name, with their docstrings as Markdown."""
     return {
-        name: parts[name]
-        | {"description": inspect.cleandoc(parts[name].get("description", "")).replace("``", "`")}
-        for name in sorted(parts)
+        name: schemas[name]
+        | {"description": inspect.cleandoc(schemas[name].get("description", "")).replace("``", "`")}
+        for name in sorted(schemas)
     }
 
 
@@ -106,23 +109,23 @@ def _is_struct(shape: object) -> bool:
 
 
 def _operation(route: Route) -> dict[str, Any]:
-    named = re.findall(r"{(\w+)}", route.path)
-    parameters = [*map(_in_path, named), *_in_query(route.takes)]
+    path_names = re.findall(r"{(\w+)}", route.path)
+    parameters = [*map(_in_path, path_names), *_in_query(route.query_type)]
     missing = route.missing or ("{cluster}" in route.path and UNKNOWN_CLUSTER)
-    streamed = route.kind == "text/event-stream"
+    streamed = route.media_type == "text/event-stream"
     if streamed:
         parameters.append(_last_event_id())
     name = f"{route.method.lower()}{route.path}" if route.writes else route.path
     return {
         "operationId": re.sub(r"\W+", "-", name).strip("-"),
-        "summary": route.does,
+        "summary": route.summary,
         **({"description": _EVENTS} if streamed else {}),
         **({"parameters": parameters} if parameters else {}),
         **({"requestBody": _request_body(route)} if route.body else {}),
         "responses": {
             "200": {
-                "description": route.does,
-                "content": {route.kind: {"schema": _schema(route)}},
+                "description": route.summary,
+                "content": {route.media_type: {"schema": _schema(route)}},
             },
             "304": {"description": "Not modified (`If-None-Match`)."},
             "400": _bad_request(),
@@ -133,7 +136,7 @@ def _operation(route: Route) -> dict[str, Any]:
                 else "Without a token, `Host` must be a loopback address."
             ),
             **({"404": _failure(missing)} if missing else {}),
-            **(_wrong_body(route.body) if route.body else {}),
+            **(_body_errors(route.body) if route.body else {}),
             "503": _failure("There is no data yet, or the history cannot be read."),
         },
     }
@@ -147,21 +150,27 @@ def _request_body(route: Route) -> dict[str, Any]:
 
 
 def _schema(route: Route) -> dict[str, Any]:
-    if route.kind != "application/json":
+    if route.media_type != "application/json":
         return {"type": "string"}
-    if not _is_struct(route.gives):
+    if not _is_struct(route.response_type):
         return {"type": "object"}
-    return {"$ref": _REFERENCE.format(name=route.gives.__name__)}
+    return {"$ref": _REFERENCE.format(name=route.response_type.__name__)}
 
 
 def _in_path(name: str) -> dict[str, Any]:
-    says, schema = _NAMED[name]
-    return {"name": name, "in": "path", "required": True, "description": says, "schema": schema}
+    description, schema = _PATH_PARAMETERS[name]
+    return {
+        "name": name,
+        "in": "path",
+        "required": True,
+        "description": description,
+        "schema": schema,
+    }
 
 
 def _in_query(shape: type[Struct]) -> Iterator[dict[str, Any]]:
-    _, parts = msgspec.json.schema_components([shape], ref_template=_REFERENCE)
-    schema = parts[shape.__name__]
+    _, schemas = msgspec.json.schema_components([shape], ref_template=_REFERENCE)
+    schema = schemas[shape.__name__]
     for name, field in schema["properties"].items():
         plain = {k: v for k, v in field.items() if not (k == "default" and v in (None, ""))}
         if types := [t for t in plain.get("anyOf", ()) if t != {"type": "null"}]:
@@ -170,7 +179,7 @@ def _in_query(shape: type[Struct]) -> Iterator[dict[str, Any]]:
             "name": name,
             "in": "query",
             "required": name in schema.get("required", ()),
-            "description": _ASKED[name],
+            "description": _QUERY_PARAMETERS[name],
             "schema": plain,
         }
 
@@ -185,9 +194,9 @@ def _last_event_id() -> dict[str, Any]:
     }
 
 
-def _failure(says: str) -> dict[str, Any]:
+def _failure(description: str) -> dict[str, Any]:
     content = {"application/json": {"schema": {"$ref": _REFERENCE.format(name="Error")}}}
-    return {"description": says, "content": content}
+    return {"description": description, "content": content}
 
 
 def _bad_request() -> dict[str, Any]:
@@ -197,7 +206,7 @@ def _bad_request() -> dict[str, Any]:
     return response
 
 
-def _wrong_body(kind: str) -> dict[str, Any]:
+def _body_errors(kind: str) -> dict[str, Any]:
     return {
         "413": _failure("The body exceeds 1 MiB."),
         "415": _failure(f"The content type is not `{kind}`."),
@@ -216,17 +225,19 @@ def _error() -> dict[str, Any]:
 
 def _logs() -> dict[str, Any]:
     return {
-        f"{BASE}/logs/{{member}}": {"post": _taking(("member",))},
-        f"{BASE}/clusters/{{cluster}}/logs/{{member}}": {"post": _taking(("cluster", "member"))},
+        f"{BASE}/logs/{{member}}": {"post": _log_upload(("member",))},
+        f"{BASE}/clusters/{{cluster}}/logs/{{member}}": {
+            "post": _log_upload(("cluster", "member"))
+        },
     }
 
 
-def _taking(named: Sequence[str]) -> dict[str, Any]:
+def _log_upload(path_names: Sequence[str]) -> dict[str, Any]:
     lines = {"schema": {"type": "string", "description": "Lines of etcd's log, unchanged."}}
     return {
-        "operationId": "-".join(("logs", *named)),
+        "operationId": "-".join(("logs", *path_names)),
         "summary": "Accepts lines of a member's log.",
-        "parameters": [_in_path(name) for name in named],
+        "parameters": [_in_path(name) for name in path_names],
         "requestBody": {
             "required": True,
             "content": {"application/x-ndjson": lines, "application/json": {"schema": {}}},
@@ -247,6 +258,6 @@ def _taking(named: Sequence[str]) -> dict[str, Any]:
             "401": _failure("The token is missing or wrong."),
             "403": _failure("Without a token, `Host` must be a loopback address."),
             "409": _failure("The agent reads this log from another source, or has too many logs."),
-            **_wrong_body("application/x-ndjson"),
+            **_body_errors("application/x-ndjson"),
         },
     }

@@ -89,13 +89,13 @@ class ReceiverBackend(Protocol):
 
 
 def routes(backend: ReceiverBackend) -> Iterator[Route]:
-    async def listed(_: Call[NoQuery]) -> ReceiversObject:
+    async def list_receivers(_: Call[NoQuery]) -> ReceiversObject:
         return await backend.all()
 
     async def notifications(call: Call[NotificationsQuery]) -> NotificationsObject:
         return await backend.notifications(call.query)
 
-    yield Route("/receivers", "All receivers and their health.", listed, ReceiversObject)
+    yield Route("/receivers", "All receivers and their health.", list_receivers, ReceiversObject)
     yield Route(
         "/notifications",
         "Which receivers were notified of an incident, and why others were not.",

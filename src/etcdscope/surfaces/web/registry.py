@@ -9,7 +9,7 @@ from msgspec import Struct
 from etcdscope.model.timeseries.window import Window
 from etcdscope.surfaces.registry import view
 from etcdscope.surfaces.web.answers import Refusal
-from etcdscope.surfaces.web.routes import Call, Moment, NoQuery, Presenters, Route, one_of
+from etcdscope.surfaces.web.routes import Call, Moment, NoQuery, Presenters, Route, find_cluster
 
 
 class DiffQuery(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -20,14 +20,14 @@ class DiffQuery(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
 
 
 def routes(presenters: Presenters) -> Iterator[Route]:
-    def window(named: str) -> Window:
-        return one_of(presenters, named).watched.state().window
+    def window(key: str) -> Window:
+        return find_cluster(presenters, key).watched.state().window
 
     async def registry(call: Call[NoQuery]) -> bytes:
-        found = window(call.names["cluster"])
+        current = window(call.names["cluster"])
         try:
-            counted = msgspec.to_builtins(view.latest(found))
-            return msgspec.json.encode({**counted, "treemap": view.tree(found)})
+            counted = msgspec.to_builtins(view.latest(current))
+            return msgspec.json.encode({**counted, "treemap": view.tree(current)})
         except view.NotCounted as error:
             raise Refusal(404, str(error)) from None
 
@@ -38,13 +38,13 @@ def routes(presenters: Presenters) -> Iterator[Route]:
             raise Refusal(404, str(error)) from None
         return msgspec.json.encode(changed)
 
-    one, missing = "/clusters/{cluster}/registry", "There is no count yet."
+    path, missing = "/clusters/{cluster}/registry", "There is no count yet."
     yield Route(
-        one,
+        path,
         "The output of `etcdscope registry --json`, and a treemap.",
         registry,
         dict[str, Any],
         missing=missing,
     )
     difference = "The difference between two counts."
-    yield Route(f"{one}/diff", difference, diff, dict[str, Any], DiffQuery, missing=missing)
+    yield Route(f"{path}/diff", difference, diff, dict[str, Any], DiffQuery, missing=missing)

@@ -13,11 +13,11 @@ from msgspec import Meta, Struct
 
 from etcdscope.model.protocols import StoreError
 from etcdscope.surfaces.view.cluster import ClusterPresenter
-from etcdscope.surfaces.web.answers import Refusal, error, sent
+from etcdscope.surfaces.web.answers import Refusal, error, json_response
 from etcdscope.surfaces.web.write_access import require_write_access
 
 BASE = "/api/v1"
-BODY_SECONDS = 30.0
+BODY_TIMEOUT_SECONDS = 30.0
 UNKNOWN_CLUSTER = "Unknown cluster."
 Moment = Annotated[float, Meta(ge=0, le=4_102_444_800)]  # until 2100
 
@@ -42,21 +42,22 @@ class Call(Generic[Query]):
 class Route:
     """One route of the API.
 
-    ``path``: relative to ``BASE``, with ``{names}``; ``whole``: the name that may contain slashes.
-    ``gives``, ``kind``: type and media type of the response. ``missing``: when it responds with
-    404. ``body``: the media type of the request, which is then a POST; ``accepts``: its type, if
-    it is JSON. ``writes``: it changes the agent and needs write access; without a body it is a
-    DELETE.
+    - ``path``: relative to ``BASE``, with ``{names}``.
+    - ``wildcard``: the one of these names that may contain slashes.
+    - ``missing``: when it responds with 404.
+    - ``body``: the media type of the request, which is then a POST.
+    - ``accepts``: the type of that body, if it is JSON.
+    - ``writes``: it changes the agent and needs write access; without a body it is a DELETE.
     """
 
     path: str
-    does: str
-    answer: Callable[[Call[Any]], Awaitable[object]]
-    gives: Any
-    takes: type[Struct] = NoQuery
+    summary: str
+    respond: Callable[[Call[Any]], Awaitable[object]]
+    response_type: Any
+    query_type: type[Struct] = NoQuery
     missing: str = ""
-    kind: str = "application/json"
-    whole: str = ""
+    media_type: str = "application/json"
+    wildcard: str = ""
     body: str = ""
     accepts: type[Struct] | None = None
     writes: bool = False
@@ -70,7 +71,7 @@ class Route:
     @property
     def pattern(self) -> str:
         """Return the path in aiohttp's syntax."""
-        name = self.whole
+        name = self.wildcard
         return self.path.replace(f"{{{name}}}", f"{{{name}:.+}}") if name else self.path
 
     def handler(self) -> Handler:
@@ -78,46 +79,50 @@ class Route:
             try:
                 if self.writes:
                     require_write_access(request)
-                query = asked(request.query, self.takes)
-                found = await self.answer(Call(request, dict(request.match_info), query))
+                query = parse_query(request.query, self.query_type)
+                found = await self.respond(Call(request, dict(request.match_info), query))
             except Refusal as refusal:
                 return error(refusal.status, str(refusal))
             except StoreError as failure:
                 return error(503, f"The history cannot be read: {failure}.")
             if isinstance(found, web.StreamResponse):
                 return found
-            return await sent(request, found)
+            return await json_response(request, found)
 
         return handle
 
 
-def asked(given: Mapping[str, str], shape: type[Query]) -> Query:
+def parse_query(parameters: Mapping[str, str], struct_type: type[Query]) -> Query:
     """Parse the query. Errors: Refusal, which names the invalid parameter."""
     try:
-        query = msgspec.convert(dict(given), shape, strict=False)
-    except (msgspec.ValidationError, UnicodeError) as wrong:
-        raise Refusal(400, _sentence(str(wrong))) from None
-    for field_, name in zip(shape.__struct_fields__, shape.__struct_encode_fields__, strict=True):
+        query = msgspec.convert(dict(parameters), struct_type, strict=False)
+    except (msgspec.ValidationError, UnicodeError) as problem:
+        raise Refusal(400, _validation_message(str(problem))) from None
+    for field_, name in zip(
+        struct_type.__struct_fields__, struct_type.__struct_encode_fields__, strict=True
+    ):
         value = getattr(query, field_)
         if isinstance(value, float) and not isfinite(value):
             raise Refusal(400, f"{name} must be a finite number.")
     return query
 
 
-async def json_body(request: web.Request, shape: type[Query]) -> Query:
+async def json_body(request: web.Request, struct_type: type[Query]) -> Query:
     """Parse the body of a request. Errors: Refusal, which names the invalid field."""
     try:
-        async with asyncio.timeout(BODY_SECONDS):
-            return msgspec.json.decode(await request.read(), type=shape)
+        async with asyncio.timeout(BODY_TIMEOUT_SECONDS):
+            return msgspec.json.decode(await request.read(), type=struct_type)
     except TimeoutError:
-        raise Refusal(408, f"The body did not arrive within {BODY_SECONDS:.0f} s.") from None
-    except (ValueError, RecursionError) as wrong:
-        raise Refusal(400, _sentence(str(wrong))) from None
+        raise Refusal(
+            408, f"The body did not arrive within {BODY_TIMEOUT_SECONDS:.0f} s."
+        ) from None
+    except (ValueError, RecursionError) as problem:
+        raise Refusal(400, _validation_message(str(problem))) from None
 
 
-def _sentence(wrong: str) -> str:
+def _validation_message(problem: str) -> str:
     """Rewrite "Expected `float`, got `str` - at `$.from`" as "from: expected float, got str"."""
-    what, _, where = wrong.replace("`", "").partition(" - at ")
+    what, _, where = problem.replace("`", "").partition(" - at ")
     what = what.replace("Object contains unknown field", "Unknown parameter")
     name = where.removeprefix("$.")
     return f"{name}: {what[:1].lower()}{what[1:]}." if name else f"{what}."
@@ -131,10 +136,10 @@ class Renameable(Protocol):
     def former_names(self) -> tuple[str, ...]: ...
 
 
-Shown = TypeVar("Shown", bound=Renameable)
+AnyPresenter = TypeVar("AnyPresenter", bound=Renameable)
 
 
-def one_of(presenters: Mapping[str, Shown], key: str) -> Shown:
+def find_cluster(presenters: Mapping[str, AnyPresenter], key: str) -> AnyPresenter:
     """Return the cluster that has or had this key. Errors: Refusal."""
     renamed = (one for one in presenters.values() if key in one.former_names)
     found = presenters.get(key) or next(renamed, None)

@@ -19,40 +19,40 @@ from etcdscope.surfaces.view.cluster import ClusterPresenter
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.view.incident_history import IncidentHistory
 from etcdscope.surfaces.web import assets
-from etcdscope.surfaces.web.answers import NOTHING, SAFE, Refusal, error
+from etcdscope.surfaces.web.answers import DEFAULT_HEADERS, SECURITY_HEADERS, Refusal, error
 from etcdscope.surfaces.web.api import Api
-from etcdscope.surfaces.web.connections import IDLE_SECONDS, Connections, most_connections
+from etcdscope.surfaces.web.connections import IDLE_TIMEOUT_SECONDS, Connections, connection_limit
 from etcdscope.surfaces.web.control import NO_CONTROL, AgentControl
 from etcdscope.surfaces.web.events import Hub
 from etcdscope.surfaces.web.exposition import exposition
 from etcdscope.surfaces.web.receivers import LocalReceivers
 from etcdscope.surfaces.web.routes import BASE, Presenters
 from etcdscope.surfaces.web.silences import LocalSilences
-from etcdscope.surfaces.web.write_access import TOKENS, AgentTokens, bears
+from etcdscope.surfaces.web.write_access import TOKENS, AgentTokens, has_bearer_token
 
 # /healthz fails if the last evaluation is older; normally there is one per second.
 STALE_SECONDS: Final = 15.0
 # Maximum size of a request with log lines.
-MOST_BYTES: Final = 1024 * 1024
+MAX_BODY_BYTES: Final = 1024 * 1024
 # A request with log lines must be complete within this time; so many may arrive at once.
-BODY_SECONDS: Final = 30.0
-MOST_BODIES: Final = 32
+BODY_TIMEOUT_SECONDS: Final = 30.0
+MAX_CONCURRENT_UPLOADS: Final = 32
 # Pages of other origins cannot send these types without a CORS preflight, which fails.
-_LINES: Final = frozenset({"application/x-ndjson", "application/json"})
+_LOG_MEDIA_TYPES: Final = frozenset({"application/x-ndjson", "application/json"})
 
 
 # (cluster key, events of one evaluation)
 Publish = Callable[[str, Sequence[Event]], None]
 
 
-def _is_ours(record: logging.LogRecord) -> bool:
+def _is_server_error(record: logging.LogRecord) -> bool:
     """Do not log invalid HTTP requests: the client gets a 400."""
     failure = record.exc_info[1] if record.exc_info else None
     return not isinstance(failure, HttpProcessingError)
 
 
 log = logging.getLogger(__name__)
-log.addFilter(_is_ours)
+log.addFilter(_is_server_error)
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,12 +107,12 @@ async def serving(
         hub.forget(keys)
 
     routes = _routes(presenters, histories, hub, now, control)
-    async with answering(listen, token, routes, hub, ready, control=control) as url:
+    async with serving_routes(listen, token, routes, hub, ready, control=control) as url:
         yield Server(url, publish, add, hub.shows, remove)
 
 
 @asynccontextmanager
-async def answering(
+async def serving_routes(
     listen: str,
     token: str,
     routes: Sequence[web.RouteDef],
@@ -127,9 +127,9 @@ async def answering(
     ListenError.
     """
     host, port = listen_address(listen, token)
-    connections = Connections(most_connections())
+    connections = Connections(connection_limit())
     guard = _guard(connections.allow)
-    app = web.Application(middlewares=[guard], client_max_size=MOST_BYTES)
+    app = web.Application(middlewares=[guard], client_max_size=MAX_BODY_BYTES)
     app[TOKENS] = AgentTokens(token, control.write_token)
     if control.follow_tokens:
         control.follow_tokens(partial(_use_tokens, app[TOKENS], connections))
@@ -137,10 +137,10 @@ async def answering(
     app.add_routes(routes)
     async with _running(app) as server, AsyncExitStack() as stack:
         try:
-            address = await stack.enter_async_context(connections.accepted(server, host, port))
+            address = await stack.enter_async_context(connections.listen(server, host, port))
         except OSError as failure:
-            why = (failure.strerror or str(failure)).rpartition(": ")[2].lower()
-            raise ListenError(f"Cannot listen on {listen}: {why}.") from failure
+            reason = (failure.strerror or str(failure)).rpartition(": ")[2].lower()
+            raise ListenError(f"Cannot listen on {listen}: {reason}.") from failure
         await stack.enter_async_context(hub.running())
         url = listen if listen.startswith("unix:") else _url(*address)
         if ready:
@@ -163,7 +163,7 @@ async def _running(app: web.Application) -> AsyncIterator[web.Server]:
         shutdown_timeout=1.0,
         logger=log,
         handler_cancellation=True,
-        keepalive_timeout=IDLE_SECONDS,
+        keepalive_timeout=IDLE_TIMEOUT_SECONDS,
     )
     await runner.setup()
     assert runner.server
@@ -183,7 +183,7 @@ def _routes(
     silences, receivers = LocalSilences(control.outbox), LocalReceivers(control.outbox)
     api = Api(presenters, histories, hub, now, silences, receiver_backend=receivers)
     return [
-        *page(),
+        *ui_routes(),
         web.get("/healthz", _healthz(presenters, now)),
         web.get("/metrics", _metrics(presenters, control)),
         *(web.route(one.method, BASE + one.pattern, one.handler()) for one in api.routes),
@@ -192,10 +192,10 @@ def _routes(
     ]
 
 
-def page() -> Iterator[web.RouteDef]:
+def ui_routes() -> Iterator[web.RouteDef]:
     files = assets.read()
-    yield web.get("/", assets.shell(files))
-    yield web.get("/assets/{path:.+}", assets.part(files))
+    yield web.get("/", assets.index_handler(files))
+    yield web.get("/assets/{path:.+}", assets.file_handler(files))
 
 
 def listen_address(listen: str, token: str) -> tuple[str, int]:
@@ -228,30 +228,30 @@ def _guard(allow: Callable[[asyncio.BaseTransport | None], None]) -> Middleware:
         token = request.app[TOKENS].read
         if denied := _denied(request, token):
             return denied
-        if not token or not _is_open(request.path):
+        if not token or not _is_public(request.path):
             allow(request.transport)
         try:
             return await handler(request)
         except web.HTTPException as failure:
             if not request.path.startswith(BASE) or failure.status < 400:
                 raise
-            answer = error(failure.status, _WHY.get(failure.status, failure.reason))
-            answer.headers.update({k: v for k, v in failure.headers.items() if k == "Allow"})
-            return answer
+            response = error(failure.status, _STATUS_MESSAGES.get(failure.status, failure.reason))
+            response.headers.update({k: v for k, v in failure.headers.items() if k == "Allow"})
+            return response
 
     return guard
 
 
-_WHY: Final = {
+_STATUS_MESSAGES: Final = {
     404: "Unknown path. GET /api/v1/openapi.json describes the API.",
     405: "Method not allowed.",
-    413: f"The body exceeds {MOST_BYTES} bytes. Send fewer lines per request.",
+    413: f"The body exceeds {MAX_BODY_BYTES} bytes. Send fewer lines per request.",
 }
 
 
-async def _add_headers(_: web.Request, answer: web.StreamResponse) -> None:
-    for name, value in {**NOTHING, **SAFE}.items():
-        answer.headers.setdefault(name, value)
+async def _add_headers(_: web.Request, response: web.StreamResponse) -> None:
+    for name, value in {**DEFAULT_HEADERS, **SECURITY_HEADERS}.items():
+        response.headers.setdefault(name, value)
 
 
 def _denied(request: web.Request, token: str) -> web.Response | None:
@@ -260,18 +260,18 @@ def _denied(request: web.Request, token: str) -> web.Response | None:
         # DNS rebinding: a foreign page must not reach the agent under its own host name.
         if is_loopback(_without_port(request.host)):
             return None
-        why = f"Host {request.host[:100]!r} is not a loopback address."
-        return error(403, f"{why} Use 127.0.0.1, or start the agent with a token.")
-    if _is_open(request.path):
+        reason = f"Host {request.host[:100]!r} is not a loopback address."
+        return error(403, f"{reason} Use 127.0.0.1, or start the agent with a token.")
+    if _is_public(request.path):
         return None
-    if bears(request, token) or bears(request, request.app[TOKENS].write):
+    if has_bearer_token(request, token) or has_bearer_token(request, request.app[TOKENS].write):
         return None
-    answer = error(401, "Missing or wrong token. Send it as 'Authorization: Bearer …'.")
-    answer.headers["WWW-Authenticate"] = "Bearer"
-    return answer
+    response = error(401, "Missing or wrong token. Send it as 'Authorization: Bearer …'.")
+    response.headers["WWW-Authenticate"] = "Bearer"
+    return response
 
 
-def _is_open(path: str) -> bool:
+def _is_public(path: str) -> bool:
     """Return whether no token is needed: the page contains no data and asks for it itself."""
     return path in ("/", "/healthz") or path.startswith("/assets/")
 
@@ -289,8 +289,8 @@ def _healthz(presenters: Presenters, now: Callable[[], float]) -> Handler:
         age = now() - last
         if age < STALE_SECONDS or not presenters:
             return web.Response(text="ok\n")
-        why = f"The last evaluation was {age:.0f} s ago.\n" if last else "No evaluation yet.\n"
-        return web.Response(text=why, status=503)
+        reason = f"The last evaluation was {age:.0f} s ago.\n" if last else "No evaluation yet.\n"
+        return web.Response(text=reason, status=503)
 
     return healthz
 
@@ -309,20 +309,22 @@ def _metrics(presenters: Presenters, control: AgentControl) -> Handler:
 
 
 def _logs(presenters: Presenters) -> Handler:
-    places = asyncio.Semaphore(MOST_BODIES)
+    upload_slots = asyncio.Semaphore(MAX_CONCURRENT_UPLOADS)
 
     async def body(request: web.Request) -> bytes:
-        if places.locked():
+        if upload_slots.locked():
             raise Refusal(503, "Too many requests with log lines. Try again in a second.")
         try:
-            async with places, asyncio.timeout(BODY_SECONDS):
+            async with upload_slots, asyncio.timeout(BODY_TIMEOUT_SECONDS):
                 return await request.read()
         except TimeoutError:
-            raise Refusal(408, f"The body did not arrive within {BODY_SECONDS:.0f} s.") from None
+            raise Refusal(
+                408, f"The body did not arrive within {BODY_TIMEOUT_SECONDS:.0f} s."
+            ) from None
 
     async def logs(request: web.Request) -> web.Response:
         """Accept lines of a member's log; without a cluster key, of the only cluster."""
-        if request.content_type not in _LINES:
+        if request.content_type not in _LOG_MEDIA_TYPES:
             return error(415, "Use Content-Type: application/x-ndjson.")
         only = next(iter(presenters)) if len(presenters) == 1 else ""
         presenter = presenters.get(request.match_info.get("cluster", only))
@@ -332,8 +334,10 @@ def _logs(presenters: Presenters) -> Handler:
         except Refusal as refusal:
             return error(refusal.status, str(refusal))
         if taken is None:
-            why = "The agent reads this log from another source, has too many logs, or the name is"
-            return error(409, f"{why} invalid.")
+            reason = (
+                "The agent reads this log from another source, has too many logs, or the name is"
+            )
+            return error(409, f"{reason} invalid.")
         return web.json_response({"taken": taken}, status=202)
 
     return logs

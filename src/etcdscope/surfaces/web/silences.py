@@ -87,7 +87,7 @@ class SilenceBackend(Protocol):
 
 
 def routes(backend: SilenceBackend) -> Iterator[Route]:
-    async def listed(_: Call[NoQuery]) -> SilencesObject:
+    async def list_silences(_: Call[NoQuery]) -> SilencesObject:
         return await backend.all()
 
     async def add(call: Call[NoQuery]) -> SilencesObject:
@@ -96,7 +96,9 @@ def routes(backend: SilenceBackend) -> Iterator[Route]:
     async def expire(call: Call[NoQuery]) -> SilencesObject:
         return await backend.expire(call.names["silence"])
 
-    yield Route("/silences", "All silences, also recently expired ones.", listed, SilencesObject)
+    yield Route(
+        "/silences", "All silences, also recently expired ones.", list_silences, SilencesObject
+    )
     yield Route(
         "/silences",
         "Creates a silence and returns it.",
@@ -125,11 +127,11 @@ class LocalSilences:
     async def all(self) -> SilencesObject:
         if self._outbox is None:
             return SilencesObject(silences=(), durable=False)
-        shown = []
+        objects = []
         for silence in self._outbox.router.silences.all():
-            shown.append(_shown(silence, self._outbox))
+            objects.append(_silence_object(silence, self._outbox))
             await asyncio.sleep(0)  # with many silences and incidents, evaluation has priority
-        return SilencesObject(silences=tuple(shown), durable=self._outbox.durable)
+        return SilencesObject(silences=tuple(objects), durable=self._outbox.durable)
 
     async def add(self, new: NewSilence) -> SilencesObject:
         if self._outbox is None:
@@ -170,10 +172,10 @@ async def _saved(silence: Silence, outbox: Outbox) -> SilencesObject:
         async with asyncio.timeout(_SAVE_SECONDS):
             await outbox.queue.saved()
             durable = outbox.durable
-    return SilencesObject(silences=(_shown(silence, outbox),), durable=durable)
+    return SilencesObject(silences=(_silence_object(silence, outbox),), durable=durable)
 
 
-def _shown(silence: Silence, outbox: Outbox) -> SilenceObject:
+def _silence_object(silence: Silence, outbox: Outbox) -> SilenceObject:
     state = silence.state(outbox.queue.clock.now())
     matched = outbox.router.matched_by(silence) if state == "active" else ()
     return SilenceObject(

@@ -23,11 +23,11 @@ class AgentTokens:
 TOKENS: Final = web.AppKey("tokens", AgentTokens)
 
 
-def bears(request: web.Request, token: str) -> bool:
+def has_bearer_token(request: web.Request, token: str) -> bool:
     """Return whether the request has this bearer token. No request has the empty one."""
-    given = request.headers.get("Authorization", "").removeprefix("Bearer ")
+    presented = request.headers.get("Authorization", "").removeprefix("Bearer ")
     # Invalid UTF-8 arrives as surrogates.
-    same = hmac.compare_digest(given.encode(errors="surrogateescape"), token.encode())
+    same = hmac.compare_digest(presented.encode(errors="surrogateescape"), token.encode())
     return same and bool(token)
 
 
@@ -38,7 +38,7 @@ def require_write_access(request: web.Request) -> None:
     """
     tokens = request.app[TOKENS]
     if tokens.write:
-        if not bears(request, tokens.write):
+        if not has_bearer_token(request, tokens.write):
             raise Refusal(403, "This request needs the write token (serve --write-token-file).")
     elif tokens.read or any(name in request.headers for name in _PROXY_HEADERS):
         raise Refusal(403, "This agent is read-only. Start it with --write-token-file FILE.")

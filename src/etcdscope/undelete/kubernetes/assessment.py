@@ -24,72 +24,87 @@ async def assess(
     claims: ClaimBindings,
     ledger: Ledger,
 ) -> ObjectPlanner:
+    """Compare the selected objects with the cluster, and return the plan for the missing ones.
+
+    The scope also has their prerequisites, such as a namespace. An object counts as deleted even
+    if a new one has taken its name, because its dependents may have been deleted with it.
+    """
     objects = survey.objects
-    needed = {name for key in selected for name in name_of(key).prerequisites}
-    known = set(selected)
-    known.update([key for key in objects.keys if key not in known and name_of(key) in needed])
-    found = await survey.present(known)
-    missing = {key for key in known if key not in found or found[key].state is KeyState.MISSING}
+    prerequisites = {name for key in selected for name in name_of(key).prerequisites}
+    in_scope = set(selected)
+    in_scope.update(
+        [key for key in objects.keys if key not in in_scope and name_of(key) in prerequisites]
+    )
+    presence = await survey.present(in_scope)
+    missing = {
+        key for key in in_scope if key not in presence or presence[key].state is KeyState.MISSING
+    }
     survey.versions.expect(missing)
-    gone = [key for key in selected if key not in found or found[key].is_successor]
-    others = [key for key, one in objects.keys.items() if one.is_object and key not in known]
-    dependents = await _enter_related(gone, missing, others, survey, ledger)
-    await claims.look_up((*gone, *dependents))
+    deleted = [key for key in selected if key not in presence or presence[key].is_successor]
+    out_of_scope = [
+        key for key, one in objects.keys.items() if one.is_object and key not in in_scope
+    ]
+    dependents = await _record_related(deleted, missing, out_of_scope, survey, ledger)
+    await claims.look_up((*deleted, *dependents))
     retained = {key for key, volume in claims.volumes.items() if volume.is_retained}
     planner = ObjectPlanner(selection, objects.keys, objects.load, terminating, ledger, retained)
     for key in selected:
         if key not in missing:
-            _enter_present(key, found[key], planner)
+            _record_present(key, presence[key], planner)
     planner.decide(sorted(missing), dependents)
-    await _reject_impossible(planner, found, survey, claims)
+    await _reject_impossible(planner, presence, survey, claims)
     _remark_volumes(planner, claims)
-    await claims.check_bindings(key for key in found if found[key].state is KeyState.IDENTICAL)
+    await claims.check_bindings(
+        key for key in presence if presence[key].state is KeyState.IDENTICAL
+    )
     return planner
 
 
-async def _enter_related(
-    gone: Sequence[bytes],
+async def _record_related(
+    deleted: Sequence[bytes],
     missing: Collection[bytes],
-    others: Sequence[bytes],
+    out_of_scope: Sequence[bytes],
     survey: ObjectSurvey,
     ledger: Ledger,
 ) -> list[bytes]:
     """Return the missing dependents, and name the other objects of the same deletion."""
-    dependents = set(related.dependents(gone, others, survey.objects.plain_value))
-    companions = set(related.companions(missing, others, survey.objects.plain_value))
-    found = await survey.present(dependents | companions)
-    for key in sorted(dependents & found.keys()):
-        if found[key].state is KeyState.EXISTS and name_of(key).resource == "secrets":
-            ledger.set(key, KeyState.EXISTS, found[key].reason)  # such as a new password
-    ledger.outside += companions - dependents - found.keys()
-    return sorted(dependents - found.keys())
+    dependents = set(related.dependents(deleted, out_of_scope, survey.objects.plain_value))
+    companions = set(related.companions(missing, out_of_scope, survey.objects.plain_value))
+    presence = await survey.present(dependents | companions)
+    for key in sorted(dependents & presence.keys()):
+        if presence[key].state is KeyState.EXISTS and name_of(key).resource == "secrets":
+            ledger.set(key, KeyState.EXISTS, presence[key].reason)  # such as a new password
+    ledger.outside += companions - dependents - presence.keys()
+    return sorted(dependents - presence.keys())
 
 
-def _enter_present(key: bytes, now: Presence, planner: ObjectPlanner) -> None:
+def _record_present(key: bytes, current: Presence, planner: ObjectPlanner) -> None:
     name = name_of(key)
     # What is left in those namespaces is about to go, so it must not pass as identical.
     if name.namespace in planner.terminating:
-        now = Presence(KeyState.BEING_DELETED)
+        current = Presence(KeyState.BEING_DELETED)
     # A claim that differs may be an empty one in place of the old.
-    if now.state is KeyState.IDENTICAL or name.resource == CLAIMS:
-        planner.ledger.set(key, now.state, now.reason)
+    if current.state is KeyState.IDENTICAL or name.resource == CLAIMS:
+        planner.ledger.set(key, current.state, current.reason)
     elif reason := planner.skip_reason(key):
-        is_unread = now.state is KeyState.REJECTED
+        is_unread = current.state is KeyState.REJECTED
         planner.ledger.set(key, KeyState.SKIPPED, reason if is_unread else _NOT_CREATED_ANYWAY)
     else:
-        planner.ledger.set(key, now.state, now.reason)
+        planner.ledger.set(key, current.state, current.reason)
 
 
 async def _reject_impossible(
     planner: ObjectPlanner,
-    found: Mapping[bytes, Presence],
+    presence: Mapping[bytes, Presence],
     survey: ObjectSurvey,
     claims: ClaimBindings,
 ) -> None:
-    dying = {name_of(key) for key, now in found.items() if now.state is KeyState.BEING_DELETED}
+    being_deleted = {
+        name_of(key) for key, current in presence.items() if current.state is KeyState.BEING_DELETED
+    }
     for key, head in list(planner.heads.items()):
         try:
-            if dying and not dying.isdisjoint(name_of(key).prerequisites):
+            if being_deleted and not being_deleted.isdisjoint(name_of(key).prerequisites):
                 raise KeyRejectedError("Its namespace or its CRD is still being deleted.")
             await survey.versions.version_for(head)
         except KeyRejectedError as error:
