@@ -343,6 +343,7 @@ def routes(
               RangeQuery, missing=_UNKNOWN_CHART),
         Route(f"{prefix}/ranges", "The data of several charts.", handlers.ranges, RangesObject,
               RangesQuery, missing=_UNKNOWN_CHART),
-        Route(f"{prefix}/lanes", "Raft roles over time, with elections, incidents and planned work.",
+        Route(f"{prefix}/lanes",
+              "Raft roles over time, with elections, incidents and planned work.",
               handlers.lanes, LanesObject, SpanQuery),
     )  # fmt: skip
