@@ -14,6 +14,7 @@ from etcdscope.cli.configuration.receiver_settings import (
     Receivers,
 )
 from etcdscope.cli.flags.access import Cluster, Json, Output
+from etcdscope.cli.flags.event_output import printers
 from etcdscope.cli.monitor.agent_settings import (
     NO_FLAGS,
     Agent,
@@ -22,7 +23,7 @@ from etcdscope.cli.monitor.agent_settings import (
     data_dir_of,
 )
 from etcdscope.cli.monitor.agents import workers_for
-from etcdscope.cli.monitor.watching import Record, printers, several
+from etcdscope.cli.monitor.watching import Record, several
 from etcdscope.cli.process.running import run, use_all_descriptors
 from etcdscope.cli.terminal.output import notice
 from etcdscope.inputs.paths import expand_path
