@@ -10,6 +10,8 @@ from hypothesis import strategies as st
 from tests.store.evaluations import Cluster
 
 from etcdscope.model.cluster import Alarm, Member, MemberList, Role
+from etcdscope.model.evaluation import Criteria, Depth, EvaluationScope
+from etcdscope.model.finding import Limits
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure, Histogram, Observation, Reading
 from etcdscope.model.signal import LOG_EVENT, MEMBER_LIST, RAFT_STATE, STATUS_ERRORS, TABLE, Signal
@@ -281,3 +283,14 @@ def test_log_events_round_trip() -> None:
 
     assert decode(encode([Evaluation(2.0, (reading,))]), tally) == [Evaluation(2.0, (reading,))]
     assert not str(tally)
+
+
+def test_scope_and_criteria_survive_a_merge_with_a_frame_that_has_none():
+    scope = EvaluationScope(Depth.AFFECTED, dropped=((SourceName.STATUS, "a:2379"),))
+    criteria = Criteria(limits={"wal-fsync-slow": Limits({"warning": 0.5})})
+    evaluations, merger = [Evaluation(1.0, ()), Evaluation(2.0, (), scope, criteria)], Merger()
+
+    for evaluation in evaluations:
+        merger.add(encode([evaluation]))
+
+    assert decode(merger.encode(level=3), FrameTally()) == evaluations

@@ -5,6 +5,7 @@ from typing import Any, Protocol, runtime_checkable
 
 from msgspec import Struct
 
+from etcdscope.model.evaluation import Criteria, EvaluationScope
 from etcdscope.model.reading import Reading
 from etcdscope.model.source import SourceName
 
@@ -84,10 +85,15 @@ class DeliveryError(Exception):
 
 
 class Evaluation(Struct, frozen=True):
-    """The input of one evaluation: its time, and the readings since the previous one."""
+    """The input of one evaluation: its time, and the readings since the previous one.
+
+    Files before format 5 have no ``scope`` and no ``criteria``.
+    """
 
     now: float
     readings: tuple[Reading, ...]
+    scope: EvaluationScope | None = None
+    criteria: Criteria | None = None
 
 
 class StoreError(Exception):

@@ -9,11 +9,12 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import msgspec
 import zstandard
 
+from etcdscope.model.evaluation import Criteria, EvaluationScope
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace
@@ -44,6 +45,8 @@ RETIRED_SIGNALS: Final = frozenset(
         "apiserver_cpu",
     ]
 )
+
+_Record = TypeVar("_Record")
 
 
 class FrameError(ValueError):
@@ -86,6 +89,9 @@ class _Frame(msgspec.Struct, array_like=True):
     counts: list[int]  # readings of each evaluation
     order: list[int]  # the shape of each reading
     shapes: list[_Shape]
+    # Columns that files before format 5 lack.
+    scopes: list[Any] = msgspec.field(default_factory=lambda: [CONST, None])
+    criteria: list[Any] = msgspec.field(default_factory=lambda: [CONST, None])
 
 
 _to_bytes = msgspec.msgpack.Encoder()
@@ -130,6 +136,8 @@ def encode(evaluations: Sequence[Evaluation], level: int = 3) -> bytes:
         [len(evaluation.readings) for evaluation in evaluations],
         order,
         [_shape(shape[4], readings, signals) for shape, (_, readings) in shapes.items()],
+        pack([evaluation.scope for evaluation in evaluations]),
+        pack([evaluation.criteria for evaluation in evaluations]),
     )
     frame.signals = [signal.name for signal in signals]
     return _zipped(frame, level)
@@ -226,6 +234,8 @@ def _merged(frames: Sequence[_Frame], pause: Callable[[], None]) -> _Frame:
         [count for frame in frames for count in frame.counts],
         order,
         [_merged_shape(shape[4], parts, pause) for shape, (_, parts) in shapes.items()],
+        joined([(frame.scopes, len(frame.counts)) for frame in frames]),
+        joined([(frame.criteria, len(frame.counts)) for frame in frames]),
     )
 
 
@@ -287,13 +297,23 @@ def _decoded(frame: _Frame, tally: FrameTally) -> list[Evaluation]:
     rows = [iter(_readings(shape, frame.signals, tally)) for shape in frame.shapes]
     readings = [next(rows[index]) for index in frame.order]
     nows = _times(frame.nows, len(frame.counts))
+    scopes = _records(frame.scopes, len(nows), EvaluationScope, tally)
+    criteria = _records(frame.criteria, len(nows), Criteria, tally)
     evaluations = []
     start = 0
-    for now, count in zip(nows, frame.counts, strict=True):
+    for now, count, scope, judged_by in zip(nows, frame.counts, scopes, criteria, strict=True):
         seen = tuple([r for r in readings[start : start + count] if r is not None])
-        evaluations.append(Evaluation(now, seen))
+        evaluations.append(Evaluation(now, seen, scope, judged_by))
         start += count
     return evaluations
+
+
+def _records(
+    column: Packed, rows: int, kind: type[_Record], tally: FrameTally
+) -> list[_Record | None]:
+    values = unpack(column, rows)
+    tally.values += sum(value is not None and not isinstance(value, kind) for value in values)
+    return [value if isinstance(value, kind) else None for value in values]
 
 
 def _readings(shape: _Shape, names: list[str], tally: FrameTally) -> Sequence[Reading | None]:

@@ -122,6 +122,8 @@ def _made(value: Plain) -> Made:
 
 
 def _packed_one_by_one(values: Sequence[object]) -> Packed:
+    if all(value is values[0] for value in values):
+        return _const(values[0])
     kept = [_kept(value) for value in values]
     first = repr(kept[0])  # 1, 1.0 and True are equal, but not the same
     if all(repr(value) == first for value in kept):

@@ -18,11 +18,13 @@ from etcdscope.model.commands.changes import (
     DeletionBurst,
 )
 from etcdscope.model.episode import FaultEpisode, SeenSpan
+from etcdscope.model.evaluation import Criteria, Depth, EvaluationScope, RecordedAcceptance
 from etcdscope.model.finding import (
     Alternative,
     BlindSpot,
     Evidence,
     Finding,
+    Limits,
     NextTest,
     Outcome,
     RuledOut,
@@ -103,10 +105,15 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "deletion.KeyDeletion": KeyDeletion,
     "episode.Episode": FaultEpisode,
     "episode.SeenSpan": SeenSpan,
+    "evaluation.Criteria": Criteria,
+    "evaluation.Depth": Depth,
+    "evaluation.EvaluationScope": EvaluationScope,
+    "evaluation.RecordedAcceptance": RecordedAcceptance,
     "finding.Alternative": Alternative,
     "finding.BlindSpot": BlindSpot,
     "finding.Evidence": Evidence,
     "finding.Finding": Finding,
+    "finding.Limits": Limits,
     "finding.NextTest": NextTest,
     "finding.Outcome": Outcome,
     "finding.RuledOut": RuledOut,
