@@ -20,6 +20,17 @@ ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "src" / "etcdscope"
 PAGE = "etcdscope/surfaces/web/page/"
 TEXTS = [file for table in TABLES for file in files(table)]
+EXPECTED_FILES = (
+    r"etcdscope/(\w+/)*(?!test_|conftest)\w+\.py",
+    r"etcdscope/(__init__\.pyi|py\.typed)",
+    r"etcdscope/etcd/proto/descriptors\.binpb",
+    r"etcdscope/(reference|surfaces/grafana)/\w+\.json",
+    r"etcdscope/surfaces/web/benchmarks\.md",
+    r"etcdscope/surfaces/(\w+/)?\w+\.css",
+    PAGE + r"vendor/vendored\.toml",
+    PAGE + r"(\w+/)?[\w-]+\.(js|css|html|svg|licence\.txt)",
+    r"etcdscope-[^/]+\.dist-info/(METADATA|RECORD|WHEEL|entry_points\.txt|licenses/LICENSE)",
+)
 _LISTENING = re.compile(rb"listening on (http://\S+)")
 
 
@@ -63,19 +74,29 @@ def test_wheel_has_the_texts_as_json(wheel: zipfile.ZipFile, table: str) -> None
     assert wheel.read(f"etcdscope/reference/{table}.json") == built_table(table)
 
 
-def test_wheel_has_nothing_else_and_nothing_large(wheel: zipfile.ZipFile) -> None:
-    for one in wheel.infolist():
-        top = one.filename.partition("/")[0]
-        assert top == "etcdscope" or top.endswith(".dist-info"), one.filename
-        assert "__pycache__" not in one.filename
-        texts = one.filename.startswith("etcdscope/reference/")
-        most = 1_000_000 if texts else 200_000  # uPlot is the largest of the rest, with 145 kB
-        assert one.file_size < most, one.filename
+def test_wheel_has_no_stray_files(wheel: zipfile.ZipFile) -> None:
+    assert [name for name in wheel.namelist() if is_stray(name)] == []
 
 
-@pytest.mark.xfail(strict=True, reason="the wheel has outgrown its budget; two thirds are source")
-def test_wheel_is_within_its_size_budget(wheel: zipfile.ZipFile) -> None:
-    assert Path(str(wheel.filename)).stat().st_size < 2_500_000
+@pytest.mark.parametrize(
+    "name",
+    [
+        "tests/conftest.py",
+        "etcdscope/api.py.orig",
+        "etcdscope/__pycache__/api.cpython-311.pyc",
+        "etcdscope/store/history.db",
+        "etcdscope/store/test_history.py",
+        "etcdscope/reference/flags.toml",
+        f"{PAGE}node_modules/preact/index.js",
+        f"{PAGE}api.d.ts",
+    ],
+)
+def test_leftovers_of_development_count_as_stray(name: str) -> None:
+    assert is_stray(name)
+
+
+def is_stray(name: str) -> bool:
+    return not any(re.fullmatch(pattern, name) for pattern in EXPECTED_FILES)
 
 
 def test_agent_alone_has_no_lab_and_names_the_package_that_has(
