@@ -13,6 +13,7 @@ PYTHON ?=
 VENV := .venv
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check
+NODE_MODULES := tools/javascript/node_modules
 # The programs that the tests run; etcdscope_lab.programs finds or downloads them.
 QUICK_PROGRAMS := etcd@3.5 etcdctl@3.5
 PROGRAMS := $(QUICK_PROGRAMS) etcd@3.4 etcdctl@3.4 prometheus@3.5 promtool@3.5 victoria-metrics@1 alertmanager@0.33 kubectl@1.36
@@ -49,6 +50,20 @@ install: ## install into PREFIX/libexec/etcdscope, and link the commands into PR
 	ln -sf "$$home/bin/etcdscope" "$$home/bin/kubectl-etcdscope" "$(PREFIX)/bin/"
 	echo "installed $(PREFIX)/bin/etcdscope"
 
+.PHONY: uninstall
+uninstall: ## remove what `make install` has put into PREFIX; configuration and data stay
+	@home="$(PREFIX)/libexec/etcdscope"
+	if [ ! -f "$$home/made-with" ]; then
+	  echo "make install has put nothing into $(PREFIX). If it used another directory, name that with PREFIX=DIR." >&2
+	  exit 0
+	fi
+	for command in etcdscope kubectl-etcdscope; do
+	  link="$(PREFIX)/bin/$$command"
+	  if [ "$$link" -ef "$$home/bin/$$command" ]; then rm "$$link"; fi # pip may have replaced it
+	done
+	rm -rf "$$home"
+	echo "removed $$home"
+
 .PHONY: demo
 demo: $(VENV)/runtime ## a real local cluster, real faults and a tour, with the web UI
 	$(BIN)/etcdscope demo
@@ -68,6 +83,21 @@ check: $(VENV)/dev ## format, lint, types, import rules, unit tests; no network
 	$(BIN)/mypy & types=$$! # it has one thread, and the tests leave it some time
 	$(PYTEST) -m "not system and not replay and not exhaustive" $(LANES)
 	wait $$types
+
+.PHONY: check-js
+check-js: build/javascript/api.d.ts ## lint and types of the web UI's JavaScript; needs Node.js 18.18 or later, and npm
+	node --test-reporter=spec tools/javascript/checks.test.js
+
+build/javascript/api.d.ts: schemas/openapi.json $(NODE_MODULES)/.package-lock.json
+	$(NODE_MODULES)/.bin/openapi-typescript $< --output $@ \
+	  --root-types --root-types-no-schema-prefix --default-non-nullable=false
+
+$(NODE_MODULES)/.package-lock.json: tools/javascript/package-lock.json
+	@if ! command -v npm >/dev/null; then
+	  echo "This check needs Node.js and npm: install them (Debian: apt-get install nodejs npm) and run make again." >&2
+	  exit 1
+	fi
+	npm ci --prefix tools/javascript
 
 .PHONY: replays
 replays: $(VENV)/dev ## the scenarios, seeds and other tests that simulate minutes of a cluster
@@ -212,7 +242,7 @@ build/picture-tools: requirements-picture.txt
 
 .PHONY: clean
 clean: ## remove .venv, caches and build output
-	rm -rf $(VENV) .mypy_cache .pytest_cache .ruff_cache .import_linter_cache .hypothesis build dist
+	rm -rf $(VENV) $(NODE_MODULES) .mypy_cache .pytest_cache .ruff_cache .import_linter_cache .hypothesis build dist
 	find src lab tests bench -name __pycache__ -type d -prune -exec rm -rf {} + 2>/dev/null || true
 
 # ---- set-up: installs only what is pinned by hash, again only when the pins change. --no-deps: pip would

@@ -15,8 +15,14 @@ defaults:
 
 jobs:
   test:
+    name: make ${{ matrix.target }}
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        # With the job `javascript`, these are the stages of .ci/run.
+        target: [test, exhaustive, replays, system-tests]
     # The lab takes programs from Debian, and creates network namespaces and cgroups.
     # The tests keep their data in /dev/shm.
     container:
@@ -28,12 +34,22 @@ jobs:
         with:
           init-shell: none
       - run: apt-get update && apt-get install -y --no-install-recommends iproute2 strace systemd tmux
-      - run: bash .ci/run
+      - run: make ${{ matrix.target }}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: recordings
+          name: recordings of ${{ matrix.target }}
           path: build/recordings
+
+  javascript:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: make check-js
 
   etcd:
     runs-on: ubuntu-24.04
@@ -63,7 +79,7 @@ jobs:
 
   release:
     if: github.ref_type == 'tag'
-    needs: [test, etcd]
+    needs: [test, javascript, etcd]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

@@ -6,6 +6,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
+import yaml
 from hypothesis import settings
 from hypothesis.internal.conjecture import providers
 from tests.nested import pytest_output
@@ -83,9 +84,28 @@ def test_each_test_belongs_to_exactly_one_stage(tmp_path):
     ]
 
 
+@pytest.mark.system
+def test_the_parallel_jobs_run_what_the_script_runs():
+    jobs = yaml.safe_load((ROOT / ".github/workflows/ci.yml").read_text())["jobs"]
+    _, javascript = jobs["javascript"]["steps"][-1]["run"].split()
+    script = (ROOT / ".ci/run").read_text().partition("exec make ")[2].split()
+
+    assert commands(javascript, *jobs["test"]["strategy"]["matrix"]["target"]) == commands(*script)
+
+
+@pytest.mark.system
+def test_only_the_check_of_javascript_needs_node():
+    assert re.search(r"\b(node|npm)\b", commands("check-js"))
+    assert not re.search(r"\b(node|npm)\b", commands("test", "test-slow"))
+
+
 def dry_run(*targets):
     """Return the calls of pytest that these targets make."""
+    return "\n".join(re.findall(r"-m pytest (.*)", commands(*targets)))
+
+
+def commands(*targets):
     words = ["make", "--dry-run", *targets]
     environ = {"PATH": os.environ["PATH"]}
     made = subprocess.run(words, cwd=ROOT, env=environ, capture_output=True, text=True, check=True)
-    return "\n".join(re.findall(r"-m pytest (.*)", made.stdout))
+    return made.stdout

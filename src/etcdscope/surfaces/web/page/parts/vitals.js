@@ -1,12 +1,16 @@
 // The vital signs, each with its evidence or the reason why it is unknown.
+/** @import { VitalSign } from "etcdscope/api" */
 import { html, memo } from "../lib/dom.js";
 import { prose } from "./prose.js";
 import { Level } from "./sign.js";
 
+/** @type {Record<string, string>} */
 const TITLES = { quorum: "Quorum", voters: "Voters", writes: "Writes", space: "Space", apiservers: "API servers" };
 
-export const VitalSigns = memo(({ signs, level }) => {
+/** @param {{ signs?: VitalSign[], level: string }} props */
+function SignList({ signs, level }) {
   if (!signs?.length) return null;
+  /** @type {Partial<Record<VitalSign["state"], string>>} */
   const levels = { good: "ok", bad: level === "critical" ? "critical" : "warning" };
   return html`<dl class="vitals" aria-label="Vital signs">
     ${signs.map((sign) => html`<div key=${sign.name} class="vital" data-sign=${sign.name} data-state=${sign.state}>
@@ -15,4 +19,6 @@ export const VitalSigns = memo(({ signs, level }) => {
       ${sign.fix && html`<dd class="vital-fix">${prose(sign.fix)}</dd>`}
     </div>`)}
   </dl>`;
-});
+}
+
+export const VitalSigns = memo(SignList);
