@@ -21,6 +21,7 @@ from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.programs import find
 
 VERSION = "1.34"
+ETCD = LabSpec(members=1, version="3.5", network="loopback", tls=True)
 TOKEN = "admin-token"
 # The permissions that docs/undelete.md names, without the optional one to patch.
 RBAC = "rbac.authorization.k8s.io"
@@ -90,10 +91,13 @@ def write_encryption_config(path, providers):
 
 
 @asynccontextmanager
-async def control_plane(folder, providers=PROVIDERS):
+async def control_plane(folder, providers=PROVIDERS, *, storage=None, controllers=True):
+    """``storage``: a lab, with the URL and the certificates by which the API server uses it."""
     async with AsyncExitStack() as stack:
-        spec = LabSpec(members=1, version="3.5", network="loopback", tls=True)
-        lab = await stack.enter_async_context(Lab.start(spec))
+        if storage is None:
+            lab = await stack.enter_async_context(Lab.start(ETCD))
+            storage = lab, lab.endpoints[0], lab.certificates
+        lab, etcd_url, client = storage
 
         async def start(program, *flags):
             argv = (await asyncio.to_thread(find, program, VERSION)).argv
@@ -121,10 +125,10 @@ async def control_plane(folder, providers=PROVIDERS):
         plane.start_apiserver = partial(
             start,
             "kube-apiserver",
-            f"--etcd-servers={lab.endpoints[0]}",
-            f"--etcd-cafile={lab.certificates.ca}",
-            f"--etcd-certfile={lab.certificates.cert}",
-            f"--etcd-keyfile={lab.certificates.key}",
+            f"--etcd-servers={etcd_url}",
+            f"--etcd-cafile={client.ca}",
+            f"--etcd-certfile={client.cert}",
+            f"--etcd-keyfile={client.key}",
             "--etcd-compaction-interval=0",
             "--bind-address=127.0.0.1",
             "--advertise-address=127.0.0.1",
@@ -141,6 +145,9 @@ async def control_plane(folder, providers=PROVIDERS):
             f"--encryption-provider-config={plane.encryption_config}",
         )
         await plane.restart_apiserver()
+        if not controllers:
+            yield plane
+            return
         await start(
             "kube-controller-manager",
             f"--kubeconfig={plane.kubeconfig}",

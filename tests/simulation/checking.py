@@ -1,0 +1,39 @@
+"""Runs the real `check` against a simulated world that has run for a while without an agent."""
+
+import asyncio
+from dataclasses import replace
+from math import inf
+
+from tests.simulation.machine import virtual_machine
+from tests.simulation.scenario import Scenario
+from tests.simulation.wiring import connected_to
+from tests.simulation.world import LOOPBACK_URL, World
+from tests.virtual_time import VirtualLoop
+
+from etcdscope.app.checking import Checked, check
+from etcdscope.app.settings import Settings
+from etcdscope.etcd.settings import Access
+
+
+def check_at(scenario: Scenario, at: float, *, observe: float = 0.0) -> Checked:
+    """Start a check at this second. Later events are left out, so that the faults last."""
+    events = tuple(one for one in scenario.events if one.at <= at and one.who != "agent")
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner, virtual_machine(runner.get_loop()):
+        runner.get_loop().passed = at
+        return runner.run(_check(World(replace(scenario, events=events, end=inf)), observe))
+
+
+async def _check(world: World, observe: float) -> Checked:
+    async with asyncio.TaskGroup() as group:
+        running = group.create_task(world.run())
+        await asyncio.sleep(0)  # the world catches up with the clock
+        with connected_to(world):
+            checked = await check(Settings(access=Access(_endpoints(world))), observe=observe)
+        running.cancel()
+    return checked
+
+
+def _endpoints(world: World) -> tuple[str, ...]:
+    if "beside" in world.scenario.settings:
+        return (LOOPBACK_URL,)
+    return tuple(world.cluster.members[name].url for name in world.scenario.members)
