@@ -82,6 +82,8 @@ CHAPTERS = (
             "kubelets",
             "managed",
             "apiservers",
+            "apiserver_certificate",
+            "stored_objects",
             "apiserver_cache",
             "namespaces",
             "scopes",

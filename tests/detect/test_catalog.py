@@ -10,7 +10,7 @@ from etcdscope.detect.detector import Detector
 
 BLANKS = frozenset(
     {
-        "client_host", "client_port", "endpoint", "endpoints",
+        "apiserver_url", "client_host", "client_port", "endpoint", "endpoints",
         "leader_url", "member", "member_id", "namespace", "node",
         "peer_host", "peer_port", "peer_scheme", "peer_url", "prefix", "resource", "revision",
     }

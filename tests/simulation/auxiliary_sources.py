@@ -18,6 +18,7 @@ from etcdscope.model.values.deletion import DELETIONS_ENDPOINT
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, CountHistory
 from etcdscope.sources.backups import BackupsSource
 from etcdscope.sources.kubernetes.apiserver import ApiserverSource
+from etcdscope.sources.kubernetes.client_certificate import ClientCertificateSource
 from etcdscope.sources.kubernetes.source import KubernetesSource
 
 
@@ -77,6 +78,8 @@ class AuxiliarySources:
             sources[KUBERNETES] = PolledSource(KubernetesSource, self._kubernetes.of_api)
             apiserver = PolledSource(ApiserverSource, self._kubernetes.of_apiserver)
             sources |= dict.fromkeys(self._kubernetes.apiservers(), apiserver)
+            file = PolledSource(ClientCertificateSource, self._kubernetes.of_certificate)
+            sources |= dict.fromkeys(self._kubernetes.certificates(), file)
             if world.kubernetes.saved:
                 sources[BACKUPS] = PolledSource(BackupsSource, self._newest_backup)
         return sources

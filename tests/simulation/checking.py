@@ -1,7 +1,6 @@
 """Runs the real `check` against a simulated world that has run for a while without an agent."""
 
 import asyncio
-from dataclasses import replace
 from math import inf
 
 from tests.simulation.machine import virtual_machine
@@ -13,6 +12,7 @@ from tests.virtual_time import VirtualLoop
 from etcdscope.app.checking import Checked, check
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.settings import Access
+from etcdscope.model.records import replace
 
 
 def check_at(scenario: Scenario, at: float, *, observe: float = 0.0) -> Checked:

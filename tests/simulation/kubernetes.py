@@ -60,13 +60,19 @@ class SimServer:
 
     ``waits``: what it waits for etcd beyond etcd's own time; ``lags``: how far its watch cache is
     behind; ``past``: share of consistent reads that go past the cache; ``ahead``: revisions that it
-    saw of another etcd.
+    saw of another etcd; ``cut``: it has no connection to etcd; ``undecryptable``: failed lists of
+    Secrets a second; ``certificate_end``: of its client certificate, if the agent can read that.
     """
 
     node: str
     dials: tuple[str, ...]
     manifest: bool = True
     running: bool = True
+    cut: bool = False
+    certificate_end: float | None = None
+    encrypts: bool = True
+    undecryptable: float = 0.0
+    failed_lists: float = 0.0
     began: float = LONG_AGO
     etcd_flags: dict[str, str] = field(default_factory=dict)
     flags: dict[str, str] = field(default_factory=dict)
@@ -175,6 +181,7 @@ class SimKubernetes:
             )
             took = server.took.setdefault(operation, Counted())
             took.add(own + server.waits, REQUESTS * (1 - fails) * passed)
+        server.failed_lists += server.undecryptable * passed * self.reads_through(server)
         server.events.add(own + server.waits + server.events_wait, REQUESTS * passed)
         server.others.add(own + server.waits, REQUESTS * passed)
         server.reads["true"] += REQUESTS * server.past * passed
@@ -185,7 +192,7 @@ class SimKubernetes:
 
     def dialled(self, server: SimServer) -> SimMember | None:
         """Return the first responding member among those that it dials."""
-        members = (self.cluster.members.get(name) for name in server.dials)
+        members = (self.cluster.members.get(name) for name in server.dials if not server.cut)
         now = self.cluster.now
         return next(
             (m for m in members if m and m.listed and m.serving(now) and not m.host_lost), None

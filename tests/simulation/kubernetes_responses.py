@@ -5,22 +5,28 @@ from collections.abc import Iterator
 from tests.simulation.kubernetes import OPERATIONS, SimKubernetes, SimNode, SimServer
 from tests.virtual_time import T0
 
+from etcdscope.model.cluster import Certificate
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal_kubernetes import (
     APISERVER_CACHE_READS,
     APISERVER_CACHE_REVISION,
+    APISERVER_CERTIFICATE,
     APISERVER_DB_BYTES,
+    APISERVER_DECRYPT_FAILURES,
     APISERVER_ETCD_ERRORS,
     APISERVER_ETCD_REQUESTS,
     APISERVER_ETCD_SECONDS,
     APISERVER_EVENTS_SECONDS,
+    APISERVER_FAILED_LISTS,
     APISERVER_HEALTH,
     APISERVER_NODE,
     APISERVER_OBJECTS,
     APISERVER_OTHERS_SECONDS,
     APISERVER_PREFIX,
+    APISERVER_REFUSED_WATCHES,
     APISERVER_REQUESTS,
     APISERVER_START,
+    CERTIFICATE_PREFIX,
     KUBE_APIS,
     KUBE_ASKED,
     KUBE_BACKUP_JOBS,
@@ -134,17 +140,38 @@ class KubernetesResponses:
         kept = tuple(o for o in seen if (o.signal, o.key) not in server.overrides)
         return Reading(SourceName.APISERVER, endpoint, at, 0.2, observations=(*kept, *own))
 
+    def certificates(self) -> list[str]:
+        """Return the endpoints of the client certificates that the agent can read."""
+        servers = self._kubernetes.servers.values()
+        return [CERTIFICATE_PREFIX + one.node for one in servers if one.certificate_end is not None]
+
+    def of_certificate(self, endpoint: str, at: float) -> Reading:
+        server = self._kubernetes.servers[endpoint.removeprefix(CERTIFICATE_PREFIX)]
+        end = T0 + server.certificate_end
+        certificate = Certificate(
+            str(end), "1", "client", "etcd-ca", "etcd-ca", (), end, False, 0.0
+        )
+        seen = (Observation(APISERVER_CERTIFICATE, certificate, "apiserver-etcd-client.crt"),)
+        return Reading(SourceName.APISERVER_CERTIFICATE, endpoint, at, 0.01, observations=seen)
+
     def _metrics(self, server: SimServer) -> Iterator[Observation]:
         sim = self._kubernetes
-        failing = () if sim.reads_through(server) else ("etcd", "etcd-readiness")
+        failing = () if sim.reads_through(server) else ("etcd",)
         yield Observation(APISERVER_HEALTH, Health(not failing, failing, checks=50))
         if not sim.managed:
             yield Observation(APISERVER_NODE, server.node)
+        if failing:  # /metrics would hang, so the source does not ask for it
+            return
         yield Observation(APISERVER_START, T0 + server.began)
         yield Observation(APISERVER_OBJECTS, 3000.0, "pods")
         yield Observation(
             APISERVER_CACHE_REVISION, float(int(server.cached + server.ahead)), "/pods"
         )
+        if failed := float(int(server.failed_lists)):
+            yield Observation(APISERVER_FAILED_LISTS, failed, "secrets")
+            yield Observation(APISERVER_REFUSED_WATCHES, failed, "secrets")
+            if server.encrypts:
+                yield Observation(APISERVER_DECRYPT_FAILURES, 2 * failed, "secrets")
         for fallback, times in server.reads.items():
             yield Observation(APISERVER_CACHE_READS, float(int(times)), fallback)
         if size := sim.database(server):

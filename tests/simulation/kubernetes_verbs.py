@@ -18,6 +18,8 @@ _CONDITIONS = {
     "lags": "lags",
     "past": "past",
     "ahead": "ahead",
+    "undecryptable": "undecryptable",
+    "certificate-ends": "certificate_end",
 }
 _GROUPS = ("nodes", "servers", "workers")
 _DISCOVERY = "NamespaceDeletionDiscoveryFailure"
@@ -67,6 +69,8 @@ def _set_server(server: SimServer, name: str, text: str) -> None:
         setattr(server, _CONDITIONS[name], amount(text))
     elif name == "dials":
         server.dials = tuple(text.split(","))
+    elif name == "encryption":
+        server.encrypts = text != "none"
     elif name == "probe":
         server.probe = replace(server.probe, path=text)
     elif flag:
@@ -131,6 +135,13 @@ def _apiserver(running: bool) -> Callable[[SimServer, ScenarioEvent], None]:
     return switched
 
 
+def _path(cut: bool) -> Callable[[SimServer, ScenarioEvent], None]:
+    def switched(server: SimServer, event: ScenarioEvent) -> None:
+        server.cut = cut
+
+    return switched
+
+
 def _manifest(there: bool) -> Callable[[SimServer, ScenarioEvent], None]:
     def moved(server: SimServer, event: ScenarioEvent) -> None:
         server.manifest = there
@@ -141,6 +152,8 @@ def _manifest(there: bool) -> Callable[[SimServer, ScenarioEvent], None]:
 _SERVER: Mapping[str, Callable[[SimServer, ScenarioEvent], None]] = {
     "apiserver-stopped": _apiserver(running=False),
     "apiserver-started": _apiserver(running=True),
+    "apiserver-cut": _path(cut=True),
+    "apiserver-connected": _path(cut=False),
     "manifest-gone": _manifest(there=False),
     "manifest-back": _manifest(there=True),
 }

@@ -43,7 +43,7 @@ def test_labels_with_escapes_and_braces_are_read_as_well() -> None:
 
     (seen,) = summed(APISERVER, line + b"\n")
 
-    assert getattr(seen, "key", "") == 'a"}b\\c'
+    assert getattr(seen, "key", "") == 'a"}b\\c/'
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
+from etcdscope.app.access import EtcdRoute
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.clients import Clients
@@ -31,6 +32,17 @@ def backups_of(settings: Settings) -> Mapping[str, Source]:
     from etcdscope.sources.backups import BackupsSource
 
     return {BACKUPS: BackupsSource(settings.backups, settings.identities)}
+
+
+def apiserver_certificate_of(route: EtcdRoute) -> Mapping[str, Source]:
+    """Return the source of the API server's certificate, on a control-plane node of the cluster."""
+    if not (route.local or route.kubernetes):
+        return {}
+    from etcdscope.sources.kubernetes.client_certificate import local_certificate_sources
+    from etcdscope.sources.kubernetes.own_node import is_local_cluster
+
+    elsewhere = route.kubernetes and not is_local_cluster(route.kubernetes.authority)
+    return {} if elsewhere else local_certificate_sources()
 
 
 def read_logs(settings: Settings, window: Callable[[], Window]) -> "Logs":

@@ -9,6 +9,7 @@ from msgspec import Struct
 from etcdscope.app.auxiliary import read_logs
 from etcdscope.app.settings import Settings
 from etcdscope.app.watching import open_engine
+from etcdscope.detect.facts.apiserver_storage import decryption_in_doubt
 from etcdscope.detect.facts.apiservers import all_apiservers_lost_etcd, any_apiserver_ready
 from etcdscope.detect.facts.disk import has_fsync_samples
 from etcdscope.detect.facts.hashes import (
@@ -54,6 +55,8 @@ KUBERNETES_TIMEOUT = 10.0
 WRITE_TIMEOUT = 27.0
 # Requests must fail for seven seconds, and the finding must last for two more.
 REQUESTS_TIMEOUT = 12.0
+# An API server is scraped again after 15 s, which may take 8 s.
+DECRYPTION_TIMEOUT = 23.0
 # Two rounds of hashes show which member is damaged.
 HASHES_TIMEOUT = 20.0
 # A poll of a host that has timed out is repeated twice within this time.
@@ -290,15 +293,16 @@ def _unexplained_signs(state: State) -> list[str]:
 
 def _longer_timeout(state: State) -> float | None:
     """Return how long to wait for slow evidence that decides the verdict, if any is missing."""
-    if under_corrupt_alarm(state.window) and hashes_pending(state.window):
-        return HASHES_TIMEOUT
-    if difference_unconfirmed(state.window):
+    unhashed = under_corrupt_alarm(state.window) and hashes_pending(state.window)
+    if unhashed or difference_unconfirmed(state.window):
         return HASHES_TIMEOUT
     is_critical = any(i.severity is Severity.CRITICAL and not i.accepted for i in state.incidents)
     if not is_critical and requests_may_fail(state.window, unless_known=True):
         return REQUESTS_TIMEOUT
     if not is_critical and _awaits_peers(state):
         return rate_span(state.window) + 2 * DEFAULT_SCRAPE_SECONDS
+    if decryption_in_doubt(state.window):
+        return DECRYPTION_TIMEOUT
     if "apiservers" in _unexplained_signs(state):
         return KUBERNETES_TIMEOUT  # a refused connection is tried once more
     return WRITE_TIMEOUT if _awaits_a_write(state) else None

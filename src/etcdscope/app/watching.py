@@ -7,7 +7,12 @@ from itertools import count, cycle
 from typing import TYPE_CHECKING
 
 from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
-from etcdscope.app.auxiliary import backups_of, change_sources, stopped_logs
+from etcdscope.app.auxiliary import (
+    apiserver_certificate_of,
+    backups_of,
+    change_sources,
+    stopped_logs,
+)
 from etcdscope.app.initial_state import initial_state
 from etcdscope.app.settings import Settings
 from etcdscope.detect.facts.distance import fastest_response
@@ -203,12 +208,12 @@ def _auxiliary(
     for read in (logs, stopped):
         if read:
             stack.push_async_callback(read.aclose)
-    backups = backups_of(settings)
+    files = {**backups_of(settings), **apiserver_certificate_of(route)}
     return lambda: {
         **(stopped.sources if stopped else {}),
         **(logs.sources if logs else {}),
         **(route.kubernetes.sources() if route.kubernetes else {}),
-        **backups,
+        **files,
         **({REGISTRY_ENDPOINT: counted} if counted else {}),
     }
 

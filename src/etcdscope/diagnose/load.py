@@ -7,6 +7,7 @@ from typing import Final
 from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.apiservers import APISERVER_LOOKBACK_SECONDS, request_rate
 from etcdscope.detect.facts.nodes import apiservers
+from etcdscope.detect.observed import observed
 from etcdscope.diagnose.tracks import Key, Track
 from etcdscope.model.commands.change_wording import (
     UNKNOWN_WRITER,
@@ -17,8 +18,12 @@ from etcdscope.model.commands.change_wording import (
 from etcdscope.model.commands.changes import CHANGES_ENDPOINT, ChangeSummary
 from etcdscope.model.finding import Evidence, Finding
 from etcdscope.model.records import replace
-from etcdscope.model.signal import CHANGES, LOG_EVENT, Signal
-from etcdscope.model.signal_kubernetes import APISERVER_FLOW_SECONDS, APISERVER_LISTED_OBJECTS
+from etcdscope.model.signal import CHANGES, GRPC_STARTED, LOG_EVENT, Signal
+from etcdscope.model.signal_kubernetes import (
+    APISERVER_ETCD_REQUESTS,
+    APISERVER_FLOW_SECONDS,
+    APISERVER_LISTED_OBJECTS,
+)
 from etcdscope.model.text.formatting import count, share, size
 from etcdscope.model.text.printable import one_line
 from etcdscope.model.timeseries.window import Window
@@ -107,7 +112,22 @@ def _named(signal: str, name: str, says: str, source: str = CHANGES.source) -> E
     )
 
 
+def _calls_per_second(window: Window, method: str) -> float:
+    key, span = f"etcdserverpb.KV/{method}", APISERVER_LOOKBACK_SECONDS
+    return sum(
+        observed(window, m.id).rate(GRPC_STARTED, key, over=span) or 0.0 for m in window.members
+    )
+
+
 def _logged_reader(window: Window) -> Iterator[_Load]:
+    # etcd counts reads of single keys as Range too, so only API servers know the share of lists.
+    requests = _increases(window, APISERVER_ETCD_REQUESTS)
+    streams = _calls_per_second(window, "RangeStream")
+    if requests["listStream"] > requests["list"] or streams > _calls_per_second(window, "Range"):
+        yield "Most lists use RangeStream, whose clients etcd's log does not show", ()
+        return
+    if streams:
+        yield "Some lists use RangeStream, whose clients etcd's log does not show", ()
     sent = Counter[tuple[str, str]]()
     for log in logs.writers(window):
         for event in logs.events(window, log, REQUEST_SLOW, within=APISERVER_LOOKBACK_SECONDS):

@@ -2,9 +2,10 @@
 
 from collections.abc import Iterable, Mapping
 
+from etcdscope.detect.facts.apiservers import apiserver_url
 from etcdscope.detect.facts.deletions import last_deletion
 from etcdscope.detect.facts.leader import leader
-from etcdscope.detect.facts.nodes import bindings, kubernetes_fact
+from etcdscope.detect.facts.nodes import apiserver_name, apiservers, bindings, kubernetes_fact
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Evidence, Subject
 from etcdscope.model.incident import Step
@@ -13,7 +14,7 @@ from etcdscope.model.text.addresses import split_url
 from etcdscope.model.text.printable import shell_word
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.deletion import LAST_REVISION
-from etcdscope.model.values.kubernetes import Leases
+from etcdscope.model.values.kubernetes import UNREADABLE_RESOURCE, Leases
 
 Values = Mapping[str, str]
 
@@ -25,7 +26,7 @@ class _ShellText(str):
 
 
 def placeholder_values(window: Window) -> Mapping[str, Values]:
-    """Return the known values by hex member id; "" for the cluster."""
+    """Return the known values by hex member id or API server; "" for the cluster."""
     # A Prometheus scrape target is not necessarily a client URL.
     clients = () if window.interval else window.members
     urls = {m.id: url for m in clients if (url := window.polled_url(m.id))}
@@ -35,6 +36,10 @@ def placeholder_values(window: Window) -> Mapping[str, Values]:
     first = next(iter(healthy.values()), "")
     values = {"": common | _non_empty(healthy_node=first, node=_stale_node(window))}
     values[""] |= _deletion_values(window)
+    for endpoint in apiservers(window):
+        own = _non_empty(apiserver_url=apiserver_url(window, endpoint))
+        values[apiserver_name(window, endpoint)] = values[""] | own
+        values[""] = own | values[""]  # a finding about all of them addresses the first
     for member in window.members:
         another = next((node for member_id, node in healthy.items() if member_id != member.id), "")
         member_values = _member_values(member, urls.get(member.id, ""))
@@ -119,8 +124,10 @@ def subject_values(subject: Subject, known: Mapping[str, Mapping[str, str]]) -> 
 
 def evidence_values(evidence: Iterable[Evidence]) -> Values:
     """Return the values that belong to one finding."""
-    revisions = (str(item.value) for item in evidence if item.signal == LAST_REVISION)
-    return _non_empty(revision=next(revisions, ""))
+    first = {item.signal: str(item.value) for item in reversed([*evidence])}
+    return _non_empty(
+        revision=first.get(LAST_REVISION, ""), resource=first.get(UNREADABLE_RESOURCE, "")
+    )
 
 
 def shell_safe_values(values: Mapping[str, str]) -> PlaceholderMap:

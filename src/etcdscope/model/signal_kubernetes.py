@@ -27,6 +27,7 @@ from etcdscope.model.source import SourceName
 # The endpoints under which a window stores these readings.
 KUBERNETES = "kubernetes:api"
 APISERVER_PREFIX = "apiserver:"
+CERTIFICATE_PREFIX = "apiserver-certificate:"
 BACKUPS = "backup:files"
 
 # --- the Kubernetes API --------------------------------------------------------------------------
@@ -56,6 +57,8 @@ _number, _bytes = partial(_metric, NUMBER), partial(_metric, BYTES)
 APISERVER_ETCD_SECONDS = _durations(
     "apiserver_etcd_seconds", "etcd_request_duration_seconds", by="operation"
 )
+# The source writes these keys as kubectl does, such as "pods" and "deployments.apps".
+BY_RESOURCE = "resource group"
 _EVENTS = (("resource", "events"),)
 APISERVER_EVENTS_SECONDS = _durations(
     "apiserver_events_seconds", "etcd_request_duration_seconds", where=_EVENTS
@@ -74,15 +77,31 @@ APISERVER_EVENTS_ERRORS = _counter(
     "apiserver_events_errors", "etcd_request_errors_total", where=_EVENTS
 )
 APISERVER_REQUESTS = _counter("apiserver_requests", "apiserver_request_total", by="verb code")
+_by_resource = partial(_counter, by=BY_RESOURCE, sparse=True)
+APISERVER_FAILED_LISTS = _by_resource(
+    "apiserver_failed_lists", "apiserver_request_total", where=(("code", "500"), ("verb", "LIST"))
+)
+APISERVER_REFUSED_WATCHES = _by_resource(
+    "apiserver_refused_watches",
+    "apiserver_request_total",
+    where=(("code", "429"), ("verb", "WATCH")),
+)
+APISERVER_DECRYPT_FAILURES = _by_resource(
+    "apiserver_decrypt_failures",
+    "apiserver_storage_transformation_operations_total",
+    where=(("transformation_type", "from_storage"),),
+    unless=(("status", "OK"),),
+)
 APISERVER_SECONDS = _durations("apiserver_seconds", "apiserver_request_duration_seconds", by="verb")
 APISERVER_DB_BYTES = _bytes(
     "apiserver_db_bytes", "apiserver_storage_size_bytes", by="storage_cluster_id"
 )
 APISERVER_OBJECTS = _number(
     "apiserver_objects",
+    "apiserver_resource_objects",
     "apiserver_storage_objects",
     "etcd_object_counts",
-    by="resource",
+    by=BY_RESOURCE,
     keep=160.0,
 )
 APISERVER_CACHE_REVISION = _number(
@@ -102,6 +121,7 @@ APISERVER_LISTED_OBJECTS = _counter(
     "apiserver_listed_objects",
     "apiserver_storage_list_fetched_objects_total",
     by="group resource",
+    unless=(("storage", "watchcache"),),
     sparse=True,
     keep=120.0,
 )
@@ -117,6 +137,11 @@ APISERVER_START = _metric(TIME, "apiserver_start", "process_start_time_seconds")
 APISERVER_SCRAPE = _metric(SECONDS, "apiserver_scrape")
 BY_METRIC, SECONDARY_SIGNALS = by_metric(
     s for s in TABLE.values() if s.read_by is SourceName.APISERVER
+)
+
+# --- the files of a control-plane node -----------------------------------------------------------
+APISERVER_CERTIFICATE = declare(
+    SourceName.APISERVER_CERTIFICATE, FACT, "apiserver_certificate", by="file", keep=7200.0
 )
 
 # --- backups -------------------------------------------------------------------------------------

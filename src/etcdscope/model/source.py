@@ -38,6 +38,7 @@ class SourceName(StrEnum):
     LOGS = "logs", "etcd's log"
     KUBERNETES = "kubernetes", "Kubernetes API", 20.0
     APISERVER = "apiserver", "API server /readyz", 20.0
+    APISERVER_CERTIFICATE = "apiserver-certificate", "--etcd-certfile", 7200.0
     BACKUP = "backup", "backup files", 7200.0
     REGISTRY = "registry", "registry", 8100.0
     DELETIONS = "deletions", "KV.Range", 1800.0
@@ -78,6 +79,7 @@ _AUXILIARY = frozenset(
         SourceName.LOGS,
         SourceName.KUBERNETES,
         SourceName.APISERVER,
+        SourceName.APISERVER_CERTIFICATE,
         SourceName.BACKUP,
         SourceName.REGISTRY,
         SourceName.DELETIONS,

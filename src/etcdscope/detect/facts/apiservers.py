@@ -1,5 +1,8 @@
 """The readiness and the request counters that Kubernetes API servers report."""
 
+from collections.abc import Iterable
+from math import inf
+
 from msgspec import Struct
 
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, nodes, pods
@@ -12,11 +15,14 @@ from etcdscope.model.signal_kubernetes import (
     APISERVER_HEALTH,
     APISERVER_REQUESTS,
     APISERVER_START,
+    KUBE_PODS,
+    KUBERNETES,
 )
 from etcdscope.model.source import SourceName
+from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.measurements import Measurements
 from etcdscope.model.timeseries.window import Window, cached_per_window
-from etcdscope.model.values.kubernetes import APISERVER, Health
+from etcdscope.model.values.kubernetes import APISERVER, Health, StaticPod
 
 APISERVER_SCRAPE_INTERVAL_SECONDS = 15.0
 # An election causes slow and failed requests in one scrape. A persistent fault shows in two.
@@ -32,6 +38,25 @@ SINGLE_OBJECT_OPERATIONS = ("create", "update", "delete", "get")
 def apiserver_subject(window: Window, endpoint: str) -> Subject:
     """Return an API server as the subject of a finding."""
     return Subject("apiserver", apiserver_name(window, endpoint))
+
+
+def describe_other_affected(window: Window, endpoint: str, affected: Iterable[str]) -> str:
+    others = sorted(apiserver_name(window, other) for other in affected if other != endpoint)
+    return f", also on {join_with_and(others)}" if others else ""
+
+
+def apiserver_pod(window: Window, endpoint: str) -> StaticPod | None:
+    """Return an API server's pod as it was last seen, because an outage hides the pods too."""
+    point = window.last(KUBERNETES, KUBE_PODS, within=inf)
+    known = point.value if point and isinstance(point.value, tuple) else ()
+    wanted = APISERVER, apiserver_name(window, endpoint)
+    return next((p for p in known if isinstance(p, StaticPod) and (p.kind, p.node) == wanted), None)
+
+
+def apiserver_url(window: Window, endpoint: str) -> str:
+    """Return the URL of one API server. One without a pod is named by its address."""
+    pod = apiserver_pod(window, endpoint)
+    return pod.apiserver_url if pod else f"https://{apiserver_name(window, endpoint)}"
 
 
 @cached_per_window
@@ -108,6 +133,21 @@ def apiserver_never_responded(window: Window, endpoint: str) -> bool:
     """Return whether the API server has never responded at this endpoint."""
     target = window.targets[SourceName.APISERVER, endpoint]
     return target.last_ok is None and not window.points(endpoint, APISERVER_HEALTH)
+
+
+def pod_readiness(window: Window, endpoint: str) -> bool | None:
+    """Return what Kubernetes shows of an API server that etcdscope cannot ask.
+
+    The status of a pod means nothing while its kubelet is silent. Such an API server is down only
+    if the others do answer at their own addresses.
+    """
+    name, known = apiserver_name(window, endpoint), nodes(window)
+    if known and (node := known.node(name)) and node.ready == "Unknown":
+        others_answer = any(
+            health(window, e) and apiserver_pod(window, e) for e in apiservers(window)
+        )
+        return False if others_answer else None
+    return next((pod.ready for pod in pods(window, APISERVER) if pod.node == name), None)
 
 
 class WriteFailureRates(Struct, frozen=True):

@@ -7,10 +7,11 @@ from etcdscope.detect.facts.apiservers import (
     apiserver_never_responded,
     health,
     kubernetes_only_reasons,
+    pod_readiness,
 )
 from etcdscope.detect.facts.health import is_overloaded, missing_evidence
 from etcdscope.detect.facts.liveness import is_up
-from etcdscope.detect.facts.nodes import apiserver_name, apiservers, pods, uses_kine
+from etcdscope.detect.facts.nodes import apiserver_name, apiservers, uses_kine
 from etcdscope.detect.facts.out_of_reach import awaits_keepalives, is_out_of_reach
 from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.facts.sources import DENIED, METRICS_REMEDY
@@ -36,7 +37,6 @@ from etcdscope.model.signal_kubernetes import APISERVER_HEALTH, KUBERNETES
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import join_with_and, share, size
 from etcdscope.model.timeseries.window import Window, cached_per_window
-from etcdscope.model.values.kubernetes import APISERVER
 from etcdscope.model.vitals import VitalName, VitalSign
 
 # A value is evidence for this long, which allows for a lost poll. An overloaded agent polls up to
@@ -247,8 +247,7 @@ def _is_ready(window: Window, endpoint: str) -> bool | None:
     """Return what /readyz says, which includes a read from etcd, or else what the kubelet says."""
     poll = window.targets[SourceName.APISERVER, endpoint]
     if poll.failure in DENIED or apiserver_never_responded(window, endpoint):
-        name = apiserver_name(window, endpoint)
-        by_kubelet = next((pod.ready for pod in pods(window, APISERVER) if pod.node == name), None)
+        by_kubelet = pod_readiness(window, endpoint)
         return report.ready if (report := health(window, endpoint)) else by_kubelet
     if poll.failure and window.columns(endpoint, APISERVER_HEALTH).newest.at < poll.at:
         return False

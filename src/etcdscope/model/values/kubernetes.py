@@ -6,8 +6,12 @@ Workers are counted, and listed only if they are unhealthy. Timestamps are in Un
 
 from msgspec import Struct
 
+from etcdscope.model.text.addresses import host_port
+
 ETCD, APISERVER = "etcd", "kube-apiserver"
 KUBE_SYSTEM = "kube-system"
+# The evidence that names a resource which an API server cannot read.
+UNREADABLE_RESOURCE = "unreadable_resource"
 
 
 class Node(Struct, frozen=True):
@@ -140,6 +144,12 @@ class StaticPod(Struct, frozen=True):
 
     def flag(self, name: str) -> str:
         return dict(self.flags).get(name, "")
+
+    @property
+    def apiserver_url(self) -> str:
+        """Return the API server's own URL, or "" while its pod has no address."""
+        host = self.flag("advertise-address") or self.address
+        return host and f"https://{host_port(host, self.flag('secure-port') or 6443)}"
 
 
 class Leaving(Struct, frozen=True):

@@ -26,6 +26,7 @@ TRACE: Final = "trace"
 REVISION_COMPACTED: Final = "revision-compacted"
 HEARTBEAT_LATE: Final = "heartbeat-late"
 FSYNC_SLOW: Final = "fsync-slow"
+CONNECTION_REJECTED: Final = "connection-rejected"
 CLOCK_DRIFT: Final = "clock-drift"
 
 # zap's levels; capnslog's letters are converted to them.

@@ -17,6 +17,7 @@ from etcdscope.model.signal_kubernetes import (
     APISERVER_SCRAPE,
     APISERVER_START,
     BY_METRIC,
+    BY_RESOURCE,
     SECONDARY_SIGNALS,
 )
 from etcdscope.model.source import SourceName
@@ -107,7 +108,9 @@ class ApiserverSource:
         ):
             async for line in stream:
                 parser.take(line)
-        observations = list(keep_newest_cache_revision(parser.observations()))
+        observations = [
+            *map(_with_resource_name, keep_newest_cache_revision(parser.observations()))
+        ]
         if not any(observation.signal is not APISERVER_START for observation in observations):
             raise MalformedError("none of them is an API server's")
         return observations
@@ -141,6 +144,14 @@ def keep_newest_cache_revision(observations: Iterable[Observation]) -> Iterator[
             newest = observation
     if newest:
         yield newest
+
+
+def _with_resource_name(observation: Observation) -> Observation:
+    """Give a resource one name, whether or not its metric has a label for the group."""
+    if observation.signal.by != BY_RESOURCE:
+        return observation
+    name = observation.key.strip("/").replace("/", ".")
+    return Observation(observation.signal, observation.value, name)
 
 
 def _revision(observation: Observation) -> float:

@@ -12,7 +12,7 @@ from etcdscope.kubernetes import objects
 from etcdscope.model.knowledge.place import KUBEADM, platform_from_flags
 from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import host_of, host_port, is_loopback, split_url
-from etcdscope.model.values.kubernetes import ETCD, StaticPod
+from etcdscope.model.values.kubernetes import APISERVER, ETCD, StaticPod
 from etcdscope.sources.kubernetes.discovery import KINE_NOTICE, DiscoveredEtcd, discover_etcd
 from etcdscope.sources.logs.files import FileLines, newest_match
 from etcdscope.sources.logs.stopped import MemberLog
@@ -21,6 +21,8 @@ from etcdscope.sources.logs.stopped import MemberLog
 _MANIFEST_DIRS: Final = ("etc/kubernetes/manifests", "var/lib/rancher/rke2/agent/pod-manifests")
 # k3s embeds etcd and writes this configuration file for it. RKE2's pod reads one of the same kind.
 _CONFIG_FILES: Final = ("var/lib/rancher/k3s/server/db/etcd/config",)
+# k3s embeds the API server too, and gives it this file as --etcd-certfile.
+_K3S_CLIENT_CERTIFICATE: Final = "var/lib/rancher/k3s/server/tls/etcd/client.crt"
 # The CA certificates of the API servers.
 _CA_FILES: Final = (
     "etc/kubernetes/pki/ca.crt",
@@ -77,6 +79,16 @@ def discover_local_etcd(root: Path = Path("/")) -> DiscoveredEtcd | None:
 
 def _member_name(pods: list[StaticPod]) -> str:
     return next((name for pod in pods if (name := pod.flag("name"))), ETCD)
+
+
+def apiserver_certificate_file(root: Path = Path("/")) -> Path | None:
+    """Return the --etcd-certfile of the API server on this machine."""
+    for directory in _MANIFEST_DIRS:
+        for pod in _static_pods(root / directory):
+            if pod.kind == APISERVER and (file := pod.flag("etcd-certfile")):
+                return root / file.lstrip("/")
+    embeds_etcd = any(_read_text(root / file) for file in _CONFIG_FILES)
+    return root / _K3S_CLIENT_CERTIFICATE if embeds_etcd else None
 
 
 def local_log_files(root: Path = Path("/")) -> list[Path]:

@@ -24,7 +24,6 @@ from etcdscope.model.signal_kubernetes import (
     KUBE_UNSEEN,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.model.text.addresses import host_port
 from etcdscope.model.values.kubernetes import (
     APISERVER,
     KUBE_SYSTEM,
@@ -158,14 +157,8 @@ class KubernetesSource:
 
     def apiservers(self) -> Mapping[str, str]:
         """Return the URLs of the API servers that run as static pods, by node."""
-        urls: dict[str, str] = {}
-        for item in self._pods.items.values():
-            pod = objects.static_pod(item)
-            if pod and pod.kind == APISERVER:
-                host = pod.flag("advertise-address") or pod.address
-                if host:
-                    urls[pod.node] = f"https://{host_port(host, pod.flag('secure-port') or 6443)}"
-        return urls
+        pods = filter(None, map(objects.static_pod, self._pods.items.values()))
+        return {p.node: p.apiserver_url for p in pods if p.kind == APISERVER and p.apiserver_url}
 
     async def aclose(self) -> None:
         for task in self._tasks.values():

@@ -9,6 +9,8 @@ from typing import Final
 
 from msgspec import Struct
 
+from etcdscope.detect.facts.apiserver_storage import healthy_members_out_of_use
+from etcdscope.detect.facts.nodes import apiservers
 from etcdscope.model.reading import Failure
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
@@ -26,7 +28,7 @@ class MemberLog(Struct, frozen=True):
 
 
 class StoppedLogs:
-    """Starts reading a member's log when the member first fails to respond.
+    """Starts reading a member's log when it first fails to respond, or to serve an API server.
 
     ``logs``: returns the available logs by endpoint.
     ``identify``: returns the hex id for a member name.
@@ -52,13 +54,19 @@ class StoppedLogs:
     def sources(self) -> Mapping[str, LogSource]:
         """Return the sources by their endpoint ``log:NAME``."""
         window = self._window()
+        # Only its log shows that a member rejects the certificate of an API server.
+        unused = {m for e in apiservers(window) for m in healthy_members_out_of_use(window, e)}
         for endpoint, log in self._logs().items():
             status = window.targets.get((SourceName.STATUS, endpoint))
             log_endpoint = f"log:{log.log_name}"
             if (
                 log_endpoint in self._sources
                 or not status
-                or not (self._always or status.failure in _UNRESPONSIVE_FAILURES)
+                or not (
+                    self._always
+                    or status.failure in _UNRESPONSIVE_FAILURES
+                    or status.member in unused
+                )
             ):
                 continue
             # Wait for the member's id, so that events can be attributed to it. Any running member

@@ -3,26 +3,30 @@
 If an API server measures a higher latency than etcd does, the network or the API server is slow.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from functools import partial
 
 from etcdscope.detect.causality import on_any_subject, on_contained_subject
 from etcdscope.detect.detector import detector, without_none
+from etcdscope.detect.facts.apiserver_storage import healthy_members_out_of_use
 from etcdscope.detect.facts.apiservers import (
     APISERVER_LOOKBACK_SECONDS,
     MIN_APISERVER_REQUESTS,
     PERSISTENT_FAULT_SECONDS,
     SINGLE_OBJECT_OPERATIONS,
     apiserver_never_responded,
+    apiserver_pod,
     apiserver_subject,
+    describe_other_affected,
     fails_etcd_check,
     health,
     is_single_process,
+    pod_readiness,
     request_rate,
     scraped_since_etcd_failure,
     write_failure_rates,
 )
-from etcdscope.detect.facts.nodes import apiserver_name, apiservers, pods
+from etcdscope.detect.facts.nodes import apiserver_name, apiservers, members_used_by, pods
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
@@ -39,7 +43,6 @@ from etcdscope.model.signal_kubernetes import (
     APISERVER_EVENTS_SECONDS,
     APISERVER_HEALTH,
     APISERVER_OTHERS_SECONDS,
-    APISERVER_PREFIX,
     APISERVER_REQUESTS,
 )
 from etcdscope.model.source import SourceName
@@ -51,6 +54,23 @@ from etcdscope.model.values.kubernetes import APISERVER, Health
 RESTART_GRACE_SECONDS = 120.0
 # An API server that has restarted has several containers. crictl lists the newest first.
 _NEWEST_CONTAINER = "$(crictl ps -aq --name kube-apiserver | head -1)"
+_ASK_READYZ = Step(
+    "Ask this API server, not the load balancer, which check fails.",
+    "kubectl --server {apiserver_url} get --raw '/readyz?verbose'",
+)
+_ETCD_IS_HEALTHY = "etcd is healthy"
+_CHECK_THE_PATH = (
+    _ASK_READYZ,
+    Step(
+        "On its node, read why it cannot connect. A timeout or a refusal means a firewall, a proxy"
+        " or a wrong address in --etcd-servers. 'tls' or 'x509' means a certificate.",
+        f"crictl logs {_NEWEST_CONTAINER} 2>&1 | grep -E 'grpc|etcd' | tail",
+    ),
+    Step(
+        "There, look for connections that hang in SYN-SENT or have a queue.", "ss -tn dport = 2379"
+    ),
+    Step("There, check the certificate in its --etcd-certfile.", "kubeadm certs check-expiration"),
+)
 
 
 @detector(
@@ -79,20 +99,19 @@ _NEWEST_CONTAINER = "$(crictl ps -aq --name kube-apiserver | head -1)"
     impact="Clients move to the other API servers; those that use only this one fail. If none is"
     " left, nothing can be deployed or rescheduled, but running pods go on.",
     runbook=(
-        Step(
-            "See which check fails. If it does not answer at all, read its log on its node.",
-            "kubectl get --raw '/readyz?verbose'",
-        ),
+        _ASK_READYZ,
         Step("If it is etcd, look at etcd from a control-plane node.", "sudo etcdscope check"),
         Step("Read its log on that node.", f"crictl logs {_NEWEST_CONTAINER}"),
     ),
+    runbook_variants={_ETCD_IS_HEALTHY: _CHECK_THE_PATH},
 )
 def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
     """An API server does not answer, or reports that it is not ready.
 
     Signal:  /readyz of every API server, with the failing checks.
     Source:  API server /readyz.
-    Means:   If the etcd check fails, the API server cannot use etcd; this is reported early.
+    Means:   If the etcd check fails, the API server cannot use etcd; this is reported early. If
+             its members are healthy, the path to them or its certificates are at fault.
              Otherwise the API server starts, stops, or waits for something of its own.
     Not:     a restart, which may take two minutes, or 45 s for the only API server. If an API
              server refuses the request, or has never answered at its own address while Kubernetes
@@ -101,7 +120,7 @@ def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
     endpoints = [
         e
         for e in apiservers(window)
-        if not apiserver_never_responded(window, e) or _is_pod_unready(window, e)
+        if not apiserver_never_responded(window, e) or pod_readiness(window, e) is False
     ]
     unready = {e: status for e in endpoints if (status := _unready_status(window, e))}
     all_polled = len(apiservers(window)) >= len(pods(window, APISERVER))
@@ -112,7 +131,7 @@ def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
         and all(etcd_failed for _, _, etcd_failed in unready.values())
     ):
         yield _etcd_unavailable_finding(
-            len(unready), window.now - max(since for since, _, _ in unready.values())
+            window, [*unready], window.now - max(since for since, _, _ in unready.values())
         )
         return
     timeout = limits["all"] if none_ready else limits["one"]
@@ -123,10 +142,11 @@ def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
         name = apiserver_name(window, endpoint)
         if elapsed_seconds < threshold:
             continue
+        healthy = healthy_members_out_of_use(window, endpoint) if etcd_failed else ()
         yield Finding(
             apiserver_subject(window, endpoint),
             Severity.CRITICAL if none_ready else Severity.WARNING,
-            f"API server {name} {reason}"
+            f"API server {name} {_describe_path(window, endpoint) if healthy else reason}"
             + (", and no other is ready" if none_ready and len(endpoints) > 1 else ""),
             (
                 Evidence(
@@ -134,16 +154,32 @@ def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
                 ),
             ),
             confidence=0.95,
+            variant=_ETCD_IS_HEALTHY if healthy else "",
         )
 
 
-def _etcd_unavailable_finding(server_count: int, elapsed_seconds: float) -> Finding:
+def _describe_path(window: Window, endpoint: str) -> str:
+    pod = apiserver_pod(window, endpoint)
+    if pod is None or not (urls := pod.flag("etcd-servers")):
+        return "cannot reach etcd, which is healthy"
+    addresses = join_with_and([url.rpartition("://")[2] for url in urls.split(",")])
+    if len(members_used_by(window, pod) or ()) == 1:
+        return f"cannot reach its member at {addresses}, which is healthy"
+    return f"cannot reach etcd at {addresses}, although the members are healthy"
+
+
+def _etcd_unavailable_finding(
+    window: Window, endpoints: list[str], elapsed_seconds: float
+) -> Finding:
+    healthy = all(healthy_members_out_of_use(window, endpoint) for endpoint in endpoints)
+    reason = ", which is healthy" if healthy else ": no quorum, down or unreachable"
     return Finding(
         CLUSTER,
         Severity.CRITICAL,
-        f"None of {server_count} API servers can use etcd: no quorum, down or unreachable",
+        f"None of {len(endpoints)} API servers can use etcd{reason}",
         (Evidence("unready_for", round(elapsed_seconds), "s", 0.0, APISERVER_HEALTH.source),),
         confidence=0.95,
+        variant=_ETCD_IS_HEALTHY if healthy else "",
     )
 
 
@@ -175,12 +211,6 @@ def _unready_status(window: Window, endpoint: str) -> tuple[float, str, bool] | 
     failing = ", ".join(state.failing[:4]) or "no check named"
     reason = f"is not ready: {failing} fail{'s' if len(state.failing) == 1 else ''}"
     return since, reason, etcd_failed
-
-
-def _is_pod_unready(window: Window, endpoint: str) -> bool:
-    """Return whether Kubernetes reports the API server's pod as not ready."""
-    name = endpoint.removeprefix(APISERVER_PREFIX)
-    return any(p.node == name and not p.ready for p in pods(window, APISERVER))
 
 
 @detector(
@@ -234,7 +264,7 @@ def apiserver_etcd_slow(window: Window, limits: Limits) -> Iterator[Finding]:
             severity,
             f"API server {apiserver_name(window, endpoint)} waits"
             f" {duration(wait_seconds)} (p99) for"
-            f" {operation} requests to etcd{_describe_other_affected(window, endpoint, slowest)}"
+            f" {operation} requests to etcd{describe_other_affected(window, endpoint, slowest)}"
             + _describe_etcd_latency(window, wait_seconds, etcd_seconds),
             (
                 Evidence(
@@ -248,11 +278,6 @@ def apiserver_etcd_slow(window: Window, limits: Limits) -> Iterator[Finding]:
             ),
             confidence=0.85 if etcd_seconds else 0.75,
         )
-
-
-def _describe_other_affected(window: Window, endpoint: str, affected: Iterable[str]) -> str:
-    others = sorted(apiserver_name(window, other) for other in affected if other != endpoint)
-    return f", also on {join_with_and(others)}" if others else ""
 
 
 def _check_operation_latency(
@@ -346,7 +371,10 @@ def _describe_etcd_latency(window: Window, wait_seconds: float, etcd_seconds: fl
     impact="Deployments, status updates and lease renewals through this API server fail."
     " Controllers retry, so most changes are late, not lost.",
     runbook=(
-        Step("See which codes it returns.", "kubectl get --raw /metrics | grep request_total"),
+        Step(
+            "See which codes it returns.",
+            "kubectl --server {apiserver_url} get --raw /metrics | grep request_total",
+        ),
         Step(
             "Find etcd's errors in its log.",
             f"crictl logs {_NEWEST_CONTAINER} 2>&1 | grep etcdserver",
@@ -381,7 +409,7 @@ def apiserver_writes_failing(window: Window, limits: Limits) -> Iterator[Finding
             f"{failures.now:.0%} of writes through API server"
             f" {apiserver_name(window, endpoint)} fail"
             f" ({max(failures.per_second, 0.1):.1f}/s)"
-            f"{_describe_other_affected(window, endpoint, failing)}",
+            f"{describe_other_affected(window, endpoint, failing)}",
             without_none(
                 Evidence(
                     "apiserver_write_errors",

@@ -6,8 +6,10 @@ from etcdscope.detect.causality import on_contained_subject
 from etcdscope.detect.detector import Advice, detector, without_none
 from etcdscope.detect.facts.apiservers import (
     any_apiserver_ready,
+    apiserver_never_responded,
     apiserver_on_node,
     health,
+    pod_readiness,
     write_failure_rates,
 )
 from etcdscope.detect.facts.nodes import (
@@ -24,6 +26,7 @@ from etcdscope.model.incident import Step
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal_kubernetes import (
     APISERVER_HEALTH,
+    APISERVER_START,
     KUBE_ASKED,
     KUBE_LEASES,
     KUBE_NODES,
@@ -55,6 +58,7 @@ STALLED_WRITE_FAILURE_RATIO = 0.5
 # retry backoff was measured at 70 s with kubeadm 1.34.
 KUBELET_RECONNECT_SECONDS = 120.0
 
+_KUBELET_SILENT = "the kubelet is silent"
 _CHECK_ONE_NODE = (
     Step(
         "Check whether the kubelet of the node is running.",
@@ -224,6 +228,14 @@ def _single_node_finding(window: Window, lease: NodeLease, stale_count: int, tot
     closes_after=12.0,
     impact="Kubernetes starts no pods there, and after five minutes moves its pods to other nodes.",
     runbook=(Step("See the node's conditions.", "kubectl describe node {node}"),),
+    runbook_variants={
+        _KUBELET_SILENT: (
+            Step(
+                "If {node} is up, check there whether its kubelet runs.", "systemctl status kubelet"
+            ),
+            Step("Read why it stopped, or cannot report.", "journalctl -u kubelet -n 50"),
+        ),
+    },
 )
 def node_not_ready(window: Window, limits: Limits) -> Iterator[Finding]:
     """A Kubernetes node is not ready.
@@ -250,11 +262,23 @@ def _is_waiting_for_local_apiserver(window: Window, node: Node) -> bool:
     if (poll := apiserver_on_node(window, node.name)) is None:
         return False
     states = window.values(poll.endpoint, APISERVER_HEALTH, over=KUBELET_RECONNECT_SECONDS)
-    recently_recovered = not poll.failure and poll.since > max(
-        window.now - KUBELET_RECONNECT_SECONDS, node.ready_since
-    )
-    unready = any(isinstance(state, Health) and not state.ready for state in states)
-    return poll.failure is Failure.REFUSED or unready or recently_recovered
+    if any(isinstance(state, Health) and not state.ready for state in states):
+        return True
+    if apiserver_never_responded(window, poll.endpoint):
+        return poll.failure is Failure.REFUSED and pod_readiness(window, poll.endpoint) is False
+    if poll.failure:
+        return poll.failure is Failure.REFUSED
+    # A first poll also begins a run of successes, but is no recovery.
+    polled_at = window.columns(poll.endpoint, APISERVER_HEALTH).times
+    interrupted = bool(polled_at) and polled_at[0] < poll.since
+    back_at = poll.since if interrupted else window.number(poll.endpoint, APISERVER_START) or 0.0
+    return back_at > max(window.now - KUBELET_RECONNECT_SECONDS, node.ready_since)
+
+
+def _has_ready_apiserver(window: Window, node: Node) -> bool:
+    poll = apiserver_on_node(window, node.name)
+    report = health(window, poll.endpoint) if poll and not poll.failure else None
+    return report is not None and report.ready
 
 
 def _unready_node_finding(window: Window, node: Node, leases: Leases | None) -> Finding:
@@ -277,7 +301,11 @@ def _unready_node_finding(window: Window, node: Node, leases: Leases | None) -> 
     # A kubelet that stops reporting may still be running. On a kubeadm control-plane node, it
     # connects only to the local API server, and cannot report while that is down.
     awaits_apiserver = node.ready == "Unknown" and _is_waiting_for_local_apiserver(window, node)
-    suffix = "; its API server was unavailable" if awaits_apiserver else suffix
+    is_silent = node.ready == "Unknown" and not awaits_apiserver
+    if awaits_apiserver:
+        suffix = "; its API server was unavailable"
+    elif is_silent and _has_ready_apiserver(window, node):
+        suffix = ", although its API server is ready"
     return Finding(
         Subject("node", node.name),
         Severity.WARNING
@@ -297,4 +325,5 @@ def _unready_node_finding(window: Window, node: Node, leases: Leases | None) -> 
         ),
         ruled_out=ruled_out if leases else (),
         confidence=0.95,
+        variant=_KUBELET_SILENT if is_silent else "",
     )

@@ -1,0 +1,104 @@
+"""Whether an API server can use its storage, and the evidence for why it cannot."""
+
+from collections.abc import Iterator
+
+from msgspec import Struct
+
+from etcdscope.detect.facts import logs
+from etcdscope.detect.facts.apiservers import (
+    apiserver_pod,
+    apiserver_url,
+    fails_etcd_check,
+    health,
+)
+from etcdscope.detect.facts.hashes import under_corrupt_alarm
+from etcdscope.detect.facts.health import missing_evidence
+from etcdscope.detect.facts.leader import leader_reported_by
+from etcdscope.detect.facts.liveness import is_up
+from etcdscope.detect.facts.nodes import apiserver_name, apiservers, binding_of, members_used_by
+from etcdscope.model.signal import LINEARIZABLE_OK, PROCESS_START
+from etcdscope.model.signal_kubernetes import (
+    APISERVER_DECRYPT_FAILURES,
+    APISERVER_FAILED_LISTS,
+    APISERVER_HEALTH,
+    APISERVER_START,
+)
+from etcdscope.model.text.addresses import host_of, is_loopback
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.logs import CONNECTION_REJECTED, LogEvent
+
+# /readyz waits this long for etcd, and a member may be polled only as often.
+_READYZ_SECONDS = 2.0
+# After a fault of its member, an API server must reconnect, and be polled again.
+_RECONNECT_SECONDS = 20.0
+# gRPC waits for up to 120 s and a jitter of 20 % before it connects again.
+_BACKOFF_SECONDS = 150.0
+
+
+class Rejection(Struct, frozen=True):
+    """A line in the log of ``writer`` about a client certificate that it did not accept."""
+
+    writer: str
+    event: LogEvent
+
+
+def lacks_etcd(window: Window, endpoint: str) -> bool:
+    report = health(window, endpoint)
+    return report is not None and fails_etcd_check(report)
+
+
+def healthy_members_out_of_use(window: Window, endpoint: str) -> tuple[str, ...]:
+    """Return the members of an API server that fails its etcd check, if all of them serve.
+
+    Where its --etcd-servers are unknown or lead to a proxy, these are all voters.
+    """
+    if not lacks_etcd(window, endpoint) or missing_evidence(window) or under_corrupt_alarm(window):
+        return ()
+    pod = apiserver_pod(window, endpoint)
+    members = (pod and members_used_by(window, pod)) or tuple(m.id for m in window.voters)
+    asked_at = window.columns(endpoint, APISERVER_HEALTH).newest.at - 2 * _READYZ_SECONDS
+    return members if all(_serves(window, member, asked_at) for member in members) else ()
+
+
+def _serves(window: Window, member: str, since: float) -> bool:
+    return (
+        is_up(window, member)
+        and any(voter.id == member for voter in window.voters)
+        and (window.last_response_at(member) or 0.0) >= since
+        and leader_reported_by(window, member) != ""
+        and all(window.numbers(member, LINEARIZABLE_OK, over=_RECONNECT_SECONDS))
+        and (window.number(member, PROCESS_START) or 0.0) < window.now - _RECONNECT_SECONDS
+    )
+
+
+def certificate_rejections(window: Window, endpoint: str) -> Iterator[Rejection]:
+    """Yield the rejections of connections from the host of an API server that lacks etcd."""
+    if not lacks_etcd(window, endpoint):
+        return
+    pod, host = apiserver_pod(window, endpoint), host_of(apiserver_url(window, endpoint))
+    addresses = {host, pod.address if pod else ""} - {""}
+    local = binding_of(window, apiserver_name(window, endpoint))
+    for writer in logs.writers(window):
+        same_host = local.member.id == writer if local else is_loopback(host)
+        for event in logs.events(window, writer, CONNECTION_REJECTED, within=_BACKOFF_SECONDS):
+            client = event.client.strip("[]")
+            from_there = client in addresses or (same_host and is_loopback(client))
+            if from_there and _is_about_a_client_certificate(event):
+                yield Rejection(writer, event)
+
+
+def _is_about_a_client_certificate(event: LogEvent) -> bool:
+    """Older releases do not name the port, and a peer port may reject etcdscope's authority."""
+    if "x509" not in event.error or "peer" in event.text:
+        return False
+    return "client" in event.text or "expired" in event.error
+
+
+def decryption_in_doubt(window: Window) -> bool:
+    """Return whether a first scrape shows failures, and only the next shows if they go on."""
+    return any(
+        len(window.points(endpoint, APISERVER_START)) == 1
+        and window.keys(endpoint, APISERVER_DECRYPT_FAILURES)
+        and window.keys(endpoint, APISERVER_FAILED_LISTS)
+        for endpoint in apiservers(window)
+    )
