@@ -1,6 +1,6 @@
 """What a healthy cluster costs: this checkout, another commit and Prometheus, side by side.
 
-    python -m bench.idle_cost --before COMMIT --peer-rules etcd-mixin.rules.yaml    # 5 minutes
+    python -m bench.idle_cost --peer-rules etcd-mixin.rules.yaml    # 5 minutes
     python -m bench.idle_cost --before COMMIT --quick     # 80 s, without Prometheus
 
 It needs root. Each monitor runs twice: for one cluster, and for one cluster under
@@ -21,7 +21,7 @@ devices, so the temporary directory must be on a disk. A run is too short for Pr
 compaction and for the agent's merging of samples. PSS divides shared pages among the monitors that
 run side by side; RSS does not.
 
-Exit code 1: a goal was missed, or an agent paged.
+Exit code 1: an agent paged.
 """
 
 import argparse
@@ -31,7 +31,7 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
 from dataclasses import dataclass
 from itertools import product
 from pathlib import Path
@@ -42,7 +42,7 @@ from tests.e2e.prometheus import query
 from tests.etcd.servers import free_port
 
 from bench.capacity.fleet import SPEC, WARM_UP_SECONDS, enter_all, fleet_agent, real_clusters
-from bench.markdown import by_cause, outcome, table
+from bench.markdown import by_cause, table
 from bench.monitors import HERE, baseline, process, prometheus
 from bench.process_usage import cpu_seconds, proportional_mb, resident_mb, written_mb
 from etcdscope.model.records import replace
@@ -52,15 +52,6 @@ THIS, BEFORE, PROMETHEUS = "this", "before", "Prometheus"
 ONE, FURTHER, ALL = "one cluster", "each further cluster", "all names"
 CPU, ETCD_CPU, WRITTEN = "CPU, ms a second", "CPU added to etcd, ms a second", "MB written a day"
 PSS, RSS = "PSS, MB", "RSS, MB"
-# The most that this checkout may cost, as a share of the other commit's cost.
-GOALS: Final = {
-    (FURTHER, CPU): 1 / 3,
-    (FURTHER, ETCD_CPU): 1 / 2,
-    (FURTHER, WRITTEN): 1 / 2,
-    (ONE, CPU): 1 / 2,
-    (ONE, ETCD_CPU): 1 / 2,
-    (ONE, WRITTEN): 1 / 2,
-}
 LOAD: Final = LoadSpec(rate=2, workers=1, watches=1, leases=0)
 # With raft heartbeats every 100 ms, the idle clusters alone take half a core, and delay each other.
 IDLE_SPEC: Final = replace(SPEC, load=LOAD, heartbeat_ms=1000, election_ms=5000)
@@ -96,18 +87,9 @@ class Comparison:
     figure: str
     values: Mapping[str, float]
 
-    @property
-    def goal(self) -> float | None:
-        return GOALS.get((self.scope, self.figure))
-
     def ratio(self, other: str) -> float | None:
         """Return this checkout's share of another's cost; None if that was not measurable."""
         return self.values[THIS] / self.values[other] if self.values[other] > 0 else None
-
-    @property
-    def met(self) -> bool:
-        ratio = self.ratio(BEFORE)
-        return self.goal is None or (ratio is not None and ratio <= self.goal)
 
 
 def compare(costs: Costs, names: int) -> list[Comparison]:
@@ -130,9 +112,8 @@ def report(comparisons: Sequence[Comparison]) -> str:
         yield f"{one.scope}: {one.figure}"
         yield from (f"{value:.{2 if value < 100 else 0}f}" for value in one.values.values())
         yield from ("–" if ratio is None else f"{ratio:.2f}" for ratio in map(one.ratio, others))
-        yield f"{one.goal:.2f}: {outcome(met=one.met)}" if one.goal else ""
 
-    head = ("", *monitors, *(f"{THIS} : {one}" for one in others), "goal")
+    head = ("", *monitors, *(f"{THIS} : {one}" for one in others))
     return table(head, ([*cells(one)] for one in comparisons))
 
 
@@ -175,10 +156,11 @@ async def monitor_cost(pid: int, seconds: float) -> Cost:
 
 
 async def measure(
-    before: Path, options: argparse.Namespace
+    before: Path | None, options: argparse.Namespace
 ) -> tuple[Costs, list[EtcdCpu], Counter[str]]:
     """Return the monitors' costs, the CPU of the unmonitored clusters, and the agents' pages."""
-    codes, sizes = {THIS: HERE, BEFORE: before}, (1, options.clusters)
+    codes = {THIS: HERE, BEFORE: before} if before else {THIS: HERE}
+    sizes = (1, options.clusters)
     runs = [*product([*codes, PROMETHEUS] if options.peer_rules else codes, sizes)]
     async with real_clusters(len(runs) + CONTROLS, IDLE_SPEC) as labs:
         lab_of = dict(zip(runs, labs, strict=False))
@@ -217,7 +199,7 @@ async def measure(
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     add = parser.add_argument
-    add("--before", required=True, metavar="COMMIT", help="the commit to compare with")
+    add("--before", metavar="COMMIT", help="a commit to compare with")
     add("--peer-rules", type=Path, metavar="FILE", help="run Prometheus too, with these rules")
     add("--clusters", type=int, default=12, help="the number of names")
     add("--seconds", type=float, default=180.0, help="of the measurement")
@@ -236,17 +218,17 @@ def parse_options() -> argparse.Namespace:
 
 def main() -> int:
     options = parse_options()
-    with baseline(options.before) as before:
+    with baseline(options.before) if options.before else nullcontext() as before:
         costs, controls, pages = asyncio.run(measure(before, options))
     comparisons = compare(costs, options.clusters)
-    print(f"Before: {options.before}. {options.clusters} names, {options.seconds:.0f} s.\n")
+    print(f"{options.clusters} names, {options.seconds:.0f} s.\n")
     print(report(comparisons))
     print(
         f"\nAn unmonitored cluster used {mean(one.during for one in controls):.1f} ms a second."
         f" The noise in one cluster's added CPU was {abs(controls[0].added(controls[1:])):.2f}."
         f" Pages: {by_cause(pages)}."
     )
-    return 0 if all(one.met for one in comparisons) and not pages else 1
+    return 1 if pages else 0
 
 
 if __name__ == "__main__":

@@ -58,11 +58,6 @@ async def process(*argv: str) -> AsyncIterator[Process]:
         await running.wait()
 
 
-def watch(lab: Lab) -> tuple[str, ...]:
-    """Return the command that watches the lab."""
-    return (ETCDSCOPE, "watch", "--json", "--endpoints", lab.endpoints[0])
-
-
 def prometheus(lab: Lab, names: int, rules: Path, folder: Path, port: int) -> tuple[str, ...]:
     """Return the command of a Prometheus with these rules that scrapes the lab by each name."""
     config = folder / "prometheus.yml"

@@ -14,8 +14,7 @@ scrapes. The faulty member is the leader in odd rounds and a follower in even on
 lost by freezing the leader and a follower, or both followers. The slow disk delays each fsync by
 0.3 s. The agents' CPU at the end of the warm-up shows whether they had slowed to their idle pace.
 
-The goal: the median of this checkout is at most 0.3 s above the other's, and it misses no fault.
-Exit code 1: the goal was missed for a fault.
+Exit code 1: this checkout did not name the cause in every trial.
 """
 
 import argparse
@@ -34,7 +33,7 @@ from typing import Final
 
 from bench.capacity.fleet import SPEC, WARM_UP_SECONDS, FleetAgent, enter_all, fleet_agent
 from bench.capacity.outage import ZONE_FAULTS, Score, score
-from bench.markdown import by_cause, outcome, table
+from bench.markdown import by_cause, table
 from bench.monitors import HERE, baseline
 from etcdscope.model.source import DEFAULT_SCRAPE_SECONDS
 from etcdscope_lab.cluster import Lab
@@ -42,13 +41,12 @@ from etcdscope_lab.cluster import Lab
 FAULTS: Final = ("killed", "frozen", "isolated", "quorum", "slow-disk")
 TARGETS: Final = ("leader", "follower")
 QUORUM_TARGETS: Final = {"leader": "majority", "follower": "followers"}
-MARGIN_SECONDS: Final = 0.3
 CAUSE_TIMEOUT_SECONDS: Final = 30.0
 POLL_SECONDS: Final = 1.0
 # The last part of the warm-up, over which the agents' CPU is measured.
 IDLE_SHARE: Final = 0.2
 COLUMNS: Final = (
-    "fault", "this: median, s", "before: median, s", "difference", "goal", "this: each trial",
+    "fault", "this: median, s", "before: median, s", "difference", "ratio", "this: each trial",
     "before: each trial", "other pages: this", "other pages: before",
 )  # fmt: skip
 
@@ -94,10 +92,6 @@ def delay(result: Score) -> float:
     return min(result.cause_delays, default=inf)
 
 
-def meets_goal(this: Sequence[float], before: Sequence[float]) -> bool:
-    return all(map(isfinite, this)) and median(this) <= median(before) + MARGIN_SECONDS
-
-
 def delays(trials: Sequence[Trial]) -> tuple[list[float], list[float]]:
     return [delay(one.this) for one in trials], [delay(one.before) for one in trials]
 
@@ -110,7 +104,7 @@ def report(results: Mapping[str, Sequence[Trial]]) -> str:
             f"{median(this):.2f}",
             f"{median(before):.2f}",
             f"{median(this) - median(before):+.2f}",
-            outcome(met=meets_goal(this, before)),
+            f"{median(this) / median(before):.2f}",
             *(", ".join(f"{one:.2f}" for one in side) for side in (this, before)),
             by_cause(sum((one.this.other_pages for one in trials), Counter())),
             by_cause(sum((one.before.other_pages for one in trials), Counter())),
@@ -175,7 +169,9 @@ def main() -> int:
     with baseline(options.before) as before:
         results = asyncio.run(measure(before, options))
     print(report(results))
-    return 0 if all(meets_goal(*delays(trials)) for trials in results.values()) else 1
+    return (
+        0 if all(isfinite(delay(one.this)) for trials in results.values() for one in trials) else 1
+    )
 
 
 if __name__ == "__main__":

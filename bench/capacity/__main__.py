@@ -1,17 +1,12 @@
 """How many clusters fit on one core, in health and when every cluster loses a member. Needs root.
 
-    python -m bench.capacity --before COMMIT          # three times the commit's capacity
-    python -m bench.capacity --before-clusters 40     # the same, if that capacity is known
     python -m bench.capacity --clusters 60 --faults quorum --seconds 600
-    python -m bench.capacity --clusters 16 --before COMMIT --both
+    python -m bench.capacity --clusters 16 --before COMMIT
 
 Three real clusters of three members, with mutual TLS and a light load, stand behind all names. Each
 name is polled and evaluated separately. The agent runs `serve` with a data directory, and cannot
 see the members' processes. It has the first core, and all else the others. If those are
 fully busy in an outage, etcd was late too, and the delays are not the agent's alone.
-
-A commit's capacity is the number of healthy clusters at which it uses 45 % of a core. A short run
-with twelve clusters estimates it, and a second run at that size corrects the estimate.
 
 Each fault hits the same member of every cluster, after the warm-up time has passed in health. The
 goal: every cluster pages within 5 s and has the right cause within 10 s, and there is no other page
@@ -40,19 +35,11 @@ from bench.monitors import HERE, baseline
 from bench.process_usage import resident_mb
 from etcdscope_lab.cluster import Lab
 
-CAPACITY_CPU_PERCENT: Final = 45.0
-GROWTH_FACTOR: Final = 3
-# Enough for the agent's fleet intervals.
-CALIBRATION_CLUSTERS: Final = 12
 COLUMNS: Final = (
     "agent", "clusters", "state", "CPU, % of a core", "etcd's cores, % busy", "RSS, MB",
     "paged: clusters; median; slowest", "right cause: clusters; median; slowest",
     "provisional causes", "other pages", "goal",
 )  # fmt: skip
-
-
-def capacity(clusters: int, cpu_percent: float) -> int:
-    return max(1, round(clusters * CAPACITY_CPU_PERCENT / cpu_percent))
 
 
 def summary(delays: Sequence[float]) -> str:
@@ -81,18 +68,6 @@ class Benchmark:
     prefix: Sequence[str]
     options: argparse.Namespace
 
-    async def calibrate(self, code: Path) -> int:
-        """Return the capacity of a checkout."""
-        size, warm_up, seconds = CALIBRATION_CLUSTERS, self.options.warm_up, self.options.healthy
-        for share in (0.5, 1.0):  # The first run only estimates.
-            async with fleet_agent(code, self.labs, size, self.prefix) as agent:
-                await asyncio.sleep(share * warm_up)
-                cpu = await agent.cpu_percent(share * seconds)
-            print(f"{self.options.before} uses {cpu:.1f} % of a core for {size} clusters.")
-            size = capacity(size, cpu)
-        print(f"Its capacity is {size} clusters.\n", flush=True)
-        return size
-
     async def measure(self, label: str, code: Path, size: int) -> bool:
         """Print a row for the healthy fleet and one for each outage; return whether all passed."""
         options = self.options
@@ -116,13 +91,10 @@ async def run(before: Path | None, options: argparse.Namespace) -> bool:
     prefix, passed = reserve_agent_core(), True
     async with real_clusters(options.real) as labs:
         benchmark = Benchmark(labs, prefix, options)
-        sizes = options.clusters or [
-            GROWTH_FACTOR * (options.before_clusters or await benchmark.calibrate(before or HERE))
-        ]
         print(table(COLUMNS, ()))
-        for size in sizes:
+        for size in options.clusters:
             passed &= await benchmark.measure("this", HERE, size)
-            if before and options.both:
+            if before:
                 await benchmark.measure(options.before, before, size)
     return passed
 
@@ -130,20 +102,14 @@ async def run(before: Path | None, options: argparse.Namespace) -> bool:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     add = parser.add_argument
-    add("--before", metavar="COMMIT", help="the commit whose capacity sets the size of the fleet")
-    add("--before-clusters", type=int, help="that capacity, if it is known")
-    add("--clusters", type=int, nargs="+", help="sizes of the fleet, regardless of any capacity")
-    add("--both", action="store_true", help="put the other commit through the outages too")
+    add("--clusters", type=int, nargs="+", default=[63], help="sizes of the fleet")
+    add("--before", metavar="COMMIT", help="put this commit through the same outages")
     add("--real", type=int, default=3, help="real clusters behind the names")
     add("--faults", nargs="*", choices=ZONE_FAULTS, default=["killed", "frozen"])
     add("--seconds", type=float, default=15.0, help="of each outage")
     add("--healthy", type=float, default=20.0, help="seconds over which healthy CPU is measured")
     add("--warm-up", type=float, default=WARM_UP_SECONDS, help="healthy seconds between the steps")
     options = parser.parse_args()
-    if not (options.before or options.before_clusters or options.clusters):
-        parser.error("set the size of the fleet with --before, --before-clusters or --clusters")
-    if options.both and not options.before:
-        parser.error("--both needs --before")
     with baseline(options.before) if options.before else nullcontext() as before:
         return 0 if asyncio.run(run(before, options)) else 1
 

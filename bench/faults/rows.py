@@ -58,7 +58,7 @@ class Harm:
 
 
 class Haste(Enum):
-    """How soon it should be reported; the value is our own goal in seconds (docs/benchmarks.md)."""
+    """How soon it should be reported; the value is our own goal in seconds."""
 
     HARD = 2
     SOFT = 10

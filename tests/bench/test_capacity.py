@@ -4,7 +4,6 @@ from datetime import UTC, datetime
 from math import isnan
 
 import pytest
-from bench.capacity.__main__ import capacity
 from bench.capacity.memory import late_growth, verdict
 from bench.capacity.outage import Score, score
 from bench.watcher import Line
@@ -68,10 +67,6 @@ def test_one_silent_cluster_misses_the_goal():
 
     assert result.cause_delays == [1]
     assert not result.met
-
-
-def test_capacity_is_the_size_at_45_percent_of_a_core():
-    assert capacity(12, 13.5) == 40
 
 
 @pytest.mark.parametrize(

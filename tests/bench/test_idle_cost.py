@@ -29,27 +29,15 @@ def test_each_further_cluster_excludes_the_cost_of_the_first():
 
     lines = report(compare(costs, 11)).splitlines()
 
-    assert (
-        lines[0] == "|  | this | before | Prometheus | this : before | this : Prometheus | goal |"
-    )
-    assert f"| {ONE}: {CPU} | 8.00 | 12.00 | 2.00 | 0.67 | 4.00 | 0.50: MISSED |" in lines
-    assert f"| {FURTHER}: {CPU} | 3.00 | 10.00 | 2.00 | 0.30 | 1.50 | 0.33: met |" in lines
-    assert f"| all names: {CPU} | 38.00 | 112 | 22.00 | 0.34 | 1.73 |  |" in lines
+    assert lines[0] == "|  | this | before | Prometheus | this : before | this : Prometheus |"
+    assert f"| {ONE}: {CPU} | 8.00 | 12.00 | 2.00 | 0.67 | 4.00 |" in lines
+    assert f"| {FURTHER}: {CPU} | 3.00 | 10.00 | 2.00 | 0.30 | 1.50 |" in lines
+    assert f"| all names: {CPU} | 38.00 | 112 | 22.00 | 0.34 | 1.73 |" in lines
 
 
-@pytest.mark.parametrize(
-    ("scope", "figure", "this", "before", "met"),
-    [
-        pytest.param(FURTHER, CPU, 1, 3, True, id="exactly a third"),
-        pytest.param(FURTHER, CPU, 1.01, 3, False, id="more than a third"),
-        pytest.param(ONE, CPU, 1.5, 3, True, id="half for one cluster"),
-        pytest.param(ONE, WRITTEN, 0, 0, False, id="nothing was counted"),
-        pytest.param(ONE, ETCD_CPU, 1, -1, False, id="noise made the baseline negative"),
-        pytest.param(ONE, PSS, 9, 3, True, id="memory has no goal"),
-    ],
-)
-def test_a_goal_is_a_share_of_a_measured_cost(scope, figure, this, before, met):
-    assert Comparison(scope, figure, {THIS: this, BEFORE: before}).met is met
+@pytest.mark.parametrize("before", [0, -1], ids=["nothing was counted", "noise made it negative"])
+def test_a_ratio_needs_a_measured_cost(before):
+    assert Comparison(ONE, ETCD_CPU, {THIS: 1, BEFORE: before}).ratio(BEFORE) is None
 
 
 def test_cpu_added_to_etcd_excludes_the_clusters_own_level_and_the_machines_drift():

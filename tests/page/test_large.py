@@ -1,4 +1,4 @@
-"""The page with many charts, clusters and incidents. ``bench.page`` measures their cost."""
+"""The page with many charts, clusters and incidents."""
 
 import asyncio
 import time
