@@ -71,5 +71,11 @@ def test_the_readme_has_commands_and_lists_every_page():
     assert [page.name for page in MANUAL if f"docs/{page.name}" not in readme.read_text()] == []
 
 
+def test_the_index_lists_every_page():
+    index = (ROOT / "docs/README.md").read_text()
+
+    assert [page.name for page in MANUAL if f"]({page.name}" not in index] == ["README.md"]
+
+
 def test_the_command_reference_is_current():
     assert commands_page.PAGE.read_text() == commands_page.page(), "run make docs"
