@@ -98,7 +98,7 @@ CHAPTERS = (
     ),
     Chapter(
         "etcdscope itself",
-        ("monitor",),
+        ("monitor", "presence"),
         "blind spots, and whether the agent itself is healthy",
     ),
 )

@@ -144,7 +144,8 @@ async def _open_shared(
     clock = SystemClock()
     history = await stack.enter_async_context(open_history(settings, shared=bool(relay)))
     reader = await stack.enter_async_context(open_reader(settings, history, clock))
-    outbox = make_outbox(settings, clock) if (serves or settings.receivers) and not relay else None
+    notifies = (serves or settings.receivers) and not relay
+    outbox = make_outbox(settings, clock, serves=serves) if notifies else None
     if history and relay:
         relay.events_written = history.events_written
     if history and outbox:

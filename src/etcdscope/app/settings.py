@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 _NOT_OF_POLLING = frozenset({
     "data_dir", "history_from", "record", "listen", "token", "write_token", "receivers",
     "external_url", "registry", "also", "prometheus", "shares", "own_health", "workers", "agents",
-    "limits", "acceptances", "labels", "discovers", "problems",
+    "limits", "acceptances", "labels", "discovers", "problems", "partner",
 })  # fmt: skip
 
 
@@ -94,6 +94,7 @@ class Settings:
     write_token: str = field(default="", repr=False)
     receivers: tuple["ReceiverOptions", ...] = ()
     external_url: str = ""
+    partner: str = ""  # the URL of the other agent of a pair
     logs: tuple["LogSettings", ...] = ()
     node_exporters: Mapping[str, str] = field(default_factory=dict)
     name: str = ""

@@ -9,7 +9,14 @@ from typing import TYPE_CHECKING
 from etcdscope.app.settings import Settings
 from etcdscope.model.protocols import Clock, StoreError
 from etcdscope.model.reading import Observation
-from etcdscope.model.signal import SINK_DROPPED, SINK_FAILING, STORE_FAILING
+from etcdscope.model.signal import (
+    MONITORING_GAP,
+    PARTNER_ABSENT,
+    PARTNER_UNEXPLAINED,
+    SINK_DROPPED,
+    SINK_FAILING,
+    STORE_FAILING,
+)
 from etcdscope.monitoring.fleet import ClusterWatcher
 from etcdscope.runtime.threads import in_thread
 
@@ -107,9 +114,11 @@ def reconfigure_outbox(outbox: "Outbox", settings: Settings) -> None:
     for one in settings.clusters:
         outbox.describe(ClusterLabels(one.name, one.labels))
     outbox.router.external_url = settings.external_url
+    if outbox.pairing:
+        outbox.pairing.partner.client.use_token(settings.token)
 
 
-def make_outbox(settings: Settings, clock: Clock) -> "Outbox":
+def make_outbox(settings: Settings, clock: Clock, *, serves: bool) -> "Outbox":
     """Return the outbox, which notifies the receivers and keeps the silences."""
     from etcdscope.sinks.outbox import Outbox
     from etcdscope.sinks.queue_file import QueueFileError
@@ -121,6 +130,12 @@ def make_outbox(settings: Settings, clock: Clock) -> "Outbox":
         log.error("%s. Notifications wait in memory until the next start.", error)  # noqa: TRY400
         outbox = Outbox(queues, clock)
     outbox.router.external_url = settings.external_url
+    if settings.partner:
+        from etcdscope.app.partner import HttpPartner
+
+        outbox.serve(HttpPartner(settings.partner, settings.token))
+    elif serves:
+        outbox.serve(None)
     return outbox
 
 
@@ -169,7 +184,7 @@ async def _known(reader: "HistoryReader") -> Sequence[str]:
 def own_health(
     history: "History | None", outbox: "Outbox | Relay | None", clock: Clock
 ) -> Iterable[Observation]:
-    """Yield the health of the agent's own receivers and store."""
+    """Yield the health of the agent's own receivers, store and partner."""
     now = clock.now()
     for health in outbox.health() if outbox else ():
         since = health.failing_since
@@ -178,3 +193,10 @@ def own_health(
     if history:
         since = history.health().failing_since
         yield Observation(STORE_FAILING, now - since if since else 0.0)
+    if outbox:
+        presence = outbox.presence()
+        if presence.gap is not None:
+            yield Observation(MONITORING_GAP, presence.gap, presence.unasked)
+        if presence.partner:
+            yield Observation(PARTNER_ABSENT, presence.partner_absent, presence.partner)
+            yield Observation(PARTNER_UNEXPLAINED, presence.unexplained, presence.partner)

@@ -30,7 +30,15 @@ from etcdscope.model.records import replace
 from etcdscope.monitoring.fleet import PublishFactory, bugs_logged
 from etcdscope.runtime.clock import SystemClock
 from etcdscope.sinks.notification import closing_event
-from etcdscope.sinks.relay import ASSIGNMENT, HEALTH, Relayed, StillOpen, encode_frame, read_relayed
+from etcdscope.sinks.relay import (
+    ASSIGNMENT,
+    HEALTH,
+    PRESENCE,
+    Relayed,
+    StillOpen,
+    encode_frame,
+    read_relayed,
+)
 from etcdscope.sinks.tracking import ClusterLabels
 from etcdscope.surfaces.federation.agent import AgentAddress, RemoteAgent
 from etcdscope.surfaces.federation.server import serving_agents
@@ -195,7 +203,7 @@ async def supervise(
     clock = SystemClock()
     async with AsyncExitStack() as stack:
         await stack.enter_async_context(own_data_dir(settings))
-        outbox = make_outbox(settings, clock)
+        outbox = make_outbox(settings, clock, serves=True)
         folder = Path(stack.enter_context(TemporaryDirectory(prefix="etcdscope-")))
         pool = _Pool(settings, split, folder, outbox, named)
         agents = [worker.agent for worker in pool.workers]
@@ -332,4 +340,5 @@ async def _deliver(outbox: "Outbox", workers: Sequence[WorkerProcess]) -> None:
             for worker in workers:
                 if worker.assignment.settings.own_health:
                     worker.send(HEALTH + msgspec.msgpack.encode(outbox.health()))
+                    worker.send(PRESENCE + msgspec.msgpack.encode(outbox.presence()))
             await asyncio.sleep(REPORT_SECONDS)

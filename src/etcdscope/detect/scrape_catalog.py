@@ -13,7 +13,7 @@ from typing import Final
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector, DetectorFunction
 from etcdscope.detect.facts.scrapes import RESTART_GRACE_SECONDS
-from etcdscope.detect.families.agent import monitor, unseen
+from etcdscope.detect.families.agent import monitor, presence, unseen
 from etcdscope.detect.families.consensus import leadership, quorum, raft, split
 from etcdscope.detect.families.database import deletions, forecast, history, space
 from etcdscope.detect.families.disks import backend, disk, hang, upkeep
@@ -76,6 +76,8 @@ _UNCHANGED: Final = (
     leases.leases_piling,
     monitor.sink_failing,
     monitor.store_failing,
+    presence.monitoring_gap,
+    presence.partner_absent,
     quorum.quorum_margin_zero,
     quorum.voters_even,
     quorum.voters_too_many,

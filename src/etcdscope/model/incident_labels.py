@@ -14,10 +14,12 @@ PROTECTED_CAUSES: Final = frozenset({
     "alarm-corrupt", "data-diverged", "auth-diverged", "wal-corrupt", "backend-corrupt",
 })  # fmt: skip
 RECEIVER_FAILING: Final = "sink-failing"
+GAP_CAUSE: Final = "monitoring-gap"
 # The agent detects these while it evaluates its first cluster, but they belong to no cluster.
-AGENT_CAUSES: Final = frozenset(
-    {RECEIVER_FAILING, "store-failing", "monitor-starved", "monitor-paused"}
-)
+AGENT_CAUSES: Final = frozenset({
+    RECEIVER_FAILING, "store-failing", "monitor-starved", "monitor-paused",
+    GAP_CAUSE, "partner-absent",
+})  # fmt: skip
 
 
 def built_in_labels(incident: Incident, cluster_name: str) -> dict[str, str]:

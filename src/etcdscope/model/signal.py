@@ -418,6 +418,9 @@ PERSISTED = _self(FACT, "memory")
 # The time of a start, and the incidents that the agent continues from its previous run.
 RESUMED = _self(FACT, "resumed")
 STORE_FAILING = _self(SECONDS, "store_failing")
+MONITORING_GAP = _self(SECONDS, "monitoring_gap", by="partner")
+PARTNER_ABSENT = _self(SECONDS, "partner_absent", by="partner")
+PARTNER_UNEXPLAINED = _self(SECONDS, "partner_unexplained", by="partner")
 
 
 def by_metric(

@@ -5,7 +5,8 @@ import logging
 import random
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final
+from math import inf
+from typing import Any, Final, Protocol
 
 import msgspec
 
@@ -27,6 +28,8 @@ log = logging.getLogger(__name__)
 
 FIRST_RETRY_SECONDS: Final = 0.5
 MAX_RETRY_SECONDS: Final = 60.0
+# How often a message that waits for the partner is considered again.
+GATE_SECONDS: Final = 1.0
 INCIDENT_EVENTS: Final = frozenset({EventKind.OPENED, EventKind.CHANGED, EventKind.CLOSED})
 
 _notification_decoder: Final = msgspec.msgpack.Decoder(Notification)
@@ -136,6 +139,14 @@ class SinkHealth:
     dropped: int = 0
 
 
+class Gate(Protocol):
+    """Shares a chat with another agent. See ``pair/gate.py``."""
+
+    async def release(self, *, stopping: bool) -> int: ...
+    def as_reply(self, message: Notification) -> Notification: ...
+    def delivered(self, entries: Sequence[QueueEntry]) -> None: ...
+
+
 @dataclass(slots=True, eq=False)
 class Delivery:
     """Empties the queue of one receiver."""
@@ -153,6 +164,8 @@ class Delivery:
     name: str = ""
     receipts: ReceiptStore | None = None
     delivered_at: float | None = None
+    gate: Gate | None = None
+    _released_seq: float = inf
     _scheduler: Scheduler | None = None
     _stopping: bool = False
     _replaced: list[ReceiverQueue] = field(default_factory=list)
@@ -179,6 +192,16 @@ class Delivery:
             await receiver.close()
 
     @property
+    def entries(self) -> Sequence[QueueEntry]:
+        return self.queue[self.name].entries
+
+    def skip(self, entries: Sequence[QueueEntry]) -> None:
+        """Remove messages that the receiver has accepted from another agent."""
+        self.queue.remove(self.name, entries)
+        if self.receipts:
+            self.receipts.delivered(self.name, entries, in_summary=False)
+
+    @property
     def idle(self) -> bool:
         """Return whether waiting is pointless: everything is delivered, or the receiver fails."""
         pending = bool(self.queue[self.name].entries)
@@ -203,7 +226,9 @@ class Delivery:
                 await self._replaced.pop().close()
             appended = self.queue[self.name].appended
             appended.clear()
-            wait = self._select().due_at - self.clock.now()
+            if self.gate:
+                self._released_seq = await self.gate.release(stopping=self._stopping)
+            wait = self._seconds_until_due()
             if wait > 0 and not self._stopping:
                 await _wait_for_any(self.clock.sleep(wait), appended.wait())
                 continue
@@ -212,6 +237,13 @@ class Delivery:
                 await self._back_off()
             else:
                 await self._wait_for_messages()
+
+    def _seconds_until_due(self) -> float:
+        selection = self._select()
+        wait = selection.due_at - self.clock.now()
+        if self.entries and self.entries[-1].seq > self._released_seq:
+            return min(wait, GATE_SECONDS) if selection.pending else GATE_SECONDS
+        return wait
 
     async def deliver_once(self) -> None:
         """Try to deliver the next messages now; without any, let the receiver repeat itself."""
@@ -239,7 +271,8 @@ class Delivery:
 
     def _select(self) -> Selection:
         if self._scheduler:
-            return self._scheduler.select(self.queue[self.name].entries, self.clock.now())
+            released = (one for one in self.entries if one.seq <= self._released_seq)
+            return self._scheduler.select(released, self.clock.now())
         return Selection([*map(Pending, self.queue.first(self.name, self.receiver.batch))])
 
     def _is_summary(self, entries: Sequence[QueueEntry]) -> bool:
@@ -267,6 +300,8 @@ class Delivery:
             raise RefusedError(
                 f"queued by another version of etcdscope: {error}; dropped"
             ) from None
+        if self.gate:
+            messages = [*map(self.gate.as_reply, messages)]
         if self._is_summary(entries):
             messages = [Summary(tuple(messages))]
         try:
@@ -285,6 +320,8 @@ class Delivery:
         if not entries:
             return
         self.queue.remove(self.name, entries)
+        if self.gate:
+            self.gate.delivered(entries)
         self.delivered += len(entries)
         self.delivered_at = self.clock.now()
         if self.receipts and self.receiver.wants:

@@ -12,12 +12,15 @@ from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.sinks.compression import compress
 from etcdscope.sinks.deliver import Delivery, ReceiverQueue, SinkHealth
+from etcdscope.sinks.pair.pairing import Pairing
+from etcdscope.sinks.pair.partner import PartnerClient
 from etcdscope.sinks.queue import Bounds, Queue
 from etcdscope.sinks.queue_file import QueueFile
 from etcdscope.sinks.receipts import ReceiptStore
 from etcdscope.sinks.routing import Router
 from etcdscope.sinks.succession import fingerprint, successors
 from etcdscope.sinks.tracking import ClusterLabels
+from etcdscope.sinks.uptime import Presence, Uptime
 
 log = logging.getLogger(__name__)
 
@@ -52,6 +55,8 @@ class Outbox:
         self.receipts = ReceiptStore(self.queue)
         self.router = Router(self.queue, self.receipts)
         self.deliveries = [*map(self._delivery, by_name.values())]
+        self.uptime: Uptime | None = None
+        self.pairing: Pairing | None = None
         self._failed_names: set[str] = set()
         self._wakeup = asyncio.Event()
         saved_fingerprints = self.queue.load_records(_RECORD, dict[str, str]).get("", {})
@@ -60,6 +65,16 @@ class Outbox:
         for shared in saved_fingerprints.keys() - renamed.keys():
             self._split(shared, used_names={*renamed.values()})
         self._route(renamed, previous_names=saved_fingerprints)
+
+    def serve(self, partner: PartnerClient | None) -> None:
+        """Work for an agent, which should always run, alone or in a pair; call before ``run``."""
+        self.uptime = Uptime(self.queue)
+        if partner:
+            self.pairing = Pairing(partner, self.queue, self.router, self.deliveries, self.uptime)
+
+    def presence(self) -> Presence:
+        source = self.pairing or self.uptime
+        return source.presence() if source else Presence()
 
     def _delivery(self, receiver: ReceiverQueue) -> Delivery:
         return Delivery(receiver, self.queue, self.queue.clock, receipts=self.receipts)
@@ -147,6 +162,10 @@ class Outbox:
     def evaluated(self, incidents: Sequence[Incident]) -> None:
         """Take the open incidents of a cluster, which also proves that evaluation works."""
         self.refresh(incidents)
+        if self.uptime:
+            self.uptime.evaluated()
+            if not self.pairing:
+                self.uptime.measure_gap()
         for delivery in self.deliveries:
             if delivery.receiver.evaluated:
                 delivery.receiver.evaluated()
@@ -168,10 +187,12 @@ class Outbox:
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self.queue.run_writer())
+                if self.pairing:
+                    group.create_task(self.pairing.run())
                 while True:
                     for delivery in self.deliveries:
                         if delivery not in tasks:
-                            tasks[delivery] = group.create_task(delivery.run())
+                            tasks[delivery] = group.create_task(self._run_delivery(delivery))
                     if finished := next(filter(self._is_finished, self.deliveries), None):
                         tasks.pop(finished).cancel()
                         await self._remove(finished)
@@ -180,6 +201,11 @@ class Outbox:
         finally:
             for delivery in self.deliveries:
                 await delivery.close()
+
+    async def _run_delivery(self, delivery: Delivery) -> None:
+        if self.pairing:
+            self.pairing.attach(delivery)
+        await delivery.run()
 
     async def _next_tick(self) -> None:
         """Wait for a moment; without incidents and removed receivers, until something happens."""
@@ -213,6 +239,8 @@ class Outbox:
         """
         for delivery in self.deliveries:
             delivery.stop_pacing()
+        if self.uptime:
+            self.uptime.save()
         try:
             async with asyncio.timeout(seconds):
                 while not all(delivery.idle for delivery in self.deliveries):  # noqa: ASYNC110  # once, at the end

@@ -14,6 +14,7 @@ from etcdscope.model.incident import Event, Incident
 from etcdscope.sinks.deliver import SinkHealth, encode_event
 from etcdscope.sinks.outbox import FLUSH_SECONDS
 from etcdscope.sinks.tracking import ClusterLabels
+from etcdscope.sinks.uptime import Presence
 
 
 class StillOpen(msgspec.Struct, frozen=True):
@@ -25,7 +26,7 @@ class StillOpen(msgspec.Struct, frozen=True):
 
 Relayed = Event | bytes | StillOpen | ClusterLabels
 # The first byte of a frame from the agent, and of one from a worker.
-HEALTH, ASSIGNMENT = b"h", b"a"
+HEALTH, PRESENCE, ASSIGNMENT = b"h", b"p", b"a"
 _EVENT, _HISTORY, _RESUMED, _EVALUATED, _CLUSTER = b"e", b"h", b"r", b"o", b"c"
 _DECODE: Final[Mapping[bytes, Callable[[bytes], Any]]] = {
     _EVENT: msgspec.msgpack.Decoder(Event).decode,
@@ -57,6 +58,7 @@ class Relay:
         self._pipe = pipe
         self._reports = reports
         self._receivers: tuple[SinkHealth, ...] = ()
+        self._presence = Presence()
 
     def resume(self, incidents: Sequence[Incident]) -> None:
         """Pass on the incidents that are still open since the previous run."""
@@ -82,6 +84,9 @@ class Relay:
     def health(self) -> tuple[SinkHealth, ...]:
         return self._receivers
 
+    def presence(self) -> Presence:
+        return self._presence
+
     async def run(self) -> None:
         """Pass on events and take reports until cancelled. Errors: ``AgentGone``."""
         releasing = asyncio.create_task(self._release_when_written())
@@ -89,6 +94,8 @@ class Relay:
             while report := await read_frame(self._reports):
                 if report.startswith(ASSIGNMENT):
                     self.assignments.put_nowait(report[1:])
+                elif report.startswith(PRESENCE):
+                    self._presence = msgspec.msgpack.decode(report[1:], type=Presence)
                 else:
                     self._receivers = _health_decoder.decode(report[1:])
         finally:

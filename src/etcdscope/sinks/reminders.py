@@ -34,7 +34,7 @@ def due_reminders(
     due = [
         one
         for one in notified
-        if waited(one) >= min_wait and _persists(one) and not is_silenced(one)
+        if waited(one) >= min_wait and persists(one) and not is_silenced(one)
     ]
     due = [one for one in due if not _has_just_improved(one, name, now)]
     if not due or waited(due[0]) < interval:
@@ -51,7 +51,7 @@ def _has_just_improved(tracked: TrackedIncident, name: str, now: float) -> bool:
     return was_critical and now - episode.critical.seen_at < _IMPROVEMENT_SENT_SECONDS
 
 
-def _persists(tracked: TrackedIncident) -> bool:
+def persists(tracked: TrackedIncident) -> bool:
     """Return whether the fault is known to go on. Otherwise, another agent may have resolved it."""
     incident = tracked.incident
     return tracked.needs_attention and not (incident.recovering or tracked.held_until)

@@ -13,7 +13,7 @@ from typing import Final
 from etcdscope.diagnose.policy.thread import accepted_end, is_no_longer_critical
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident, MemberState
-from etcdscope.model.incident_labels import UNNAMED
+from etcdscope.model.incident_labels import GAP_CAUSE, UNNAMED
 from etcdscope.model.records import replace
 from etcdscope.model.text.printable import truncate_middle
 from etcdscope.sinks import withheld
@@ -31,7 +31,7 @@ from etcdscope.sinks.notification import (
 from etcdscope.sinks.policy_stage import PolicyStage
 from etcdscope.sinks.queue import Queue
 from etcdscope.sinks.receipts import ReceiptStore
-from etcdscope.sinks.reminders import due_reminders
+from etcdscope.sinks.reminders import due_reminders, persists
 from etcdscope.sinks.silences import Silence, SilenceStore
 from etcdscope.sinks.tracking import ClusterLabels, TrackedIncident
 
@@ -121,6 +121,11 @@ class Router:
         """Return the last notification of each incident whose end this receiver is owed."""
         return [tracked.sent[name] for tracked in self._tracked.values() if name in tracked.sent]
 
+    def lasting(self, name: str) -> list[TrackedIncident]:
+        """Return the faults that were sent to this receiver, go on, and are not silenced."""
+        sent = (one for one in self._open if name in one.sent and one.incident.fault_is_present)
+        return [one for one in sent if persists(one) and not self.is_silenced(one)]
+
     def matched_by(self, silence: Silence) -> Iterator[tuple[TrackedIncident, set[str]]]:
         """Yield the open incidents that match, each with the causes for which it passes."""
         for tracked in self._open:
@@ -200,7 +205,7 @@ class Router:
                 for tracked in due_reminders(
                     receiver, self._tracked.values(), now, self.is_silenced
                 ):
-                    self._remind(tracked, name, now)
+                    self.remind(tracked, name, now)
 
     def _apply_policy(self, clusters: Iterable[str]) -> None:
         by_cluster: dict[str, list[TrackedIncident]] = {name: [] for name in sorted(clusters)}
@@ -216,7 +221,7 @@ class Router:
                     del self._tracked[tracked.record_key]
                     self._queue.save_record(_RECORD, tracked.record_key, None)
 
-    def _remind(self, tracked: TrackedIncident, name: str, at: float) -> None:
+    def remind(self, tracked: TrackedIncident, name: str, at: float) -> None:
         last = tracked.sent[name]
         message = _in_thread_of(last, tracked.event)
         differs = _diagnosis(message.about) != _diagnosis(last.about)
@@ -350,7 +355,9 @@ class Router:
         self.send_end(tracked, name, _in_thread_of(last, event))
 
     def send_end(self, tracked: TrackedIncident, name: str, message: Notification) -> None:
-        self._queue.put(name, encode_event(message))
+        # A gap was over when it was reported. Only a receiver with alerts needs its end.
+        if not (message.about.cause == GAP_CAUSE and self._receivers[name].summarizes):
+            self._queue.put(name, encode_event(message))
         del tracked.sent[name]
         self.save(tracked)
         for other in self._rest_of_group(tracked):

@@ -35,7 +35,7 @@ _CAUSES: Final[Mapping[Unit, str]] = {
         apiserver-etcd-slow backend-commit-slow clock-skewed cluster-unobserved disk-hung
         disk-shared failover-slow member-removed-running monitor-paused monitor-starved
         namespace-stuck proposals-piling read-index-slow sink-failing storage-override-sick
-        storage-stalled-together store-failing wal-fsync-slow
+        storage-stalled-together store-failing wal-fsync-slow monitoring-gap partner-absent
     """,
 }
 

@@ -1,6 +1,7 @@
 """The settings of `serve`, from its flags, its configuration file and ETCDSCOPE_* variables."""
 
 import os
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -25,7 +26,7 @@ from etcdscope.cli.monitor.watching import Data, Shard
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.paths import optional_path
 from etcdscope.inputs.text import read_secret
-from etcdscope.inputs.urls import without_invisible
+from etcdscope.inputs.urls import base_url, without_invisible
 from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import split_url
 
@@ -93,6 +94,13 @@ class Agent:
         ),
     ] = None
     shard: Shard = None
+    partner: Annotated[
+        str | None,
+        Parameter(
+            help="URL of a second agent with the same clusters, receivers and token. The two send"
+            " each chat message once, and share their silences."
+        ),
+    ] = None
     agents: Annotated[
         tuple[str, ...],
         Parameter(
@@ -176,6 +184,7 @@ def _with_options(settings: "Settings", agent: Agent, environ: Mapping[str, str]
         token=token,
         write_token=write_token,
         external_url=external_url(agent),
+        partner=_partner_url(agent),
         registry=agent.registry is not False,
         agents=addresses(agent.agents, tokens.split()),
         history_from=_history_from(agent.history_from, settings) if agent.history_from else None,
@@ -195,6 +204,21 @@ def external_url(agent: Agent) -> str:
     if url.scheme not in ("http", "https") or not url.hostname or "@" in url.netloc or url.query:
         raise SettingsError(
             "--external-url: write the address of the web UI, as in https://HOST/PATH."
+        )
+    return f"{url.scheme}://{url.netloc}{quote(url.path, safe='/%')}".rstrip("/")
+
+
+def _partner_url(agent: Agent) -> str:
+    if not agent.partner:
+        return ""
+    if agent.agents:
+        raise SettingsError("--agents sends no notifications; set --partner on those agents.")
+    url = split_url(base_url(agent.partner))
+    is_one_host = url.hostname and not re.search(r"[@,\s]", url.netloc)
+    if url.scheme not in ("http", "https") or not is_one_host or url.query:
+        raise SettingsError(
+            "--partner: write the URL of the other agent, as in http://10.0.0.2:2390, without a"
+            " user. It is sent this agent's token."
         )
     return f"{url.scheme}://{url.netloc}{quote(url.path, safe='/%')}".rstrip("/")
 

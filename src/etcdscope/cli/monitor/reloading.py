@@ -21,7 +21,15 @@ from etcdscope.model.records import replace
 
 log = logging.getLogger(__name__)
 
-NEED_RESTART: Final = ("listen", "data_dir", "history_from", "registry", "workers", "shard")
+NEED_RESTART: Final = (
+    "listen",
+    "data_dir",
+    "history_from",
+    "registry",
+    "workers",
+    "shard",
+    "partner",
+)
 # A discovered cluster may wait for a file that nothing watches, such as its certificate.
 RETRY_SECONDS: Final = 30.0
 

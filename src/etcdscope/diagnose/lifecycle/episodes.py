@@ -18,14 +18,14 @@ from etcdscope.diagnose.tracks import Key, Track
 from etcdscope.model.episode import DEFAULT_WAITS, FaultEpisode, SeenSpan
 from etcdscope.model.finding import Finding, Severity
 from etcdscope.model.records import replace
-from etcdscope.model.signal import SINK_FAILING, STORE_FAILING
+from etcdscope.model.signal import MONITORING_GAP, SINK_FAILING, STORE_FAILING
 from etcdscope.model.timeseries.window import Window
 
 # While one of these effects lasts, the fault is not over, even if its cause is.
 _STATES: Final = OUTAGE | STOPS_WRITES | {"quorum-margin-zero"}
 # The evidence in which a detector that waits says for how long it has seen the fault.
 _DURATIONS: Final = frozenset(
-    {"raft_stands_still", "unknown_for", SINK_FAILING.name, STORE_FAILING.name}
+    {"raft_stands_still", "unknown_for", SINK_FAILING.name, STORE_FAILING.name, MONITORING_GAP.name}
 )
 
 

@@ -102,7 +102,8 @@ def _routes(
     own["/incidents"] = fleet_incidents.route(partial(federated_incidents, all_))
     silences = LocalSilences(control.outbox) if control.outbox else FederatedSilences(all_)
     receivers = LocalReceivers(control.outbox) if control.outbox else FederatedReceivers(all_)
-    for route in Api({}, {}, all_.hub, now, silences, receiver_backend=receivers).routes:
+    api = Api({}, {}, all_.hub, now, silences, receiver_backend=receivers, outbox=control.outbox)
+    for route in api.routes:
         about_one = "{cluster}" in route.path or route.path == "/check"
         if about_one:
             handler = _forward(all_, writes=route.writes)

@@ -6,6 +6,7 @@ from typing import Any
 import msgspec
 
 from etcdscope.model.public.contract import CheckObject
+from etcdscope.sinks.outbox import Outbox
 from etcdscope.surfaces.view.incident_history import IncidentHistory
 from etcdscope.surfaces.web import (
     audit,
@@ -15,6 +16,7 @@ from etcdscope.surfaces.web import (
     fleet_incidents,
     history,
     learning,
+    pair,
     pasting,
     receivers,
     registry,
@@ -38,6 +40,7 @@ class Api:
         silence_backend: silences.SilenceBackend | None = None,
         *,
         receiver_backend: receivers.ReceiverBackend | None = None,
+        outbox: Outbox | None = None,
     ) -> None:
         self._presenters = presenters
         self._now = now
@@ -54,6 +57,7 @@ class Api:
             *audit.routes(presenters),
             *silences.routes(silence_backend or silences.LocalSilences(None)),
             *receivers.routes(receiver_backend or receivers.LocalReceivers(None)),
+            pair.route(outbox),
             *learning.routes(),
             pasting.route(),
             bench.route(presenters),

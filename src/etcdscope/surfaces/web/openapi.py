@@ -45,6 +45,9 @@ _QUERY_PARAMETERS: Mapping[str, str] = {
     "prefix": "Only keys with this prefix.",
     "namespace": "Only this Kubernetes namespace and its objects.",
     "resource": "Only objects of this Kubernetes resource.",
+    "process": "From the cursor of the previous response: the process that gave it.",
+    "messages": "From that cursor: leaves out the messages that it had.",
+    "silences": "From that cursor: leaves out the silences unless one has changed.",
 }
 _EVENTS = """Server-sent events, each with an `id` but the first:
 

@@ -181,7 +181,9 @@ def _routes(
     control: AgentControl,
 ) -> list[web.RouteDef]:
     silences, receivers = LocalSilences(control.outbox), LocalReceivers(control.outbox)
-    api = Api(presenters, histories, hub, now, silences, receiver_backend=receivers)
+    api = Api(
+        presenters, histories, hub, now, silences, receiver_backend=receivers, outbox=control.outbox
+    )
     return [
         *ui_routes(),
         web.get("/healthz", _healthz(presenters, now)),

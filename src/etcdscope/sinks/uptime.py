@@ -1,0 +1,79 @@
+"""When the agent has observed its clusters, and for how long nobody did before its start."""
+
+from collections.abc import Iterable
+from typing import Final
+
+from msgspec import Struct
+
+from etcdscope.sinks.queue import Queue
+
+# After a crash, a gap seems longer by about this time. Each write syncs a disk that etcd may use.
+SAVE_EVERY_SECONDS: Final = 10.0
+# The gap is reported for this long, so that even a starved agent evaluates it.
+REPORT_SECONDS: Final = 30.0
+_RECORD: Final = "uptime"
+
+
+class ObservedPeriod(Struct, frozen=True):
+    """From the first to the last evaluation of one run."""
+
+    since: float
+    until: float
+
+
+class Presence(Struct, frozen=True, kw_only=True):
+    """Who has been missing, in seconds. ``partner``: its name, if there is one.
+
+    ``gap``: before this start; 0 once it is old news. ``unasked``: the partner, if it could not
+    say whether it has observed that time. ``unexplained``: the part of ``partner_absent`` in which
+    no incident reported a lost machine.
+    """
+
+    gap: float | None = None
+    unasked: str = ""
+    partner: str = ""
+    partner_absent: float = 0.0
+    unexplained: float = 0.0
+
+
+class Uptime:
+    """The present run and the previous one, which is saved with the queue."""
+
+    def __init__(self, queue: Queue) -> None:
+        self._queue = queue
+        self._previous = queue.load_records(_RECORD, ObservedPeriod).get("")
+        self._present: ObservedPeriod | None = None
+        self._saved_at = float("-inf")
+        self._measured_at: float | None = None
+        self._gap = Presence()
+
+    @property
+    def periods(self) -> tuple[ObservedPeriod, ...]:
+        return tuple(filter(None, (self._previous, self._present)))
+
+    def evaluated(self) -> None:
+        now = self._queue.clock.now()
+        self._present = ObservedPeriod(self._present.since if self._present else now, now)
+        if now - self._saved_at >= SAVE_EVERY_SECONDS:
+            self.save()
+
+    def save(self) -> None:
+        # A run that ends before it has measured the gap leaves that to the next one.
+        if self._measured_at is not None:
+            self._saved_at = self._queue.clock.now()
+            self._queue.save_record(_RECORD, "", self._present)
+
+    def measure_gap(self, of_partner: Iterable[ObservedPeriod] = (), unasked: str = "") -> None:
+        """Measure the gap that this run has ended. A partner that ran earlier has ended its own."""
+        if self._present is None or self._measured_at is not None:
+            return
+        start, self._measured_at = self._present.since, self._queue.clock.now()
+        ends = [one.until for one in (*self.periods, *of_partner) if one.since < start]
+        if ends and max(ends) < start:
+            self._gap = Presence(gap=start - max(ends), unasked=unasked)
+        self.save()
+
+    def presence(self) -> Presence:
+        if self._gap.gap and self._queue.clock.now() - (self._measured_at or 0.0) > REPORT_SECONDS:
+            return Presence(gap=0.0, unasked=self._gap.unasked)
+        return self._gap

@@ -1,0 +1,60 @@
+"""What a chat gets from two whole agents that are stopped, restarted and separated."""
+
+import pytest
+from tests.simulation.pair import BOTH, THREE, draw, lost_messages, run_pair
+
+from etcdscope.model.records import replace
+
+pytestmark = pytest.mark.replay
+
+
+def kinds(run):
+    return [f"{message.kind} {message.about.severity}" for _, message in run.chat]
+
+
+def test_an_outage_is_one_thread_although_the_agent_that_began_it_dies():
+    run = run_pair(
+        [THREE, "5s m1,m2 killed", "30s m1 started", "85s m2 started", "135s end"],
+        [*BOTH, "25s a killed", "110s a started"],
+    )
+
+    assert kinds(run) == ["opened critical", "changed warning", "closed warning"]
+    assert len({(one.about.id, one.thread.key, one.thread.at) for _, one in run.chat}) == 1
+
+
+def test_the_death_of_a_node_with_the_first_agent_is_one_message():
+    run = run_pair(
+        [
+            THREE,
+            "kubernetes",
+            "10s m1 host-lost  cp-1 silent",
+            "100s m1 host-back",
+            "120s cp-1 heard",
+            "160s end",
+        ],
+        [*BOTH, "10s a killed", "102s a started"],
+    )
+
+    assert kinds(run) == ["opened warning", "closed warning"]
+    assert lost_messages(run) == []
+    assert lost_messages(replace(run, chat=run.chat[1:]))
+    assert lost_messages(replace(run, chat=run.chat[:-1]))
+
+
+@pytest.mark.parametrize(
+    ("events", "paired"),
+    [
+        (["0s a started", "20s a killed", "95s a started"], False),
+        ([*BOTH, "8s a killed", "20s b killed", "95s a started", "99s b started"], True),
+    ],
+)
+def test_a_gap_is_one_message_with_its_length(events, paired):
+    ((_, message),) = run_pair([THREE, "145s end"], events, paired=paired).chat
+
+    assert message.about.summary.startswith("Nobody observed etcd for")
+    assert 75 <= message.about.evidence[0].value <= 90
+
+
+@pytest.mark.parametrize("seed", [1])
+def test_no_message_is_lost(seed):
+    assert lost_messages(run_pair(*draw(seed))) == []
