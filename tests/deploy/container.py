@@ -158,7 +158,7 @@ class Build:
         self.image.command = json.loads(rest)
 
     def container(
-        self, words: Sequence[str], mounts: Sequence[tuple[Path, str, bool]] = ()
+        self, words: Sequence[str], mounts: Sequence[tuple[Path, str, bool]] = (), environ=None
     ) -> list[str]:
         """Return what runs the image with a read-only root and no right left.
 
@@ -166,7 +166,7 @@ class Build:
         """
         image = self.image
         user, _, group = image.user.partition(":")
-        lines = [f"mount -t tmpfs tmpfs {image.at('/tmp')}"]
+        lines = [f"mount -t tmpfs tmpfs {image.at('/dev/shm')}"]
         for source, target, written in mounts:
             place = image.at(target)
             place.mkdir(parents=True, exist_ok=True)
@@ -174,7 +174,7 @@ class Build:
         lines.append(f"mount -o remount,bind,ro {image.root}")
         drop = ["/usr/bin/setpriv", f"--reuid={user}", f"--regid={group}", "--clear-groups"]
         drop += ["--no-new-privs", "--bounding-set=-all", "--inh-caps=-all", "/usr/bin/env", "-i"]
-        drop += [f"{name}={value}" for name, value in image.environ.items()]
+        drop += [f"{name}={value}" for name, value in (image.environ | (environ or {})).items()]
         return image.argv([*drop, *image.entrypoint, *(words or image.command)], lines)
 
 

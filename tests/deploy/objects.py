@@ -102,9 +102,13 @@ class Chart:
 
 
 def only(objects: Iterable[Object], kind: str) -> Object:
-    """Return the one object of a kind."""
-    (found,) = (one for one in objects if one["kind"] == kind)
+    """Return the one object of a kind, apart from the Services between the agents of a pair."""
+    (found,) = (one for one in objects if one["kind"] == kind and not is_partner_service(one))
     return found
+
+
+def is_partner_service(one):
+    return one["kind"] == "Service" and one["metadata"]["name"].endswith("-partner")
 
 
 def pod(objects: Iterable[Object]) -> dict[str, Any]:

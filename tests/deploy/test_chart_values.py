@@ -81,7 +81,9 @@ def test_the_proxy_of_the_manual_reaches_every_pod_and_the_policy():
     objects = chart(with_jobs(ONE) | extra).objects
 
     for spec in (pod(objects), *job_pods(objects)):
-        assert spec["containers"][0]["env"] == extra["env"]
+        assert [one for one in spec["containers"][0]["env"] if one["name"] != "TMPDIR"] == extra[
+            "env"
+        ]
         assert mounted(spec)["/etc/proxy"] == extra["extraVolumes"][0]
     rules = only(objects, "NetworkPolicy")["spec"]["egress"]
     assert {"ports": [{"port": 3128, "protocol": "TCP"}]} in rules

@@ -67,9 +67,9 @@ async def test_agent_of_the_pod_watches_over_tls_and_writes_only_its_data(
     mounts = [
         (_folder(tmp_path / mount["name"], lab), mount["mountPath"], not mount.get("readOnly"))
         for mount in container["volumeMounts"]
-        if mount["name"] != "tmp"
     ]
-    async with _running(built.container(words, mounts)) as process:
+    environ = {one["name"]: one["value"] for one in container["env"]}
+    async with _running(built.container(words, mounts, environ)) as process:
         url = f"http://127.0.0.1:{port}"
         await _well(url, process)
         refused, _ = await _get(f"{url}/api/v1/check")

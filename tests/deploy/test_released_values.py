@@ -1,4 +1,4 @@
-"""Values that a released chart took produce the same objects today, apart from one added port.
+"""Values that a released chart took produce the same objects today, apart from the changes here.
 
 tests/recorded/charts/ has the chart of each release.
 """
@@ -8,7 +8,7 @@ import tarfile
 
 import pytest
 import yaml
-from tests.deploy.objects import CHART, ROOT, chart
+from tests.deploy.objects import CHART, ROOT, chart, is_partner_service, only, pod
 from tests.deploy.test_rendered import CONFIG_SECRET, FULL, PAGE, PLAIN, SHARDS
 
 pytestmark = [pytest.mark.etcd, pytest.mark.slow]
@@ -35,6 +35,30 @@ def add_http_port_of_talos(objects):
             ports.insert(ports.index(metrics) + 1, talos)
 
 
+def move_temporary_files(objects):
+    spec = pod(objects)
+    (container,) = spec["containers"]
+    for listed in (spec["volumes"], container["volumeMounts"]):
+        listed[:] = [one for one in listed if one["name"] != "tmp"]
+    container["env"] = [{"name": "TMPDIR", "value": "/dev/shm"}]
+
+
+def connect_the_pair(objects):
+    spec, policy = pod(objects), only(objects, "NetworkPolicy")["spec"]
+    spec["enableServiceLinks"] = True
+    spec["containers"][0]["env"] += [
+        {"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
+        {"name": "ETCDSCOPE_PARTNER", "value": "http://$(POD_NAME)-partner:2390"},
+    ]
+    agents, ports = [{"podSelector": policy["podSelector"]}], [{"port": 2390, "protocol": "TCP"}]
+    policy["ingress"].append({"from": agents, "ports": ports})
+    policy["egress"].insert(-1, {"to": agents, "ports": ports})
+
+
+def upgraded(values, source):
+    return [one for one in chart(values, source=source).objects if not is_partner_service(one)]
+
+
 @pytest.mark.parametrize("values", VALUES.values(), ids=VALUES)
 @pytest.mark.parametrize("released", RELEASED, ids=lambda path: path.stem)
 def test_objects_are_unchanged(released, values, tmp_path):
@@ -49,9 +73,12 @@ def test_objects_are_unchanged(released, values, tmp_path):
     (today / "Chart.yaml").write_text(yaml.safe_dump(described))
     expected = chart(values, source=released).objects
     add_http_port_of_talos(expected)
+    move_temporary_files(expected)
+    if values.get("replicas") == 2:
+        connect_the_pair(expected)
 
-    assert chart(values, source=today).objects == expected
+    assert upgraded(values, today) == expected
 
     # `helm upgrade --reuse-values` also keeps the old defaults, and gets none of the new ones.
     (today / "values.yaml").write_bytes(old["values.yaml"])
-    assert chart(values, source=today).objects == expected
+    assert upgraded(values, today) == expected

@@ -143,7 +143,7 @@ def test_pod_needs_nothing_that_the_restricted_profile_forbids(made: list[Object
     assert not any("hostPath" in volume for volume in spec["volumes"])
 
 
-def test_every_mount_has_its_volume_and_only_data_and_tmp_are_written(made: list[Object]) -> None:
+def test_every_mount_has_its_volume_and_only_data_is_written(made: list[Object]) -> None:
     stateful = only(made, "StatefulSet")["spec"]
     (container,) = pod(made)["containers"]
     there = {volume["name"] for volume in pod(made)["volumes"]}
@@ -151,7 +151,7 @@ def test_every_mount_has_its_volume_and_only_data_and_tmp_are_written(made: list
 
     assert {mount["name"] for mount in container["volumeMounts"]} == there
     written = {mount["name"] for mount in container["volumeMounts"] if not mount.get("readOnly")}
-    assert written == {"data", "tmp"}
+    assert written == {"data"}
 
 
 def test_secrets_of_the_pod_can_be_read_by_its_group_alone(made: list[Object]) -> None:
@@ -178,7 +178,9 @@ def test_everything_finds_the_pod_by_its_labels(made: list[Object]) -> None:
 
 
 def test_only_chosen_namespaces_may_read(made: list[Object]) -> None:
-    (rule,) = only(made, "NetworkPolicy")["spec"]["ingress"]
+    policy = only(made, "NetworkPolicy")["spec"]
+    partner = [{"podSelector": policy["podSelector"]}]
+    (rule,) = (one for one in policy["ingress"] if one["from"] != partner)
 
     assert rule["from"] == [
         {"namespaceSelector": {"matchLabels": {"etcdscope/reader": "true"}}},

@@ -7,8 +7,8 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# Set to 2 for high availability. The replicas run on different nodes and keep separate histories.
-# Alertmanager deduplicates their alerts.
+# 2 runs a pair of agents on two nodes, which sends each chat message once (docs/pair.md). Each needs a volume.
+# With auto, Helm lists the nodes, and runs a pair unless only one node fits.
 replicas: 1
 
 # Number of pods to divide the clusters among (--shard). To see all shards on one web UI, install a second
@@ -46,12 +46,19 @@ etcdClientSecrets: [etcdscope-etcd-client]
 rbac:
   create: true
 
+# Lets OpenShift choose the user and group ids, and grants read access to the pods in openshift-etcd.
+openshift: false
+
+# Default uses the node's resolver, so that notifications do not depend on the cluster's DNS. The names of
+# Services, such as Alertmanager's, then do not resolve.
+dnsPolicy: ClusterFirst
+
 # Run the agent on control-plane nodes, close to etcd.
 controlPlane: false
 
 # Kubernetes does not let an upgrade change these. Without a storage class, create a volume (docs/deploy.md).
 persistence:
-  enabled: true # if false, the history is lost when the pod is deleted
+  enabled: true # if false, the history is lost with the pod, and a drain needs --delete-emptydir-data
   size: 2Gi # the history of a three-member cluster takes 0.5 GB
   storageClass: "" # empty selects the default storage class
 

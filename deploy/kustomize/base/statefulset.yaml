@@ -38,6 +38,9 @@ spec:
             - --listen=0.0.0.0:2390
             - --data-dir=/var/lib/etcdscope
             - --token-file=/run/etcdscope/token/token
+          env:
+            # Every pod has 64 MiB there. An emptyDir would block `kubectl drain`.
+            - {name: TMPDIR, value: /dev/shm}
           ports:
             - {name: http, containerPort: 2390}
           securityContext:
@@ -66,7 +69,6 @@ spec:
             failureThreshold: 6
           volumeMounts:
             - {name: data, mountPath: /var/lib/etcdscope}
-            - {name: tmp, mountPath: /tmp}
             - {name: config, mountPath: /etc/etcdscope, readOnly: true}
             - {name: token, mountPath: /run/etcdscope/token, readOnly: true}
             - {name: etcd-client, mountPath: /run/etcdscope/etcd, readOnly: true}
@@ -77,8 +79,6 @@ spec:
           secret: {secretName: etcdscope-token, defaultMode: 0440}
         - name: etcd-client
           secret: {secretName: etcdscope-etcd-client, defaultMode: 0440}
-        - name: tmp
-          emptyDir: {sizeLimit: 64Mi}
   volumeClaimTemplates:
     - metadata:
         name: data

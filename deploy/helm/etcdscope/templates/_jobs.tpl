@@ -72,9 +72,11 @@ spec:
   tolerations: {{ toJson $tolerations }}
   securityContext:
     runAsNonRoot: true
+    {{- if not $.Values.openshift }}
     runAsUser: 65532
     runAsGroup: 65532
     fsGroup: 65532
+    {{- end }}
     {{- if eq .name "backup" }}
     fsGroupChangePolicy: OnRootMismatch # keeps the mode of earlier snapshots
     {{- end }}

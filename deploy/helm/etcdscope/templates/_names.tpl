@@ -26,11 +26,6 @@ labels:
   helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end -}}
 
-{{/* Replicas all monitor the same clusters. With shards, each cluster is monitored by one pod. */}}
-{{- define "etcdscope.pods" -}}
-{{- max (int .Values.replicas) (int .Values.shards) -}}
-{{- end -}}
-
 {{/* Cluster-scoped objects and those in shared namespaces have the release's namespace in their name. */}}
 {{- define "etcdscope.shared" -}}
 {{- printf "%s-%s" .Release.Namespace (include "etcdscope.name" .) | trunc 63 | trimSuffix "-" -}}

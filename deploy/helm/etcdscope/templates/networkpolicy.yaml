@@ -26,6 +26,14 @@ spec:
         {{- end }}
       ports:
         - {port: http, protocol: TCP}
+    {{- if include "etcdscope.isPair" $ }}
+    - from: # the other agent of the pair
+        - podSelector:
+            matchLabels:
+              {{- include "etcdscope.selector" $ | nindent 14 }}
+      ports:
+        - {port: 2390, protocol: TCP}
+    {{- end }}
   egress:
     # etcd and the API servers use the host network, so a pod selector cannot match them.
     - ports:
@@ -65,6 +73,14 @@ spec:
         - {port: 53, protocol: TCP}
         - {port: 5353, protocol: UDP} # the DNS pods of OpenShift
         - {port: 5353, protocol: TCP}
+    {{- if include "etcdscope.isPair" $ }}
+    - to: # the other agent of the pair
+        - podSelector:
+            matchLabels:
+              {{- include "etcdscope.selector" $ | nindent 14 }}
+      ports:
+        - {port: 2390, protocol: TCP}
+    {{- end }}
     {{- with .extraEgress }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

@@ -45,14 +45,15 @@ metadata:
   {{- include "etcdscope.labels" . | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ include "etcdscope.shared" . }}}
 {{ include "etcdscope.subject" . }}
+{{- range $namespace := compact (list "kube-system" (ternary "" "openshift-etcd" (not .Values.openshift))) }}
 ---
 # The static pods of etcd and of the API servers, and the flags that they were given.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
-  name: {{ include "etcdscope.shared" . }}
-  namespace: kube-system
-  {{- include "etcdscope.labels" . | nindent 2 }}
+  name: {{ include "etcdscope.shared" $ }}
+  namespace: {{ $namespace }}
+  {{- include "etcdscope.labels" $ | nindent 2 }}
 rules:
   - apiGroups: [""]
     resources: [pods]
@@ -61,11 +62,12 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
-  name: {{ include "etcdscope.shared" . }}
-  namespace: kube-system
-  {{- include "etcdscope.labels" . | nindent 2 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ include "etcdscope.shared" . }}}
-{{ include "etcdscope.subject" . }}
+  name: {{ include "etcdscope.shared" $ }}
+  namespace: {{ $namespace }}
+  {{- include "etcdscope.labels" $ | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ include "etcdscope.shared" $ }}}
+{{ include "etcdscope.subject" $ }}
+{{- end }}
 ---
 # The addresses of the API servers, for clusters without visible static pods.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -20,7 +20,11 @@ spec:
     spec:
       serviceAccountName: {{ include "etcdscope.name" . }}
       automountServiceAccountToken: true
-      enableServiceLinks: false
+      # The variables of Services give an agent its partner's address.
+      enableServiceLinks: {{ not (empty (include "etcdscope.isPair" .)) }}
+      {{- if eq (toString .Values.dnsPolicy) "Default" }}
+      dnsPolicy: Default
+      {{- end }}
       # `serve` ends within 5 s of SIGTERM.
       terminationGracePeriodSeconds: 10
       {{- with .Values.image.pullSecrets }}
@@ -62,9 +66,11 @@ spec:
       {{- end }}
       securityContext:
         runAsNonRoot: true
+        {{- if not .Values.openshift }}
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
+        {{- end }}
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
       containers:
@@ -89,10 +95,8 @@ spec:
             {{- range .Values.extraArgs }}
             - {{ . | quote }}
             {{- end }}
-          {{- with .Values.env }}
           env:
-            {{- toYaml . | nindent 12 }}
-          {{- end }}
+            {{- include "etcdscope.env" . | nindent 12 }}
           ports:
             - {name: http, containerPort: 2390}
           securityContext:
@@ -118,7 +122,6 @@ spec:
             failureThreshold: 6
           volumeMounts:
             - {name: data, mountPath: /var/lib/etcdscope}
-            - {name: tmp, mountPath: /tmp}
             - {name: config, mountPath: /etc/etcdscope, readOnly: true}
             - {name: token, mountPath: /run/etcdscope/token, readOnly: true}
             {{- if .Values.etcdClientSecrets }}
@@ -141,8 +144,6 @@ spec:
         {{- if .Values.etcdClientSecrets }}
         {{- include "etcdscope.clientVolume" . | nindent 8 }}
         {{- end }}
-        - name: tmp
-          emptyDir: {sizeLimit: 64Mi}
         {{- if not .Values.persistence.enabled }}
         - name: data
           emptyDir: {sizeLimit: {{ .Values.persistence.size }}}
