@@ -20,7 +20,7 @@ from etcdscope.audit import host
 from etcdscope.audit.advisories import ADVISORIES
 from etcdscope.audit.rules import RULES
 from etcdscope.cli import main
-from etcdscope.etcd import history
+from etcdscope.sources.registry.reader import old_values
 from etcdscope.surfaces.audit import schema
 
 pytestmark = [pytest.mark.etcd, pytest.mark.skipif(os.getuid() != 0, reason="changes file owners")]
@@ -281,7 +281,7 @@ def test_rewritten_secrets_pass_only_when_their_plaintext_is_gone(member, audit,
 
 
 def test_a_long_history_is_unknown_and_an_encrypted_snapshot_decides(member, audit, monkeypatch):
-    monkeypatch.setattr(history, "MAX_REVISIONS", 1)
+    monkeypatch.setattr(old_values, "MAX_REVISIONS", 1)
     snapshot, key = member.folder / "snapshot.db", member.folder / "key.txt"
     with member.running():
         member.etcdctl("put", SECRET, PLAIN)

@@ -25,6 +25,7 @@ from etcdscope.runtime.clock import SystemClock
 from etcdscope.sources.registry.changes import cluster, scopes
 from etcdscope.sources.registry.changes.cluster import HistoryScan
 from etcdscope.sources.registry.changes.times import RevisionTimes
+from etcdscope.sources.registry.reader.member import MemberReader
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = [
@@ -102,12 +103,12 @@ async def test_a_snapshot_and_a_watch_of_a_long_history_agree(lab, monkeypatch):
     await compact(lab)
     written = await put(lab, [b"/long/%d/%d" % (n % 3, n % 70) for n in range(2_100)])
     written += await put(lab, [b"/long/0/large"] * 3, VALUE * 50_000)
-    monkeypatch.setattr(cluster, "MAX_WATCHED_REVISIONS", 100)
+    monkeypatch.setattr(cluster, "MAX_WATCHED_BYTES", 100)
 
     async def scan(user):
         async with caller_as(lab, user) as caller:
             fields = {"clock": SystemClock(), "query": ChangeQuery(), "times": RevisionTimes()}
-            scan = HistoryScan(caller=caller, rate=1e9, limit=500, **fields)
+            scan = HistoryScan(reader=MemberReader.of(caller, SystemClock()), limit=500, **fields)
             return await scan.summary(lambda _, __: None)
 
     from_snapshot, from_watch = await scan("root"), await scan("reader")

@@ -17,9 +17,9 @@ from etcdscope.model.commands.change_wording import change_headline
 from etcdscope.model.commands.changes import ChangeQuery
 from etcdscope.model.commands.undelete import KeySelection
 from etcdscope.sources.registry.changes import counts, deletions
-from etcdscope.sources.registry.changes.change import KeyChange, write_of
 from etcdscope.sources.registry.changes.summarizer import ChangeSummarizer
 from etcdscope.sources.registry.changes.times import RevisionTimes
+from etcdscope.sources.registry.reader.change import KeyChange, write_of
 from etcdscope.surfaces.registry.change_objects import schema
 
 T = 1_700_000_040  # the start of a minute

@@ -32,7 +32,8 @@ from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT
 from etcdscope.runtime.clock import SystemClock
 from etcdscope.sources.registry import offline
 from etcdscope.sources.registry.least_busy import least_busy
-from etcdscope.sources.registry.live import Scan, ScanLimits
+from etcdscope.sources.registry.live import Scan
+from etcdscope.sources.registry.reader.pace import ReadLimits
 from etcdscope.sources.registry.source import RegistrySource
 from etcdscope.store.history import History
 from etcdscope.store.keyspace_counts import KeyspaceCounts, nearest
@@ -71,7 +72,7 @@ async def test_a_live_scan_of_the_recorded_data_gives_what_the_snapshot_gives(
 
 async def test_small_pages_count_the_same(restored: Etcd) -> None:
     async with EtcdClient(restored.client_url, deadline_seconds=HANG_S) as client:
-        limits = ScanLimits(page_keys=500, page_bytes=1 << 20)
+        limits = ReadLimits(page_keys=500, page_bytes=1 << 20)
         scan = Scan(client, "m1", SystemClock(), limits, revision=expected()["revision"])
         agrees(await scan.keyspace())
         counts = await Scan(client, "m1", SystemClock(), revision=expected()["revision"]).counts()
@@ -137,7 +138,7 @@ async def test_a_compaction_overtakes_a_scan_of_a_real_etcd(etcd: Etcd) -> None:
         for n in range(60):
             await writer.put(b"/registry/pods/a/%02d" % n, b"x" * 50)
         begun = asyncio.Event()
-        gently = ScanLimits(page_keys=5, rate=4000)
+        gently = ReadLimits(page_keys=5, rate=4000)
         scan = Scan(client, "m1", SystemClock(), gently, progress=lambda _: begun.set())
         counting = asyncio.create_task(scan.keyspace())
         await begun.wait()

@@ -18,6 +18,7 @@ from etcdscope.model.values.deletion import DeletedGroup
 from etcdscope.runtime.clock import SystemClock
 from etcdscope.sources.registry import deleted_keys
 from etcdscope.sources.registry.deleted_keys import KeyComparison
+from etcdscope.sources.registry.reader.member import MemberReader
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.gateway import after, encoded
 
@@ -92,7 +93,9 @@ async def test_the_comparison_finds_the_keys_and_their_last_revision(version, mo
         async def compared(revision, seconds=600.0):
             monkeypatch.setattr(deleted_keys, "FULL_COMPARISON_SECONDS", seconds)
             async with EtcdClient(lab.endpoints[0], deadline_seconds=60) as client:
-                return await KeyComparison(client, SystemClock()).since(revision)
+                return await KeyComparison(
+                    MemberReader(client, SystemClock()), SystemClock()
+                ).since(revision)
 
         await put(lab, b"/app/sessions/", 700, (await lab.call("lease/grant", TTL=3600))["ID"])
         await put(lab, b"/app/users/", 1500)

@@ -30,6 +30,7 @@ from tests.undelete.running import (
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.mvcc import prefix_end
 from etcdscope.operations import member_probe, observer
+from etcdscope.sources.registry.reader.member import FIRST_PAGE_KEYS
 from etcdscope.undelete.errors import UndeleteError
 from etcdscope.undelete.old_keys import KeyFilter
 from etcdscope.undelete.snapshot import read_snapshot
@@ -139,7 +140,7 @@ async def test_keys_read_before_a_compaction_are_created_and_the_run_fails(lab):
 
     result = await undelete_with_hooks(lab, b"/d/", revision, advanced=advanced)
 
-    assert await stored(lab, b"/d/") == numbered(b"/d/", 2000)
+    assert await stored(lab, b"/d/") == numbered(b"/d/", FIRST_PAGE_KEYS)
     assert result.operation.status == "failed"
     assert "--from-snapshot" in result.operation.summary
 

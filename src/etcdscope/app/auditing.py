@@ -39,6 +39,8 @@ from etcdscope.model.values.kubernetes import APISERVER
 from etcdscope.runtime.clock import SystemClock
 from etcdscope.runtime.threads import in_thread
 from etcdscope.sources.kubernetes.own_node import local_ca_certificates
+from etcdscope.sources.registry.changes.members import member_to_read
+from etcdscope.sources.registry.reader.member import MemberReader
 
 SECRET_CHECKS: Final = frozenset({"secrets-encrypted", "encryption-provider"})
 _TLS_BEFORE: Final = {"1.2": "1.1", "1.3": "1.2"}
@@ -170,15 +172,15 @@ async def _secrets(
     if route is None or route.through:  # their values would pass through a kubelet
         return "Secrets are read only over a direct connection; use --snapshot"
     lead = leader(window)
-    if not lead:  # another member's data may be stale
+    if not lead:  # the members' data may be stale
         return "no leader answers; use --snapshot"
     members = [member.id for member in window.members]
     clients = route.clients(endpoints, members=members)
     try:
         async with clients.separate(
-            window.polled_url(lead), route.access.command_timeout
+            member_to_read(window) or window.polled_url(lead), route.access.command_timeout
         ) as client:
             await client.status()  # an endpoint gets the password once it has identified itself
-            return await count_live(client, policy.prefixes, progress)
+            return await count_live(MemberReader(client, SystemClock()), policy.prefixes, progress)
     except EtcdError as error:
         return f"the Secrets could not be read: {error}"

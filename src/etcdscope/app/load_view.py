@@ -2,40 +2,38 @@
 
 import asyncio
 import time
-from collections import deque
 from collections.abc import Callable
-from contextlib import AsyncExitStack, aclosing, suppress
+from contextlib import AsyncExitStack, suppress
 from itertools import chain, islice
 from typing import Final
 
 from etcdscope.app.changes import member_callers
 from etcdscope.app.settings import Settings
-from etcdscope.etcd import history
-from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import count
 from etcdscope.model.timeseries.window import Window
-from etcdscope.sources.registry.changes.change import KeyChange
+from etcdscope.runtime.clock import SystemClock
+from etcdscope.sources.registry.changes.cluster import CONTEXT_REVISIONS, MAX_WATCHED_BYTES
 from etcdscope.sources.registry.changes.members import member_to_read
 from etcdscope.sources.registry.changes.summarizer import ChangeSummarizer
 from etcdscope.sources.registry.changes.times import RevisionTimes
-from etcdscope.sources.registry.changes.watching import WatchReader
+from etcdscope.sources.registry.reader.history import HistoryTail
+from etcdscope.sources.registry.reader.member import COMPACTED, MemberReader
+from etcdscope.sources.registry.reader.pace import ReadLimits
 
-# The first request makes a member scan about 25 times as many. Later ones read only what is new.
-_FIRST_REVISIONS: Final = 50_000
-_MAX_CHANGES: Final = 100_000
+_LIMITS: Final = ReadLimits(rate=50e6)
+_MAX_REVISIONS: Final = 50_000
+_MAX_CHANGES: Final = 120_000
 _KEPT_SECONDS: Final = 60.0  # after the last request
+_ABANDONED_SECONDS: Final = 15.0  # a read ends this long after the last request
 _ANSWER_SECONDS: Final = 4.0
 _PAUSE_SECONDS: Final = 1.0  # between two reads, however many requests there are
 _ROWS: Final = 200
 _CHANGES_PER_TURN: Final = 300  # occupy the event loop for some milliseconds
-# These revisions before a period show where a burst of deletions began.
-_CONTEXT_REVISIONS: Final = 5_000
-
-_Batch = tuple[int, list[KeyChange]]  # the changes after a revision
+_STILL_READING: Final = "The agent is still reading."
 
 
 class RecentChanges:
@@ -48,35 +46,59 @@ class RecentChanges:
         self._requested = asyncio.Event()
         self._updated = asyncio.Event()
         self._summarizing = asyncio.Lock()
-        self._batches: deque[_Batch] = deque()
-        self._reader: WatchReader | None = None
-        self._endpoint, self._oldest, self._last, self._read_at = "", 0, 0, 0.0
+        self._tail: HistoryTail | None = None
+        self._deadline: asyncio.Timeout | None = None  # of the current read
+        self._periods: set[float | None] = set()  # the starts of those that are asked for
+        self._endpoint, self._oldest, self._read_at = "", 0, 0.0
 
     async def summary(self, query: ChangeQuery) -> ChangeSummary:
         """Return what has been read after a few seconds. Errors: EtcdError."""
+        self._periods.add(query.since)
         await self._wait_for_update()
-        if (reader := self._reader) is None:
-            return ChangeSummary(complete=False)
-        batches, complete = [*self._batches], reader.revision >= self._last
-        wanted = self.times.revision_at(query.since or 0.0) - _CONTEXT_REVISIONS
-        del batches[: max(sum(after <= wanted for after, _ in batches) - 1, 0)]
-        first = batches[0][0] if batches else reader.revision
+        if (tail := self._tail) is None:
+            return ChangeSummary(complete=False, notes=(_STILL_READING,))
+        parts, unread = [*tail.parts], self._unread(tail, query.since)
+        wanted = self.times.revision_at(query.since or 0.0) - CONTEXT_REVISIONS
+        del parts[: max(sum(part.after <= wanted for part in parts) - 1, 0)]
+        first = parts[0].after if parts else tail.last
         summarizer = ChangeSummarizer(query, first, self.times, time.time())
         read_at, oldest = self._read_at, self._oldest
-        changes = chain.from_iterable(batch for _, batch in batches)
+        changes = chain.from_iterable(parts)
         async with self._summarizing:
             while not summarizer.done and (some := list(islice(changes, _CHANGES_PER_TURN))):
                 began = time.thread_time()
                 summarizer.add(some)
                 await asyncio.sleep(time.thread_time() - began)  # leaves half a core to the polls
-        found = summarizer.summary(_ROWS, read_at if complete else None)
-        notes = found.notes
-        if found.from_revision == first > oldest:
-            older = "The command etcdscope registry changes reads the older ones too."
-            notes += (f"The agent has read only the revisions after {count(first)}. {older}",)
-        return replace(
-            found, of=self._endpoint, oldest_revision=oldest, complete=complete, notes=notes
+        found = replace(
+            summarizer.summary(_ROWS, read_at), of=self._endpoint, oldest_revision=oldest
         )
+        return replace(found, complete=False, notes=(unread, *found.notes)) if unread else found
+
+    def _unread(self, tail: HistoryTail, since: float | None) -> str:
+        """Return why the period is not covered, or "" if it is."""
+        if self._next_step(tail, since) or any(part.context is None for part in tail.parts):
+            return _STILL_READING
+        if tail.first <= self._start_of(since) or tail.reaches(since):
+            return ""
+        return (
+            f"The agent reads only the revisions after {count(tail.first)}. The command etcdscope"
+            " registry changes reads the older ones too."
+        )
+
+    def _start_of(self, since: float | None) -> int:
+        return max(self._oldest, self.times.revision_at(since or 0.0))
+
+    def _next_step(self, tail: HistoryTail, since: float | None) -> int | None:
+        """Return the revision to read back to; None if the period or a limit is reached."""
+        start = self._start_of(since)
+        context = min(tail.last - start, CONTEXT_REVISIONS)
+        revision_bytes = max(tail.expected_bytes(tail.last - 1), 1.0)
+        affordable = min(_MAX_REVISIONS, int(MAX_WATCHED_BYTES / revision_bytes))
+        # Each step costs a whole scan, which a few more revisions at the limit are not worth.
+        is_full = 2 * _size(tail) > _MAX_CHANGES or tail.last - tail.first >= 0.9 * affordable
+        if tail.first <= start or is_full or tail.reaches(since):
+            return None
+        return tail.next_step(max(self._oldest, start - context, tail.last - affordable), since)
 
     async def _wait_for_update(self) -> None:
         if self._task is None or self._task.done():
@@ -84,6 +106,8 @@ class RecentChanges:
             self._task.add_done_callback(lambda task: task.cancelled() or task.exception())
         task, updated = self._task, self._updated
         self._requested.set()
+        if self._deadline and not self._deadline.expired():
+            self._deadline.reschedule(asyncio.get_running_loop().time() + _ABANDONED_SECONDS)
         with suppress(TimeoutError):
             async with asyncio.timeout(_ANSWER_SECONDS):
                 await updated.wait()
@@ -97,13 +121,14 @@ class RecentChanges:
                 if not (endpoint := member_to_read(self._window())):
                     raise EtcdError(Failure.UNREACHABLE, "no member responds.")
                 self._endpoint, caller = endpoint, stack.push_async_exit(connect(endpoint))
+                reader = MemberReader.of(caller, SystemClock(), _LIMITS)
                 while await self._is_requested():
-                    await self._update(caller)
+                    await self._update_unless_abandoned(reader)
                     self._announce()
                     await asyncio.sleep(_PAUSE_SECONDS)
         finally:
-            self._reader = None
-            self._batches.clear()
+            self._tail = None
+            self._periods.clear()
             self._announce()
 
     def _announce(self) -> None:
@@ -118,23 +143,37 @@ class RecentChanges:
         self._requested.clear()
         return requested
 
-    async def _update(self, caller: Caller) -> None:
-        last, read_at = await history.current_revision(caller), time.time()
-        oldest = await history.oldest_revision(caller, b"", last, max(self._oldest - 1, 0))
-        first = max(oldest, last - _FIRST_REVISIONS)
-        if self._reader is None or not first <= self._reader.revision <= last:
-            # After a restore, the history may reach further back than before.
-            oldest = await history.oldest_revision(caller, b"", last)
-            self._reader = WatchReader(max(oldest, last - _FIRST_REVISIONS))
-            self._batches.clear()
-        self._oldest, self._last, self._read_at = oldest, last, read_at
-        after = self._reader.revision
-        async with aclosing(self._reader.read(caller, last)) as batches:
-            async for batch in batches:
-                self._batches.append((after, batch))
-                after = self._reader.revision
-                while len(self._batches) > 1 and self._size() > _MAX_CHANGES:
-                    self._batches.popleft()
+    async def _update_unless_abandoned(self, reader: MemberReader) -> None:
+        self._deadline = asyncio.timeout(_ABANDONED_SECONDS)
+        try:
+            with suppress(TimeoutError):
+                async with self._deadline:
+                    await self._update(reader)
+        finally:
+            self._deadline = None
 
-    def _size(self) -> int:
-        return sum(len(batch) for _, batch in self._batches)
+    async def _update(self, reader: MemberReader) -> None:
+        last, read_at = await reader.current_revision(), time.time()
+        oldest = await reader.oldest_revision(last, max(self._oldest - 1, 0))
+        tail = self._tail
+        if tail is None or not max(oldest, last - _MAX_REVISIONS) <= tail.last <= last:
+            # After a restore, the history may reach further back than before.
+            oldest = await reader.oldest_revision(last)
+            tail = HistoryTail(reader, last)
+        await tail.advance(last)
+        self._tail, self._oldest, self._read_at = tail, oldest, read_at
+        while len(tail.parts) > 1 and _size(tail) > _MAX_CHANGES:
+            tail.drop_oldest()
+        periods, self._periods = self._periods, set()
+        try:
+            for since in periods:
+                while first := self._next_step(tail, since):
+                    await tail.extend(first)
+        except EtcdError as error:
+            if COMPACTED not in error.code:  # the next update finds the new start of the history
+                raise
+        await tail.read_context()
+
+
+def _size(tail: HistoryTail) -> int:
+    return sum(len(part.changes) + len(part.context or ()) for part in tail.parts)

@@ -10,19 +10,17 @@ from etcdscope.audit.remnants import raw_entries
 from etcdscope.audit.report import Assessment, AuditCheck, SecretCount, check_of, passes_if, unknown
 from etcdscope.etcd import mvcc
 from etcdscope.etcd.bolt.file import BoltFile
-from etcdscope.etcd.client import EtcdClient
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.inputs.age import Identities
-from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.values.kubernetes import StaticPod
 from etcdscope.sources.registry.offline import stored_key
+from etcdscope.sources.registry.reader.member import MemberReader
+from etcdscope.sources.registry.reader.old_values import old_values
 
 # The API server's --etcd-prefix: of Kubernetes, of OpenShift.
 PREFIXES: Final = ("/registry", "/kubernetes.io")
 APPROVED: Final = frozenset({"aescbc", "kms", "secretbox"})
-# A Secret has up to 1 MiB, and etcd builds the whole answer in memory.
-PAGE_KEYS: Final = 64
 HISTORY_SECONDS: Final = 30.0
 _PROGRESS_EVERY: Final = 10_000
 _ENCRYPTED: Final = b"k8s:enc:"
@@ -33,29 +31,31 @@ Progress = Callable[[int, int], None]  # done, total
 
 
 async def count_live(
-    client: EtcdClient, prefixes: Sequence[str], progress: Progress
+    reader: MemberReader, prefixes: Sequence[str], progress: Progress
 ) -> SecretCount | None:
     """Count on one member; None if it stores nothing under the prefixes. Errors: EtcdError."""
     providers, used = Counter[str](), list[bytes]()
     for prefix in prefixes:
-        root = _under(prefix)
-        if (await client.page(root, mvcc.prefix_end(root), limit=1, count_only=True)).total:
-            used.append(_under(prefix, "secrets/"))
-            providers += await _count_range(client, used[-1], progress)
+        root, secrets = _under(prefix), _under(prefix, "secrets/")
+        await reader.current_revision(secrets)  # a follower that lags would miss the latest ones
+        found = await _count_range(reader, secrets, progress)
+        if found or await reader.count(root, mvcc.prefix_end(root)):
+            used.append(secrets)
+            providers += found
     if not used:
         return None
-    old, history_error = await _count_history(client, used)
+    old, history_error = await _count_history(reader, used)
     return replace(_count(providers, old), history_error=history_error)
 
 
-async def _count_history(client: EtcdClient, prefixes: Sequence[bytes]) -> tuple[int, str]:
+async def _count_history(reader: MemberReader, prefixes: Sequence[bytes]) -> tuple[int, str]:
     """Return the number of unencrypted old revisions, and why there may be more."""
     old = 0
     try:
         async with asyncio.timeout(HISTORY_SECONDS):
             for prefix in prefixes:
-                async for value in client.old_values(prefix):
-                    old += _provider(value[: mvcc.VALUE_PREFIX_BYTES]) == _PLAIN
+                async for start in old_values(reader, prefix):
+                    old += _provider(start) == _PLAIN
     except EtcdError as error:
         return old, str(error).rstrip(".")
     except TimeoutError:
@@ -63,23 +63,12 @@ async def _count_history(client: EtcdClient, prefixes: Sequence[bytes]) -> tuple
     return old, ""
 
 
-async def _count_range(client: EtcdClient, start: bytes, progress: Progress) -> Counter[str]:
-    providers, end, limit = Counter[str](), mvcc.prefix_end(start), PAGE_KEYS
-    while True:
-        try:
-            page = await client.page(start, end, limit=limit)
-        except EtcdError as error:
-            if error.failure is not Failure.TOO_LARGE or limit == 1:
-                raise
-            limit //= 2
-            continue
+async def _count_range(reader: MemberReader, start: bytes, progress: Progress) -> Counter[str]:
+    providers = Counter[str]()
+    async for page in reader.pages(start, mvcc.prefix_end(start)):
         progress(providers.total() + page.size, providers.total() + page.total)
         providers.update(_provider(key.start) for key in page.keys)
-        if not page.more:
-            return providers
-        if page.last < start:
-            raise EtcdError(Failure.NOT_ETCD, "the member returned keys out of order.")
-        start = page.last + b"\0"
+    return providers
 
 
 def count_file(

@@ -93,6 +93,10 @@ class Caller:
         self._token_from_voter = False
 
     @property
+    def url(self) -> str:
+        return self._endpoint.url
+
+    @property
     def transport(self) -> str:
         """Return ``grpc`` or ``gateway``."""
         return "gateway" if time.monotonic() < self._gateway_until else "grpc"
@@ -232,7 +236,9 @@ class Caller:
     ) -> MessageStream:
         head, request = self.head(rpc, deadline), rpc.request(**fields)
         connection = await (self._connect_verified(to, deadline) if to else self.connect_bulk())
-        stream = MessageStream(connection, rpc, self._endpoint.address, self._max_bytes)
+        stream = MessageStream(
+            connection, rpc, self._endpoint.address, self._max_bytes, self.counts
+        )
         stream.start(head, request)
         return stream
 
@@ -328,10 +334,13 @@ class Caller:
     async def _send(self, rpc: Method, request: Message, deadline: float) -> Message:
         self.counts.started[rpc.path] += 1
         try:
-            return await self._send_by_transport(rpc, request, deadline)
+            response = await self._send_by_transport(rpc, request, deadline)
         except EtcdError:
             self.counts.failed[rpc.path] += 1
             raise
+        size = len(response) if isinstance(response, bytes) else response.ByteSize()
+        self.counts.received_bytes[rpc.path] += size
+        return response
 
     async def _send_by_transport(self, rpc: Method, request: Message, deadline: float) -> Message:
         if self.transport == "gateway":

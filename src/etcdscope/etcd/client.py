@@ -1,6 +1,6 @@
 """A read-only client for one etcd endpoint."""
 
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import Callable, Iterator
 from typing import Protocol, Self
 
 from msgspec import Struct
@@ -13,7 +13,6 @@ from etcdscope.etcd.channel import MAX_RESPONSE_BYTES
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.failures import GRPC_PROXY_MESSAGE, etcd_error
 from etcdscope.etcd.heartbeat import HeartbeatCall, OnReply, PrebuiltRequest
-from etcdscope.etcd.history import old_values
 from etcdscope.etcd.identity import MemberIdentity
 from etcdscope.etcd.mvcc import KeyMetadata, RangePage
 from etcdscope.etcd.password_policy import PasswordPolicy
@@ -213,12 +212,8 @@ class EtcdClient:
             raise self._malformed_error(error) from None
         return page._replace(keys=self._translate_errors(page.keys))
 
-    def old_values(self, prefix: bytes) -> AsyncIterator[bytes]:
-        """Return the overwritten and deleted values under a prefix that can still be read."""
-        return old_values(self.watching_caller(), prefix)
-
     def watching_caller(self) -> Caller:
-        """Return the connection for the functions of ``history``. Errors: EtcdError."""
+        """Return the connection on which the history can be watched. Errors: EtcdError."""
         if not isinstance(self._call, Caller):
             raise EtcdError(Failure.UNSUPPORTED, "a watch needs a direct connection.")
         return self._call

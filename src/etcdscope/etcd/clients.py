@@ -79,7 +79,13 @@ class Clients:
         """Return a new Caller for any method of etcd's API. It must be closed after use."""
         parsed = parse_endpoint(endpoint, tls=bool(self._security.files))
         return Caller(
-            parsed, self._security, deadline_seconds, MAX_RESPONSE_BYTES, self._policy, self._dial
+            parsed,
+            self._security,
+            deadline_seconds,
+            MAX_RESPONSE_BYTES,
+            self._policy,
+            self._dial,
+            self.counts(endpoint),
         )
 
     async def leave(self, endpoint: str) -> None:

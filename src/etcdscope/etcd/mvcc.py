@@ -38,7 +38,7 @@ class RangePage(NamedTuple):
 
     ``total``: the number of keys in the whole range.
     ``size``: the number of keys in this response.
-    ``last``: the last key in this response.
+    ``first``, ``last``: the first and the last key in this response.
     ``bytes``: the size of the response.
     ``keys``: can be iterated only once.
     """
@@ -47,6 +47,7 @@ class RangePage(NamedTuple):
     total: int
     more: bool
     size: int
+    first: bytes
     last: bytes
     bytes: int
     keys: Iterator[KeyMetadata]
@@ -154,9 +155,10 @@ def _parse_range_page(data: bytes) -> RangePage:
             more = bool(number)
         elif tag == 0x20:
             count = number
+    first = parse_key_value(data, *spans[0]).key if spans else b""
     last = parse_key_value(data, *spans[-1]).key if spans else b""
     keys = (parse_key_value(data, a, b) for a, b in spans)
-    return RangePage(header_revision, count, more, len(spans), last, len(data), keys)
+    return RangePage(header_revision, count, more, len(spans), first, last, len(data), keys)
 
 
 def _header_revision(data: bytes, offset: int, end: int) -> int:

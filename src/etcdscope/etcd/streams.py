@@ -8,6 +8,7 @@ from typing import Self
 
 from msgspec import field
 
+from etcdscope.etcd.call_counts import CallCounts
 from etcdscope.etcd.channel import (
     PREFIX_BYTES,
     as_etcd_errors,
@@ -51,13 +52,19 @@ class MessageStream:
     """
 
     def __init__(
-        self, connection: Http2Connection, method: Method, address: str, max_bytes: int
+        self,
+        connection: Http2Connection,
+        method: Method,
+        address: str,
+        max_bytes: int,
+        counts: CallCounts | None = None,
     ) -> None:
         self.idle_seconds: float | None = None
         self._connection = connection
         self._method = method
         self._address = address
         self._max_bytes = max_bytes
+        self._counts = counts or CallCounts()
         self._inbox = _Inbox(duplex=method.duplex)
 
     def start(self, head: bytes, request: Message) -> None:
@@ -87,6 +94,7 @@ class MessageStream:
             raise StopAsyncIteration
         message = bytes(memoryview(self._inbox.data)[PREFIX_BYTES:size])
         del self._inbox.data[:size]
+        self._counts.received_bytes[self._method.path] += len(message)
         with as_etcd_errors(self._address):
             return decode_response(self._method, message)
 
@@ -96,6 +104,12 @@ class MessageStream:
         if response is None or await self.wait():
             raise etcd_error(Failure.NOT_ETCD, self._address, "its answer is not one plain message")
         return response
+
+    async def readable(self) -> None:
+        """Wait until the next message begins to arrive, or the call ends."""
+        with as_etcd_errors(self._address):
+            while not (self._inbox.data or self._inbox.ended):
+                await self._wait_for_data()
 
     async def wait(self) -> int:
         """Wait for a complete message and return its size with the prefix, or 0 at the end."""

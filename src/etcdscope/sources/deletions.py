@@ -36,6 +36,8 @@ from etcdscope.model.values.deletion import (
 )
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.registry.places import is_kubernetes_key
+from etcdscope.sources.registry.reader.member import MemberReader
+from etcdscope.sources.registry.source import least_busy
 
 _REQUEST_TIMEOUT_SECONDS, _COMPARISON_TIMEOUT_SECONDS = 5.0, 20.0
 # The search for the start of a deletion delays the page, and holds the names of the deleted keys.
@@ -171,24 +173,28 @@ class DeletionSource:
         )
 
         window = self._window()
-        if self._connect is None or not (endpoint := window.polled_url(drop.member)):
+        follower = least_busy(window)
+        if self._connect is None or not (endpoint := follower or window.polled_url(drop.member)):
             return drop.without_leases(_NO_CONNECTION_REASON)
-        version = version_of(window.string(drop.member, VERSION, within=VERSION.keep))
+        member = window.endpoints.get(endpoint, drop.member)
+        version = version_of(window.string(member, VERSION, within=VERSION.keep))
         keys_only = version is None or version < _OMITS_LEASES_SINCE_VERSION
         comparison = partial(KeyComparison, clock=self._clock, keys_only=keys_only)
         async with self._connect(endpoint, _REQUEST_TIMEOUT_SECONDS) as client:
+            reader = MemberReader(client, self._clock)
             async with asyncio.timeout(_COMPARISON_TIMEOUT_SECONDS):
-                found = await comparison(client).since(revision)
+                if member != drop.member:
+                    await reader.current_revision()  # it may not have applied the deletion yet
+                found = await comparison(reader).since(revision)
             is_small = not is_data_loss(found, self._limits())
             if is_small or not is_new or found.lost > _MAX_SEARCHED_KEYS:
                 return found
             # A slow deletion may have begun long before the metrics showed it.
             with suppress(EtcdError, TimeoutError):
                 async with asyncio.timeout(_SEARCH_TIMEOUT_SECONDS):
-                    caller = client.watching_caller()
-                    began = await start_of_deletion(caller, revision, keys_only=keys_only)
+                    began = await start_of_deletion(reader, revision, keys_only=keys_only)
                     if began is not None and began != found.revision:
-                        whole = await comparison(client).since(began, exact=True)
+                        whole = await comparison(reader).since(began, exact=True)
                         if is_data_loss(whole, self._limits()):
                             return whole
             return found

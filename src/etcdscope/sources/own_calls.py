@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 
 from etcdscope.etcd.call_counts import CallCounts
 from etcdscope.model.reading import Observation
-from etcdscope.model.signal import GRPC_ERRORS, GRPC_STARTED, Signal
+from etcdscope.model.signal import CLIENT_SENT_BYTES, GRPC_ERRORS, GRPC_STARTED, Signal
 
 
 class _ClientCounter:
@@ -42,13 +42,39 @@ class _ClientCounter:
         return self._totals
 
 
+class _ClientBytes:
+    """The bytes that a member has sent since the first scrape, without its responses to us."""
+
+    def __init__(self, own: Counter[str]) -> None:
+        self._own = own
+        self._own_before = 0
+        self._in_flight = 0.0  # ours, but not yet in the last scrape
+        self._scraped: float | None = None
+        self._total = 0.0
+
+    def advance(self, scraped: Mapping[str, float]) -> Mapping[str, float]:
+        if not scraped:
+            return {}
+        sent, own = sum(scraped.values()), self._own.total()
+        before = sent if self._scraped is None else self._scraped
+        if sent < before:  # etcd restarted
+            before, self._total = 0.0, 0.0
+        new = own - self._own_before
+        of_clients = sent - before - new - self._in_flight
+        self._total += max(of_clients, 0.0)
+        self._in_flight = min(max(-of_clients, 0.0), new)
+        self._scraped, self._own_before = sent, own
+        return dict.fromkeys(scraped, self._total)
+
+
 class OwnCallFilter:
     """Corrects the successive scrapes of one endpoint."""
 
     def __init__(self, own: CallCounts) -> None:
-        self._counters = {
+        self._counters: dict[Signal, _ClientCounter | _ClientBytes] = {
             GRPC_STARTED: _ClientCounter(own.started),
             GRPC_ERRORS: _ClientCounter(own.failed),
+            CLIENT_SENT_BYTES: _ClientBytes(own.received_bytes),
         }
 
     def apply(self, observations: Iterable[Observation]) -> tuple[Observation, ...]:

@@ -19,6 +19,7 @@ from etcdscope.runbooks.preconditions import (
     evaluate,
     fills_quota,
 )
+from etcdscope.sources.registry.reader.member import MemberReader
 from etcdscope.undelete.errors import UndeleteError, UnknownStateError
 from etcdscope.undelete.old_keys import OldKey
 
@@ -77,6 +78,7 @@ class ClusterGuard:
     quota_bytes: int | None = None
     cluster: ClusterState = field(default_factory=ClusterState, init=False)
     _callers: dict[str, Caller] = field(default_factory=dict, init=False)
+    _readers: dict[Caller, MemberReader] = field(default_factory=dict, init=False)
     _unchecked_bytes: int = field(default=0, init=False)
 
     async def refresh(self) -> None:
@@ -87,12 +89,22 @@ class ClusterGuard:
         self.cluster = replace(cluster, members=tuple(members))
 
     def caller(self) -> Caller:
-        """Return a connection to a healthy voter, preferably the leader."""
+        """Return a connection for writes to a healthy voter, preferably the leader."""
+        return self._connection(to_leader=True)
+
+    def reader(self) -> MemberReader:
+        """Return the reader of a healthy voter, preferably a follower."""
+        caller = self._connection(to_leader=False)
+        if caller not in self._readers:
+            self._readers[caller] = MemberReader.of(caller, self.clock)
+        return self._readers[caller]
+
+    def _connection(self, *, to_leader: bool) -> Caller:
         if self.connect is None:
             raise UnknownStateError(NO_CONNECTION)
         require(all_of(evaluate(needed, self.cluster) for needed in CreateMissing.requires))
         healthy = (voter for voter in self.cluster.voters if voter.healthy)
-        member = max(healthy, key=lambda voter: voter.id == self.cluster.leader_id)
+        member = max(healthy, key=lambda voter: (voter.id == self.cluster.leader_id) == to_leader)
         if member.id not in self._callers:
             self._callers[member.id] = self.connect(member)
         return self._callers[member.id]

@@ -3,10 +3,8 @@
 from typing import Final
 
 from etcdscope.etcd.bolt.file import BoltFile
-from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.history import pairs_of
-from etcdscope.sources.registry.live import COMPACTED
+from etcdscope.sources.registry.reader.member import COMPACTED, MemberReader
 from etcdscope.undelete.guard import ClusterGuard
 from etcdscope.undelete.old_keys import OldKeys
 from etcdscope.undelete.snapshot import member_ids
@@ -26,15 +24,15 @@ async def is_same_cluster(
     shared = member_ids(snapshot) & {member.id for member in guard.cluster.members}
     if not shared or old.revision > (guard.cluster.revision or 0):
         return False
-    return not (guard.connect and await _history_contradicts(guard.caller(), old))
+    return not (guard.connect and await _history_contradicts(guard.reader(), old))
 
 
-async def _history_contradicts(caller: Caller, old: OldKeys) -> bool:
+async def _history_contradicts(reader: MemberReader, old: OldKeys) -> bool:
     step = len(old.keys) // _SAMPLED_KEYS + 1
     sample = {one.key: (one.mod_revision, one.digest) for one in old.keys[::step]}
 
     async def versions(revision: int) -> dict[bytes, tuple[int, int]]:
-        pairs = pairs_of(caller, sorted(sample), revision)
+        pairs = reader.pairs(sorted(sample), revision)
         return {pair.key: (pair.mod_revision, hash(pair.value)) async for pair in pairs}
 
     try:

@@ -9,7 +9,6 @@ from urllib.parse import quote
 from etcdscope.etcd.admin import PROPOSAL_SECONDS
 from etcdscope.etcd.caller import OutcomeUnknownError
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.history import pairs_of
 from etcdscope.etcd.identity import MemberIdentity
 from etcdscope.model.commands.undelete import KeyState, UndeleteRequest
 from etcdscope.model.plan import CreateMissing
@@ -59,7 +58,7 @@ class PlainTarget:
         prefixes = outermost(self.request.selection.prefixes)
         if not self.from_history:
             return KeyFilter(prefixes)
-        return KeyFilter(prefixes, unchanged=await current_versions(self.guard.caller(), prefixes))
+        return KeyFilter(prefixes, unchanged=await current_versions(self.guard.reader(), prefixes))
 
     def selects(self, key: bytes, /) -> bool:
         return key.startswith(self.request.selection.prefixes)
@@ -113,7 +112,7 @@ class PlainTarget:
     async def _compared(self, keys: Sequence[OldKey]) -> AsyncIterator[tuple[OldKey, bool | None]]:
         """Yield each of the sorted keys with whether it has its old value; None if it is absent."""
         pending = iter(keys)
-        async for pair in pairs_of(self.guard.caller(), [one.key for one in keys]):
+        async for pair in self.guard.reader().pairs([one.key for one in keys]):
             key = pair.key
             while (one := next(pending)).key != key:
                 yield one, None

@@ -7,9 +7,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from etcdscope.etcd.bolt.file import BoltFile
-from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.history import MAX_REVISIONS, pairs_of
 from etcdscope.etcd.proto import Message
 from etcdscope.model.commands.undelete import DeletionCandidate, KeyState, UndeleteRequest
 from etcdscope.model.text.formatting import clock, count, day
@@ -18,9 +16,10 @@ from etcdscope.sources.registry.bursts import last_large
 from etcdscope.sources.registry.deletion_history import (
     Deletion,
     DeletionHistory,
-    read_deletions,
-    read_last_writes,
+    DeletionSearch,
 )
+from etcdscope.sources.registry.reader.events import MAX_REVISIONS
+from etcdscope.sources.registry.reader.member import MemberReader
 from etcdscope.undelete.accident import Accident, suggestion
 from etcdscope.undelete.errors import UndeleteError, UnknownStateError
 from etcdscope.undelete.guard import NO_CONNECTION, ClusterGuard
@@ -31,6 +30,8 @@ from etcdscope.undelete.snapshot import read_snapshot, read_versions, require_in
 from etcdscope.undelete.spool import ValueSpool
 from etcdscope.undelete.target import Ledger, UndeleteTarget
 
+# The start of a burst is certain only with this many revisions before it, and as many as it lasts.
+_QUIET_REVISIONS: Final = 5_000
 _NO_TIMES: Final = (
     "The history has no times, since only Kubernetes objects record them. All of it was searched,"
     " so the deletion may be older than --since."
@@ -93,13 +94,13 @@ class KeySource:
             )
 
     async def _from_history(self, spool: ValueSpool) -> OldKeys:
-        caller, accident, revision = self._caller(), None, self.request.revision or 0
+        reader, accident, revision = self._reader(), None, self.request.revision or 0
         if self.request.since is not None:
-            history = await self._live_history(0)
+            history = await self._live_history_since(self.request.since)
             accident, revision = self._search(history, self.request.since)
         wanted = await self.target.key_filter()
         with self.progress("reading", "keys") as progress:
-            old = await read_history(caller, revision, wanted, spool, progress)
+            old = await read_history(reader, revision, wanted, spool, progress)
         if not old.incomplete:
             await self._check_live_history(old, spool, accident)
         return old
@@ -142,17 +143,34 @@ class KeySource:
             )
         self.ledger.warnings.append(doubt)
 
-    def _caller(self) -> Caller:
+    def _reader(self) -> MemberReader:
         if self.guard is None:
             raise UnknownStateError(NO_CONNECTION)
-        return self.guard.caller()
+        return self.guard.reader()
+
+    def _deletions(self) -> DeletionSearch:
+        return DeletionSearch(self._reader(), self.target.decrypted)
 
     async def _live_history(self, after: int) -> DeletionHistory:
-        history = await read_deletions(self._caller(), after, decrypt=self.target.decrypted)
+        with self.progress("searching", "revisions") as progress:
+            history = await self._deletions().after(after, progress)
         if history.first > max(after, 1):
             selected = (one for one in history.deletions if self.target.selects(one.key))
-            await read_last_writes(self._caller(), history.first, selected)
+            await self._deletions().add_last_writes(history.first, selected)
         return history
+
+    async def _live_history_since(self, since: float) -> DeletionHistory:
+        def began_earlier(history: DeletionHistory) -> bool:
+            start = history.revision_before(since) or 0
+            burst = Accident.find(history, self.target.is_loss, start).chosen
+            if burst is None:
+                return False
+            return burst.before - history.first < max(burst.last - burst.before, _QUIET_REVISIONS)
+
+        with self.progress("searching", "revisions") as progress:
+            return await self._deletions().since(
+                since, self.target.selects, began_earlier, progress
+            )
 
     def _search(self, history: DeletionHistory, since: float) -> tuple[Accident, int]:
         """Return the revision before the accident, or else the one of that time."""
@@ -227,7 +245,7 @@ class KeySource:
         for one in deletions:
             by_revision[one.began - 1].append(one.key)
         for revision, keys in by_revision.items():
-            async for pair in pairs_of(self._caller(), sorted(keys), revision):
+            async for pair in self._reader().pairs(sorted(keys), revision):
                 yield pair
 
     async def _keep_later(
@@ -254,10 +272,10 @@ class KeySource:
         if not deletions:
             return
         if leases_unknown:
-            await read_last_writes(self._caller(), accident.history.first, deletions)
+            await self._deletions().add_last_writes(accident.history.first, deletions)
         missing = {one.key: one.began for one in deletions if not one.leased}
         if self.guard and self.guard.connect:
-            async for pair in pairs_of(self._caller(), sorted(missing)):
+            async for pair in self._reader().pairs(sorted(missing)):
                 del missing[pair.key]
         self.ledger.outside += missing
         self.outside_revision = min(missing.values()) - 1 if missing else None

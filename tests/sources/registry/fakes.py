@@ -29,6 +29,7 @@ class Etcd:
         self.keys = sorted(keys)
         self.names = [key.key for key in self.keys]
         self.revision = revision
+        self.walked = self.sent_bytes = 0  # keys of the index, and bytes of the responses
         self.most_bytes = 1 << 40
         self.asked: list[tuple[bytes, bytes, int, int]] = []
         self.fails: dict[int, EtcdError] = {}
@@ -65,15 +66,18 @@ class Etcd:
             )
         low = bisect_left(self.names, key)
         high = len(self.names) if range_end == b"\0" else bisect_left(self.names, range_end)
-        found = [] if count_only else self.keys[low:high][: limit or None]
+        self.walked += max(high - low, 0)
+        found = [] if count_only else self.keys[low : min(high, low + limit) if limit else high]
         size = sum(len(k.key) + (0 if keys_only else k.value_bytes) for k in found)
         if size > self.most_bytes:
             raise EtcdError(Failure.TOO_LARGE, "it is too large")
+        self.sent_bytes += size
         return RangePage(
             self.revision,
             max(high - low, 0),
             high - low > len(found) > 0,
             len(found),
+            found[0].key if found else b"",
             found[-1].key if found else b"",
             size,
             _once(found),

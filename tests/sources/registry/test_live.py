@@ -11,13 +11,12 @@ from etcdscope.etcd.mvcc import KeyMetadata
 from etcdscope.model.reading import Failure
 from etcdscope.model.values.keyspace import OTHER, KeyspaceCount
 from etcdscope.sources.registry.live import (
-    FIRST_PAGE_KEYS,
-    MAX_OTHER_RANGES,
-    MAX_PAGE_GROWTH_FACTOR,
     Scan,
-    ScanLimits,
     ScanProgress,
 )
+from etcdscope.sources.registry.reader.member import FIRST_PAGE_KEYS, MAX_PAGE_GROWTH_FACTOR
+from etcdscope.sources.registry.reader.pace import ReadLimits
+from etcdscope.sources.registry.reader.resources import MAX_OTHER_RANGES
 from etcdscope.sources.registry.tally import KeyspaceTally
 
 PODS = [stored(f"/registry/pods/ns{n % 3}/p{n:04}", 1000 + n) for n in range(900)]
@@ -87,7 +86,7 @@ async def test_everything_is_counted_once() -> None:
 )
 async def test_whatever_the_keys_are_called(keys: list[KeyMetadata], page: int) -> None:
     etcd = Etcd(keys)
-    keyspace = await scan(etcd, limits=ScanLimits(page_keys=page)).keyspace()
+    keyspace = await scan(etcd, limits=ReadLimits(page_keys=page)).keyspace()
     assert told(keyspace) == counted_here(keys)
 
     counts = await scan(Etcd(keys)).counts()
@@ -109,7 +108,7 @@ async def test_mere_counts_read_no_values_and_few_keys() -> None:
 
 async def test_pages_grow_to_the_size_that_is_wanted() -> None:
     etcd = Etcd(PODS)
-    await scan(etcd, limits=ScanLimits(page_keys=500, page_bytes=200_000)).keyspace()
+    await scan(etcd, limits=ReadLimits(page_keys=500, page_bytes=200_000)).keyspace()
 
     limits = [limit for _, _, limit, _ in etcd.asked if limit > 1]
     assert limits[0] == FIRST_PAGE_KEYS
@@ -123,7 +122,7 @@ async def test_no_more_pages_are_on_their_way_than_may_be(concurrency: int) -> N
     etcd = Etcd([*PODS, *secrets])
 
     keyspace = await scan(
-        etcd, limits=ScanLimits(page_keys=100, concurrency=concurrency)
+        etcd, limits=ReadLimits(page_keys=100, concurrency=concurrency)
     ).keyspace()
 
     assert told(keyspace) == counted_here([*PODS, *secrets])
@@ -137,14 +136,14 @@ async def test_a_page_that_is_too_large_is_asked_for_in_smaller_ones() -> None:
     keyspace = await scan(etcd).keyspace()
 
     assert told(keyspace) == counted_here(PODS)
-    assert 25 in {limit for _, _, limit, _ in etcd.asked}
+    assert FIRST_PAGE_KEYS // 4 in {limit for _, _, limit, _ in etcd.asked}
 
 
 async def test_a_compaction_in_between_is_ridden_out_and_reported() -> None:
     etcd = Etcd(PODS)
     etcd.compacted_at = 46  # by then it reads pages
 
-    keyspace = await scan(etcd, limits=ScanLimits(page_keys=50)).keyspace()
+    keyspace = await scan(etcd, limits=ReadLimits(page_keys=50)).keyspace()
 
     assert keyspace.complete
     assert keyspace.total.keys == 900
@@ -158,7 +157,7 @@ async def test_an_interrupted_scan_gives_what_it_has_and_says_so() -> None:
 
     keyspace = await scan(
         etcd,
-        limits=ScanLimits(page_keys=100),
+        limits=ReadLimits(page_keys=100),
         progress=seen.append,
         stop=lambda: bool(seen) and seen[-1].keys >= 300,
     ).keyspace()
@@ -190,7 +189,7 @@ async def test_what_was_counted_before_a_failure_is_kept() -> None:
     etcd = Etcd(PODS)
     etcd.fails[46] = EtcdError(Failure.TIMEOUT, "m1 gave no answer in time")
 
-    keyspace = await scan(etcd, limits=ScanLimits(page_keys=50)).keyspace()
+    keyspace = await scan(etcd, limits=ReadLimits(page_keys=50)).keyspace()
 
     assert not keyspace.complete
     assert 0 < keyspace.total.keys < 900
@@ -220,9 +219,9 @@ async def test_it_reads_no_faster_than_it_may() -> None:
     clock = Time()
     size = sum(len(key.key) + key.value_bytes for key in PODS)
 
-    await Scan(Etcd(PODS), "m1", clock, ScanLimits(rate=size / 10, page_keys=100)).keyspace()
+    await Scan(Etcd(PODS), "m1", clock, ReadLimits(rate=size / 10, page_keys=100)).keyspace()
 
-    assert clock.at - 1000.0 == pytest.approx(10.0)
+    assert 9.0 < clock.at - 1000.0 <= 10.0  # no pause follows the last page
 
 
 async def test_a_database_without_kubernetes_has_few_stretches() -> None:

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from dataclasses import dataclass, field
 
 import pytest
@@ -23,7 +23,7 @@ from etcdscope.model.signal import (
     STATUS_SECONDS,
 )
 from etcdscope.model.timeseries.window import Window
-from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, CountHistory
+from etcdscope.model.values.keyspace import DAY_SECONDS, REGISTRY_ENDPOINT, CountHistory
 from etcdscope.sources.registry.source import (
     FIRST_SCAN_DELAY_SECONDS,
     RETRY_SECONDS,
@@ -225,3 +225,70 @@ def test_what_an_earlier_life_counted_is_taken_over() -> None:
         readings[0][0] > 0.9 * SCAN_INTERVAL_SECONDS
     )  # an hour after the last one, not after the start
     assert len(count_history(readings[0][1]).keyspaces) == 2
+
+
+LARGE = [NAMESPACE, *(stored(f"/registry/pods/ns{n % 3}/{n}", 100_000) for n in range(200))]
+
+
+def size_of(keys):
+    return sum(len(key.key) + key.value_bytes for key in keys)
+
+
+def secrets(number, size=50_000):
+    return [stored(f"/registry/secrets/team-3/{n}", size) for n in range(number)]
+
+
+def hourly_counts(keys_by_hour):
+    """Return the counts of a cluster that has these keys, and the bytes that were read."""
+    members = [Etcd(keys) for keys in keys_by_hour]
+    agent, remaining = Agent(members[0]), iter(members)
+    agent.opens = lambda _: nullcontext(next(remaining))
+    readings = agent.during((len(members) - 0.5) * SCAN_INTERVAL_SECONDS)
+    return [count_history(one).last for _, one in readings], [one.sent_bytes for one in members]
+
+
+def test_the_values_of_a_large_database_are_read_once_a_day():
+    counts, sent = hourly_counts([LARGE] * 26)
+
+    assert [hour for hour, size in enumerate(sent) if size > 1000] == [0, 24]
+    assert {count.total.bytes for count in counts} == {size_of(LARGE)}
+    assert counts[23].sized_at == counts[0].at
+    assert "Sizes are estimated" in counts[23].notes[0]
+
+
+def test_a_resource_is_read_again_when_its_keys_have_changed_enough():
+    hours = [secrets(40), secrets(42), secrets(39), secrets(50, 70_000), []]
+
+    counts, sent = hourly_counts([LARGE + keys for keys in hours])
+
+    rows = [count.of_resource("secrets") for count in counts]
+    assert [row.keys for row in rows] == [40, 42, 39, 50, 0]
+    assert [row.bytes for row in rows] == pytest.approx(list(map(size_of, hours)), abs=10)
+    assert sent[1:] == pytest.approx([0, 0, size_of(hours[3]), 0], abs=1000)
+
+
+def test_a_day_of_changes_stays_within_the_budget():
+    hours = [LARGE + secrets(100 + 50 * (hour % 2)) for hour in range(24)]
+
+    counts, sent = hourly_counts(hours)
+
+    assert [count.total.keys for count in counts] == list(map(len, hours))
+    assert 1.5 * size_of(hours[0]) < sum(sent) <= 2 * size_of(hours[1])
+
+
+def test_a_restart_does_not_read_the_values_again():
+    ((_, reading),) = Agent(Etcd(LARGE)).during(SCAN_INTERVAL_SECONDS)
+    restarted = Agent(Etcd(LARGE), before=count_history(reading))
+
+    assert restarted.during(1.5 * SCAN_INTERVAL_SECONDS)
+    assert restarted.etcd.sent_bytes < 1000
+
+
+def test_a_count_that_always_fails_near_its_end_stays_within_the_budget():
+    etcd = Etcd([*LARGE, stored("/registry/secrets/a/too-large", 20_000_000)])
+    etcd.most_bytes = 10_000_000
+
+    readings = Agent(etcd).during(DAY_SECONDS)
+
+    assert {reading.failure for _, reading in readings} == {Failure.CLOSED}
+    assert etcd.sent_bytes < 2.1 * size_of(LARGE)

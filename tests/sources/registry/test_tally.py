@@ -3,7 +3,7 @@
 import pytest
 
 from etcdscope.etcd.mvcc import KeyMetadata
-from etcdscope.model.values.keyspace import OTHER, Orphan
+from etcdscope.model.values.keyspace import OTHER, KeyspaceCount, Orphan
 from etcdscope.sources.registry import tally as room
 from etcdscope.sources.registry.tally import TOP_KEYS, KeyspaceTally
 
@@ -139,5 +139,30 @@ def test_memory_is_bounded_by_what_is_distinguished(monkeypatch: pytest.MonkeyPa
 
     monkeypatch.setattr(room, "MAX_CELLS", 50)
     many = counted(*(f"/registry/pods/ns-{n}/x" for n in range(200)))
-    assert len(many.cells()) == 51
+    assert len(many.cells()) <= 51
     assert sum(c.keys for c in many.cells()) == 200
+
+
+def test_totals_are_exact_although_the_pairs_are_bounded(monkeypatch):
+    resources = ("configmaps", "a.io/xs", "pods", "secrets")
+    keys = [f"/registry/{name}/ns-{n}/x" for name in resources for n in range(60)]
+    keys += [NAMESPACE, *(f"/registry/secrets/team-3/{n}" for n in range(9))]
+
+    def count():
+        tally = counted(*(f"/a-{n}" for n in range(room.MAX_OTHER_PREFIXES + 1)), *keys)
+        fields = {"namespaces": tally.namespaces(), "orphans": tally.orphans()}
+        return KeyspaceCount(0, "", 1, tally.cells(), notes=tally.notes, **fields)
+
+    whole = count()
+    monkeypatch.setattr(room, "MAX_CELLS", 50)
+
+    for bounded in (count(), count().bounded(10)):
+        assert bounded.by_resource() == whole.by_resource()
+        assert bounded.by_namespace() == whole.by_namespace()
+        assert bounded.orphans == whole.orphans != ()
+        assert bounded.kubernetes
+        assert ("secrets", "team-3", 9) in {
+            (c.resource, c.namespace, c.keys) for c in bounded.cells
+        }
+        assert "pairs are lower bounds" in bounded.notes[0]
+    assert not whole.notes

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from etcdscope.app.access import EtcdRoute
     from etcdscope.etcd.client import EtcdClient
     from etcdscope.model.values.keyspace import KeyspaceCount
-    from etcdscope.sources.registry.live import ScanLimits
+    from etcdscope.sources.registry.reader.pace import ReadLimits
 
 LIVE = "live"
 # A page of large values over a slow line may take longer than other calls.
@@ -227,7 +227,7 @@ class RegistryQuery:
         """Count on the least busy member. Errors: EtcdError."""
         from etcdscope.app.access import endpoints_of
         from etcdscope.sources.registry.least_busy import least_busy
-        from etcdscope.sources.registry.live import ScanLimits
+        from etcdscope.sources.registry.reader.pace import UNLIMITED, ReadLimits
 
         access = route.access
         given = await endpoints_of(access)
@@ -235,11 +235,11 @@ class RegistryQuery:
             endpoint, role = await least_busy(given, clients)
             deadline = max(access.command_timeout, PAGE_SECONDS)
             async with clients.separate(endpoint, deadline) as client:
-                limits = ScanLimits(rate=self._rate)
+                limits = ReadLimits(rate=self._rate) if self._rate else UNLIMITED
                 return await self._scan(client, f"{endpoint} ({role})", limits, since)
 
     async def _scan(
-        self, client: "EtcdClient", of: str, limits: "ScanLimits", since: int
+        self, client: "EtcdClient", of: str, limits: "ReadLimits", since: int
     ) -> "KeyspaceCount":
         from etcdscope.runtime.clock import SystemClock
         from etcdscope.sources.registry.live import Scan, ScanProgress

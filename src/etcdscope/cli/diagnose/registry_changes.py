@@ -201,6 +201,8 @@ class _LiveChanges:
         from etcdscope.cli.configuration.settings import settings_of
         from etcdscope.runtime.clock import SystemClock
         from etcdscope.sources.registry.changes.cluster import HistoryScan
+        from etcdscope.sources.registry.reader.member import MemberReader
+        from etcdscope.sources.registry.reader.pace import ReadLimits
 
         settings, notices = settings_of(self.cluster)
         notice(*notices)
@@ -208,11 +210,10 @@ class _LiveChanges:
         async with AsyncExitStack() as stack:
             caller, of = await connect_to_follower(settings, stack)
             scan = HistoryScan(
-                caller=caller,
+                reader=MemberReader.of(caller, SystemClock(), ReadLimits(rate=self.rate)),
                 clock=SystemClock(),
                 query=query,
                 times=self.times,
-                rate=self.rate,
                 limit=self.limit,
                 stop=self.stop.is_set,
             )

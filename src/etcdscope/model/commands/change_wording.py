@@ -23,6 +23,8 @@ def change_headline(summary: ChangeSummary) -> str:
     """Return who writes most, without a full stop."""
     row = summary.loudest
     if row is None:
+        if not summary.complete:
+            return "Not all changes of this period have been read"
         if summary.deletions:
             return f"Nothing was written, and {plural(summary.deletions, 'key')} deleted"
         return "Nothing was written or deleted"
@@ -38,6 +40,7 @@ def change_headline(summary: ChangeSummary) -> str:
     return (
         f"{_short(row.writer) or 'An unknown client'} {action} {_objects(row)}{pace}:"
         f" {share(row.bytes, summary.bytes)} of the bytes written"
+        f"{'' if summary.complete else ' in the part that was read'}"
     )
 
 

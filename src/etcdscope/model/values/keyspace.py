@@ -129,6 +129,9 @@ class KeyspaceCount(Struct, frozen=True):
     ``since``: keys written after this revision count as ``changed``. It is 0 if not requested.
     ``complete``: False if the scan stopped early.
     ``sized``: False if keys were counted without their sizes.
+    ``namespaces``: the total of each namespace, if ``cells`` has only the largest pairs.
+    ``sized_at``: when all values were last read, if this count has read only some; otherwise 0.
+    ``read_bytes``: what the counts after ``sized_at`` have read, including this one.
     """
 
     at: float
@@ -150,6 +153,9 @@ class KeyspaceCount(Struct, frozen=True):
     seconds: float = 0.0
     file: File | None = None
     notes: tuple[str, ...] = ()
+    namespaces: tuple[Cell, ...] = ()
+    sized_at: float = 0.0
+    read_bytes: int = 0
 
     @property
     def total(self) -> Cell:
@@ -161,14 +167,11 @@ class KeyspaceCount(Struct, frozen=True):
         return any(cell.resource == "namespaces" and cell.keys for cell in self.cells)
 
     def by_resource(self) -> tuple[Cell, ...]:
-        rows = _sum_by((replace(cell, namespace="") for cell in self.cells), "prefix")
+        rows = sum_by((replace(cell, namespace="") for cell in self.cells), "prefix")
         return tuple(sorted(rows, key=_largest_first))
 
     def by_namespace(self) -> tuple[Cell, ...]:
-        namespaced = (
-            replace(cell, prefix="", resource="") for cell in self.cells if cell.namespace
-        )
-        return tuple(sorted(_sum_by(namespaced, "namespace"), key=_largest_first))
+        return self.namespaces or sum_by_namespace(self.cells)
 
     def of_resource(self, resource: str) -> Cell:
         """Return the sum of one resource, zeros if it has no keys."""
@@ -181,16 +184,19 @@ class KeyspaceCount(Struct, frozen=True):
 
     def bounded(self, cells: int) -> "KeyspaceCount":
         """Keep the largest cells; merge the others by resource."""
-        ordered = sorted(self.cells, key=_largest_first)
-        rest = (replace(cell, namespace=OTHER) for cell in ordered[cells:])
-        return replace(self, cells=(*ordered[:cells], *_sum_by(rest, "prefix")))
+        ordered = sorted(self.cells, key=lambda c: (c.namespace == OTHER, _largest_first(c)))
+        rest = (replace(cell, namespace=OTHER) for cell in sum_by(ordered[cells:], "prefix"))
+        namespaces = self.by_namespace() if ordered[cells:] else self.namespaces
+        return replace(self, cells=(*ordered[:cells], *rest), namespaces=namespaces)
 
     def slim(self, rows: int) -> "KeyspaceCount":
         """Keep only the totals of the largest resources. Older counts need no more detail."""
         ordered = self.by_resource()
         others = (replace(cell, prefix=OTHER, resource=OTHER) for cell in ordered[rows:])
-        cells = (*ordered[:rows], *_sum_by(others, "prefix"))
-        return replace(self, cells=cells, largest=(), rewritten=(), notes=(), orphans=None)
+        cells = (*ordered[:rows], *sum_by(others, "prefix"))
+        return replace(
+            self, cells=cells, largest=(), rewritten=(), notes=(), orphans=None, namespaces=()
+        )
 
 
 class NotCounted(LookupError):
@@ -250,7 +256,14 @@ def _largest_first(cell: Cell) -> tuple[int, int, str]:
     return -cell.value_bytes, -cell.keys, cell.prefix or cell.namespace
 
 
-def _sum_by(cells: Iterable[Cell], attribute: str) -> Iterator[Cell]:
+def sum_by_namespace(cells: Iterable[Cell]) -> tuple[Cell, ...]:
+    """Return the total of each namespace, the largest first."""
+    sums = sum_by((cell for cell in cells if cell.namespace), "namespace")
+    unnamed = (replace(cell, prefix="", resource="") for cell in sums)
+    return tuple(sorted(unnamed, key=_largest_first))
+
+
+def sum_by(cells: Iterable[Cell], attribute: str) -> Iterator[Cell]:
     sums: dict[str, Cell] = {}
     for cell in cells:
         name = getattr(cell, attribute)

@@ -1,25 +1,31 @@
 """Finds the keys that were deleted since a given revision, in bounded time."""
 
+import asyncio
 from collections import Counter
 from collections.abc import Sequence
 from os.path import commonprefix
 from typing import Final
 
-from etcdscope.etcd.caller import Caller
+from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.mvcc import KeyMetadata, prefix_end
 from etcdscope.model.protocols import Clock
 from etcdscope.model.values.deletion import DeletedGroup, KeyDeletion
 from etcdscope.sources.registry.bursts import find_bursts, is_routine
-from etcdscope.sources.registry.deletion_history import read_deletions, read_last_writes
-from etcdscope.sources.registry.live import PageReader
+from etcdscope.sources.registry.deletion_history import DeletionSearch
 from etcdscope.sources.registry.places import is_kubernetes_key, key_prefix, key_text, locate_key
+from etcdscope.sources.registry.reader.cursor import ZERO_KEY
+from etcdscope.sources.registry.reader.member import MemberReader, concurrently
+from etcdscope.sources.registry.reader.resources import (
+    DISCOVERY_CONCURRENCY,
+    KeyRange,
+    resource_ranges,
+)
 
-_ALL: Final = b"\0"  # the lowest key, and also etcd's range end for "no upper bound"
-# etcd loads the values of a page even if it returns only keys.
-PAGE_KEYS: Final = 500
 # After this time, one page of each prefix is compared and its other keys are only counted.
 FULL_COMPARISON_SECONDS: Final = 3.0
-# After this many sampled pages, all remaining keys are counted together.
+# After this time, the resources that are left get only the difference of their counts.
+_LAST_PAGE_SECONDS: Final = 10.0
+# After this many sampled pages, the remaining keys of a range are counted together.
 _SAMPLED_PAGES: Final = 40
 # Up to this many keys may disappear just before a single bulk deletion and still count as ordinary
 # traffic.
@@ -35,14 +41,15 @@ _EVENTS: Final = ("events", "kubernetes.io/events")
 _CI_RUNS: Final = ("argoproj.io/workflows", "tekton.dev/pipelineruns", "tekton.dev/taskruns")
 
 
-async def start_of_deletion(caller: Caller, revision: int, *, keys_only: bool) -> int | None:
+async def start_of_deletion(reader: MemberReader, revision: int, *, keys_only: bool) -> int | None:
     """Return the last revision before the bursts that went on after a revision.
 
     Errors: EtcdError.
     """
-    history = await read_deletions(caller, max(revision - _EARLIER_REVISIONS, 0))
+    search = DeletionSearch(reader, keys_only=keys_only)
+    history = await search.after(max(revision - _EARLIER_REVISIONS, 0))
     losses = [one for one in history.deletions if not is_routine(one.key)]
-    await read_last_writes(caller, history.first, losses, keys_only=keys_only)
+    await search.add_last_writes(history.first, losses)
     bursts = find_bursts((one for one in losses if not one.leased), history.deletions)
     recent = [one for one in bursts if one.last > revision and one.remaining]
     largest = max((one.remaining for one in recent), default=0)
@@ -52,27 +59,31 @@ async def start_of_deletion(caller: Caller, revision: int, *, keys_only: bool) -
 class KeyComparison:
     """Compares the keys at two revisions. Use a new instance for each comparison.
 
-    Raises EtcdError if a request fails, for example because the old revision was compacted.
+    It counts each resource in etcd's index, and then compares keys, where most are missing first.
+    Raises EtcdError if the counts fail, for example because the old revision was compacted.
     """
 
-    def __init__(self, client: PageReader, clock: Clock, *, keys_only: bool = True) -> None:
-        self._client = client
+    def __init__(self, reader: MemberReader, clock: Clock, *, keys_only: bool = True) -> None:
+        self._reader = reader
         self._clock = clock
         self._keys_only = keys_only
         self._old_revision = self._new_revision = 0
         self._prefixes = Counter[bytes]()
         self._namespaces = Counter[str]()
         self._estimated = False
+        self._sampled_pages = 0
 
     async def since(self, revision: int, *, exact: bool = False) -> KeyDeletion:
         """Unless ``exact``, compare with a later revision if one request deleted the keys."""
-        current = await self._client.page(_ALL, _ALL, limit=0, count_only=True)
-        self._new_revision = current.revision
-        if exact:
-            self._old_revision, keys_before = revision, await self._count(revision)
-        else:
-            self._old_revision, keys_before = await self._recovery_revision(revision, current.total)
-        await self._compare()
+        deadline = self._clock.now() + _LAST_PAGE_SECONDS
+        current = await self._reader.page(ZERO_KEY, ZERO_KEY, count_only=True)
+        self._old_revision, self._new_revision = revision, current.revision
+        losses = await self._losses()
+        if losses and not exact:
+            self._old_revision = await self._recovery_revision(losses, current.total)
+            if self._old_revision != revision:
+                losses = await self._losses()
+        await self._compare(losses, deadline)
         prefixes = +self._prefixes
         objects = Counter(
             {prefix: keys for prefix, keys in prefixes.items() if is_kubernetes_key(prefix)}
@@ -83,7 +94,7 @@ class KeyComparison:
         return KeyDeletion(
             revision=self._old_revision,
             lost=prefixes.total(),
-            keys_before=keys_before,
+            keys_before=sum(key_range.keys for key_range in losses),
             keys_after=current.total,
             groups=_largest(_counts_by_name(prefixes)),
             namespaces=_largest(self._namespaces),
@@ -93,85 +104,103 @@ class KeyComparison:
             routine=sum(keys for prefix, keys in objects.items() if comes_and_goes(prefix)),
         )
 
-    async def _count(self, revision: int, start: bytes = _ALL, end: bytes = _ALL) -> int:
-        page = await self._client.page(start, end, limit=0, revision=revision, count_only=True)
-        return page.total
+    async def _losses(self) -> dict[KeyRange, int]:
+        """Return by how many keys each resource of the old revision has shrunk, the most first."""
+        ranges, counts = await resource_ranges(self._reader, self._old_revision), list[int]()
+        for start in range(0, len(ranges), DISCOVERY_CONCURRENCY):
+            counts += await concurrently(
+                self._reader.count(one.begin, one.end, self._new_revision)
+                for one in ranges[start : start + DISCOVERY_CONCURRENCY]
+            )
+        losses = Counter({one: one.keys - keys for one, keys in zip(ranges, counts, strict=True)})
+        return dict(losses.most_common())
 
-    async def _recovery_revision(self, revision: int, keys_now: int) -> tuple[int, int]:
-        """Return the revision to recover from, and its number of keys.
+    async def _recovery_revision(self, losses: dict[KeyRange, int], keys_now: int) -> int:
+        """Return the revision to recover from.
 
         If one request deleted the keys, a bisection finds the revision just before it, which has
         their newest values. ``start_of_deletion`` finds the start of a gradual deletion.
         """
-        keys = await self._count(revision)
-        lost = keys - keys_now
-        low, keys_at_low, high = revision, keys, self._new_revision
+        worst, lost = next(iter(losses.items()))
+        low, high = self._old_revision, self._new_revision
         while lost > 0 and high - low > 1:
             middle = (low + high) // 2
-            if (keys_at_middle := await self._count(middle)) > keys - lost / 2:
-                low, keys_at_low = middle, keys_at_middle
+            if await self._reader.count(worst.begin, worst.end, middle) > worst.keys - lost / 2:
+                low = middle
             else:
                 high = middle
-        single_request = keys - keys_at_low <= min(_UNRELATED_KEYS, _UNRELATED_RATIO * lost)
-        return (low, keys_at_low) if single_request else (revision, keys)
+        keys = sum(key_range.keys for key_range in losses)
+        lost_before = keys - await self._reader.count(ZERO_KEY, ZERO_KEY, low)
+        single_request = lost_before <= min(_UNRELATED_KEYS, _UNRELATED_RATIO * (keys - keys_now))
+        return low if single_request else self._old_revision
 
-    async def _compare(self) -> None:
-        deadline, sampled, start = self._clock.now() + FULL_COMPARISON_SECONDS, 0, _ALL
-        while True:
-            page = await self._client.page(
-                start, _ALL, limit=PAGE_KEYS, revision=self._old_revision, keys_only=self._keys_only
-            )
-            if not (old := list(page.keys)):
+    async def _compare(self, losses: dict[KeyRange, int], deadline: float) -> None:
+        pending = {one: lost for one, lost in losses.items() if not _is_event(one.begin)}
+        sample_from = self._clock.now() + FULL_COMPARISON_SECONDS
+        finished = Counter[bytes]()
+        try:
+            async with asyncio.timeout(deadline - self._clock.now()):
+                for key_range, lost in list(pending.items()):
+                    # New keys can hide deleted ones from a count, so all are compared at first.
+                    if lost > 0 or self._clock.now() <= sample_from:
+                        await self._compare_range(key_range.begin, key_range.end, sample_from)
+                        finished = self._prefixes.copy()
+                    del pending[key_range]
+        except (EtcdError, TimeoutError):
+            # Outside Kubernetes, only the keys themselves show whether they had leases.
+            counted = Counter[bytes]()
+            for key_range, lost in pending.items():
+                if lost > 0 and is_kubernetes_key(key_range.begin):
+                    counted[key_prefix(key_range.begin)] += lost
+            self._prefixes |= finished + counted
+            self._estimated = True
+            if not self._prefixes:
+                raise
+
+    async def _compare_range(self, begin: bytes, end: bytes, sample_from: float) -> None:
+        pages = self._reader.pages(begin, end, self._old_revision, keys_only=self._keys_only)
+        async for page in pages:
+            old = list(page.keys)
+            await self._compare_page(old)
+            if not page.more or self._clock.now() <= sample_from:
+                continue
+            self._sampled_pages += 1
+            start, prefix = page.last + b"\0", key_prefix(page.last)
+            if self._sampled_pages > _SAMPLED_PAGES:
+                await self._estimate(
+                    key_prefix(begin) if begin.endswith(b"/") else b"", start, end, old
+                )
                 return
-            compared = await self._compare_page(old)
-            if compared == page.last and not page.more:
+            if prefix and (end == ZERO_KEY or prefix_end(prefix) <= end):
+                await self._estimate(prefix, start, prefix_end(prefix), old)
+                if prefix_end(prefix) != end:
+                    await self._compare_range(prefix_end(prefix), end, sample_from)
                 return
-            start, prefix = compared + b"\0", key_prefix(compared)
-            past_deadline = self._clock.now() > deadline
-            sampled += past_deadline
-            if sampled > _SAMPLED_PAGES:
-                await self._estimate(b"", start, old)
-                return
-            if prefix and (past_deadline or _is_event(compared)):
-                await self._estimate(prefix, start, old)
-                start = prefix_end(prefix)
 
-    async def _compare_page(self, old: Sequence[KeyMetadata]) -> bytes:
-        """Count the keys in ``old`` that no longer exist, and return the last key compared.
+    async def _compare_page(self, old: Sequence[KeyMetadata]) -> None:
+        """Count the keys in ``old`` that no longer exist."""
+        missing = {entry.key for entry in old if not _is_temporary(entry)}
+        if not missing:
+            return
+        begin, end = min(missing), max(missing) + b"\0"
+        async for page in self._reader.pages(begin, end, self._new_revision, keys_only=True):
+            missing.difference_update(entry.key for entry in page.keys)
+        for key in sorted(missing):
+            self._prefixes[key_prefix(key)] += 1
+            if namespace := locate_key(key).namespace:
+                self._namespaces[namespace] += 1
 
-        If many keys were created in the same range, the comparison may not reach the end of
-        ``old``.
-        """
-        last = old[-1].key
-        if all(map(_is_temporary, old)):
-            return last
-        page = await self._client.page(
-            old[0].key,
-            last + b"\0",
-            limit=2 * PAGE_KEYS,
-            revision=self._new_revision,
-            keys_only=True,
-        )
-        present = {entry.key for entry in page.keys}
-        last = page.last if page.more else last
-        for entry in old:
-            if entry.key <= last and entry.key not in present and not _is_temporary(entry):
-                self._prefixes[key_prefix(entry.key)] += 1
-                if namespace := locate_key(entry.key).namespace:
-                    self._namespaces[namespace] += 1
-        return last
-
-    async def _estimate(self, prefix: bytes, start: bytes, page: Sequence[KeyMetadata]) -> None:
+    async def _estimate(
+        self, prefix: bytes, start: bytes, end: bytes, page: Sequence[KeyMetadata]
+    ) -> None:
         """Estimate from key counts how many keys were deleted in the rest of a prefix.
 
-        Events and leased keys are expected to disappear, so the estimate is reduced by their share
-        of ``page``.
+        Leased keys are expected to disappear, so their share of ``page`` is left out.
         """
         sample = [entry for entry in page if entry.key.startswith(prefix)] or page
         if permanent := sum(not _is_temporary(entry) for entry in sample):
-            end = prefix_end(prefix)
-            before = await self._count(self._old_revision, start, end)
-            if (lost := before - await self._count(self._new_revision, start, end)) > 0:
+            before = await self._reader.count(start, end, self._old_revision)
+            if (lost := before - await self._reader.count(start, end, self._new_revision)) > 0:
                 self._prefixes[prefix] += lost * permanent // len(sample)
                 self._estimated = True
 

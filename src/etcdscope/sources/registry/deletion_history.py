@@ -9,15 +9,17 @@ from typing import Final
 import numpy as np
 from msgspec import Struct
 
-from etcdscope.etcd import history
-from etcdscope.etcd.caller import Caller
+from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.proto import Message
 from etcdscope.sources.registry import places
 from etcdscope.sources.registry.object_marks import WriteMarks, marks_of
+from etcdscope.sources.registry.reader.change import KeyChange
+from etcdscope.sources.registry.reader.events import MAX_REVISIONS, Progress, no_progress
+from etcdscope.sources.registry.reader.history import HistoryTail
+from etcdscope.sources.registry.reader.member import COMPACTED, MemberReader
 
 Decrypt = Callable[[bytes, bytes], bytes]  # key and stored value; returns that value if it cannot
 _ROOTS: Final = tuple(b"/" + root + b"/" for root in places.ROOTS)
-_DELETE: Final = 1  # mvccpb.Event.DELETE
 _NO_MARKS: Final = WriteMarks()
 
 
@@ -82,10 +84,7 @@ class DeletionCollector:
 
     def facts_of(self, pair: Message) -> tuple[int, int, WriteMarks]:
         """Return the further arguments of ``written`` for a KeyValue."""
-        marks = _NO_MARKS
-        if (key := pair.key).startswith(_ROOTS):
-            marks = marks_of(self._decrypt(key, pair.value) if self._decrypt else pair.value)
-        return pair.create_revision, pair.lease, marks
+        return pair.create_revision, pair.lease, _marks_of(pair, self._decrypt)
 
     def needs(self, key: bytes, revision: int) -> bool:
         return revision >= self._first or key in self._open
@@ -126,40 +125,89 @@ class DeletionCollector:
         return found
 
 
-async def read_deletions(
-    caller: Caller,
-    after: int = 0,
-    *,
-    decrypt: Decrypt | None = None,
-) -> DeletionHistory:
-    """Read as much of the history after a revision as etcd has and can bear. Errors: EtcdError."""
-    last = await history.current_revision(caller)
-    first = await history.oldest_revision(
-        caller, b"", last, max(after, last - history.MAX_REVISIONS, 1) - 1
-    )
-    collector = DeletionCollector(first, last, decrypt)
-    changes: list[tuple[bytes, int] | tuple[bytes, int, int, int, WriteMarks]] = []
-    async for events in history.changes(caller, first, last):
-        for event in events:
-            pair = event.kv
-            if event.type == _DELETE:
-                changes.append((pair.key, pair.mod_revision))
-            else:
-                changes.append((pair.key, pair.mod_revision, *collector.facts_of(pair)))
-    while changes:
-        if len(change := changes.pop()) == 2:
-            collector.deleted(*change)
+class DeletionSearch:
+    """Collects the deletions of a running member, from the newest backwards. Errors: EtcdError.
+
+    ``keys_only``: whether the member tells the lease of a key without its value.
+    """
+
+    def __init__(
+        self, reader: MemberReader, decrypt: Decrypt | None = None, *, keys_only: bool = False
+    ) -> None:
+        self._reader, self._decrypt, self._keys_only = reader, decrypt, keys_only
+
+    async def after(self, revision: int, progress: Progress = no_progress) -> DeletionHistory:
+        """Read as much of the history after a revision as etcd has and can bear."""
+        tail, floor = await self._begin(revision)
+        await tail.extend(floor, progress)
+        return _deletions_of(tail)
+
+    async def since(
+        self,
+        at: float,
+        selects: Callable[[bytes], bool],
+        began_earlier: Callable[[DeletionHistory], bool],
+        progress: Progress = no_progress,
+    ) -> DeletionHistory:
+        """Read back to a time, and further while the deletion that is sought ``began_earlier``."""
+        tail, floor = await self._begin(0)
+        while True:
+            try:
+                await tail.extend(tail.next_step(floor, None if tail.reaches(at) else at), progress)
+            except EtcdError as error:
+                if COMPACTED not in error.code or not tail.parts:
+                    raise
+                floor = await self._reader.oldest_revision(tail.last, floor)
+            if tail.first > floor and not tail.reaches(at):
+                continue
+            history = _deletions_of(tail)
+            selected = (one for one in history.deletions if selects(one.key))
+            under_way = await self.add_last_writes(history.first, selected)
+            if tail.first <= floor or not (under_way or began_earlier(history)):
+                return history
+
+    async def add_last_writes(self, first: int, deletions: Iterable[Deletion]) -> bool:
+        """Complete the deletions of keys that were last written up to the revision ``first``.
+
+        Return whether one of them was already being deleted then.
+        """
+        unknown = {one.key: one for one in deletions if not one.written}
+        under_way = False
+        async for pair in self._reader.pairs(sorted(unknown), first, keys_only=self._keys_only):
+            one, marks = unknown[pair.key], _marks_of(pair, self._decrypt)
+            one.created, one.written = pair.create_revision, pair.mod_revision
+            one.leased = bool(pair.lease)
+            under_way = under_way or marks.is_terminating or marks.is_uninstalling
+        return under_way
+
+    async def _begin(self, after: int) -> tuple[HistoryTail, int]:
+        """Return an empty history, and the oldest revision to which it may be extended."""
+        last = await self._reader.current_revision()
+        floor = await self._reader.oldest_revision(last, max(after, last - MAX_REVISIONS, 1) - 1)
+        return HistoryTail(self._reader, last, self._write_of), floor
+
+    def _write_of(self, pair: Message) -> KeyChange:
+        return KeyChange(
+            pair.key,
+            pair.mod_revision,
+            version=pair.version or 1,
+            created=pair.create_revision,
+            lease=pair.lease,
+            marks=_marks_of(pair, self._decrypt),
+        )
+
+
+def _deletions_of(tail: HistoryTail) -> DeletionHistory:
+    collector = DeletionCollector(tail.first, tail.last)
+    for one in reversed(list(tail)):
+        if one.version:
+            collector.written(one.key, one.revision, one.created, one.lease, one.marks)
         else:
-            collector.written(*change)
+            collector.deleted(one.key, one.revision)
     return collector.history()
 
 
-async def read_last_writes(
-    caller: Caller, first: int, deletions: Iterable[Deletion], *, keys_only: bool = False
-) -> None:
-    """Complete the deletions of keys that were last written before the history's first revision."""
-    unknown = {one.key: one for one in deletions if not one.written}
-    async for pair in history.pairs_of(caller, sorted(unknown), first, keys_only=keys_only):
-        one = unknown[pair.key]
-        one.created, one.written = pair.create_revision, pair.mod_revision
-        one.leased = bool(pair.lease)
+def _marks_of(pair: Message, decrypt: Decrypt | None) -> WriteMarks:
+    if not (key := pair.key).startswith(_ROOTS):
+        return _NO_MARKS
+    return marks_of(decrypt(key, pair.value) if decrypt else pair.value)

@@ -48,6 +48,7 @@ def count_file(
             first_revision=max(tally.revision, compacted),
             since=since,
             cells=tally.cells(),
+            namespaces=tally.namespaces(),
             largest=tally.largest,
             rewritten=tally.rewritten,
             kinds=tally.kinds,
@@ -65,7 +66,7 @@ def count_file(
                 intact=intact,
                 damaged=tuple(file.damaged),
             ),
-            notes=damage_notes(file, intact),
+            notes=(*damage_notes(file, intact), *tally.notes),
         )
 
 

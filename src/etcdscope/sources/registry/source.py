@@ -10,12 +10,23 @@ from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.mvcc import prefix_end
 from etcdscope.model.protocols import Clock, Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import REGISTRY, REGISTRY_BYTES, REGISTRY_KEYS, STATUS_SECONDS
 from etcdscope.model.source import SourceName
+from etcdscope.model.text.formatting import rough_duration
 from etcdscope.model.timeseries.window import Window
-from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, CountHistory, KeyspaceCount
+from etcdscope.model.values.keyspace import (
+    DAY_SECONDS,
+    MAX_NEWEST_CELLS,
+    REGISTRY_ENDPOINT,
+    CountHistory,
+    KeyspaceCount,
+)
 from etcdscope.sources.poll import Poll
-from etcdscope.sources.registry.live import PageReader, Scan, ScanLimits
+from etcdscope.sources.registry import recount
+from etcdscope.sources.registry.live import Scan
+from etcdscope.sources.registry.reader.member import PageReader
+from etcdscope.sources.registry.reader.pace import ReadLimits
 
 SCAN_INTERVAL_SECONDS = 3600.0
 # The delay lets the members' latencies be measured first, and keeps a crash-looping agent from
@@ -26,7 +37,7 @@ RETRY_SECONDS = 900.0
 MIN_SLEEP_SECONDS = 1.0
 # These limits cause very little load. 2 GB take four minutes, during which the API server compacts
 # about once. A page occupies the agent's event loop for about 5 ms.
-BACKGROUND_LIMITS = ScanLimits(page_keys=500, page_bytes=2 << 20, concurrency=1, rate=8e6)
+BACKGROUND_LIMITS = ReadLimits(page_keys=500, rate=8e6)
 # A member with a higher Status latency is too busy to scan.
 BUSY_LATENCY_SECONDS = 0.1
 PAGE_TIMEOUT_SECONDS = 30.0
@@ -55,6 +66,8 @@ def least_busy(window: Window) -> str:
 class RegistrySource:
     """Counts all keys once an hour, starting after ``use_window`` has been called.
 
+    Most counts read only etcd's index; ``recount`` decides which values are read.
+
     ``open_client``: opens a client for an endpoint.
     ``scan_slots``: limits how many clusters are scanned at once.
     ``saved_history``: the counts from the agent's previous run.
@@ -81,6 +94,9 @@ class RegistrySource:
         self._clock = clock
         self.count_history = saved_history or CountHistory()
         last = self.count_history.last
+        self._measured = last  # without what was extrapolated since
+        self._values_paused_until = 0.0
+        self._unfinished: KeyspaceCount | None = None
         self._due = max(
             clock.now() + FIRST_SCAN_DELAY_SECONDS, last.at + SCAN_INTERVAL_SECONDS if last else 0.0
         )
@@ -124,12 +140,80 @@ class RegistrySource:
         return poll.result(_observations(self.count_history))
 
     async def _count(self, client: PageReader, endpoint: str) -> KeyspaceCount:
-        last = self.count_history.last
-        since = last.revision if last else 0
-        # The history is visible to other users, so the names of Secrets are hashed.
-        return await Scan(
-            client, endpoint, self._clock, BACKGROUND_LIMITS, hashed=True, since=since
-        ).keyspace()
+        last, now = self.count_history.last, self._clock.now()
+        is_paused = now < self._values_paused_until
+        if last and self._measured and (is_paused or not recount.needs_all_values(last, now)):
+            return await self._count_in_index(client, endpoint, last, self._measured)
+        if is_paused and self._unfinished:
+            return self._unfinished
+        return await self._read_all_values(client, endpoint, last.revision if last else 0)
+
+    async def _read_all_values(
+        self, client: PageReader, endpoint: str, since: int
+    ) -> KeyspaceCount:
+        scan = self._scan(client, endpoint, since=since)
+        keyspace = (await scan.keyspace()).bounded(MAX_NEWEST_CELLS)
+        if keyspace.complete:
+            self._measured = keyspace
+        elif scan.bytes_read > recount.SMALL_BYTES:
+            # A count that fails again and again must keep to the budget too.
+            share = keyspace.total.keys / scan.total_keys
+            self._values_paused_until = self._clock.now() + min(share, 1.0) * DAY_SECONDS
+            self._unfinished = keyspace
+        return keyspace
+
+    async def _count_in_index(
+        self, client: PageReader, endpoint: str, last: KeyspaceCount, measured: KeyspaceCount
+    ) -> KeyspaceCount:
+        started_at, index = self._clock.now(), self._scan(client, endpoint)
+        ranges = await index.ranges()
+        budget = recount.extrapolated(measured, ranges).total.bytes
+        spent = last.read_bytes + index.bytes_read
+        for resource in recount.changed_ranges(measured, ranges, budget - spent):
+            scan = self._scan(client, endpoint, revision=index.revision, max_bytes=budget - spent)
+            found = await scan.keyspace(resource)
+            spent += scan.bytes_read
+            if not found.complete:
+                break
+            measured = recount.with_resource(measured, found).bounded(MAX_NEWEST_CELLS)
+        self._measured, now, sized_at = measured, self._clock.now(), last.sized_at or last.at
+        note = (
+            "The keys of each resource are current. Sizes are estimated, and namespaces and single"
+            f" objects are as of up to {rough_duration(now - sized_at)} earlier."
+        )
+        return replace(
+            recount.extrapolated(measured, ranges),
+            at=now,
+            of=endpoint,
+            revision=index.revision,
+            first_revision=index.revision,
+            since=0,
+            seconds=now - started_at,
+            sized_at=sized_at,
+            read_bytes=spent,
+            notes=(note,),
+        )
+
+    def _scan(
+        self,
+        client: PageReader,
+        endpoint: str,
+        *,
+        since: int = 0,
+        revision: int = 0,
+        max_bytes: float = float("inf"),
+    ) -> Scan:
+        scan: Scan = Scan(
+            client,
+            endpoint,
+            self._clock,
+            BACKGROUND_LIMITS,
+            hashed=True,  # the history is visible to other users
+            since=since,
+            revision=revision,
+            stop=lambda: scan.bytes_read > max_bytes,
+        )
+        return scan
 
 
 async def _has_kubernetes_keys(client: PageReader) -> bool:

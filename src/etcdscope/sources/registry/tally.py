@@ -9,7 +9,16 @@ from collections import Counter
 from dataclasses import dataclass, field
 
 from etcdscope.etcd.mvcc import KeyMetadata
-from etcdscope.model.values.keyspace import OTHER, Cell, Helm, KeySize, Orphan
+from etcdscope.model.records import replace
+from etcdscope.model.values.keyspace import (
+    OTHER,
+    Cell,
+    Helm,
+    KeySize,
+    Orphan,
+    sum_by,
+    sum_by_namespace,
+)
 from etcdscope.sources.registry.envelopes import detect_encoding
 from etcdscope.sources.registry.places import (
     KeyLocation,
@@ -21,8 +30,11 @@ from etcdscope.sources.registry.places import (
 )
 
 TOP_KEYS = 20
-# Enough (resource, namespace) pairs for about 5,000 namespaces. Further pairs share one cell.
+# Beyond this many (resource, namespace) pairs, the smaller half is added to the totals of its
+# resources and namespaces, and forgotten.
 MAX_CELLS = 50_000
+# No API server has this many resources, but other programs can write anything under /registry/.
+MAX_RESOURCES = 20_000
 # The number of top-level names outside Kubernetes that are counted separately.
 MAX_OTHER_PREFIXES = 500
 MAX_HELM_RELEASES = 100_000
@@ -69,10 +81,15 @@ class KeyspaceTally:
     hashed: bool = False
     with_history: bool = False
     revision: int = 0
+    seen: int = 0
     leases: set[int] = field(default_factory=set)
     _rows: dict[tuple[bytes, str], _Row] = field(default_factory=dict)
     _by_parent: dict[bytes, _Row] = field(default_factory=dict)
-    _other_prefixes: int = 0
+    _resources: set[bytes] = field(default_factory=set)
+    _other_prefixes: set[bytes] = field(default_factory=set)
+    _pairs: int = 0
+    _merged_by_resource: tuple[Cell, ...] = ()
+    _merged_by_namespace: tuple[Cell, ...] = ()
     _encodings: Counter[str] = field(default_factory=Counter)
     _largest: list[Ranked] = field(default_factory=list)
     _rewritten: list[Ranked] = field(default_factory=list)
@@ -85,6 +102,7 @@ class KeyspaceTally:
 
     def add_live_key(self, key: KeyMetadata) -> None:
         row = self._row_for_key(key.key)
+        self.seen += 1
         row.keys += 1
         row.key_bytes += len(key.key)
         row.value_bytes += key.value_bytes
@@ -116,6 +134,7 @@ class KeyspaceTally:
 
     def add_count(self, location: KeyLocation, keys: int) -> None:
         """Count keys whose sizes are unknown."""
+        self.seen += keys
         self._row_for_location(location).keys += keys
 
     def _row_for_key(self, key: bytes) -> _Row:
@@ -132,10 +151,36 @@ class KeyspaceTally:
         row = self._rows.get((location.prefix, location.namespace))
         if row is not None:
             return row
-        self._other_prefixes += not is_kubernetes_key(location.prefix)
-        if len(self._rows) >= MAX_CELLS or self._other_prefixes > MAX_OTHER_PREFIXES:
+        if not self._admits(location.prefix):
             location = KeyLocation(OTHER.encode(), OTHER, "", False)
+        if location.namespace:
+            if self._pairs >= MAX_CELLS:
+                self._merge_small_pairs()
+            self._pairs += 1
         return self._rows.setdefault((location.prefix, location.namespace), _Row(location))
+
+    def _admits(self, prefix: bytes) -> bool:
+        """Return whether the prefix is counted separately."""
+        if is_kubernetes_key(prefix):
+            known, most = self._resources, MAX_RESOURCES
+        else:
+            known, most = self._other_prefixes, MAX_OTHER_PREFIXES
+        if len(known) < most:
+            known.add(prefix)
+        return prefix in known
+
+    def _merge_small_pairs(self) -> None:
+        pairs = [row for row in self._rows.values() if row.place.namespace]
+        pairs.sort(key=lambda row: row.key_bytes + row.value_bytes + row.kept_bytes)
+        small = [
+            self._cell(self._rows.pop((row.place.prefix, row.place.namespace)))
+            for row in pairs[: len(pairs) // 2]
+        ]
+        self._pairs -= len(small)
+        self._by_parent.clear()
+        by_resource = sum_by([*self._merged_by_resource, *small], "prefix")
+        self._merged_by_resource = tuple(replace(cell, namespace=OTHER) for cell in by_resource)
+        self._merged_by_namespace = sum_by_namespace([*self._merged_by_namespace, *small])
 
     def _count_helm_release(self, key: KeyMetadata) -> None:
         match = _HELM.search(key.key)
@@ -153,7 +198,24 @@ class KeyspaceTally:
     # ---- results
 
     def cells(self) -> tuple[Cell, ...]:
-        return tuple(self._cell(row) for row in self._rows.values())
+        return (*map(self._cell, self._rows.values()), *self._merged_by_resource)
+
+    def namespaces(self) -> tuple[Cell, ...]:
+        """Return the total of each namespace, unless the cells have every pair."""
+        if not self._merged_by_namespace:
+            return ()
+        return sum_by_namespace([*self._merged_by_namespace, *map(self._cell, self._rows.values())])
+
+    @property
+    def notes(self) -> tuple[str, ...]:
+        if not self._merged_by_namespace:
+            return ()
+        note = (
+            f"There are over {MAX_CELLS:,} pairs of resource and namespace. The totals of each"
+            " resource and each namespace are exact. Single pairs are lower bounds, and their rest"
+            f" is listed under the namespace {OTHER}."
+        )
+        return (note,)
 
     def _cell(self, row: _Row) -> Cell:
         history = (row.revisions, row.tombstones, row.kept_bytes)
@@ -173,10 +235,6 @@ class KeyspaceTally:
             tombstones,
             kept,
         )
-
-    @property
-    def seen(self) -> int:
-        return sum(row.keys for row in self._rows.values())
 
     @property
     def kinds(self) -> tuple[tuple[str, int], ...]:
@@ -225,12 +283,13 @@ class KeyspaceTally:
         store its objects here. An etcd without kube-apiserver's resources is skipped for the same
         reason.
         """
-        if not any(row.place.resource in _KUBE_APISERVER_RESOURCES for row in self._rows.values()):
+        resources = list(sum_by(self.cells(), "prefix"))
+        if not any(row.resource in _KUBE_APISERVER_RESOURCES for row in resources):
             return ()
         groups = {name.partition(".")[2] for name in self._crd_names}
         totals: dict[str, list[int]] = {}
-        for row in self._rows.values():
-            custom = group_and_plural(row.place.resource)
+        for row in resources:
+            custom = group_and_plural(row.resource)
             if custom is None or not row.keys or custom[0] in BUILT_IN:
                 continue
             group, plural = custom
@@ -238,7 +297,7 @@ class KeyspaceTally:
                 continue
             if group in self._api_service_groups and group not in groups:
                 continue
-            total = totals.setdefault(row.place.resource, [0, 0])
+            total = totals.setdefault(row.resource, [0, 0])
             total[0] += row.keys
             total[1] += row.key_bytes + row.value_bytes
         rows = [Orphan(name, keys, size) for name, (keys, size) in totals.items()]

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 
 from etcdscope.model.text.formatting import count, duration, join_with_and, share, size
-from etcdscope.model.values.keyspace import EVENTS, MAX_REQUEST_BYTES, KeyspaceCount
+from etcdscope.model.values.keyspace import EVENTS, MAX_REQUEST_BYTES, OTHER, KeyspaceCount
 from etcdscope.model.values.keyspace_change import Difference, KeyspaceChange
 
 # Larger objects are close to etcd's request limit.
@@ -78,7 +78,9 @@ def _events(keyspace: KeyspaceCount) -> Iterator[str]:
     events, total = keyspace.of_resource(EVENTS), keyspace.total
     if events.keys < total.keys / 3 or not keyspace.kubernetes:
         return
-    by_namespace = [c for c in keyspace.cells if c.resource == EVENTS and c.namespace]
+    by_namespace = [
+        c for c in keyspace.cells if c.resource == EVENTS and c.namespace not in ("", OTHER)
+    ]
     most = max(by_namespace, key=lambda c: c.keys, default=None)
     where = f", {share(most.keys, events.keys)} of them in {most.namespace}" if most else ""
     yield f"Events are {share(events.keys, total.keys)} of all keys{where}."

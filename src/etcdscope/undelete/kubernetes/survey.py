@@ -5,11 +5,10 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from etcdscope.etcd.caller import Caller
-from etcdscope.etcd.history import pairs_of
 from etcdscope.model.commands.undelete import KeyState
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.sources.registry.object_marks import marks_of
+from etcdscope.sources.registry.reader.member import MemberReader
 from etcdscope.undelete.errors import KeyRejectedError
 from etcdscope.undelete.kubernetes.api import ObjectApi, for_each
 from etcdscope.undelete.kubernetes.comparison import differences
@@ -34,7 +33,7 @@ class ObjectSurvey:
     """Asks etcd if possible, which takes few requests; otherwise the API server."""
 
     api: ObjectApi
-    caller: Callable[[], Caller] | None
+    reader: Callable[[], MemberReader] | None
     objects: OldObjects
     versions: ServedVersions
 
@@ -52,7 +51,7 @@ class ObjectSurvey:
             try:
                 old = await self.sendable(key)
             except KeyRejectedError as error:
-                if self.caller:  # otherwise, planning it reports the reason
+                if self.reader:  # otherwise, planning it reports the reason
                     found[key] = Presence(KeyState.EXISTS, f"It cannot be compared. {error}")
                 return
             try:
@@ -63,11 +62,11 @@ class ObjectSurvey:
             except KeyRejectedError as error:
                 found[key] = Presence(KeyState.REJECTED, f"It cannot be read. {error}")
 
-        if self.caller is None:
+        if self.reader is None:
             await for_each(keys, ask)
             return found
         undecided = []
-        async for pair in pairs_of(self.caller(), sorted(keys)):
+        async for pair in self.reader().pairs(sorted(keys)):
             if presence := await self._of_stored(pair.key, pair.value, creator):
                 found[pair.key] = presence
             else:

@@ -7,14 +7,13 @@ from functools import cached_property
 from itertools import compress, count
 from typing import Final
 
-from etcdscope.etcd.caller import Caller
-from etcdscope.etcd.history import current_revision
 from etcdscope.model.commands.undelete import KeyState, UndeleteRequest
 from etcdscope.model.protocols import Clock
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.operations.executor import POLL_SECONDS
 from etcdscope.sources.registry.bursts import is_routine
 from etcdscope.sources.registry.key_set import KeySet
+from etcdscope.sources.registry.reader.member import MemberReader
 from etcdscope.sources.registry.selection import (
     CRDS,
     NAMESPACES,
@@ -65,7 +64,7 @@ class KubernetesTarget:
     async def key_filter(self) -> KeyFilter:
         """Include missing objects outside the selection, which may have gone with selected ones."""
         selection = self.request.selection
-        existing = await current_keys(self._caller(), self._prefixes) if self._caller else KeySet()
+        existing = await current_keys(self._reader(), self._prefixes) if self._reader else KeySet()
 
         def is_required(key: bytes) -> bool:
             return name_of(key).resource in (NAMESPACES, CRDS) or selects(selection, key)
@@ -110,7 +109,7 @@ class KubernetesTarget:
     async def plan(self, old: OldKeys) -> list[KeyGroup]:
         objects = self._objects = OldObjects(old, self.encryption_keys)
         self._survey = ObjectSurvey(
-            self.api, self._caller, objects, ServedVersions(self.api, objects)
+            self.api, self._reader, objects, ServedVersions(self.api, objects)
         )
         self._creator = ObjectCreator(self.api, self.clock, self.request.reassign_addresses)
         self._claims = ClaimBindings(self.api, objects, self.ledger, self.request.kubectl_flags)
@@ -176,8 +175,8 @@ class KubernetesTarget:
         return outermost((*ROOT_PREFIXES, *self.request.selection.prefixes))
 
     @property
-    def _caller(self) -> Callable[[], Caller] | None:
-        return self.guard.caller if self.guard and self.guard.connect else None
+    def _reader(self) -> Callable[[], MemberReader] | None:
+        return self.guard.reader if self.guard and self.guard.connect else None
 
     async def _terminating_namespaces(self, selected: Iterable[bytes]) -> set[str]:
         names = map(name_of, selected)
@@ -196,11 +195,11 @@ class KubernetesTarget:
 
         The resourceVersion of a list is etcd's revision, even when all objects are gone.
         """
-        if self._caller is None:
+        if self._reader is None:
             return
-        before = await current_revision(self._caller(), self._prefixes[0])
+        before = await self._reader().current_revision(self._prefixes[0])
         revision = await self.api.revision()
-        after = await current_revision(self._caller(), self._prefixes[0])
+        after = await self._reader().current_revision(self._prefixes[0])
         if revision is None or not before <= revision <= after:
             raise UndeleteError(
                 f"The API server {self.api.server} does not use this etcd: it is at revision"

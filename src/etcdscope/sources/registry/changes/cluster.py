@@ -1,17 +1,15 @@
 """Summarizes the history of a running member, by the method that disturbs it least.
 
-The cost of a watch grows with the square of its revisions, and it blocks the member's writes. A
-long history is therefore read from a snapshot, which the member sends without a lock.
+For a watch, the member loads all its revisions at once, and applies no writes meanwhile. A long
+period is therefore read from a snapshot, which the member sends without a lock.
 """
 
 from collections.abc import AsyncIterator, Callable
-from contextlib import aclosing, closing
+from contextlib import closing
 from dataclasses import dataclass
 from typing import Final
 
-from etcdscope.etcd import history
 from etcdscope.etcd.bolt.spooled import SpooledSnapshot, SpoolError
-from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
 from etcdscope.model.protocols import Clock
@@ -21,107 +19,114 @@ from etcdscope.model.text.formatting import count
 from etcdscope.sources.registry.changes.files import FileReader
 from etcdscope.sources.registry.changes.summarizer import ChangeSummarizer
 from etcdscope.sources.registry.changes.times import RevisionTimes
-from etcdscope.sources.registry.changes.watching import WatchReader
 from etcdscope.sources.registry.offline import Progress
+from etcdscope.sources.registry.reader.events import MAX_REVISIONS
+from etcdscope.sources.registry.reader.history import HistoryTail
+from etcdscope.sources.registry.reader.member import MemberReader
 
-MAX_WATCHED_REVISIONS: Final = 20_000
+MAX_WATCHED_BYTES: Final = 256 << 20
+# At most this many revisions before a period are read, to show where a burst of deletions began.
+CONTEXT_REVISIONS: Final = 5_000
 _IDLE_SECONDS: Final = 60.0
-_MIN_PAUSE_SECONDS: Final = 0.01
+
+
+class _InterruptedError(Exception):
+    """The user has asked to end early."""
 
 
 @dataclass(kw_only=True)
 class HistoryScan:
     """Errors: EtcdError, unless some changes were read: then the summary is incomplete.
 
-    ``rate``: bytes per second; 0 is unlimited. ``limit``: the most entries in a list.
+    ``limit``: the most entries in a list.
     ``stop``: returns whether to end early.
     """
 
-    caller: Caller
+    reader: MemberReader
     clock: Clock
     query: ChangeQuery
     times: RevisionTimes
-    rate: float
     limit: int
     stop: Callable[[], bool] = bool
 
     async def summary(self, progress: Progress) -> ChangeSummary:
-        last, now = await history.current_revision(self.caller), self.clock.now()
-        oldest = await history.oldest_revision(self.caller, b"", last)
-        first, notes = await self._first_revision(oldest, last), list[str]()
-        if last - first > MAX_WATCHED_REVISIONS:
-            try:
-                return await self._from_snapshot(progress)
-            except EtcdError as error:
-                if error.failure in CONNECTION_FAILURES:
-                    raise
-                why = (
-                    f"A snapshot was refused, for which a user needs the role root: {error.detail}"
-                )
-            except SpoolError as error:
-                why = str(error)
-            if last - first > history.MAX_REVISIONS:
-                first = last - history.MAX_REVISIONS
-                notes.append(f"Only the last {count(last - first)} revisions are read. {why}")
-        summarizer = ChangeSummarizer(self.query, first, self.times, now)
-        found = await self._watch(WatchReader(first, self.rate), summarizer, last, now, progress)
-        return replace(found, oldest_revision=oldest, notes=(*notes, *found.notes))
+        query, notes = self.query, list[str]()
+        last, now = await self.reader.current_revision(), self.clock.now()
+        oldest = await self.reader.oldest_revision(last)
+        wanted = max(oldest, query.from_revision, self.times.revision_at(query.since or 0.0))
+        floor = max(oldest, min(wanted, last) - min(max(last - wanted, 0), CONTEXT_REVISIONS))
+        tail = HistoryTail(self.reader, last)
+        try:
+            if not await self._watch(tail, floor, progress, MAX_WATCHED_BYTES):
+                if found := await self._try_snapshot(progress, notes):
+                    return found
+                await self._watch(tail, max(floor, last - MAX_REVISIONS), progress, float("inf"))
+            await tail.read_context(self.stop)
+        except _InterruptedError:
+            pass
+        except EtcdError as error:
+            if not tail.parts:
+                raise
+            notes.append(f"Reading ended early: {error.detail}")
+        summarizer = ChangeSummarizer(query, tail.first, self.times, now)
+        summarizer.add(tail)
+        found = replace(summarizer.summary(self.limit, now), oldest_revision=oldest)
+        if tail.first <= wanted or tail.reaches(query.since):
+            return found
+        unread = f"Only the last {count(last - tail.first)} revisions were read."
+        return replace(found, complete=False, notes=(unread, *notes, *found.notes))
 
     async def follow(self, after: int, seconds: float) -> AsyncIterator[ChangeSummary]:
-        """Yield a summary of the new changes after each interval, until one is incomplete.
+        """Yield a summary of the new changes after each interval.
 
         ``after``: the revision up to which they are known, or 0 to begin now.
         """
-        last, now = await history.current_revision(self.caller), self.clock.now()
-        oldest = await history.oldest_revision(self.caller, b"", last)
-        reader = WatchReader(after or last, self.rate)
-        summarizer = ChangeSummarizer(self.query, reader.revision, self.times, now)
+        last, now = await self.reader.current_revision(), self.clock.now()
+        oldest = await self.reader.oldest_revision(last)
+        tail = HistoryTail(self.reader, after or last)
+        summarizer = ChangeSummarizer(self.query, tail.last, self.times, now)
         while not (self.stop() or summarizer.done) and now < (self.query.until or float("inf")):
-            self.times.add(now, reader.revision)
+            self.times.add(now, tail.last)
             summarizer.restart(now)
             await self.clock.sleep(seconds)
-            last, now = await history.current_revision(self.caller), self.clock.now()
-            found = await self._watch(reader, summarizer, last, now)
-            yield replace(found, oldest_revision=oldest)
-            if not found.complete:
-                return
-
-    async def _first_revision(self, oldest: int, last: int) -> int:
-        """Return the revision after which to read. Some earlier ones show where a burst began."""
-        query, recent = self.query, last - MAX_WATCHED_REVISIONS
-        wanted = max(oldest, query.from_revision, self.times.revision_at(query.since or 0.0))
-        if wanted >= recent:
-            return max(oldest, recent, min(wanted, last) - (last - min(wanted, last)))
-        if query.since:
-            async with aclosing(WatchReader(recent).read(self.caller, last)) as batches:
-                times = (one.marks.not_before for one in await anext(batches) if not one.is_context)
-            if 0 < max(times, default=0) < query.since:
-                return recent
-        return wanted
+            last, now = await self.reader.current_revision(), self.clock.now()
+            await tail.advance(last)
+            await tail.read_context()
+            while tail.parts:
+                summarizer.add(tail.drop_oldest())
+            yield replace(summarizer.summary(self.limit, now), oldest_revision=oldest)
 
     async def _watch(
-        self,
-        reader: WatchReader,
-        summarizer: ChangeSummarizer,
-        last: int,
-        now: float,
-        progress: Progress = lambda _, __: None,
-    ) -> ChangeSummary:
-        first, notes = reader.revision, list[str]()
+        self, tail: HistoryTail, floor: int, progress: Progress, max_bytes: float
+    ) -> bool:
+        """Read back to the start of the period. Return False if that is too far for a watch."""
+
+        def advance(done: int, total: int) -> None:
+            if self.stop():
+                raise _InterruptedError
+            progress(done, total)
+
+        since = self.query.since
+        while tail.first > floor and not tail.reaches(since):
+            first = floor if tail.parts and since is None else tail.next_step(floor, since)
+            if tail.last - first > MAX_REVISIONS or tail.expected_bytes(first) > max_bytes:
+                return False
+            await tail.extend(first, advance)
+        return True
+
+    async def _try_snapshot(self, progress: Progress, notes: list[str]) -> ChangeSummary | None:
+        """If there can be no snapshot, add the reason to the notes."""
         try:
-            async with aclosing(reader.read(self.caller, last)) as batches:
-                async for batch in batches:
-                    summarizer.add(batch)
-                    progress(reader.revision - first, last - first)
-                    if summarizer.done or self.stop():
-                        break
+            return await self._from_snapshot(progress)
         except EtcdError as error:
-            if reader.revision == first:
+            if error.failure in CONNECTION_FAILURES:
                 raise
-            notes.append(f"Reading ended at revision {count(reader.revision)}: {error.detail}")
-        complete = summarizer.done or reader.revision >= last
-        found = summarizer.summary(self.limit, now if complete else None)
-        return replace(found, complete=complete, notes=(*notes, *found.notes))
+            notes.append(
+                f"A snapshot was refused, for which a user needs the role root: {error.detail}"
+            )
+        except SpoolError as error:
+            notes.append(str(error))
+        return None
 
     async def _from_snapshot(self, progress: Progress) -> ChangeSummary:
         now = self.clock.now()
@@ -136,16 +141,16 @@ class HistoryScan:
 
     async def _download(self, spool: SpooledSnapshot, progress: Progress) -> bool:
         """Return whether the whole snapshot has arrived."""
-        due = self.clock.now()
-        async with self.caller.stream(
+        pace = self.reader.pace
+        asked_at = await pace.wait()
+        async with self.reader.caller.stream(
             "Maintenance", "Snapshot", idle_seconds=_IDLE_SECONDS
         ) as stream:
             async for part in stream:
+                pace.record(asked_at, len(part.blob))
                 spool.append(part.blob, part.remaining_bytes)
                 progress(spool.size >> 20, (spool.size + part.remaining_bytes) >> 20)
                 if self.stop():
                     return False
-                due += len(part.blob) / self.rate if self.rate else 0.0
-                if (ahead := due - self.clock.now()) > _MIN_PAUSE_SECONDS:
-                    await self.clock.sleep(ahead)
+                asked_at = await pace.wait()
         return True

@@ -16,7 +16,7 @@ from etcdscope.model.commands.changes import (
 )
 from etcdscope.model.records import replace
 from etcdscope.sources.registry import places
-from etcdscope.sources.registry.changes.change import KeyChange
+from etcdscope.sources.registry.reader.change import KeyChange
 from etcdscope.sources.registry.selection import name_of
 
 MAX_KEYS, _MAX_ROWS, _MAX_MINUTES = 30_000, 5_000, 60

@@ -10,9 +10,9 @@ from etcdscope.model.commands.changes import DeletionBurst
 from etcdscope.model.text.printable import shell_word
 from etcdscope.sources.registry import places
 from etcdscope.sources.registry.bursts import Burst, find_bursts
-from etcdscope.sources.registry.changes.change import KeyChange
 from etcdscope.sources.registry.deletion_history import DeletionCollector
 from etcdscope.sources.registry.object_marks import WriteMarks
+from etcdscope.sources.registry.reader.change import KeyChange
 from etcdscope.sources.registry.selection import CRDS, NAMESPACES, name_of
 
 _MAX_CHANGES: Final = 60_000

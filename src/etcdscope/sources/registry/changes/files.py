@@ -11,10 +11,10 @@ from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.proto import message
 from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
 from etcdscope.model.records import replace
-from etcdscope.sources.registry.changes.change import KeyChange, write_of
 from etcdscope.sources.registry.changes.summarizer import ChangeSummarizer
 from etcdscope.sources.registry.changes.times import RevisionTimes
 from etcdscope.sources.registry.offline import damage_notes, revisions_of
+from etcdscope.sources.registry.reader.change import KeyChange, write_of
 
 _BATCH_CHANGES: Final = 2_000
 _KeyValue: Final = type(message("PutResponse")().prev_kv)

@@ -8,7 +8,6 @@ from typing import Final
 
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.history import watch_error
 from etcdscope.etcd.mvcc import prefix_end
 from etcdscope.etcd.proto import Message
 from etcdscope.etcd.streams import MessageStream
@@ -25,6 +24,7 @@ from etcdscope.sources.registry.changes.members import member_to_read
 from etcdscope.sources.registry.envelopes import ENCRYPTED_PREFIX
 from etcdscope.sources.registry.object_marks import marks_of
 from etcdscope.sources.registry.places import key_text
+from etcdscope.sources.registry.reader.events import watch_error
 
 _ROOTS: Final = (b"/registry/", b"/kubernetes.io/")
 _NAMESPACES: Final = b"namespaces/"

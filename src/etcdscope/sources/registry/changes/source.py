@@ -2,11 +2,9 @@
 
 import asyncio
 from collections.abc import Callable, Hashable, Mapping, Sequence
-from contextlib import aclosing
 from typing import Final, Self
 
 from etcdscope.diagnose.load import WRITE_CAUSES
-from etcdscope.etcd import history
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.commands.changes import CHANGES_ENDPOINT, ChangeQuery, ChangeSummary
@@ -20,6 +18,7 @@ from etcdscope.model.timeseries.window import Window
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.registry.changes.members import member_to_read
 from etcdscope.sources.registry.changes.times import RevisionTimes
+from etcdscope.sources.registry.reader.member import MemberReader
 
 _PERIOD_SECONDS: Final = 60.0
 # The member already has a problem, so it sends at most about this much.
@@ -78,29 +77,30 @@ class ChangesSource:
     async def _read(self, member: str, poll: Poll) -> Reading:
         try:
             async with asyncio.timeout(_READ_SECONDS), self._connect(member) as caller:
-                summary = await self._summary(caller)
+                summary = await self._summary(MemberReader.of(caller, self._clock))
         except EtcdError as error:
             return poll.failed(error)
         except TimeoutError:
             return poll.failure(Failure.TIMEOUT, f"{member} took too long to send its changes.")
         return poll.result([Observation(CHANGES, replace(summary, of=member))])
 
-    async def _summary(self, caller: Caller) -> ChangeSummary:
+    async def _summary(self, reader: MemberReader) -> ChangeSummary:
         # These load numpy, which an agent without a history does not need otherwise.
         from etcdscope.sources.registry.changes.summarizer import ChangeSummarizer  # noqa: PLC0415
-        from etcdscope.sources.registry.changes.watching import WatchReader  # noqa: PLC0415
+        from etcdscope.sources.registry.reader.history import HistoryTail  # noqa: PLC0415
 
         window, times = self._window(), RevisionTimes()
         times.observe(window)
-        last, now = await history.current_revision(caller), self._clock.now()
-        oldest = await history.oldest_revision(caller, b"", last)
+        last, now = await reader.current_revision(), self._clock.now()
+        oldest = await reader.oldest_revision(last)
         affordable = min(int(_MAX_BYTES / _revision_bytes(window, last - oldest)), _MAX_REVISIONS)
         recent = last - times.revision_at(now - _PERIOD_SECONDS)
         first = max(oldest, last - max(min(recent, affordable), _MIN_REVISIONS))
         summarizer = ChangeSummarizer(ChangeQuery(hashed=True), first, times, now)
-        async with aclosing(WatchReader(first).read(caller, last)) as batches:
-            async for batch in batches:
-                summarizer.add(batch)
+        tail = HistoryTail(reader, last)
+        await tail.extend(first)
+        await tail.read_context()
+        summarizer.add(tail)
         return replace(summarizer.summary(_ROWS, now), oldest_revision=oldest)
 
 

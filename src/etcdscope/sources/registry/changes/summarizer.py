@@ -9,10 +9,10 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import count
 from etcdscope.sources.registry import places
 from etcdscope.sources.registry.bursts import is_routine
-from etcdscope.sources.registry.changes.change import KeyChange, writer_of
 from etcdscope.sources.registry.changes.counts import MAX_KEYS, ChangeCounts
 from etcdscope.sources.registry.changes.deletions import DeletionLog
 from etcdscope.sources.registry.changes.times import RevisionTimes
+from etcdscope.sources.registry.reader.change import KeyChange, writer_of
 from etcdscope.sources.registry.selection import selects
 
 # The last write is remembered for this many keys, and for up to as many older ones.

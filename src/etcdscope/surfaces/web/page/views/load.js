@@ -20,7 +20,7 @@ export function View({ params, query }) {
   const period = query.minute ? { since: query.minute, until: Number(query.minute) + 59.999 } : { last };
   const { data, error, loading } = usePolled(path(["clusters", params.cluster, "changes"], { ...period, prefix: query.prefix }), REFRESH_SECONDS);
   const to = (changes) => link(["c", params.cluster, "load"], { ...query, ...changes });
-  const waiting = !data || (!data.complete && !data.rows.length);
+  const waiting = !data || (!data.complete && !data.to_revision);
   return html`<div class="wrap registry load" aria-busy=${loading}>
     ${error ? html`<${Failed} error=${error} />` : waiting ? html`<${Loading} rows=${2} what="Reading etcd's history" />` : html`<${Head} data=${data} />`}
     <${Tools} key="tools" query=${query} last=${last} />
@@ -33,7 +33,7 @@ export function View({ params, query }) {
 }
 
 function Head({ data }) {
-  const notes = data.complete ? data.notes : ["The agent is still reading. The latest changes are missing.", ...data.notes];
+  const notes = data.notes;
   const period = data.since && data.until ? `, from ${when(data.since)} to ${when(data.until)}` : "";
   const revisions = data.to_revision > data.from_revision ? `Revisions ${count(data.from_revision + 1)} to ${count(data.to_revision)}. ` : "";
   return html`<header class="registry-head"><h1 class="title">${data.headline}</h1>

@@ -1,0 +1,1 @@
+"""Reads keys and history from a running member in bulk, without becoming its load."""

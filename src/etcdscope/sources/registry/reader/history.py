@@ -1,0 +1,144 @@
+"""The newest part of a member's history, which grows backwards as far as a period needs."""
+
+from collections import deque
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from itertools import chain, takewhile
+from typing import Final
+
+from etcdscope.etcd.errors import EtcdError
+from etcdscope.etcd.proto import Message
+from etcdscope.sources.registry.reader.change import KeyChange, write_of
+from etcdscope.sources.registry.reader.events import (
+    BATCH_REVISIONS,
+    DELETE,
+    EventScan,
+    Progress,
+    no_progress,
+)
+from etcdscope.sources.registry.reader.member import COMPACTED, MemberReader
+from etcdscope.sources.registry.selection import ROOT_PREFIXES
+
+# Each step back makes the member scan the newer revisions again, so steps grow quickly.
+_GROWTH_FACTOR: Final = 8
+_MAX_KNOWN_KEYS: Final = 100_000
+
+
+@dataclass(slots=True)
+class HistoryPart:
+    """The changes after a revision. ``context``: their keys' former states, if read."""
+
+    after: int
+    changes: list[KeyChange]
+    context: list[KeyChange] | None = None
+
+    def __iter__(self) -> Iterator[KeyChange]:
+        return chain(self.context or (), self.changes)
+
+
+class HistoryTail:
+    """Holds all changes after ``first`` and up to ``last``, without values. Errors: EtcdError.
+
+    ``convert``: reduces a KeyValue that was written.
+    """
+
+    def __init__(
+        self, reader: MemberReader, last: int, convert: Callable[[Message], KeyChange] = write_of
+    ) -> None:
+        self.first = self.last = last
+        self.parts: deque[HistoryPart] = deque()  # oldest first
+        self._reader, self._convert = reader, convert
+        self._known_since: dict[bytes, int] = {}  # a key's state is known from this revision on
+
+    def __iter__(self) -> Iterator[KeyChange]:
+        return chain.from_iterable(self.parts)
+
+    def reaches(self, since: float | None) -> bool:
+        """Return whether the objects prove that the oldest changes are from before that time."""
+        return since is not None and 0 < self._oldest_time() < int(since)
+
+    def next_step(self, floor: int, since: float | None = None) -> int:
+        """Return the revision to extend to: where ``since`` is expected, or on the way there."""
+        revisions = self.last - self.first
+        step = revisions * (_GROWTH_FACTOR - 1) if revisions else 2 * BATCH_REVISIONS
+        if since is not None and (began := self._oldest_time()):
+            newest = max(self._changes(), key=lambda one: one.marks.not_before)
+            dated = newest.revision - self.first - BATCH_REVISIONS
+            if dated > 0:
+                per_second = dated / max(newest.marks.not_before - began, 1.0)
+                expected = int((began - since) * per_second) + BATCH_REVISIONS
+                step = min(step, max(expected, revisions // 2))
+        return max(self.first - step, floor)
+
+    def expected_bytes(self, first: int) -> float:
+        """Estimate what the member has to load for an extension to that revision."""
+        size = sum(one.size for one in self._changes())
+        return size * (self.last - first) / max(self.last - self.first, 1)
+
+    async def extend(self, first: int, progress: Progress = no_progress) -> None:
+        """Add the older changes after that revision."""
+        if first < self.first:
+            known = self.last - self.first
+            part = await self._read(
+                first, self.first, lambda done, total: progress(known + done, known + total)
+            )
+            self.parts.appendleft(part)
+            self.first = first
+
+    async def advance(self, last: int) -> None:
+        """Add the newer changes up to that revision."""
+        if last > self.last:
+            self.parts.append(await self._read(self.last, last, no_progress))
+            self.last = last
+
+    def drop_oldest(self) -> HistoryPart:
+        part = self.parts.popleft()
+        self.first = self.parts[0].after if self.parts else self.last
+        return part
+
+    async def read_context(self, stop: Callable[[], bool] = bool) -> None:
+        """Read the former state of the objects and the deleted keys, where they first appear."""
+        known = self._known_since
+        if len(known) > _MAX_KNOWN_KEYS:
+            known.clear()
+        for part in [part for part in self.parts if part.context is None]:
+            earliest = {
+                one.key: one
+                for one in reversed(part.changes)
+                if known.get(one.key, part.after) >= part.after
+            }
+            keys = sorted(key for key, one in earliest.items() if _needs_context(one))
+            context = []
+            try:
+                async for pair in self._reader.pairs(keys, part.after):
+                    if stop():
+                        return
+                    context.append(write_of(pair, is_context=True))
+            except EtcdError as error:
+                if COMPACTED not in error.code:
+                    raise
+            part.context = context
+            known.update(dict.fromkeys(earliest, part.after))
+
+    async def _read(self, after: int, last: int, progress: Progress) -> HistoryPart:
+        scan = EventScan(self._reader, after, last, self._change_of, progress)
+        return HistoryPart(after, await scan.read())
+
+    def _change_of(self, event: Message) -> KeyChange:
+        pair = event.kv
+        if event.type == DELETE:
+            return KeyChange(pair.key, pair.mod_revision)
+        return self._convert(pair)
+
+    def _changes(self) -> Iterator[KeyChange]:
+        return chain.from_iterable(part.changes for part in self.parts)
+
+    def _oldest_time(self) -> float:
+        """Return the latest time in the oldest batch, or 0. One object may have an old time."""
+        batch = takewhile(lambda one: one.revision <= self.first + BATCH_REVISIONS, self._changes())
+        return max((one.marks.not_before for one in batch), default=0.0)
+
+
+def _needs_context(change: KeyChange) -> bool:
+    is_object = change.key.startswith(ROOT_PREFIXES) and change.marks.not_before > 0
+    return not change.version or (change.version > 1 and is_object)
