@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import time
 from pathlib import Path
 from typing import Any
 
@@ -10,8 +9,7 @@ import pytest
 from tests.e2e.agents import agent
 from tests.e2e.commands import Ran, assert_pages, run, running
 
-from etcdscope.store.archive import Archive
-from etcdscope.store.recording import Recorder, open_recording
+from etcdscope.store.recording import open_recording
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = pytest.mark.system
@@ -67,7 +65,7 @@ async def test_a_recording_is_reported_as_it_was_live(tmp_path: Path, exact) -> 
 
 @pytest.mark.etcd
 async def test_the_flight_recorder_tells_the_same(tmp_path: Path, exact) -> None:
-    began, data = time.time(), tmp_path / "data"
+    data = tmp_path / "data"
     async with Lab.start(SPEC) as lab, agent(",".join(lab.endpoints), "--data-dir", data) as served:
         await served.judged("ok")
         fault = await lab.fault("kill", "follower")
@@ -77,19 +75,11 @@ async def test_the_flight_recorder_tells_the_same(tmp_path: Path, exact) -> None
         assert await served.run.end() == 0
 
     assert_pages([served.run], ["member-down"], exact=exact)
-    cluster = served.run.lines[-1]["cluster"]
-    recording = tmp_path / "from-the-store.recording"
-    async with Archive.open(data) as archive:
-        # What precedes the first answer is not stored under the cluster's id.
-        keys, end = await archive.clusters(), time.time() + 1
-        stored = [one for key in keys async for one in archive.evaluations(key, began, end)]
-    with Recorder(recording, cluster) as recorder:
-        for evaluation in sorted(stored, key=lambda one: one.now):
-            recorder.append(evaluation)
-    again = await run("replay", "--json", recording)
+    again = await run("replay", "--json", "--data-dir", data)
 
     assert again.code == 0
-    assert not again.err
+    (notice,) = again.err.splitlines()
+    assert f"replaying cluster {served.run.lines[-1]['cluster']} from" in notice
     assert lines(again) == served.run.lines
 
 

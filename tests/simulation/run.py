@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import random
+import shutil
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
@@ -94,6 +95,13 @@ def readings_of(scenario: Scenario) -> list[Reading]:
     with _running(scenario) as (_, _, agent):
         recordings = (open_recording(process.recording) for process in agent.processes)
         return [r for recording in recordings for one in recording for r in one.readings]
+
+
+def history_of(scenario: Scenario, data_dir: Path) -> list[Event]:
+    """Run a scenario, copy the agent's data directory, and return the events."""
+    with _running(scenario) as (_, _, agent):
+        shutil.copytree(agent.data_dir, data_dir)
+        return [event for process in agent.processes for event in process.events]
 
 
 @contextmanager

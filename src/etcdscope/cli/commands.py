@@ -29,7 +29,7 @@ COMMANDS = {
             "Shows what fills the database, who writes, and what changed."
         ),
         "diagnose.inspection:inspect": "Checks the data directories of stopped members.",
-        "diagnose.replay:replay": "Finds past incidents in Prometheus or a recording.",
+        "diagnose.replay:replay": "Diagnoses a history, recording or Prometheus again.",
         "diagnose.history_report:report": "Writes a post-mortem or an availability report.",
     },
     "Operate": {

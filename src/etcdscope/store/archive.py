@@ -1,6 +1,15 @@
 """Reads the history, also while another process writes it."""
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Iterator, Sequence
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Collection,
+    Generator,
+    Iterator,
+    Sequence,
+)
 from contextlib import asynccontextmanager, contextmanager
 from itertools import islice
 from pathlib import Path
@@ -11,6 +20,7 @@ import apsw
 
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.protocols import Evaluation, StoreError
+from etcdscope.model.source import SourceName
 from etcdscope.store import charts, flight, ledger
 from etcdscope.store.charts import Wanted
 from etcdscope.store.codec import FrameTally
@@ -54,13 +64,21 @@ class Archive:
     # --- the flight recorder ---------------------------------------------------------------------
 
     async def evaluations(
-        self, cluster: str, begin: float, end: float, tally: FrameTally | None = None
-    ) -> AsyncIterator[Evaluation]:
-        """Yield the evaluations with ``begin <= now < end`` in their original order."""
+        self,
+        cluster: str,
+        begin: float,
+        end: float,
+        tally: FrameTally | None = None,
+        sources: Collection[SourceName] | None = None,
+    ) -> AsyncGenerator[Evaluation]:
+        """Yield the evaluations with ``begin <= now < end`` in their original order.
+
+        ``sources``: leave out the readings of all others.
+        """
         if self._catch_up:
             await self._catch_up()
         tally = tally or FrameTally()
-        source = self._flight(cluster, begin, end, tally)
+        source = self._flight(cluster, begin, end, tally, sources)
         try:
             while batch := await self._worker.do(lambda: list(islice(source, _AT_ONCE))):
                 for evaluation in batch:
@@ -71,12 +89,17 @@ class Archive:
                 report_unreadable(str(self._path), "recorded readings", skipped)
 
     def _flight(
-        self, cluster: str, begin: float, end: float, tally: FrameTally
+        self,
+        cluster: str,
+        begin: float,
+        end: float,
+        tally: FrameTally,
+        sources: Collection[SourceName] | None,
     ) -> Generator[Evaluation]:
         with self._reading() as connection:
             known = ledger.known_cluster(connection, cluster)
             if known is not None:
-                yield from flight.read(connection, known, begin, end, tally)
+                yield from flight.read(connection, known, begin, end, tally, sources)
 
     # --- charts ----------------------------------------------------------------------------------
 

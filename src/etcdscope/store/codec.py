@@ -6,9 +6,10 @@ makes frames of several minutes far smaller. Signals are stored by name; unknown
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from itertools import repeat
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -250,10 +251,15 @@ def _merged_shape(
     return replace(parts[0], slots=[*slots], rows=sum(rows), columns=columns)
 
 
-def decode(data: bytes, tally: FrameTally) -> list[Evaluation]:
-    """Decode a frame; ``tally`` counts skipped values. Errors: ``FrameError``."""
+def decode(
+    data: bytes, tally: FrameTally, sources: Collection[SourceName] | None = None
+) -> list[Evaluation]:
+    """Decode a frame; ``tally`` counts skipped values. Errors: ``FrameError``.
+
+    ``sources``: decode only their readings, which is far faster.
+    """
     with _as_frame_error():
-        return _decoded(_checked(_from_bytes.decode(_unzipped(data))), tally)
+        return _decoded(_checked(_from_bytes.decode(_unzipped(data))), tally, sources)
 
 
 @contextmanager
@@ -293,8 +299,13 @@ def _checked(frame: _Frame) -> _Frame:
     return frame
 
 
-def _decoded(frame: _Frame, tally: FrameTally) -> list[Evaluation]:
-    rows = [iter(_readings(shape, frame.signals, tally)) for shape in frame.shapes]
+def _decoded(frame: _Frame, tally: FrameTally, sources: Collection[str] | None) -> list[Evaluation]:
+    rows = [
+        iter(_readings(shape, frame.signals, tally))
+        if sources is None or shape.source in sources
+        else repeat(None)
+        for shape in frame.shapes
+    ]
     readings = [next(rows[index]) for index in frame.order]
     nows = _times(frame.nows, len(frame.counts))
     scopes = _records(frame.scopes, len(nows), EvaluationScope, tally)

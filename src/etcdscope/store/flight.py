@@ -5,13 +5,14 @@ smaller. Rows are ordered by id, not by time: clocks jump.
 """
 
 import logging
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
 import apsw
 
 from etcdscope.model.protocols import Evaluation
+from etcdscope.model.source import SourceName
 from etcdscope.store.codec import FrameError, FrameTally, Merger, decode, encode
 from etcdscope.store.database import rows, transaction
 from etcdscope.store.sampler import SLOT
@@ -135,7 +136,12 @@ def forget(connection: apsw.Connection, before: float, keep_bytes: int) -> bool:
 
 
 def read(
-    connection: apsw.Connection, cluster: int, begin: float, end: float, tally: FrameTally
+    connection: apsw.Connection,
+    cluster: int,
+    begin: float,
+    end: float,
+    tally: FrameTally,
+    sources: Collection[SourceName] | None = None,
 ) -> Iterator[Evaluation]:
     """Yield the evaluations with ``begin <= now < end``; ``tally`` counts damaged rows."""
     for table in ("flight", "flight_fresh"):
@@ -145,7 +151,7 @@ def read(
         ).fetchall():
             data = connection.execute(f"SELECT data FROM {table} WHERE id = ?", (row,)).get  # noqa: S608
             try:
-                evaluations = decode(data, tally)
+                evaluations = decode(data, tally, sources)
             except FrameError:
                 tally.rows += 1
                 continue

@@ -14,7 +14,7 @@ file is read to its end.
 
 import os
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -114,7 +114,7 @@ class Recorder:
         self._waiting = []
 
     def _write(self, kind: int, payload: bytes) -> None:
-        self._put(_HEAD.pack(_MARK, kind, len(payload), crc32(payload)) + payload)
+        self._put(_packed_block(kind, payload))
 
     def _put(self, data: bytes) -> None:
         while data and not self.error:  # unbuffered writes may be partial
@@ -124,6 +124,21 @@ class Recorder:
                 self.error = f"recording to {self._path} stopped: {error.strerror}"
                 return
             data = data[written:]
+
+
+def whole_recording(cluster: str, began: float, encoded: Iterable[bytes], count: int) -> bytes:
+    """Return a recording of encoded frames, which have ``count`` evaluations."""
+    header = RecordingHeader(FORMAT, __version__, cluster, began)
+    blocks = (
+        _packed_block(_HEADER, msgspec.msgpack.encode(header)),
+        *(_packed_block(_FRAME, frame) for frame in encoded),
+        _packed_block(_END, msgspec.msgpack.encode(_End(count))),
+    )
+    return _MAGIC + b"".join(blocks)
+
+
+def _packed_block(kind: int, payload: bytes) -> bytes:
+    return _HEAD.pack(_MARK, kind, len(payload), crc32(payload)) + payload
 
 
 @dataclass(slots=True)

@@ -17,7 +17,7 @@ BITNAMI: Final = "bitnami"
 DOCKER: Final = "docker"
 KOPS: Final = "kops"
 # Substrings of etcd's command line. The first match wins.
-_PLATFORM_BY_PATH: Final[Mapping[str, str]] = {
+PLATFORM_BY_PATH: Final[Mapping[str, str]] = {
     "/rancher/k3s/": K3S,
     "/bin/k3s": K3S,  # etcd runs inside this process, and has no command line of its own
     "/rancher/rke2/": RKE2,
@@ -42,7 +42,7 @@ _PLATFORM_BY_NODE_MARKER: Final[Mapping[str, str]] = {
 def platform_from_flags(arguments: Iterable[str]) -> str:
     """Return the platform that etcd's command line indicates, or "" if there is no match."""
     text = " ".join(arguments)
-    return next((name for path, name in _PLATFORM_BY_PATH.items() if path in text), "")
+    return next((name for path, name in PLATFORM_BY_PATH.items() if path in text), "")
 
 
 def platform_from_node(kubelet: str, system: str) -> str:

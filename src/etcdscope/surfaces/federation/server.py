@@ -23,7 +23,7 @@ from etcdscope.surfaces.federation.clusters import Federation, RemoteCluster, re
 from etcdscope.surfaces.federation.listings import FederatedReceivers, federated_incidents
 from etcdscope.surfaces.federation.metrics import merged
 from etcdscope.surfaces.federation.silences import FederatedSilences
-from etcdscope.surfaces.web import fleet_incidents
+from etcdscope.surfaces.web import fleet_incidents, recording
 from etcdscope.surfaces.web.answers import EVENT_STREAM_HEADERS, Refusal, error
 from etcdscope.surfaces.web.api import Api
 from etcdscope.surfaces.web.clusters import (
@@ -159,6 +159,11 @@ async def _answer(
                 request.method, path + (f"?{query}" if query else ""), headers, await request.read()
             ) as answer:
                 kept = {name: answer.headers[name] for name in _ANSWERED if name in answer.headers}
+                if answer.content_type == recording.MEDIA_TYPE:
+                    kept["Content-Type"] = recording.MEDIA_TYPE
+                    return web.Response(
+                        body=await whole(answer), status=answer.status, headers=kept
+                    )
                 # Never a page: it would run under this server's name.
                 kept["Content-Type"] = "application/json"
                 body = renamed(await whole(answer), cluster.own_key, key)

@@ -44,19 +44,26 @@ class Postmortem:
     ended_by: tuple[str, ...]
 
 
-async def read_postmortem(
+async def find_incident(
     archive: Archive, clusters: Sequence[StoredCluster], name: str, now: float
-) -> Postmortem:
-    """``name``: an incident's id, a cause for its latest one, or "last". Errors: SettingsError."""
+) -> tuple[Incident, StoredCluster] | None:
+    """``name``: an incident's id, a cause for its latest one, or "last"."""
     found = [
         (one, cluster)
         for cluster in clusters
         for one in await incidents_of(archive, cluster, (0.0, now))
         if name in (one.id, one.cause) or (name == LATEST and warnings_and_critical([one]))
     ]
-    if not found:
+    return max(found, key=lambda pair: pair[0].since, default=None)
+
+
+async def read_postmortem(
+    archive: Archive, clusters: Sequence[StoredCluster], name: str, now: float
+) -> Postmortem:
+    """``name``: as for ``find_incident``. Errors: SettingsError."""
+    if not (found := await find_incident(archive, clusters, name, now)):
         raise SettingsError(f"the history has no incident {name!r}. Leave it out to list them.")
-    incident, cluster = max(found, key=lambda pair: pair[0].since)
+    incident, cluster = found
     end = incident.closed_at or now
     span = (incident.since - CONTEXT, min(end + CONTEXT, now))
     history = await read_history(archive, cluster, span, of_incident(incident))

@@ -22,7 +22,8 @@ from etcdscope.model.persisted import PersistedState
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
-from etcdscope.model.signal import ALARMS, MEMBER_LIST, PERSISTED, REVISION, TABLE, Kind, Signal
+from etcdscope.model.runs import starts_a_run
+from etcdscope.model.signal import ALARMS, MEMBER_LIST, REVISION, TABLE, Kind, Signal
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
@@ -77,9 +78,9 @@ async def recorded_before(
         run = max(_runs(found), key=lambda run: run[-1].now, default=None)
         if run is None or run[-1].now < at - GAP - interval:
             continue
-        if _starts_a_run(run[0]):
+        if starts_a_run(run[0]):
             return Recorded(run)
-        return Recorded(run, await _members_at(archive, name, run[0].now))
+        return Recorded(run, await members_at(archive, name, run[0].now))
     return None
 
 
@@ -87,18 +88,13 @@ def _runs(evaluations: Sequence[Evaluation]) -> list[list[Evaluation]]:
     """Split at each restart. Under Prometheus, a new run evaluates the last minutes again."""
     runs: list[list[Evaluation]] = []
     for evaluation in evaluations:
-        if not runs or _starts_a_run(evaluation) or evaluation.now < runs[-1][-1].now:
+        if not runs or starts_a_run(evaluation) or evaluation.now < runs[-1][-1].now:
             runs.append([])
         runs[-1].append(evaluation)
     return runs
 
 
-def _starts_a_run(evaluation: Evaluation) -> bool:
-    own = (reading for reading in evaluation.readings if reading.source is SourceName.SELF)
-    return any(one.signal is PERSISTED for reading in own for one in reading.observations)
-
-
-async def _members_at(archive: HistoryReader, name: str, at: float) -> Sequence[MemberState]:
+async def members_at(archive: HistoryReader, name: str, at: float) -> Sequence[MemberState]:
     """Return the members of the last verdict that was reported by that time."""
     for limit in EVENTS_SEARCHED:
         for event in reversed(await archive.events(name, 0.0, at + 0.001, limit)):
@@ -113,7 +109,7 @@ def rebuilt(start: State, recorded: Recorded, incidents: Sequence[Incident]) -> 
     window = replace(
         _window_of(recorded.members, start.window.persisted),
         began=evaluations[0].now,
-        interval=_scrape_interval(evaluations, start.window.interval),
+        interval=scrape_interval(evaluations, start.window.interval),
     )
     # Which member list is trusted depends on when it is read. All else can be added at once.
     pending: list[Reading] = []
@@ -148,7 +144,7 @@ def _window_of(members: Sequence[MemberState], persisted: PersistedState) -> Win
     )
 
 
-def _scrape_interval(evaluations: Sequence[Evaluation], today: float) -> float:
+def scrape_interval(evaluations: Sequence[Evaluation], today: float) -> float:
     """Return Prometheus' scrape interval at that time, or 0 if the agent polled the members."""
     scrapes: dict[str, list[float]] = {}
     for reading in (one for evaluation in evaluations for one in evaluation.readings):
@@ -187,7 +183,7 @@ async def sampled(
     """Return the samples of the members that the cluster had then, None if there are none."""
     span = (at - SAMPLED - today.interval, at)
     for name in stored_as:
-        members = await _members_at(archive, name, at) or _persisted_members(today.persisted)
+        members = await members_at(archive, name, at) or _persisted_members(today.persisted)
         urls = {member.id: member.endpoint for member in members}
         known = [
             one

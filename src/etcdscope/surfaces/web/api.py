@@ -19,6 +19,7 @@ from etcdscope.surfaces.web import (
     pair,
     pasting,
     receivers,
+    recording,
     registry,
     silences,
 )
@@ -52,6 +53,7 @@ class Api:
             *clusters.routes(presenters, now),
             fleet_incidents.route(fleet_incidents.local_incidents(presenters, histories, now)),
             *history.routes(presenters, histories, now),
+            recording.route(presenters, histories, now),
             *registry.routes(presenters),
             *changes.routes(presenters),
             *audit.routes(presenters),

@@ -9,6 +9,7 @@ import { useStore } from "../lib/store.js";
 import { Chart } from "../parts/chart.js";
 import { Command } from "../parts/copy.js";
 import { Cause, Evidence } from "../parts/evidence.js";
+import { ExportButton } from "../parts/export.js";
 import { sentences } from "../parts/headline.js";
 import { isOver, levelOf } from "../parts/incidents.js";
 import { Notified } from "../parts/notified.js";
@@ -72,7 +73,8 @@ function Head({ incident, cluster, at }) {
         <span class="tnum">${over ? `${when(since)} to ${when(incident.until, since)}, ${elapsed(incident.seconds ?? unix(incident.until) - since)}` : html`since ${when(since)} <${Since} since=${since} />`}</span>
       </p>
       <p class="headline-do"><a class="button" href=${link(["c", cluster], { at: at ?? since.toFixed(1) })}>Show the cluster at that time</a>
-        ${!over && !incident.accepted && html`<${SilenceButton} cluster=${cluster} incident=${incident} />`}</p>
+        ${!over && !incident.accepted && html`<${SilenceButton} cluster=${cluster} incident=${incident} />`}
+        <${ExportButton} key=${incident.incident} cluster=${cluster} incident=${incident} /></p>
     </div>
   </header>`;
 }

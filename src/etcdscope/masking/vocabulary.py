@@ -1,0 +1,128 @@
+"""The words of etcd, Kubernetes and etcdscope that a masked recording may contain.
+
+Detectors compare text with these words. If a detector looks for a new one, add it here.
+"""
+
+from functools import cache
+from typing import Final
+
+from etcdscope import reference
+from etcdscope.detect.catalog import DETECTORS
+from etcdscope.detect.facts.scrapes import DELAYED, PARTIAL
+from etcdscope.detect.families.kubernetes.static_pods import PER_NODE_FLAGS
+from etcdscope.etcd.logs.traces import STAGE_EXPLANATIONS
+from etcdscope.model.cluster import Role
+from etcdscope.model.commands.changes import CHANGES_ENDPOINT
+from etcdscope.model.knowledge.grpc_codes import BY_METRIC_NAME, MEMBER_FAULT_ERRORS
+from etcdscope.model.knowledge.place import PLATFORM_BY_PATH
+from etcdscope.model.reading import Failure
+from etcdscope.model.signal import TABLE
+from etcdscope.model.signal_kubernetes import BACKUPS, KUBERNETES
+from etcdscope.model.source import SourceName
+from etcdscope.model.values import deletion, logs
+from etcdscope.model.values.keyspace import OTHER, REGISTRY_ENDPOINT
+from etcdscope.sources.raft_status import KEPT_FLAGS
+
+FIXED_ENDPOINTS: Final = frozenset({
+    BACKUPS, CHANGES_ENDPOINT, DELAYED, deletion.DELETIONS_ENDPOINT, KUBERNETES, PARTIAL,
+    REGISTRY_ENDPOINT, deletion.SCOPES_ENDPOINT,
+})  # fmt: skip
+# Flags whose value is a number, a duration or a switch.
+TUNING_FLAGS: Final = KEPT_FLAGS | {
+    "etcd-compaction-interval",
+    "max-request-bytes",
+    "quota-backend-bytes",
+    "secure-port",
+    "snapshot-count",
+}
+# These parts of a free text are kept.
+PHRASES: Final = (
+    *MEMBER_FAULT_ERRORS,
+    *PLATFORM_BY_PATH,
+    "/health",
+    "/livez",
+    "/readyz",
+    "authentication failed",
+    "client",
+    "connection refused",
+    "crc mismatch",
+    "did not answer in time",
+    "does not match with snapshot",
+    "etcdscope's certificate ",
+    "expired",
+    "for learner",
+    "freepages",
+    "invalid database",
+    "invalid user ID or password",
+    "is missing",
+    "no space left on device",
+    "peer",
+    "refuses connections",
+    "serializable=true",
+    "too many open files",
+    "x509",
+)
+
+_ETCD: Final = """
+    NOSPACE CORRUPT probe replicate snapshot periodic revision true false config-file
+    debug info warn error dpanic panic fatal range put txn transaction delete_range compact
+"""
+_GRPC: Final = """
+    etcdserverpb KV Range RangeStream Put DeleteRange Txn Compact Watch
+    Lease LeaseGrant LeaseRevoke LeaseKeepAlive LeaseTimeToLive LeaseLeases
+    Cluster MemberAdd MemberRemove MemberUpdate MemberList MemberPromote
+    Maintenance Alarm Status Defragment Hash HashKV Snapshot MoveLeader Downgrade
+    Auth AuthEnable AuthDisable AuthStatus Authenticate
+"""
+_KUBERNETES: Final = """
+    etcd etcd-readiness kube-apiserver kube-system control-plane master shutdown
+    advertise-address etcd-certfile etcd-servers etcd-servers-overrides
+    True False Unknown KubeletReady KubeletNotReady NodeStatusUnknown
+    Completed ContainerCreating CrashLoopBackOff Error OOMKilled
+    NamespaceContentRemaining NamespaceDeletionDiscoveryFailure NamespaceFinalizersRemaining
+    APPLY CONNECT DELETE GET LIST PATCH POST PUT WATCH
+    create delete get list listStream listWithCount update success failure
+"""
+_KEYS: Final = """
+    registry k8s io kubernetes openshift apiextensions apiregistration apps batch coordination
+    apiservices configmaps controllerrevisions cronjobs customresourcedefinitions daemonsets
+    deployments endpoints endpointslices events jobs leases masterleases minions namespaces nodes
+    persistentvolumeclaims persistentvolumes pods replicasets secrets serviceaccounts services specs
+    statefulsets protobuf json cbor encrypted empty other
+"""
+_HOSTS: Final = """
+    proc node_exporter cgroup host cpu memory pressure data wal db.tmp snap.db broken tmp
+    D I R S T Z t
+"""
+_ETCDSCOPE: Final = """
+    client peer ours open silent unresolved present dropped gone newer same
+    cluster member link endpoint node apiserver namespace resource etcdscope
+    voters added removed index recovery removal threshold
+"""
+
+
+@cache
+def known_words() -> frozenset[str]:
+    """Return the texts that are kept where they are a whole value, or a whole part of a key."""
+    listed = (_ETCD, _GRPC, _KUBERNETES, _KEYS, _HOSTS, _ETCDSCOPE)
+    messages = reference.messages()
+    return frozenset(
+        {
+            *(word for words in listed for word in words.split()),
+            *("block device", "bytes written", "data directory", "open files", OTHER),
+            *(one.value for kind in (Failure, Role, SourceName) for one in kind),
+            *(word for one in TABLE.values() for word in (one.name, one.source, one.unit.value)),
+            *(word for one in DETECTORS for word in (one.id, *one.limits.values)),
+            *(deletion.LAST_REVISION, deletion.COMMON_PREFIX),
+            *(deletion.KEYS_LOST, deletion.KEYS_BEFORE, deletion.KEYS_AFTER),
+            *(logs.UNKNOWN, logs.SKIPPED, logs.PANIC, logs.TRACE, *messages),
+            *(text for entry in messages.values() for text in entry.messages),
+            *(flag for flags in PER_NODE_FLAGS.values() for flag in flags),
+            *TUNING_FLAGS,
+            *reference.flags(),
+            *reference.places(),
+            *PLATFORM_BY_PATH.values(),
+            *BY_METRIC_NAME,
+            *STAGE_EXPLANATIONS,
+        }
+    )

@@ -1,0 +1,73 @@
+"""Masked readings give the same incidents as the original ones, at the same times."""
+
+import asyncio
+from math import inf
+from pathlib import Path
+
+import pytest
+from tests.simulation.run import history_of
+from tests.simulation.scenario import SCENARIOS, read
+
+from etcdscope.app.replaying import Replayer
+from etcdscope.masking.masker import Masker
+from etcdscope.store.archive import Archive
+from etcdscope.store.cluster_evaluations import ClusterEvaluations
+from etcdscope.store.recording import open_recording
+
+RECORDINGS = Path(__file__).parents[1] / "recorded" / "incidents"
+# Their detectors compare addresses, flags, keys or messages. All others run nightly.
+SAMPLE = {
+    "certificates-end-together",
+    "wal-corrupt",
+    "stranger-left-lines-in-a-peers-log",
+    "two-nodes-take-all-apiservers-along",
+}
+
+
+def cases(paths):
+    nightly = (pytest.mark.system, pytest.mark.live)
+    return [
+        pytest.param(one, id=one.stem, marks=pytest.mark.replay if one.stem in SAMPLE else nightly)
+        for one in sorted(paths)
+    ]
+
+
+def diagnoses(events):
+    return sorted(
+        (event.at, event.kind, one.cause, one.severity, one.subject.kind, sorted(one.effects))
+        for event in events
+        if (one := event.incident)
+    )
+
+
+def replayed(evaluations):
+    replayer = Replayer()
+    return [event for one in evaluations for event in replayer.evaluate(one)]
+
+
+def masked(evaluations):
+    masker = Masker()
+    yield from map(masker.mask, evaluations)
+    assert not masker.left_out
+
+
+async def stored(data_dir):
+    async with Archive.open(data_dir) as archive:
+        evaluations = ClusterEvaluations(archive, await archive.clusters())
+        return [one async for one in evaluations.between(0.0, inf)]
+
+
+@pytest.mark.parametrize("path", cases(RECORDINGS.glob("*.recording")))
+def test_a_real_fault_keeps_its_causes(path):
+    evaluations = [*open_recording(path)]
+
+    assert diagnoses(replayed(masked(evaluations))) == diagnoses(replayed(evaluations))
+
+
+@pytest.mark.parametrize("path", cases(SCENARIOS.glob("*.txt")))
+def test_a_scenario_keeps_its_causes(path, tmp_path):
+    live = history_of(read(path), tmp_path / "data")
+
+    evaluations = asyncio.run(stored(tmp_path / "data"))
+
+    assert diagnoses(replayed(masked(evaluations))) == diagnoses(live)
