@@ -127,6 +127,11 @@ async def test_two_calls_give_the_cause_evidence_and_steps_of_a_real_fault(tmp_p
             checked = await call(client, "check_cluster", cluster=name)
             [incident] = re.findall(r"member-down/\S+", await call(client, "list_incidents"))
             story = await call(client, "get_incident", incident=incident)
+            for word in ("last", "member-down"):
+                assert incident in await call(client, "get_incident", incident=word)
+            for word in ("quorum-lost", "no/such/id"):
+                refusal = await call(client, "get_incident", incident=word, fails=True)
+                assert "list_incidents" in refusal
         async with started("--endpoints", lab.endpoints[0]) as client:
             direct = await call(client, "check_cluster")
         async with in_process(url) as client:

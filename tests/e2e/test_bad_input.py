@@ -201,7 +201,7 @@ async def _strange_client_certificate(place: Place) -> Words:
     return ["--endpoints", f"https://{where}", *_shown(stranger, place.ours.ca)]
 
 
-@trouble("plain text to a TLS port", r"use https:// for TLS")
+@trouble("plain text to a TLS port", r"requires TLS; use https://")
 async def _plain_to_tls(place: Place) -> Words:
     where = await place.serve(servers.html, place.issue("tls-only"))
     return ["--endpoints", f"http://{where}"]
@@ -214,7 +214,7 @@ async def _as_go_does(reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     await writer.drain()
 
 
-@trouble("TLS to a plain port", r"else http://")
+@trouble("TLS to a plain port", r"has none, use http://")
 async def _tls_to_plain(place: Place) -> Words:
     return ["--endpoints", f"https://{await place.serve(_as_go_does)}", "--cacert", place.ours.ca]
 
@@ -457,9 +457,9 @@ async def test_the_wrong_scheme_is_reported_of_a_real_etcd(series: str) -> None:
         to_plain, _ = await both("--endpoints", with_tls, "--cacert", ca)
         uninvited, _ = await both("--endpoints", secret.endpoints[0], "--cacert", ca)
 
-    for ran in (to_tls, to_plain):
+    for ran, advice in ((to_tls, "use https://"), (to_plain, "use http://")):
         assert ran.code == 3
-        assert_said_once(ran.out.splitlines(), [r"use https:// for TLS"])
+        assert_said_once(ran.out.splitlines(), [advice])
     assert uninvited.code == 3
     assert_said_once(uninvited.out.splitlines(), [r"requires one", r"use --cert and --key"])
 

@@ -2,6 +2,7 @@
 
 import pytest
 from bench.operations import flags_of
+from tests.e2e.agents import configured
 from tests.e2e.commands import assert_pages, run, running
 from tests.e2e.history import until_sampled
 
@@ -29,3 +30,28 @@ async def test_an_outage_counts_as_unavailable_and_the_time_before_as_not_observ
     assert cluster["not_observed_seconds"] > 3000
     assert [database["member"] for database in cluster["databases"]] == ["m1"]
     assert "The cluster refuses writes" in postmortem.out
+
+
+async def test_commands_find_an_agent_by_its_address_or_its_file(tmp_path):
+    data, config = tmp_path / "data", tmp_path / "etcdscope.toml"
+    tokens = {"ETCDSCOPE_TOKEN": "reader", "ETCDSCOPE_WRITE_TOKEN": "writer"}
+    async with (
+        Lab.start(LabSpec(members=1, network="loopback", quota_bytes=4 << 20)) as lab,
+        configured("--data-dir", data, *flags_of(lab), **tokens) as agent,
+    ):
+        address = agent.url.removeprefix("http://")
+        config.write_text(
+            f"[agent]\nlisten = '{address}'\ntoken = 'reader'\nwrite-token = 'writer'"
+        )
+        await lab.fault("quota")
+        await agent.run.until(
+            lambda: agent.run.events("opened", "changed", cause="quota-exhausted")
+        )
+        await until_sampled(data)
+        checked = await run("--agent", address, "check", ETCDSCOPE_TOKEN="reader")
+        postmortem = await run("report", "quota-exhausted", "--config", config)
+        silenced = await run("silence", "add", "quota-exhausted", "-c", "known", "--config", config)
+
+    assert (checked.code, postmortem.code, silenced.code) == (2, 0, 0), postmortem.err
+    assert "The cluster refuses writes" in checked.out
+    assert "# Incident report: quota-exhausted" in postmortem.out

@@ -44,7 +44,7 @@ OF_A_MEMBER = {
 READERS = OF_A_MEMBER | {
     "--http-url": lambda url: access_of(Cluster(http_url=[f"m1={url}"]), {})[0],
     "--node-exporter": lambda url: node_exporters(f"m1={url}"),
-    "--agent": lambda url: AgentFlags(agent=url)._url(),
+    "--agent": lambda url: AgentFlags(agent=url).url(),
     "--agents": lambda url: addresses([url], []),
     "--external-url": lambda url: external_url(Agent(external_url=url)),
     "--prometheus": lambda url: Prometheus(prometheus=url).settings(Security(), Configuration()),

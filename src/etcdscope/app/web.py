@@ -5,10 +5,12 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from etcdscope.app.settings import Settings
 from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
+from etcdscope.model.commands.report import ReportRequest
 from etcdscope.monitoring.fleet import ClusterWatcher, SharedParts
 from etcdscope.runtime.clock import SystemClock
 from etcdscope.store.bench_records import BenchRecords
@@ -35,7 +37,9 @@ class ClusterPages:
         bench_records: BenchRecords,
         *,
         reads_keys: bool,
+        data_dir: Path | None,
     ) -> None:
+        self._data_dir = data_dir
         self._reads_keys = reads_keys
         self._server = server
         self._shared = shared
@@ -53,6 +57,7 @@ class ClusterPages:
             archive=self._shared.reader,
             stored_as=lambda: watcher.stored_as,
             trouble=lambda: watcher.failure,
+            report=partial(_report, self._data_dir, watcher) if self._data_dir else None,
             take=logs.take if logs else None,
             bench_records=self._bench_records,
             audit=partial(_audit, one, watcher, reads_keys=self._reads_keys),
@@ -84,6 +89,12 @@ async def _audit(one: Settings, watcher: ClusterWatcher, *, reads_keys: bool) ->
     return await audit_monitored(one, lambda: watcher.state, reads_keys=reads_keys)
 
 
+def _report(data_dir: Path, watcher: ClusterWatcher, request: ReportRequest) -> str:
+    from etcdscope.app.report_text import report_text
+
+    return asyncio.run(report_text(data_dir, watcher.stored_as[0], request))
+
+
 def control_of(
     settings: Settings, outbox: "Outbox | None", reloader: "ConfigReloader | None"
 ) -> "AgentControl":
@@ -110,7 +121,15 @@ async def serve_http(
     bench_records = BenchRecords(shared.history)
     await bench_records.load()
     async with serving(settings.listen, settings.token, (), now, ready, control) as server:
-        show(ClusterPages(server, shared, bench_records, reads_keys=settings.registry))
+        show(
+            ClusterPages(
+                server,
+                shared,
+                bench_records,
+                reads_keys=settings.registry,
+                data_dir=settings.data_dir,
+            )
+        )
         log.info("listening on %s", server.url)
         yield
 

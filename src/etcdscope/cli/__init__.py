@@ -45,25 +45,21 @@ CLUSTER_COMMANDS = (
     "mcp",
     *OPERATIONS,
 )
-# With kubectl these may stand before the command.
-KUBECTL_FLAGS = ("--context", "--kubeconfig", "--namespace", "-n")
 TARGET_FLAGS = ("--endpoints", "--config", "--prometheus", "--agent", "--agents", "--discovery-srv")
 
 
 def kubectl() -> int:
     """Run as ``kubectl etcdscope``: --kubernetes is implied, and `check` is the default."""
-    words, at = sys.argv[1:], 0
-    while at < len(words) and words[at].partition("=")[0] in KUBECTL_FLAGS:
-        at += 1 if "=" in words[at] else 2
-    named = at < len(words) and (not words[at].startswith("-") or words[at] in (*HELP, *VERSION))
-    words.insert(0, words.pop(at) if named else "check")
+    from etcdscope.cli.habits import command_first
+
+    words = command_first(sys.argv[1:])
+    if not words or (words[0].startswith("-") and words[0] not in (*HELP, *VERSION)):
+        words.insert(0, "check")
     own = any(word.partition("=")[0] in TARGET_FLAGS for word in words)
     if words[0] == "bench":  # its --agent only receives the result
         given = {word.partition("=")[0] for word in words} - {"--agent"}
         own = not given.isdisjoint((*TARGET_FLAGS, "disk", "publish"))
-    nested = (words[0], *words[at + 1 : at + 2]) in (("backup", "save"), ("registry", "changes"))
-    if nested:  # kubectl's flags may stand before both words
-        words.insert(1, words.pop(at + 1))
+    nested = words[:2] in (["backup", "save"], ["registry", "changes"])
     if (nested or words[0] in CLUSTER_COMMANDS) and not own:
         words.insert(1 + nested, "--kubernetes")
         chosen = {"--kubeconfig", "--context", "--in-cluster"} & {w.split("=")[0] for w in words}
@@ -79,12 +75,10 @@ def main(argv: Sequence[str] | None = None) -> int:
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
         if getattr(sys, name) is None:  # the parent process has closed it
             setattr(sys, name, os.fdopen(os.open(os.devnull, os.O_RDWR), mode))
-    if len(words) == 1 and words[0] in VERSION:
-        sys.stdout.write(f"etcdscope {__version__}\n")
-        return 0
     sys.excepthook = _print_bug
     gc.disable()  # a tenth of the time that imports take, and they leave nothing to collect
     try:
+        words = _normalized(words)
         code = _run(words)
         sys.stdout.flush()
     except KeyboardInterrupt:
@@ -106,11 +100,29 @@ def main(argv: Sequence[str] | None = None) -> int:
     return code
 
 
+def _normalized(words: list[str]) -> list[str]:
+    """Return the command line with its command first, and `version` and `help` as flags."""
+    if len(words) > 1 and words[0].startswith("-"):
+        from etcdscope.cli.habits import command_first
+
+        words = command_first(words)
+    if words[:1] == ["version"]:
+        return ["--version"]
+    return [*words[1:], "--help"] if words[:1] == ["help"] else words
+
+
 def _failed(words: Sequence[str], otherwise: int = FAILED) -> int:
     return NOT_CHECKED if next(iter(words), "") in CHECKS else otherwise
 
 
 def _run(words: list[str]) -> int:
+    if len(words) == 1 and words[0] in VERSION:
+        sys.stdout.write(f"etcdscope {__version__}\n")
+        return 0
+    return _run_command(words)
+
+
+def _run_command(words: list[str]) -> int:
     if words[:1] == ["explain"]:
         from etcdscope.cli.diagnose.explain_input import answer, parse_arguments
 
@@ -144,6 +156,7 @@ def _parse(words: list[str]) -> int:
     from cyclopts import CycloptsError
 
     from etcdscope.cli.commands import app, extend, use_docstring
+    from etcdscope.cli.habits import advice_for
 
     try:
         if words[0] not in app or words[0] in HELP:
@@ -153,7 +166,8 @@ def _parse(words: list[str]) -> int:
             use_docstring(commands[-1])
         result = app(words)
     except CycloptsError as error:
-        return _complain(_misuse(error), _failed(words, MISUSED), _help_of(words))
+        sentence = advice_for(words[0]) or _misuse(error)
+        return _complain(sentence, _failed(words, MISUSED), _help_of(words))
     return result if isinstance(result, int) else 0
 
 

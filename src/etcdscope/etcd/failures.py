@@ -70,8 +70,7 @@ _MESSAGES = {
     " and --key from its client authority.",
     _F.TLS_EXPIRED: "the certificate of {where} or of etcdscope has expired or is not valid yet:"
     " {why}.",
-    _F.TLS_MISMATCH: "only one of the endpoint and {where} uses TLS; use https:// for TLS, else"
-    " http://.",
+    _F.TLS_MISMATCH: "{where} does not answer with TLS; if it has none, use http://{where}.",
     _F.NOT_ETCD: "{where} does not answer like etcd: {why}; use etcd's client port.",
     _F.TOO_LARGE: "the answer of {where} is too large: {why}.",
     _F.UNAUTHENTICATED: "{where} requires authentication: {why}; use --user with a password.",
@@ -92,6 +91,11 @@ def etcd_error(failure: Failure, address: str, reason: str = "", code: str = "")
     """Build an error with the standard message for a failure. ``address`` is host:port."""
     message = _MESSAGES[failure].format(where=address, why=reason.rstrip(" .") or "no reason")
     return EtcdError(failure, message, code)
+
+
+def tls_required(address: str) -> EtcdError:
+    """Build the error for plain text that was sent to a TLS port."""
+    return EtcdError(_F.TLS_MISMATCH, f"{address} requires TLS; use https://{address}.")
 
 
 def to_etcd_error(error: BaseException, address: str) -> EtcdError:

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 
 from etcdscope.etcd import tls
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.etcd.failures import etcd_error, to_etcd_error
+from etcdscope.etcd.failures import etcd_error, tls_required, to_etcd_error
 from etcdscope.etcd.settings import Security
 from etcdscope.model.reading import Failure
 from etcdscope.model.text.addresses import without_userinfo
@@ -40,7 +40,7 @@ async def await_with_diagnosis(
     except (OSError, EOFError, ValueError, LongAnswerError, FragmentedAnswerError) as error:
         raise await _diagnose_error(error, server_of(url), security) from None
     if response.status == 400 and is_tls_rejection(response.body):
-        raise etcd_error(Failure.TLS_MISMATCH, server_of(url).address)
+        raise tls_required(server_of(url).address)
     return response
 
 
@@ -76,7 +76,9 @@ async def diagnose_connection(endpoint: Endpoint, security: Security) -> EtcdErr
             return None
         diagnosis = _classify_response(response, endpoint.address)
     if diagnosis.failure is Failure.CLOSED and await _other_scheme_responds(endpoint, security):
-        return etcd_error(Failure.TLS_MISMATCH, endpoint.address)
+        if endpoint.tls:
+            return etcd_error(Failure.TLS_MISMATCH, endpoint.address)
+        return tls_required(endpoint.address)
     return _check_client_expiry(diagnosis, security)
 
 
@@ -91,7 +93,7 @@ def _is_etcd(response: bytes) -> bool:
 
 def _classify_response(response: bytes, address: str) -> EtcdError:
     if is_tls_rejection(response):
-        return etcd_error(Failure.TLS_MISMATCH, address)
+        return tls_required(address)
     if not response:
         return etcd_error(Failure.CLOSED, address)
     return etcd_error(Failure.NOT_ETCD, address, _first_line(response))

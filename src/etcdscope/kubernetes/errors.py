@@ -21,7 +21,7 @@ _MESSAGES = {
     _F.TLS_REJECTED: "{where} rejects etcdscope's certificate; renew the client certificate in the"
     " kubeconfig.",
     _F.TLS_EXPIRED: "the certificate of {where} or of etcdscope has expired or is not valid yet.",
-    _F.TLS_MISMATCH: "only one of the URL and {where} uses TLS; check http and https.",
+    _F.TLS_MISMATCH: "{where} does not answer with TLS; check the server in the kubeconfig.",
 }
 
 

@@ -20,6 +20,8 @@ from etcdscope.surfaces.view.shapes import IncidentsObject, StoryObject
 
 # More checks at once would delay each other, and a tool call must return within seconds.
 _MAX_CHECKED: Final = 20
+_YEAR_SECONDS: Final = 366 * 86_400.0
+_UNKNOWN_INCIDENT: Final = "The agent has no such incident; pass an ID from list_incidents."
 _Shape = TypeVar("_Shape")
 
 
@@ -66,19 +68,28 @@ class AgentClusters:
         return (await self._get(path, IncidentsObject)).incidents
 
     async def story(self, cluster: str, incident: str) -> StoryObject:
+        """``incident``: as in `report`, an id, a cause for its latest incident, or "last"."""
+        if "/" not in incident:
+            recent = await self.incidents(cluster, _YEAR_SECONDS)
+            matching = [one for one in recent if _is_selected(one, incident)]
+            if not matching:
+                raise SettingsError(_UNKNOWN_INCIDENT)
+            incident = max(matching, key=lambda one: one.since).incident
         path = f"{await self._path(cluster)}/incidents/{quote(incident, safe='')}"
-        return await self._get(path, StoryObject)
+        return await self._get(path, StoryObject, not_found=_UNKNOWN_INCIDENT)
 
     async def _path(self, cluster: str) -> str:
         key = _chosen(cluster, [one.key for one in await self.listings()])
         return f"/clusters/{quote(key, safe='')}"
 
-    async def _get(self, path: str, shape: type[_Shape]) -> _Shape:
+    async def _get(self, path: str, shape: type[_Shape], not_found: str = "") -> _Shape:
         url = self._client.url
         try:
             answer = await self._client.get(path)
             if answer.status == HTTPStatus.OK:
                 return msgspec.json.decode(answer.body, type=shape)
+            if answer.status == HTTPStatus.NOT_FOUND and not_found:
+                raise AgentError(not_found)
             reason = msgspec.json.decode(answer.body, type=_Refusal).error
         except EtcdError as error:
             reason = f"The etcdscope agent at {url} is unreachable ({error.failure.value})."
@@ -109,6 +120,10 @@ class PolledClusters:
         except (SettingsError, EtcdError, OSError) as error:
             return ClusterListing(key, "unknown", str(error), labels)
         return ClusterListing(key, found.verdict, found.summary, labels)
+
+
+def _is_selected(incident: IncidentLine, word: str) -> bool:
+    return incident.severity != "info" if word == "last" else incident.cause == word
 
 
 def _chosen(name: str, known: Sequence[str]) -> str:

@@ -83,7 +83,9 @@ def _history_tools(agent: AgentClusters) -> tuple[_Tool, ...]:
         return paged(heading, map(incident_line, found), offset)
 
     async def get_incident(
-        incident: Annotated[str, Field(description="ID from list_incidents or check_cluster.")],
+        incident: Annotated[
+            str, Field(description='ID from list_incidents or check_cluster, a cause, or "last".')
+        ],
         cluster: _Cluster = "",
         offset: _Offset = 0,
     ) -> str:

@@ -17,7 +17,6 @@ _MESSAGES = {
     _F.TLS_UNTRUSTED: "the certificate of {where} is not trusted; set --cacert to its authority.",
     _F.TLS_REJECTED: "{where} requires a client certificate; set --cert and --key.",
     _F.TLS_EXPIRED: "the certificate of {where} or of etcdscope has expired or is not valid yet.",
-    _F.TLS_MISMATCH: "only one of --prometheus and {where} uses TLS; check http:// and https://.",
     _F.TOO_LARGE: "{where} returns more data than etcdscope reads at once; name fewer clusters with"
     " --selector.",
 }
@@ -74,6 +73,8 @@ class ErrorBody(msgspec.Struct):
 
 def of_transport(error: EtcdError, where: str) -> PrometheusError:
     """Return the error of a request without an answer."""
+    if error.failure is _F.TLS_MISMATCH:  # it says which side uses TLS
+        return PrometheusError(error.failure, f"--prometheus: {error.detail}")
     message = _MESSAGES.get(error.failure, "{where} does not answer like Prometheus.")
     large = error.failure is _F.TOO_LARGE
     return PrometheusError(error.failure, message.format(where=where), too_much=large)

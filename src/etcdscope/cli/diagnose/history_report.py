@@ -1,24 +1,30 @@
 """The command report."""
 
+import os
 import sys
 import time
 from datetime import tzinfo
 from pathlib import Path
-from typing import Annotated, Final, Literal
+from typing import Annotated, Final
+from urllib.parse import quote, urlencode
 
 from cyclopts import Parameter
 
 from etcdscope.cli.flags.access import Json
+from etcdscope.cli.flags.agent_client import select_clusters
 from etcdscope.cli.flags.periods import period_end
+from etcdscope.cli.monitor.configured_agent import ConfiguredAgent
 from etcdscope.cli.process.running import run
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.moments import parse_moment
-from etcdscope.inputs.paths import expand_path
+from etcdscope.inputs.paths import expand_path, optional_path
 from etcdscope.inputs.zones import parse_zone
+from etcdscope.model.commands.report import MAX_DAYS, ReportFormat, ReportRequest
 
 _DAY: Final = 86_400.0
-_LONGEST_DAYS: Final = 366  # the history keeps incidents for a year
-_FORMATS: Final = {".html": "html", ".htm": "html", ".json": "json"}
+# Longer than an agent waits for a report of the agent behind it.
+_AGENT_SECONDS: Final = 90.0
+_FORMATS: Final[dict[str, ReportFormat]] = {".html": "html", ".htm": "html", ".json": "json"}
 _UNSUPPORTED: Final = frozenset({
     ".pdf", ".doc", ".docx", ".odt", ".rtf", ".pptx", ".xls", ".xlsx", ".ods", ".csv", ".tsv",
     ".xml", ".yaml", ".yml", ".png", ".jpg", ".svg", ".zip", ".gz",
@@ -33,8 +39,12 @@ def report(
     /,
     *,
     data_dir: Annotated[
-        Path, Parameter(help="The agent's data directory.", env_var="ETCDSCOPE_DATA_DIR")
-    ],
+        Path | None,
+        Parameter(
+            help="The agent's data directory. Default: that of --config, or ETCDSCOPE_DATA_DIR."
+            " Without one, the running agent writes the report."
+        ),
+    ] = None,
     since: Annotated[
         str | None,
         Parameter(help="Start of the period, e.g. 30d or 2026-01-01. Default: 7d before its end."),
@@ -45,7 +55,7 @@ def report(
         Path | None, Parameter(name=("--output", "-o"), help="File to write instead of printing.")
     ] = None,
     format_: Annotated[
-        Literal["markdown", "html", "json"] | None,
+        ReportFormat | None,
         Parameter(
             name="--format",
             help="Output format. Default: taken from the extension of --output, or markdown.",
@@ -59,43 +69,76 @@ def report(
         ),
     ] = None,
     json: Json = False,
+    agent: ConfiguredAgent = ConfiguredAgent(),
 ) -> None:
     """Write a report from an agent's history. The agent can keep running.
 
     If you name an incident, the report is its post-mortem timeline. Otherwise it covers a period:
     availability, incidents by cause, database growth and open risks.
     """
-    import msgspec
-
-    from etcdscope.app.reporting import read_report
-    from etcdscope.model.text.printable import json_text
-    from etcdscope.surfaces.report.markdown import markdown
-    from etcdscope.surfaces.report.objects import report_object
-    from etcdscope.surfaces.report.page import page
-    from etcdscope.surfaces.report.period import period_report
-    from etcdscope.surfaces.report.postmortem import postmortem_report
+    from etcdscope.app.report_text import report_text
 
     if incident is not None and (since or until):
         raise SettingsError("give either an incident, or a period with --since and --until.")
     zone = parse_zone(timezone or "UTC", "--timezone")
-    span = report_span(since, until, zone if timezone else None)
-    kind = "json" if json else format_ or _format_of(output)
-    found = run(read_report(expand_path(data_dir), span, cluster, incident, charts=kind == "html"))
-    if isinstance(found, list):
-        blocks = period_report(found, zone)
+    request = ReportRequest(
+        span=report_span(since, until, zone if timezone else None),
+        incident=incident,
+        format="json" if json else format_ or _format_of(output),
+        timezone=str(zone),
+    )
+    if directory := _directory(data_dir, agent):
+        text = run(report_text(directory, cluster, request))
     else:
-        blocks = postmortem_report(found, zone)
-    if kind == "json":
-        text = json_text(msgspec.json.encode(report_object(found)).decode()) + "\n"
-    else:
-        text = page(blocks, zone) if kind == "html" else markdown(blocks)
+        text = run(_from_agent(agent, cluster, request))
     if output is None or str(output) == "-":
         sys.stdout.buffer.write(text.encode())
     else:
         expand_path(output).write_text(text, "utf-8")
 
 
-def _format_of(output: Path | None) -> str:
+def _directory(data_dir: Path | None, agent: ConfiguredAgent) -> Path | None:
+    """Return the data directory to read; None if the agent must be asked."""
+    if data_dir and agent.agent:
+        raise SettingsError("give either --data-dir or --agent.")
+    if data_dir:
+        return expand_path(data_dir)
+    if agent.agent:
+        return None
+    return optional_path(
+        agent.options().data_dir if agent.config else os.environ.get("ETCDSCOPE_DATA_DIR")
+    )
+
+
+async def _from_agent(flags: ConfiguredAgent, cluster: str | None, request: ReportRequest) -> str:
+    from etcdscope.surfaces.view.shapes import ClustersObject
+    from etcdscope.surfaces.web.answers import Refusal
+    from etcdscope.surfaces.web.reports import RenderedReport
+
+    query = {
+        "from": request.span[0],
+        "to": request.span[1],
+        "incident": request.incident or "",
+        "format": request.format,
+        "timezone": request.timezone,
+    }
+    async with flags.connect(_AGENT_SECONDS) as agent:
+        try:
+            listed = await agent.call("GET", "/clusters", None, ClustersObject)
+        except Refusal as refusal:
+            advice = "To read its history without it, give --data-dir DIR."
+            raise Refusal(refusal.status, f"{refusal} {advice}") from None
+        selected, *others = select_clusters(listed.clusters, cluster)
+        if others:
+            raise SettingsError(
+                f"an agent reports on one cluster at a time, as with --cluster {selected.key}."
+                " For all of them, give --data-dir DIR."
+            )
+        path = f"/clusters/{quote(selected.key, safe='')}/report?{urlencode(query)}"
+        return (await agent.call("GET", path, None, RenderedReport)).text
+
+
+def _format_of(output: Path | None) -> ReportFormat:
     suffix = output.suffix.lower() if output else ""
     if suffix in _UNSUPPORTED:
         raise SettingsError(
@@ -111,6 +154,6 @@ def report_span(since: str | None, until: str | None, zone: tzinfo | None) -> tu
     begin = parse_moment(since, "--since", now, zone=zone) if since else end - 7 * _DAY
     if begin >= end:
         raise SettingsError(f"--since {since} is not before the end of the period.")
-    if end - begin > _LONGEST_DAYS * _DAY:
-        raise SettingsError(f"--since {since}: a report covers at most {_LONGEST_DAYS} days.")
+    if end - begin > MAX_DAYS * _DAY:
+        raise SettingsError(f"--since {since}: a report covers at most {MAX_DAYS} days.")
     return begin, end

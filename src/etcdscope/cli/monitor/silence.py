@@ -17,6 +17,7 @@ from cyclopts import App, Parameter
 from etcdscope.cli import FAILED
 from etcdscope.cli.configuration.matcher_warnings import KnownCluster, matcher_warnings
 from etcdscope.cli.flags.agent_client import AgentFlags
+from etcdscope.cli.monitor.configured_agent import ConfiguredAgent
 from etcdscope.cli.process.running import run
 from etcdscope.cli.terminal.columns import aligned
 from etcdscope.cli.terminal.output import notice, write_json
@@ -32,7 +33,7 @@ from etcdscope.surfaces.web.silences import NewSilence, SilenceObject, SilencesO
 
 silence = App(name="silence", help="Stops the notifications of matching incidents for a time.")
 
-LOCAL_AGENT: Final = AgentFlags()
+LOCAL_AGENT: Final = ConfiguredAgent()
 DURATION: Final = "1h"
 _LATE_START_SECONDS: Final = 3600.0
 Matchers = Annotated[
@@ -64,7 +65,7 @@ def add(
     ] = None,
     author: Author = None,
     json: AsJson = False,
-    agent: AgentFlags = LOCAL_AGENT,
+    agent: ConfiguredAgent = LOCAL_AGENT,
 ) -> int:
     """Create a silence and print its id.
 
@@ -97,7 +98,7 @@ def list_silences(
         bool, Parameter(name=("--quiet", "-q"), negative="", help="Print only ids.")
     ] = False,
     json: AsJson = False,
-    agent: AgentFlags = LOCAL_AGENT,
+    agent: ConfiguredAgent = LOCAL_AGENT,
 ) -> int:
     """List the active and pending silences."""
     wanted = {*_normalized(matchers)}
@@ -119,7 +120,7 @@ def list_silences(
 @silence.command
 def expire(
     *ids: Annotated[str, Parameter(help="The ids that `silence list` prints.")],
-    agent: AgentFlags = LOCAL_AGENT,
+    agent: ConfiguredAgent = LOCAL_AGENT,
 ) -> int:
     """End silences now. Their incidents are sent if they are still open."""
     if not ids:
@@ -141,7 +142,7 @@ def run_silenced(
     ] = DURATION,
     comment: Comment = "",
     author: Author = None,
-    agent: AgentFlags = LOCAL_AGENT,
+    agent: ConfiguredAgent = LOCAL_AGENT,
 ) -> int:
     """Silence matching incidents while a command runs, and exit with its exit code.
 

@@ -12,13 +12,12 @@ from cyclopts import Parameter
 from etcdscope.cli.configuration.prometheus import Prometheus, through
 from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.flags.access import Cluster, Output
+from etcdscope.cli.flags.agent_client import AgentFlags
 from etcdscope.cli.flags.debug_pod import DebugPod
 from etcdscope.cli.flags.storage_flags import Data, Record
 from etcdscope.cli.process.running import run
 from etcdscope.cli.terminal.output import notice
 from etcdscope.etcd.errors import SettingsError
-from etcdscope.inputs.text import read_secret
-from etcdscope.inputs.urls import without_invisible
 
 if TYPE_CHECKING:
     from etcdscope.app.settings import Settings
@@ -39,14 +38,7 @@ def top(
         bool,
         Parameter(name="--ascii", help="ASCII only, for terminals without Unicode.", negative=""),
     ] = False,
-    agent: Annotated[
-        str | None,
-        Parameter(help="Show the clusters of a running agent, e.g. http://127.0.0.1:2390."),
-    ] = None,
-    token_file: Annotated[
-        Path | None,
-        Parameter(help="File with the agent's token. Default: the value of ETCDSCOPE_TOKEN."),
-    ] = None,
+    agent: AgentFlags = AgentFlags(),
     data_dir: Data = None,
     record: Record = None,
     prometheus: Prometheus = Prometheus(),
@@ -59,13 +51,13 @@ def top(
     output.open_log()
     _apply_colour_flag(output)
     ascii_only = ascii_ or lacks_unicode(os.environ)
-    if agent:
+    if agent.agent:
         if cluster.given:
             raise SettingsError(
                 "--agent shows the agent's clusters; leave out --endpoints and other connection"
                 " flags."
             )
-        run(_show_agent(agent, _token(token_file), ascii_only=ascii_only), within=ENDS_WITHIN)
+        run(_show_agent(agent.url(), agent.token(), ascii_only=ascii_only), within=ENDS_WITHIN)
         return 0
     settings, notices = settings_of(cluster, data_dir=data_dir, record=record, fleet=True)
     settings = through(prometheus, cluster, debug_pod.allowed(settings))
@@ -100,7 +92,7 @@ async def _show_agent(url: str, token: str, *, ascii_only: bool) -> None:
     from etcdscope.surfaces.tui import attached
     from etcdscope.surfaces.tui.app import Top, show
 
-    async with attached.agent(without_invisible(url), token) as agent:
+    async with attached.agent(url, token) as agent:
         timelines = [*_timelines(dict.fromkeys(agent.clusters, "")).values()]
         await show(Top(timelines, ascii_only=ascii_only), agent.follow(timelines))
 
@@ -139,11 +131,6 @@ def _apply_colour_flag(output: Output) -> None:
         os.environ["NO_COLOR"] = "1"
     elif output.color == "always":
         os.environ.pop("NO_COLOR", None)
-
-
-def _token(file: Path | None) -> str:
-    value = read_secret(file) if file else os.environ.get("ETCDSCOPE_TOKEN", "")
-    return value.strip()
 
 
 def _needs_a_screen(environ: Mapping[str, str]) -> None:

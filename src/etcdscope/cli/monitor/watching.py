@@ -12,6 +12,7 @@ from etcdscope.cli.configuration.prometheus import (
 )
 from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.flags.access import Cluster, Json, Output
+from etcdscope.cli.flags.agent_client import AgentFlags
 from etcdscope.cli.flags.debug_pod import DebugPod
 from etcdscope.cli.flags.event_output import printers
 from etcdscope.cli.flags.identity import IdentityFiles
@@ -56,6 +57,7 @@ def check(
         bool, Parameter(help="Exit with 3 instead of 0 if a vital sign is unknown.", negative="")
     ] = False,
     identity: IdentityFiles = None,
+    agent: AgentFlags = AgentFlags(),
     prometheus: Prometheus = Prometheus(),
     cluster: Cluster = Cluster(),
     debug_pod: DebugPod = DebugPod(),
@@ -63,12 +65,24 @@ def check(
 ) -> int:
     """Check every member once, and print the cluster's health with the evidence.
 
+    With --agent, print the verdicts of that agent instead.
+
     Exit codes: 0 no fault found, 1 warning, 2 critical, 3 unknown.
     """
     from etcdscope.app.checking import check as check_cluster
     from etcdscope.inputs.age import read_identities
 
     output.open_log()
+    if agent.agent:
+        from etcdscope.cli.monitor.agent_verdicts import check_agent
+
+        polls = for_ or identity or prometheus != Prometheus() or debug_pod != DebugPod()
+        if polls or skip or cluster.given.keys() - {"cluster"}:
+            raise SettingsError(
+                "--agent prints the agent's own verdicts; leave out --for, --skip, --config and"
+                " the connection flags."
+            )
+        return check_agent(agent, cluster.cluster, json=json, strict=strict, colour=output.color)
     skips = skipped(skip or ())
     settings, notices = settings_of(cluster)
     settings = replace(settings, identities=read_identities(identity))

@@ -14,6 +14,7 @@ from cyclopts import App, Parameter
 from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.flags.access import OUTPUT, Cluster, Json, Output
 from etcdscope.cli.flags.agent_client import AgentFlags
+from etcdscope.cli.monitor.configured_agent import ConfiguredAgent
 from etcdscope.cli.process.running import run
 from etcdscope.cli.terminal.confirmation import DryRun, Yes, confirmed
 from etcdscope.cli.terminal.output import notice, write_json
@@ -164,7 +165,7 @@ def publish(
     file: Annotated[Path, Parameter(help="The output of bench --json.")],
     /,
     *,
-    agent: AgentFlags = AgentFlags(),
+    agent: ConfiguredAgent = ConfiguredAgent(),
 ) -> None:
     """Send a saved result to an agent, which shows it in its web UI."""
     run(_publish(_read_result(file), agent))

@@ -147,8 +147,6 @@ class AgentClient:
 @asynccontextmanager
 async def agent(url: str, token: str = "") -> AsyncIterator[AgentClient]:
     """Connect to an agent and list its clusters. Errors: ``AgentError``."""
-    if not url.startswith(("http://", "https://")):
-        raise AgentError(f"--agent {url} is not a URL; write http://{url.rpartition('/')[2]}.")
     url = url.rstrip("/")
     async with HttpClient() as http:
         found = AgentClient(url, http, token, {})

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from etcdscope.diagnose.step import State
 from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
+from etcdscope.model.commands.report import ReportRequest
 from etcdscope.store.bench_records import BenchRecords
 from etcdscope.store.reader import HistoryReader
 
@@ -36,4 +37,5 @@ class ClusterHandle:
     audit: "Callable[[], Awaitable[AuditReport]] | None" = None
     bench_records: BenchRecords = field(default_factory=BenchRecords)
     changes: Callable[[ChangeQuery], Awaitable[ChangeSummary]] | None = None
+    report: Callable[[ReportRequest], str] | None = None  # it blocks
     former_names: tuple[str, ...] = ()

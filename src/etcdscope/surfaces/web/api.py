@@ -21,6 +21,7 @@ from etcdscope.surfaces.web import (
     receivers,
     recording,
     registry,
+    reports,
     silences,
 )
 from etcdscope.surfaces.web.answers import Refusal
@@ -63,6 +64,7 @@ class Api:
             *learning.routes(),
             pasting.route(),
             bench.route(presenters),
+            reports.route(presenters, now),
         )  # fmt: skip
         self._document = msgspec.json.encode(document(self.routes))
 

@@ -42,6 +42,8 @@ _QUERY_PARAMETERS: Mapping[str, str] = {
     "since": "Only changes since these unix seconds.",
     "until": "Only changes up to these unix seconds.",
     "last": "Only changes of the last so many seconds, in place of `since`.",
+    "format": "The format of the report.",
+    "timezone": "The time zone of the report, such as Europe/Berlin.",
     "prefix": "Only keys with this prefix.",
     "namespace": "Only this Kubernetes namespace and its objects.",
     "resource": "Only objects of this Kubernetes resource.",

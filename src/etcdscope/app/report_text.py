@@ -1,0 +1,28 @@
+"""Renders a report from a data directory, for `report` and for the agent's API."""
+
+from pathlib import Path
+
+import msgspec
+
+from etcdscope.app.reporting import read_report
+from etcdscope.inputs.zones import parse_zone
+from etcdscope.model.commands.report import ReportRequest
+from etcdscope.model.text.printable import json_text
+from etcdscope.surfaces.report.markdown import markdown
+from etcdscope.surfaces.report.objects import report_object
+from etcdscope.surfaces.report.page import page
+from etcdscope.surfaces.report.period import period_report
+from etcdscope.surfaces.report.postmortem import postmortem_report
+
+
+async def report_text(data_dir: Path, cluster: str | None, request: ReportRequest) -> str:
+    """Errors: StoreError; SettingsError for an unknown cluster, incident or time zone."""
+    zone, is_html = parse_zone(request.timezone, "The time zone"), request.format == "html"
+    found = await read_report(data_dir, request.span, cluster, request.incident, charts=is_html)
+    if request.format == "json":
+        return json_text(msgspec.json.encode(report_object(found)).decode()) + "\n"
+    if isinstance(found, list):
+        blocks = period_report(found, zone)
+    else:
+        blocks = postmortem_report(found, zone)
+    return page(blocks, zone) if is_html else markdown(blocks)

@@ -1,0 +1,55 @@
+"""Finds a running agent through the configuration file that it was started with."""
+
+import os
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Final
+
+from cyclopts import Parameter
+
+from etcdscope.cli.flags.agent_client import AGENT_GROUP, DEFAULT_AGENT, AgentFlags
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.inputs.text import read_secret
+
+if TYPE_CHECKING:
+    from etcdscope.cli.monitor.agent_settings import Agent
+
+_LOOPBACK_FOR: Final = {"": "127.0.0.1", "0.0.0.0": "127.0.0.1", "[::]": "[::1]"}  # noqa: S104
+
+
+@Parameter(name="*", group=AGENT_GROUP)
+@dataclass(frozen=True, kw_only=True)
+class ConfiguredAgent(AgentFlags):
+    """For commands that need an agent. In the others, ``--config`` names the clusters to poll."""
+
+    config: Annotated[
+        Path | None,
+        Parameter(help="The agent's configuration file, for its address and its tokens."),
+    ] = None
+
+    def options(self) -> "Agent":
+        """Return what `serve --config` would use. Errors: ``SettingsError``."""
+        from etcdscope.cli.configuration.file import parse
+        from etcdscope.cli.monitor.agent_settings import NO_FLAGS, agent_options
+
+        return agent_options(NO_FLAGS, parse(self.config), os.environ)
+
+    def _default_url(self) -> str:
+        if self.config is None:
+            return super()._default_url()
+        # Not ETCDSCOPE_AGENT: the file's tokens must not go to another agent.
+        if not (listen := self.options().listen):
+            return DEFAULT_AGENT
+        host, _, port = listen.rpartition(":")
+        if not port.isdecimal() or int(port) == 0:
+            raise SettingsError(f"{self.config}: listen has no fixed port; also give --agent URL.")
+        return f"{_LOOPBACK_FOR.get(host, host)}:{port}"
+
+    def _default_token(self, *, write: bool) -> str:
+        if self.config is None:
+            return super()._default_token(write=write)
+        options = self.options()
+        reading = options.token_file or options.token
+        writing = options.write_token_file or options.write_token
+        token = (writing or reading) if write else reading
+        return read_secret(token) if isinstance(token, Path) else (token or "").strip()
