@@ -24,6 +24,7 @@ class Procedure(StrEnum):
     MOVE_LEADER = "move-leader"
     MOVE_LEADER_AWAY = "move-leader-away"  # only if the member is the leader
     REPLACE_MEMBER = "replace-member"
+    REPLACE_MACHINE = "replace-machine"  # the member's host is lost too
     REPLACE_DIVERGED = "replace-diverged"  # after save-all-members
     REJOIN_MEMBER = "rejoin-member"  # for a member that was already removed
     RESTORE = "restore"
@@ -38,6 +39,9 @@ class Procedure(StrEnum):
     JOIN_MEMBER = "join-member"
     ADD_LEARNER = "add-learner"
     PROMOTE = "promote"
+    # These two are empty, unless the platform joins whole nodes.
+    DELETE_NODE = "delete-node"  # its member has been removed
+    ADD_NODE = "add-node"
 
     @property
     def destructive(self) -> bool:
@@ -52,6 +56,7 @@ class Procedure(StrEnum):
             Procedure.MOVE_LEADER_AWAY,
             Procedure.OTHERS_HEALTHY,
             Procedure.PROMOTE,
+            Procedure.ADD_NODE,
         }
 
 

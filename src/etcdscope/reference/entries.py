@@ -394,6 +394,8 @@ ProcedurePart = Literal[
     "rescue",
     "restart-clients",
     "regrow",
+    "delete-node",
+    "add-node",
 ]
 _Effect = Literal[
     "stops",

@@ -19,6 +19,7 @@ from etcdscope.runbooks.preconditions import with_refusal
 from etcdscope.runbooks.recover import plan_recovery
 from etcdscope.runbooks.replace import (
     CLEAR_CORRUPT,
+    node_deletion,
     plan_join,
     plan_rejoin,
     plan_removal,
@@ -59,6 +60,7 @@ def plan_of(
         Procedure.MOVE_LEADER: lambda: _leader_move(cluster, MemberFacts()),
         Procedure.MOVE_LEADER_AWAY: lambda: _leader_move(cluster, member),
         Procedure.REPLACE_MEMBER: lambda: plan_replacement(*where),
+        Procedure.REPLACE_MACHINE: lambda: plan_replacement(*where, machine_lost=True),
         Procedure.REPLACE_DIVERGED: lambda: plan_replacement(*where, diverged=True),
         Procedure.REJOIN_MEMBER: lambda: plan_rejoin(member, platform),
         Procedure.RESTORE: lambda: plan_restore(cluster, platform, argument),
@@ -70,6 +72,8 @@ def plan_of(
         Procedure.REMOVE_MEMBER: lambda: plan_removal(cluster, named),
         Procedure.REMOVE_LEARNER: lambda: plan_removal(cluster, learner),
         Procedure.JOIN_MEMBER: lambda: plan_join(*where),
+        Procedure.DELETE_NODE: lambda: Plan(node_deletion(cluster, named, platform)),
+        Procedure.ADD_NODE: lambda: Plan(host_actions("add-node", *where)),
         Procedure.ADD_LEARNER: lambda: Plan((AddLearner(),)),
         Procedure.PROMOTE: lambda: with_refusal(Plan((Promote(learner),)), cluster),
     }

@@ -3,6 +3,7 @@
 from etcdscope.model.plan import ClusterState, MemberFacts, Plan, Precondition
 from etcdscope.runbooks.hosts import host_actions
 from etcdscope.runbooks.preconditions import evaluate
+from etcdscope.runbooks.replace import node_deletion
 from etcdscope.runbooks.restore import plan_restore
 
 
@@ -16,7 +17,8 @@ def plan_recovery(
     needed = (Precondition.QUORUM_LOST,)
     if (lost := evaluate(*needed, cluster)).holds is False:
         return Plan(refusal=f"Do not force a new cluster. {lost.reason}")
-    where = (cluster, chosen or _survivor(cluster), platform)
+    survivor = chosen or _survivor(cluster)
+    where = (cluster, survivor, platform)
     # Where all members share one configuration, none can be started with a flag of its own.
     if rescue := host_actions("rescue", *where, needed):
         restore = plan_restore(cluster, platform, "snapshot.db")
@@ -28,8 +30,21 @@ def plan_recovery(
         # Clients act on lost writes until then, so this does not wait for the other members.
         *host_actions("restart-clients", *where),
         *host_actions("regrow", *where),
+        *(
+            step
+            for one in _lost(cluster, survivor)
+            for step in node_deletion(cluster, one, platform)
+        ),
+        *host_actions("add-node", *where),
     )
     return Plan(actions)
+
+
+def _lost(cluster: ClusterState, survivor: MemberFacts) -> list[MemberFacts]:
+    """Return the members that do not respond; an unknown one if any of them may be the survivor."""
+    if survivor not in cluster.members:
+        return [MemberFacts()]
+    return [one for one in cluster.members if one != survivor and one.name and not one.up]
 
 
 def _survivor(cluster: ClusterState) -> MemberFacts:

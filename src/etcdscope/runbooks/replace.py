@@ -48,13 +48,19 @@ CLEAR_CORRUPT: Final = Manual(
 
 
 def plan_replacement(
-    cluster: ClusterState, member: MemberFacts, platform: str = "", *, diverged: bool = False
+    cluster: ClusterState,
+    member: MemberFacts,
+    platform: str = "",
+    *,
+    diverged: bool = False,
+    machine_lost: bool = False,
 ) -> Plan:
     """Replace a listed member by an empty one at the same address.
 
     ``diverged``: its data differs, so that a CORRUPT alarm is assumed unless the alarms are known.
     Such a member is named only if a majority of the hashes confirms it. etcd's alarm proves
     nothing: if the leader is damaged, it names a healthy follower.
+    ``machine_lost``: a new node takes its place, if the platform joins whole nodes.
     """
     if diverged and not member.hash_differs:
         member = MemberFacts()
@@ -67,14 +73,18 @@ def plan_replacement(
         advice = _QUORUM_FIRST if lost else _RESTORE_INSTEAD
         return Plan((advice,), f"Do not replace {member.label}. {reasons[0]}")
     corrupt = diverged if cluster.alarms is None else bool(cluster.has_alarm(CORRUPT))
+    set_aside = host_actions("set-aside", cluster, member, platform, (_SPARE,))
+    join = plan_join(cluster, member, platform).actions
+    if machine_lost and (new_node := host_actions("add-node", cluster, member, platform)):
+        set_aside, join = (), (*node_deletion(cluster, member, platform), *new_node)
     actions = (
         *_check_others(cluster, member, platform, by_hash=diverged or corrupt),
         *plan_snapshot(cluster, platform, besides=member).actions * (not diverged),
-        *host_actions("set-aside", cluster, member, platform, (_SPARE,)),
+        *set_aside,
         # A platform's own way to remove a member needs writes, which the alarm forbids.
         *plan_removal(cluster, member, "" if corrupt else platform).actions,
         *([replace(CLEAR_CORRUPT, member=member)] if corrupt else []),
-        *plan_join(cluster, member, platform).actions,
+        *join,
     )
     return Plan(actions, warnings=tuple(_obstacles(cluster, member)))
 
@@ -113,6 +123,12 @@ def plan_join(cluster: ClusterState, member: MemberFacts, platform: str = "") ->
         say = "Wait until all members are healthy before you touch another one."
         actions.append(Manual(say, CHECK_HEALTH, member))
     return Plan(tuple(actions))
+
+
+def node_deletion(cluster: ClusterState, member: MemberFacts, platform: str) -> tuple[Manual, ...]:
+    """Delete the node of a removed member. kubeadm gives each member the name of its node."""
+    named = replace(member, node=member.node or member.name)
+    return host_actions("delete-node", cluster, named, platform)
 
 
 def _objection(needed: Precondition, cluster: ClusterState, member: MemberFacts) -> str:

@@ -17,12 +17,14 @@ from etcdscope.detect.facts.member_lists import (
     seconds_listed,
     stable_member_list,
 )
+from etcdscope.detect.facts.place import detect_platform
 from etcdscope.detect.facts.replication import has_applied
 from etcdscope.detect.facts.voters import voters
 from etcdscope.detect.observed import MemberPhase, observed
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.place import KUBEADM
 from etcdscope.model.remedy import Procedure, offer_fix, remedy
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
@@ -39,6 +41,8 @@ JOIN_GRACE_SECONDS = 6.0
 # After `member add`, an operator needs time to start the member. During this time the severity is
 # info, unless the cluster cannot tolerate a failure.
 MANUAL_START_GRACE_SECONDS = 60.0
+# `kubeadm join` adds a learner, and waits this long for the kubelet to start it (etcdAPICall).
+KUBEADM_JOIN_SECONDS = 120.0
 # etcd's default for --heartbeat-interval.
 DEFAULT_HEARTBEAT_SECONDS = 0.1
 # etcd considers a learner ready at 90 % of the leader's match index (readyPercent in server.go).
@@ -139,7 +143,8 @@ def learner_stuck(window: Window, limits: Limits) -> Iterator[Finding]:
              not promoted.
     Source:  Cluster.MemberList; the leader's progress at /debug/vars.
     Means:   The join failed half-way, or nobody has promoted the learner.
-    Not:     a learner that is catching up, whose match index moves.
+    Not:     a learner that is catching up, whose match index moves; the first two minutes of
+             `kubeadm join`.
     """
     leader_id = leader(window)
     for member in window.members:
@@ -183,11 +188,10 @@ def _stuck_learner_finding(
         reason, severity = "has caught up but was not promoted", Severity.WARNING
     elif not member.started:
         reason = "was added but has not started yet"
-        recently_added = (
-            min(listed_seconds, _estimate_seconds_since_added(window, member))
-            < MANUAL_START_GRACE_SECONDS
-        )
-        severity = Severity.INFO if recently_added else Severity.WARNING
+        age = min(listed_seconds, _estimate_seconds_since_added(window, member))
+        if age < KUBEADM_JOIN_SECONDS and detect_platform(window) == KUBEADM:
+            return None
+        severity = Severity.INFO if age < MANUAL_START_GRACE_SECONDS else Severity.WARNING
     elif (
         not advancing
         and match_points[-1].at - match_points[0].at > JOIN_GRACE_SECONDS - 1

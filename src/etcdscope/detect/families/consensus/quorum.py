@@ -18,6 +18,7 @@ from etcdscope.detect.facts.liveness import PortState, is_up, port_state
 from etcdscope.detect.facts.member_lists import is_new
 from etcdscope.detect.facts.nodes import pods
 from etcdscope.detect.facts.out_of_reach import is_out_of_reach
+from etcdscope.detect.facts.place import detect_platform
 from etcdscope.detect.facts.shutdown import may_be_draining
 from etcdscope.detect.facts.voters import (
     VOTER_TIMEOUT_SECONDS,
@@ -35,6 +36,7 @@ from etcdscope.model.cluster import tolerance
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge import thresholds
+from etcdscope.model.knowledge.place import KUBEADM
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
@@ -420,6 +422,9 @@ def quorum_margin_zero(window: Window, limits: Limits) -> Iterator[Finding]:
     )
 
 
+_HAS_LEARNER = "has-learner"
+
+
 @detector(
     "voters-even",
     closes_after=1.0,
@@ -431,6 +436,13 @@ def quorum_margin_zero(window: Window, limits: Limits) -> Iterator[Finding]:
             "etcdctl --endpoints {endpoints} member list -w table",
         ),
     ),
+    runbook_variants={
+        KUBEADM: (remedy(Procedure.ADD_NODE),),
+        _HAS_LEARNER: (
+            Step("If a node is joining, check again in two minutes: its installer promotes it."),
+            remedy(Procedure.PROMOTE, "Otherwise promote the learner once it has caught up."),
+        ),
+    },
 )
 def voters_even(window: Window, limits: Limits) -> Iterator[Finding]:
     """The cluster has an even number of voters.
@@ -448,6 +460,7 @@ def voters_even(window: Window, limits: Limits) -> Iterator[Finding]:
         return
     tolerated = tolerance(total)
     is_scaling_up = total == 2 and any(is_new(window, m.id) for m in window.voters)
+    has_learner = any(member.is_learner for member in window.members)
     yield Finding(
         CLUSTER,
         Severity.INFO if total > 2 or is_scaling_up else Severity.WARNING,
@@ -457,6 +470,7 @@ def voters_even(window: Window, limits: Limits) -> Iterator[Finding]:
         else "2 voters tolerate no failure: if either fails, all writes stop",
         (Evidence("voters", float(total), "count", None, MEMBER_LIST.source, says="even number"),),
         confidence=1.0,
+        variant=_HAS_LEARNER if has_learner else detect_platform(window),
     )
 
 

@@ -7,6 +7,7 @@ from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.member_lists import is_new, reported_member_lists, seconds_listed
 from etcdscope.detect.facts.nodes import (
     BY_ADDRESS,
+    NODE_JOIN_SECONDS,
     NodeBinding,
     binding,
     binding_of,
@@ -22,17 +23,18 @@ from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Procedure, remedy
-from etcdscope.model.signal import MEMBER_LIST
+from etcdscope.model.signal import MEMBER_LIST, PROCESS_START
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBE_PODS, KUBERNETES
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.addresses import hosts, is_address
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.window import Window
-from etcdscope.model.values.kubernetes import ETCD, Node, Nodes, StaticPod
+from etcdscope.model.values.kubernetes import ETCD, Node, Nodes
 
 # The mirror pod of a new member may show this much later than the member.
 NEW_POD_SECONDS = 120.0
 _NOT_EXTERNAL_ETCD = RuledOut("an external etcd", "other members run on nodes of this Kubernetes")
+_MEMBER_RUNS, _NODE_SILENT = "member-runs", "node-silent"
 
 
 def _recently_had_node(window: Window, member: Member) -> bool:
@@ -46,6 +48,18 @@ def _recently_had_node(window: Window, member: Member) -> bool:
     return any(
         binding(member, node_list, etcd_pods).node for node_list in dict.fromkeys(node_lists)
     )
+
+
+def _may_be_joining(window: Window, member: Member) -> bool:
+    """Return whether the member is so new that its kubelet may not have registered the node yet.
+
+    kubeadm's kubelet waits for its own API server, which waits until the member votes.
+    """
+    if member.is_learner or seconds_listed(window, member.id) < NODE_JOIN_SECONDS:
+        return True
+    # If it was added before the first poll, only the start of its process shows its age.
+    started_at = window.number(member.id, PROCESS_START)
+    return started_at is not None and window.now - NODE_JOIN_SECONDS < started_at < window.began
 
 
 @detector(
@@ -64,18 +78,25 @@ def _recently_had_node(window: Window, member: Member) -> bool:
             Procedure.REMOVE_MEMBER,
             "If it is gone for good and the other members are healthy, remove the member.",
         ),
-        Step("If it is up, make its kubelet register again.", "systemctl restart kubelet"),
+        remedy(Procedure.ADD_NODE),
     ),
+    runbook_variants={
+        _MEMBER_RUNS: (
+            Step("If its node is just joining, check again in two minutes."),
+            Step("Otherwise make its kubelet register again.", "systemctl restart kubelet"),
+        )
+    },
 )
 def member_without_node(window: Window, limits: Limits) -> Iterator[Finding]:
     """A member runs on no node that Kubernetes knows.
 
     Signal:  a member whose addresses, pod and name match no node, while other members match theirs.
     Source:  Cluster.MemberList compared with nodes and static pods of the Kubernetes API.
-    Means:   If the member is down: its node was deleted without `member remove`. If it is up: the
-             Node object was deleted while kubelet and etcd run on.
+    Means:   If the member is down: its node was deleted without `member remove`. If it is up: its
+             kubelet has not registered, or the Node object was deleted.
     Not:     an etcd outside of Kubernetes, where no member matches a node; a member that is being
-             removed, which may take two minutes; names that can be matched only through DNS.
+             removed, which may take two minutes; a learner, or a member of the last five minutes,
+             whose node is joining; names that can be matched only through DNS.
     """
     if not is_stacked(window) or nodes(window) is None:
         return
@@ -85,6 +106,7 @@ def member_without_node(window: Window, limits: Limits) -> Iterator[Finding]:
             placement.node
             or not all(is_address(host) for host in peer_hosts)
             or _recently_had_node(window, placement.member)
+            or _may_be_joining(window, placement.member)
         ):
             continue
         reachable = window.reachable(placement.member.id)
@@ -94,7 +116,7 @@ def member_without_node(window: Window, limits: Limits) -> Iterator[Finding]:
             Severity.WARNING,
             f"{placement.member.label} at {addresses} has no node: "
             + (
-                "its Node object was deleted while etcd runs on"
+                "etcd runs, but its kubelet is not registered"
                 if reachable
                 else "its node was deleted, but the member still counts for the quorum"
             ),
@@ -108,6 +130,7 @@ def member_without_node(window: Window, limits: Limits) -> Iterator[Finding]:
             ),
             ruled_out=(_NOT_EXTERNAL_ETCD,),
             confidence=0.9,
+            variant=_MEMBER_RUNS if reachable else "",
         )
 
 
@@ -119,6 +142,7 @@ def _server_node_names(known_nodes: Nodes | None) -> str:
     "node-without-member",
     depends_on=(SourceName.KUBERNETES,),
     closes_after=10.0,
+    explains=(on_same_subject("node-not-ready", "node-leases-stale", before=UNLIMITED_SECONDS),),
     kubernetes="no margin",
     impact="The control plane tolerates fewer failures than its number of nodes suggests.",
     runbook=(
@@ -131,6 +155,14 @@ def _server_node_names(known_nodes: Nodes | None) -> str:
             "kubeadm join phase control-plane-join etcd --control-plane",
         ),
     ),
+    runbook_variants={
+        _NODE_SILENT: (
+            Step("Check whether the machine still exists: its kubelet does not report."),
+            Step("If it does, add its member again.", "etcdscope explain member-was-removed"),
+            remedy(Procedure.DELETE_NODE, "If it is lost for good, delete its node.", "{node}"),
+            remedy(Procedure.ADD_NODE),
+        )
+    },
 )
 def node_without_member(window: Window, limits: Limits) -> Iterator[Finding]:
     """A control-plane node has no etcd member.
@@ -152,7 +184,6 @@ def node_without_member(window: Window, limits: Limits) -> Iterator[Finding]:
             or _recently_had_member(window, node)
         ):
             continue
-        pod = next((p for p in pods(window, ETCD) if p.node == node.name), None)
         yield Finding(
             Subject("node", node.name),
             Severity.WARNING,
@@ -164,12 +195,11 @@ def node_without_member(window: Window, limits: Limits) -> Iterator[Finding]:
                 kubernetes_evidence(
                     KUBE_NODES, ", ".join(node.addresses), "no member has any of its addresses"
                 ),
-                kubernetes_evidence(
-                    KUBE_PODS, _describe_pod_state(pod) if pods_visible(window) else "not seen"
-                ),
+                kubernetes_evidence(KUBE_PODS, _describe_etcd_pod(window, node)),
             ),
             ruled_out=(_NOT_EXTERNAL_ETCD,),
             confidence=0.9,
+            variant=_NODE_SILENT if node.ready == "Unknown" else "",
         )
 
 
@@ -201,9 +231,12 @@ def _recently_had_member(window: Window, node: Node) -> bool:
     )
 
 
-def _describe_pod_state(pod: StaticPod | None) -> str:
+def _describe_etcd_pod(window: Window, node: Node) -> str:
+    pod = next((p for p in pods(window, ETCD) if p.node == node.name), None)
     if pod is None:
-        return "no etcd pod"
+        return "no etcd pod" if pods_visible(window) else "not seen"
+    if node.ready == "Unknown":
+        return "unknown, because the kubelet does not report"
     return f"etcd pod {pod.waiting or ('ready' if pod.ready else 'not ready')}"
 
 

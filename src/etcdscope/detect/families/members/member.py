@@ -82,6 +82,9 @@ _START_AGAIN = (
 _REPLACE = remedy(
     Procedure.REPLACE_MEMBER, "Only if its disk is lost, replace the member:", heading=True
 )
+_REPLACE_MACHINE = remedy(
+    Procedure.REPLACE_MACHINE, "Only if its machine is lost, replace the member:", heading=True
+)
 
 
 @detector(
@@ -103,7 +106,7 @@ _REPLACE = remedy(
     impact_if={"the cluster serves": "The other members have a quorum."},
     runbook=(*_START_AGAIN, _REPLACE),
     runbook_variants={
-        HOST_SILENT: (_CHECK_HOST, *_START_AGAIN, _REPLACE),
+        HOST_SILENT: (_CHECK_HOST, *_START_AGAIN, _REPLACE_MACHINE),
         _MAY_BE_RESTARTING: (
             Step(
                 "If somebody is restarting it or has edited its manifest, check again in a minute."
