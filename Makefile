@@ -128,8 +128,8 @@ test-live: $(VENV)/dev browser ## exact alerts and delays on real clusters; need
 	$(PYTEST) -m live
 
 .PHONY: test-kubernetes
-test-kubernetes: $(VENV)/dev ## build the image, and follow docs/deploy.md on a real kubeadm node; needs root
-	$(BIN)/python -m tests.kubeadm
+test-kubernetes: $(VENV)/dev ## build the image, and follow docs/deploy.md on a real kubeadm node; NODES=3 adds faults; needs root
+	$(BIN)/python -m tests.kubeadm $(if $(NODES),--nodes $(NODES)) $(if $(KEEP),--keep "$(KEEP)") $(SITUATIONS)
 
 .PHONY: test-rates
 test-rates: $(VENV)/dev ## every scenario with scrapes every 15 and 30 s, and rationed in a fleet

@@ -1,10 +1,10 @@
-"""Planned work and faults on a cluster of kubeadm, as three kinds of observers report them.
+"""Faults of etcd on a cluster of kubeadm, as three kinds of observers report them.
 
-    python -m bench.kubeadm                      # all rows: 45 minutes, as root
-    python -m bench.kubeadm rolling-restart two-frozen
+    python -m bench.kubeadm                      # all rows, as root
+    python -m bench.kubeadm leader-frozen two-frozen
     python -m bench.kubeadm --observers kubeconfig   # where three of them overload the machine
 
-Exits with 1 if planned work pages, or a fault does not page exactly once and by name.
+Exits with 1 if a fault does not page exactly once and by name.
 """
 
 import argparse

@@ -1,108 +1,38 @@
-"""Three stacked control-plane nodes, each in namespaces of its own, behind a load balancer."""
+"""Stacked control-plane nodes, each in namespaces of its own, behind a load balancer."""
 
 import asyncio
 import json
 import os
+import shutil
 from asyncio.subprocess import Process
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from bench.kubeadm.images import REPOSITORY, write_image
+from bench.kubeadm.node import BALANCER, PAUSE, PLACES, Node
 from etcdscope_lab.children import end, run, spawn, which
 from etcdscope_lab.network import Network, open_network
 from etcdscope_lab.programs import find, version_in
 from etcdscope_lab.spec import Distance, LabError
 
 SERVERS: Final = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
-NEEDED: Final = (*SERVERS, "kubeadm", "kubelet", "containerd", "ctr", "runc", "haproxy", "curl")
-BALANCER: Final = 10  # its place in the network
+NEEDED: Final = (
+    *(*SERVERS, "kubeadm", "kubelet", "kube-proxy"),
+    *("containerd", "ctr", "runc", "haproxy", "iptables", "curl"),
+)
 # A kubelet gives its pods the weight of all its cores; here they would have that of one process.
 PODS_WEIGHT: Final = Path("/sys/fs/cgroup/cpu/k8s.io/cpu.shares")
 CORES: Final = 2  # the fewest that kubeadm accepts
-CONTAINERD: Final = f"""version = 2
-disabled_plugins = ["io.containerd.internal.v1.opt"]
-[plugins."io.containerd.grpc.v1.cri"]
-sandbox_image = "{REPOSITORY}/pause:1"
-restrict_oom_score_adj = true
-"""
-
-
-@dataclass
-class Node:
-    """A node, whose disk is `folder`. `process` is the parent of its process 1."""
-
-    name: str
-    place: int
-    network: Network
-    folder: Path
-    process: Process | None = None
-    containerd: str = CONTAINERD
-
-    @property
-    def address(self) -> str:
-        return self.network.address(self.place)
-
-    async def power_on(self) -> None:
-        self.folder.mkdir(exist_ok=True)
-        (self.folder / "containerd.toml").write_text(self.containerd)
-        unshare = ("unshare", "--mount", "--uts", "--ipc", "--pid", "--mount-proc", "--kill-child")
-        script = ("bash", str(Path(__file__).with_name("node.sh")), self.name, str(self.folder))
-        argv = (*self.network.inside(self.place), *unshare, *script)
-        self.process = await spawn(argv, lab_id=self.name, log=self.folder / "node.log")
-        await self.until("ctr version")
-        gateway = self.network.address(BALANCER)  # kubeadm wants a default route
-        await self.shell(f"ip link set eth0 up; ip route replace default via {gateway}")
-
-    async def power_off(self) -> None:
-        """Kill all of the node's processes, and remove the cgroups that containerd leaves."""
-        await end(self.process)
-        await asyncio.sleep(1)  # the kernel kills them after process 1
-        self._remove_cgroups()
-
-    def _remove_cgroups(self) -> None:
-        for container in self.folder.glob("containerd/io.containerd.grpc.v1.cri/*/*"):
-            for cgroup in Path("/sys/fs/cgroup").glob(f"**/k8s.io/{container.name}"):
-                with suppress(OSError):
-                    cgroup.rmdir()
-
-    @property
-    def enter(self) -> tuple[str, ...]:
-        """Return the command prefix that runs a program on the node."""
-        assert self.process is not None
-        pid = self.process.pid
-        first = Path(f"/proc/{pid}/task/{pid}/children").read_text().strip()
-        return ("nsenter", "--target", first, "--net", "--mount", "--uts", "--ipc", "--pid", "--")
-
-    async def shell(self, script: str) -> str:
-        """Run a script on the node as root; raise LabError if it fails."""
-        return await run((*self.enter, "bash", "-ec", script))
-
-    async def import_images(self, *archives: Path) -> None:
-        for archive in archives:
-            await run((*self.enter, "ctr", "-n", "k8s.io", "images", "import", str(archive)))
-
-    async def pid(self, program: str) -> int:
-        """Return the process id that a program has on the node."""
-        return int(await self.shell(f"pidof -s {program}"))
-
-    async def until(self, script: str) -> None:
-        """Repeat a script until it succeeds, for five minutes."""
-        async with asyncio.timeout(300):
-            while True:
-                with suppress(LabError):
-                    await self.shell(script)
-                    return
-                await asyncio.sleep(0.5)
 
 
 @dataclass(frozen=True)
 class Cluster:
     """`folder` has the administrator's kubeconfig, which names the load balancer, and the CAs."""
 
-    nodes: Sequence[Node]
+    nodes: list[Node]
     folder: Path
 
     @property
@@ -161,40 +91,75 @@ class Cluster:
         }
         await _kubeadm(node, "join", join)
 
+    async def install(self, settings: Mapping[str, object], etcd_flags: Mapping[str, str]) -> None:
+        """Run `kubeadm init` and `join`. `settings` are added to the ClusterConfiguration."""
+        first, *others = self.nodes
+        kubernetes, etcd = await write_images(self.folder, "3.5")
+        for node in self.nodes:
+            await node.import_images(*images_in(self.folder))
+        balancer = f"{first.network.address(BALANCER)}:6443"
+        endpoint = {"controlPlaneEndpoint": balancer} if others else {}
+        flags = [{"name": name, "value": value} for name, value in etcd_flags.items()]
+        member = {"local": {"imageTag": f"{etcd}-0", "extraArgs": flags}}
+        await _init(
+            first, {"kubernetesVersion": kubernetes, "etcd": member, **endpoint, **settings}
+        )
+        await first.shell(f"cp -r /etc/kubernetes/{{admin.conf,pki}} {self.folder}")
+        for node in others:
+            await self.join(node)
+        await self.healthy()
+
+    async def new_machine(self, instead_of: Node) -> Node:
+        """Start a machine with a new name and address, and destroy the other one."""
+        await instead_of.power_off()
+        shutil.rmtree(instead_of.folder / "containerd")
+        place = max(node.place for node in self.nodes) + 1
+        node = Node(place, instead_of.network, self.folder / f"cp-{place}")
+        self.nodes[self.nodes.index(instead_of)] = node
+        await node.power_on()
+        await node.import_images(*images_in(self.folder))
+        return node
+
+    async def power_off(self) -> None:
+        await asyncio.gather(*(node.power_off() for node in self.nodes))
+
 
 @asynccontextmanager
-async def kubeadm_cluster(folder: Path, etcd: str = "3.5") -> AsyncIterator[Cluster]:
-    """Run `kubeadm init` and `join` with that series of etcd; needs root and `NEEDED` on PATH."""
+async def machines(folder: Path, lab_id: str, count: int = 3) -> AsyncIterator[Cluster]:
+    """Start nodes from the disks in `folder`, or from empty ones. `lab_id` selects the addresses.
+
+    Needs root, and `NEEDED` on PATH.
+    """
     if missing := [name for name in NEEDED if not which(name)]:
         raise LabError(f"not on PATH: {', '.join(missing)}; see docs/benchmarks.md")
-    lab_id = os.urandom(4).hex()
     async with AsyncExitStack() as stack:
         network = await open_network("namespaces", lab_id, folder, Distance())
         stack.push_async_callback(network.close)
-        nodes = [Node(f"cp-{n}", n, network, folder / f"cp-{n}") for n in (1, 2, 3)]
-        stack.push_async_callback(end, await _balancer(network, nodes, folder, lab_id))
-        versions = await write_images(folder, etcd)
-        for node in nodes:
-            await network.attach(node.place)
-            stack.push_async_callback(node.power_off)
-            await node.power_on()
-            await node.import_images(*images_in(folder))
-        balancer = f"{network.address(BALANCER)}:6443"
-        await init(nodes[0], *versions, {"controlPlaneEndpoint": balancer})
-        if PODS_WEIGHT.exists():
+        stack.push_async_callback(end, await _balancer(network, folder, lab_id))
+        if PODS_WEIGHT.parents[1].exists():
+            PODS_WEIGHT.parent.mkdir(exist_ok=True)
             stack.callback(PODS_WEIGHT.write_text, PODS_WEIGHT.read_text())
-            PODS_WEIGHT.write_text(str(1024 * CORES * len(nodes)))
-        await nodes[0].shell(f"cp -r /etc/kubernetes/{{admin.conf,pki}} {folder}")
-        cluster = Cluster(nodes, folder)
-        for node in nodes[1:]:
-            await cluster.join(node)
-        await cluster.healthy()
+            PODS_WEIGHT.write_text(str(1024 * CORES * count))
+        cluster = Cluster([Node(n, network, folder / f"cp-{n}") for n in PLACES[:count]], folder)
+        stack.push_async_callback(cluster.power_off)
+        for node in cluster.nodes:
+            await node.power_on()
         yield cluster
 
 
-async def _balancer(network: Network, nodes: Sequence[Node], folder: Path, lab_id: str) -> Process:
+@asynccontextmanager
+async def kubeadm_cluster(folder: Path) -> AsyncIterator[Cluster]:
+    """Set up three nodes with kubeadm's defaults."""
+    async with machines(folder, os.urandom(4).hex()) as cluster:
+        await cluster.install(settings={}, etcd_flags={})
+        yield cluster
+
+
+async def _balancer(network: Network, folder: Path, lab_id: str) -> Process:
     """Start HAProxy as kubeadm's guide to high availability configures it."""
-    servers = "".join(f"  server {n.name} {n.address}:6443 check verify none\n" for n in nodes)
+    servers = "".join(
+        f"  server cp-{n} {network.address(n)}:6443 check verify none\n" for n in PLACES
+    )
     config = folder / "haproxy.cfg"
     config.write_text(
         "global\n  maxconn 500\n  nbthread 1\n"
@@ -215,7 +180,7 @@ async def write_images(folder: Path, series: str) -> tuple[str, str]:
     for name in SERVERS:
         write_image(folder / f"{name}.tar", f"{name}:v{kubernetes}", {name: Path(str(which(name)))})
     sleep = {"sleep": Path(str(which("sleep")))}
-    write_image(folder / "pause.tar", "pause:1", sleep, ("sleep", "infinity"))
+    write_image(folder / "pause.tar", PAUSE, sleep, ("sleep", "infinity"))
     etcd = {name: find(name, series) for name in ("etcd", "etcdctl", "etcdutl")}
     version = etcd["etcd"].version
     write_image(folder / "etcd.tar", f"etcd:{version}-0", {n: p.path for n, p in etcd.items()})
@@ -226,20 +191,14 @@ def images_in(folder: Path) -> list[Path]:
     return sorted(folder.glob("*.tar"))
 
 
-async def init(node: Node, kubernetes: str, etcd: str, settings: Mapping[str, object]) -> None:
+async def _init(node: Node, settings: Mapping[str, object]) -> None:
     """Run `kubeadm init`. `settings` are added to its ClusterConfiguration."""
     first = {
         "kind": "InitConfiguration",
         "localAPIEndpoint": {"advertiseAddress": node.address},
         "skipPhases": ["preflight", "addon"],
     }
-    cluster = {
-        "kind": "ClusterConfiguration",
-        "kubernetesVersion": kubernetes,
-        "imageRepository": REPOSITORY,
-        "etcd": {"local": {"imageTag": f"{etcd}-0"}},
-        **settings,
-    }
+    cluster = {"kind": "ClusterConfiguration", "imageRepository": REPOSITORY, **settings}
     await _kubeadm(node, "init", first, cluster, _kubelet())
 
 

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Process 1 of a node: gives it files of its own, and keeps containerd and the kubelet running.
+# Process 1 of a node: gives it files of its own, and keeps containerd, kube-proxy and the kubelet running.
 # usage: node.sh NAME FOLDER, in new network, mount, PID, IPC and UTS namespaces
 set -eu
 name=$1 folder=$2
@@ -25,10 +25,13 @@ for setting in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/p
 done
 mount --make-rshared /
 
-# A node is Ready only with a pod network, even if all its pods use the host's.
-mkdir -p /etc/cni/net.d /etc/containerd /etc/kubernetes
-echo '{"cniVersion": "0.3.1", "name": "none", "plugins": [{"type": "loopback"}]}' \
-  >/etc/cni/net.d/10-none.conflist
+echo 1 >/proc/sys/net/ipv4/ip_forward # of the node's network namespace
+mkdir -p /etc/cni/net.d /etc/containerd /etc/kubernetes /root/.kube
+ln -sf /etc/kubernetes/admin.conf /root/.kube/config
+printf '127.0.0.1 localhost\n127.0.1.1 %s\n' "$name" >/etc/hosts
+: >/run/resolv.conf
+ln -sf /run/resolv.conf /etc/resolv.conf
+cp "$folder/pods.conflist" /etc/cni/net.d/00-pods.conflist
 cp "$folder/containerd.toml" /etc/containerd/config.toml
 
 set +e
@@ -37,8 +40,14 @@ while :; do
   sleep 1
 done &
 while :; do
-  # kubeadm writes this file last.
-  if . /var/lib/kubelet/kubeadm-flags.env 2>/dev/null; then
+  # The size of the conntrack table is a setting of the whole machine.
+  [ ! -e /etc/kubernetes/admin.conf ] || kube-proxy --kubeconfig /etc/kubernetes/admin.conf \
+    --cluster-cidr 10.244.0.0/16 --conntrack-max-per-core 0 --oom-score-adj 0 >>"$folder/kube-proxy.log" 2>&1
+  sleep 1
+done &
+while :; do
+  # kubeadm writes kubeadm-flags.env last.
+  if [ ! -e /run/kubelet.stopped ] && . /var/lib/kubelet/kubeadm-flags.env 2>/dev/null; then
     # shellcheck disable=SC2086
     kubelet --config /var/lib/kubelet/config.yaml --kubeconfig /etc/kubernetes/kubelet.conf \
       --bootstrap-kubeconfig /etc/kubernetes/bootstrap-kubelet.conf $KUBELET_KUBEADM_ARGS \

@@ -1,7 +1,7 @@
 """Whether `explain` names real troubles of a kubeadm cluster, and whether its commands heal them.
 
     python -m bench.kubeadm.repairs                  # all troubles: 50 minutes, as root
-    python -m bench.kubeadm.repairs majority-lost
+    python -m bench.kubeadm.repairs wal-damaged
 
 Each trouble is laid, and `explain` gets what a person would have in a terminal. The commands of its
 answer then run as printed, with only the placeholders filled. Afterwards three members must be
@@ -18,7 +18,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from bench.kubeadm.cluster import BALANCER, Cluster, Node, kubeadm_cluster
+from bench.kubeadm.cluster import Cluster, kubeadm_cluster
+from bench.kubeadm.node import BALANCER, Node
 from bench.kubeadm.troubles import LOG, SNAPSHOT, TROUBLES, Follow, Trouble
 from etcdscope.model.incident import Step
 from etcdscope.surfaces.explain.answers import answer_text
@@ -77,9 +78,6 @@ async def texts(cluster: Cluster, hit: Node) -> dict[str, str]:
 
 async def follow(cluster: Cluster, runbook: Sequence[Step], part: Follow, out: Path) -> None:
     """Run a part of a runbook, and append the commands and what they print to a file."""
-    if part.of:
-        page = answer_text(part.of, "kubeadm")
-        runbook = page.runbook if page else ()
     alias = next((one.run for one in runbook if one.run.startswith("alias ")), "")
     printed = ""
     for step in between(runbook, part.first, part.last or part.first):

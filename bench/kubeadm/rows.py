@@ -1,6 +1,5 @@
 """What is done to the cluster, and what etcdscope may page for it."""
 
-import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
@@ -21,49 +20,14 @@ Doing = Callable[[Cluster], AbstractAsyncContextManager[None]]
 class Row:
     """`doing` lasts for `lasts_s`, and begins with the leader on the first node.
 
-    `causes` are the right names of its one page; planned work has none. `blind`: the observer that
-    may stay silent.
+    `causes` are the right names of its one page. `blind`: the observer that may stay silent.
     """
 
     id: str
     doing: Doing
-    causes: Sequence[str] = ()
-    lasts_s: float = 0
+    causes: Sequence[str]
+    lasts_s: float
     blind: str = ""
-
-
-@asynccontextmanager
-async def nothing(_: Cluster) -> AsyncIterator[None]:
-    yield
-
-
-def restarts(*pods: str) -> Doing:
-    """Change these static pods on one node after the other, as `kubeadm upgrade` does."""
-
-    @asynccontextmanager
-    async def doing(cluster: Cluster) -> AsyncIterator[None]:
-        for node in cluster.nodes:
-            for pod in pods:
-                before = await node.pid(pod)
-                await node.shell(
-                    f"cd {MANIFESTS}\n"
-                    f'sed "/^  labels:/a \\    changed-$RANDOM: now" {pod}.yaml >../next\n'
-                    f"mv ../next {pod}.yaml"
-                )
-                await node.until(f"pid=$(pidof {pod}); test $pid != {before}")
-                await cluster.healthy()
-        yield
-
-    return doing
-
-
-@asynccontextmanager
-async def replaced(cluster: Cluster) -> AsyncIterator[None]:
-    node = cluster.nodes[1]
-    await node.shell("kubeadm reset --force; pkill -x kubelet || true")  # as systemd would
-    await cluster.kubectl("delete", "node", node.name, "--ignore-not-found")
-    await cluster.join(node)
-    yield
 
 
 def frozen(count: int) -> Doing:
@@ -94,20 +58,6 @@ def without(pod: str, count: int = 1) -> Doing:
 async def killed(cluster: Cluster) -> AsyncIterator[None]:
     await cluster.nodes[0].shell("kill -KILL $(pidof etcd)")
     yield
-
-
-def powered_off(count: int) -> Doing:
-    @asynccontextmanager
-    async def doing(cluster: Cluster) -> AsyncIterator[None]:
-        nodes = cluster.nodes[:count]
-        await asyncio.gather(*(node.shell("ip link set eth0 down") for node in nodes))
-        await asyncio.gather(*(node.power_off() for node in nodes))
-        try:
-            yield
-        finally:
-            await asyncio.gather(*(node.power_on() for node in nodes))
-
-    return doing
 
 
 @asynccontextmanager
@@ -147,16 +97,10 @@ async def data_lost(cluster: Cluster) -> AsyncIterator[None]:
 
 
 ROWS: Final = (
-    Row("healthy", nothing, lasts_s=60),
-    Row("rolling-restart", restarts("etcd")),
-    Row("upgrade", restarts("etcd", "kube-apiserver")),
-    Row("node-replaced", replaced),
     Row("leader-killed", killed, ("member-down",), 20, blind="kubeconfig"),  # back in 2 s
     Row("leader-frozen", frozen(1), ("member-frozen",), 45),
     Row("leader-isolated", isolated, ("member-isolated",), 60),
     Row("leader-disk-slow", slow_disk, ("wal-fsync-slow",), 45),
-    Row("node-powered-off", powered_off(1), ("member-down",), 70),
-    Row("two-powered-off", powered_off(2), ("quorum-lost", "apiserver-unready"), 60),
     Row("two-frozen", frozen(2), ("quorum-lost", "apiserver-unready"), 45),
     Row(
         "data-lost",

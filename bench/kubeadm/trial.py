@@ -31,10 +31,10 @@ class Outcome:
     ended: float
 
     def right(self, row: Row) -> bool:
-        """Return whether a fault paged once, in time and by name, and planned work never."""
+        """Return whether a fault paged once, in time and by name."""
         pages = first_pages(self.notices)
-        if not row.causes or (self.observer == row.blind and not pages):
-            return not pages
+        if self.observer == row.blind and not pages:
+            return True
         named = any(n.pages and n.name in row.causes for n in self.notices)
         return (
             named and len(pages) == 1 and pages[0].at < self.ended and not still_open(self.notices)

@@ -25,13 +25,12 @@ Lay = Callable[[Cluster], Awaitable[object]]
 class Follow:
     """Run the printed commands from the step with the words ``first`` to that with ``last``.
 
-    ``on``: the nodes that run each command. ``of``: the name of another runbook that a step names.
+    ``on``: the nodes that run each command.
     """
 
     on: Sequence[int]
     first: str
     last: str = ""
-    of: str = ""
 
 
 @dataclass(frozen=True)
@@ -124,7 +123,6 @@ _DOWN: Final = (
     " pod-crashes container-keeps-ending no-container-to-run-in"
     " no-container-listed kubelet-waits-for-apiserver pod-not-ready pod-pending"
 )
-_NO_QUORUM: Final = "majority-down no-quorum member-without-leader no-container-to-run-in"
 _REPLACE: Final = ("stop etcd and move its data away", "Wait until all members")
 
 TROUBLES: Final = (
@@ -210,18 +208,6 @@ TROUBLES: Final = (
         "flag-misspelt",
         _DOWN,
         by_hand=changed_manifest("s/--snapshot-cuont/--snapshot-count/"),
-    ),
-    Trouble(
-        "majority-lost",
-        on(1, 2, script=_STOP),
-        0,
-        "election-without-end",
-        _NO_QUORUM,
-        [
-            Follow([0], "On ONE survivor", "restart the API server"),
-            Follow([1], *_REPLACE, of="member-was-removed"),
-            Follow([2], *_REPLACE, of="member-was-removed"),
-        ],
     ),
     Trouble(
         "all-damaged",

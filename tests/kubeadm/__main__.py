@@ -1,10 +1,12 @@
 """`make test-kubernetes`: builds the image, and follows docs/deploy.md on a real kubeadm node.
 
+With three nodes, it checks the chat and `kubectl etcdscope` during planned work and faults.
 It needs root. It is no test of pytest, because no stage of CI shall collect it.
 """
 
 import argparse
 import os
+import re
 import shutil
 import signal
 import sys
@@ -12,23 +14,41 @@ import tempfile
 from pathlib import Path
 
 from bench.kubeadm.sandbox import run_in_sandbox
-from bench.kubeadm.single_node import link_programs
 from tests.deploy.objects import ROOT
 from tests.kubeadm import image
+from tests.kubeadm.programs import link_programs
+from tests.kubeadm.three_nodes.situations import SITUATIONS
 
-LOGS = ROOT / "build/kubernetes"
+
+def arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="python -m tests.kubeadm", description=__doc__)
+    parser.add_argument("situations", nargs="*", help=f"default: {' '.join(SITUATIONS)}")
+    parser.add_argument("--nodes", type=int, choices=(1, 3), default=1)
+    parser.add_argument("--keep", type=Path, help="folder in which the disks are kept and reused")
+    parser.add_argument("--image", type=Path, help=f"archive of {image.TAG}; default: build it")
+    parser.add_argument("--name", default="kubernetes", help="of the logs' folder in build/")
+    given = parser.parse_args()
+    if unknown := set(given.situations) - set(SITUATIONS):
+        parser.error(f"no situation {min(unknown)}: choose from {', '.join(SITUATIONS)}")
+    if given.nodes == 1 and (given.situations or given.keep):
+        parser.error("situations and --keep need --nodes 3")
+    if not re.fullmatch(r"\w[\w-]*", given.name):
+        parser.error("--name takes letters, digits and dashes")
+    if os.geteuid():
+        parser.error("this needs root")
+    return given
 
 
 def main():
-    parser = argparse.ArgumentParser(prog="python -m tests.kubeadm", description=__doc__)
-    parser.add_argument("--image", type=Path, help=f"archive of {image.TAG}; default: build it")
-    given = parser.parse_args()
-    if os.geteuid():
-        parser.error("this needs root")
+    given = arguments()
+    logs = ROOT / "build" / given.name
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    shutil.rmtree(LOGS, ignore_errors=True)
-    LOGS.mkdir(parents=True)
-    with tempfile.TemporaryDirectory(prefix="etcdscope-kubeadm-", dir="/dev/shm") as name:
+    shutil.rmtree(logs, ignore_errors=True)
+    logs.mkdir(parents=True)
+    with (
+        tempfile.TemporaryDirectory(prefix="etcdscope-kubeadm-", dir="/dev/shm") as name,
+        tempfile.TemporaryDirectory(prefix="etcdscope-disks-") as on_disk,
+    ):
         folder = Path(name)
         link_programs(folder / "bin")
         archive = given.image.resolve() if given.image else folder / "agent.image"
@@ -38,13 +58,17 @@ def main():
         # Nothing of the caller's, such as KUBECONFIG or a proxy, may reach the node.
         path = f"{folder}/bin:{Path(sys.executable).parent}:/usr/sbin:/usr/bin:/sbin:/bin"
         environ = {"PATH": path, "HOME": "/root", "LANG": "C.UTF-8", "PYTHONPATH": str(ROOT)}
-        steps = (sys.executable, "-m", "tests.kubeadm.steps", name, str(archive), str(LOGS))
+        module, paths = "tests.kubeadm.steps", [folder, archive, logs]
+        if given.nodes == 3:
+            module = "tests.kubeadm.three_nodes"
+            paths.append(Path(given.keep or on_disk, "disks").resolve())
+        steps = (sys.executable, "-m", module, *map(str, paths), *given.situations)
         try:
             code = run_in_sandbox(steps, environ)
         finally:
             for log in folder.glob("cp-1/*.log"):
-                shutil.copy(log, LOGS)
-    print(f"failed; the logs are in {LOGS}" if code else "passed")
+                shutil.copy(log, logs)
+    print(f"failed; the logs are in {logs}" if code else "passed")
     return code
 
 

@@ -7,6 +7,7 @@ from asyncio.subprocess import PIPE, STDOUT
 from contextlib import asynccontextmanager, suppress
 
 from tests.deploy.objects import ROOT
+from tests.kubeadm.receiver import receiver
 
 from etcdscope_lab.children import end, run
 
@@ -74,17 +75,9 @@ class Administrator:
 
     @asynccontextmanager
     async def receiving(self):
-        address = self.node.network.observer
-        async with await asyncio.start_server(self._receive, address, 8080):
-            self.webhook = f"http://{address}:8080/etcd"
+        async with receiver(self.node.network.observer, 8080, self._receive) as self.webhook:
             yield
 
-    async def _receive(self, reader, writer):
-        with suppress(OSError, EOFError):
-            head = (await reader.readuntil(b"\r\n\r\n")).lower()
-            length = int(head.partition(b"content-length:")[2].split()[0])
-            event = json.loads(await reader.readexactly(length))["event"]
-            self.notifications.append(event)
-            print(f"notification: {json.dumps(event)}", file=self._transcript, flush=True)
-            writer.write(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n")
-        writer.close()
+    def _receive(self, body):
+        self.notifications.append(body["event"])
+        print(f"notification: {json.dumps(body['event'])}", file=self._transcript, flush=True)

@@ -11,7 +11,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from bench.kubeadm.single_node import single_node
+from bench.kubeadm.cluster import machines
 from tests.kubeadm.administrator import TOKEN, Administrator, Failed
 from tests.kubeadm.manual import blocks, replaced
 
@@ -22,6 +22,8 @@ KUBECTL = "kubectl -n etcdscope"
 POD_READY = f"{KUBECTL} wait pod/etcdscope-0 --for=condition=Ready --timeout=30s"
 CLUSTER = "api/v1/clusters/prod"
 NODE_PORT = 32390
+# The only controllers need no election, and would exit whenever etcd is slow or down.
+NO_ELECTION = {"extraArgs": [{"name": "leader-elect", "value": "false"}]}
 
 
 async def the_script_changes_nothing_without_consent(admin):
@@ -214,7 +216,10 @@ async def _keep_logs(admin, logs):
 async def main(folder, image, logs):
     began = time.monotonic()
     print("starting the node", flush=True)
-    async with single_node(folder) as node:
+    async with machines(folder, "one-node", count=1) as cluster:
+        await cluster.install({"controllerManager": NO_ELECTION, "scheduler": NO_ELECTION}, {})
+        (node,) = cluster.nodes
+        await node.until("iptables-save -t nat | grep default/kubernetes:https")
         await node.import_images(image)
         with (logs / "commands.log").open("w") as transcript:
             admin = Administrator(node, transcript)

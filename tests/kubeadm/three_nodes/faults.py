@@ -1,0 +1,102 @@
+"""Situations in which the chat must get the cause once, and then its end."""
+
+import asyncio
+import re
+
+from bench.kubeadm.node import Node
+from tests.kubeadm.three_nodes.on_call import OnCall
+from tests.kubeadm.three_nodes.planned_work import join
+
+# The second agent would have repeated a message by then.
+DUPLICATE_S = 20
+OWN_MEMBER = "OUTPUT -d 127.0.0.1 -p tcp --dport 2379 -j DROP"
+
+
+async def each_node_dies(person: OnCall) -> None:
+    for node in person.cluster.nodes:
+        await node.power_off()
+
+        await person.expect_message(f"warning: {node.name} is down.*Check the power")
+        await person.expect_check("member-down", says=f"{node.name} is down")
+        await asyncio.sleep(DUPLICATE_S)
+
+        await node.power_on()
+        await person.until_ready()
+        await person.until_agents_run()
+        await person.expect_message(f"Resolved: {node.name}")
+
+
+async def kubelet_stopped(person: OnCall) -> None:
+    node = await person.node_without_agent()
+    await person.at(node).run("systemctl stop kubelet")
+
+    await person.expect_message(f"warning: {node.name} .*systemctl status kubelet")
+    check = await person.expect_check("node-not-ready", says="systemctl status kubelet")
+    person.expect("API server was" not in str(check), "the plugin blames the API server")
+
+    await person.at(node).run("systemctl start kubelet")
+    await person.expect_message(f"Resolved: {node.name}")
+
+
+async def apiserver_cut_off(person: OnCall) -> None:
+    node = await person.node_without_agent()
+    cause = f"API server {node.name} cannot reach"
+    await person.at(node).run(f"iptables -I {OWN_MEMBER}")
+
+    await person.expect_message(f"warning: {cause}")
+    await person.expect_check("apiserver-unready", says=f"{cause}.*--server")
+
+    await person.at(node).run(f"iptables -D {OWN_MEMBER}")
+    await person.expect_message(f"Resolved: API server {node.name}")
+
+
+async def nospace(person: OnCall) -> None:
+    etcdctl = " ".join(("etcdctl", *person.cluster.certificate_flags))
+    await person.at().run(f"while head -c 1M /dev/zero | {etcdctl} put /fill; do :; done | uniq")
+
+    await person.expect_message("critical: .*NOSPACE")
+    await person.expect_check("alarm-nospace", says="etcdscope fix")
+
+    person.log(await person.plugin("fix --yes 2>&1"))
+    await person.at().run("kubectl create configmap written-after-the-fix")
+    await person.expect_message("Resolved: .*NOSPACE")
+
+
+async def node_lost(person: OnCall) -> None:
+    node = await person.node_without_agent()
+    await node.power_off()
+
+    await person.expect_message(f"warning: {node.name} is down")
+    check = await person.expect_check("member-down", says=f"kubectl delete node {node.name}")
+
+    printed = await person.follow(check.steps("member-down", "Only if its machine is lost"))
+    await person.expect_message(f"Removed: {node.name}.*2 voters")
+    await join(person, printed, instead_of=node)
+
+
+async def two_nodes_lost(person: OnCall) -> None:
+    """The survivor has the second agent, which must take over the chat."""
+    survivor = (await person.nodes_with_agents())[-1]
+    lost = [node for node in person.cluster.nodes if node is not survivor]
+    await person.at().run("kubectl create configmap written-before-the-loss")
+    await asyncio.gather(*(node.power_off() for node in lost))
+
+    await person.expect_message("critical: Quorum lost")
+    person.log(said := await person.plugin("check 2>&1"))
+    person.expect(re.search(r"control.plane\s+node|Quorum lost", said), "the plugin is no help")
+
+    check = await person.check(on=survivor)
+    printed = await person.follow(check.steps("quorum-lost", "Only if a majority is lost"))
+    recovered = await _servers(survivor)
+    await person.at().run("kubectl get configmap written-before-the-loss")
+    for node in lost:
+        await join(person, printed, instead_of=node)
+
+    person.expect("force-new-cluster" not in recovered, "the forced etcd ran on")
+    person.expect(await _servers(survivor) == recovered, "there was a second outage")
+    await person.expect_message("Resolved: ")
+
+
+async def _servers(node: Node) -> str:
+    """Return the process ids and command lines of etcd and the API server."""
+    return await node.shell("ps -ww -o pid,args -C etcd,kube-apiserver")
