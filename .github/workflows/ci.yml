@@ -77,9 +77,13 @@ jobs:
       - run: make check
       - run: make test-etcd
 
+  kubernetes:
+    if: github.ref_type == 'tag'
+    uses: ./.github/workflows/kubernetes.yml
+
   release:
     if: github.ref_type == 'tag'
-    needs: [test, javascript, etcd]
+    needs: [test, javascript, etcd, kubernetes]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

@@ -78,23 +78,7 @@ jobs:
           path: build/recordings
 
   kubernetes:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    container:
-      image: python:3.11-bookworm
-      options: --privileged --init --cgroupns=host --shm-size=8g
-    steps:
-      - uses: actions/checkout@v4
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
-      - run: apt-get update && apt-get install -y --no-install-recommends iproute2
-      - run: make test-kubernetes
-      - uses: actions/upload-artifact@v4
-        if: failure()
-        with:
-          name: logs of the node
-          path: build/kubernetes
+    uses: ./.github/workflows/kubernetes.yml
 
   simulate:
     name: make simulate SEEDS=${{ needs.seeds.outputs.simulation }}

@@ -17,6 +17,7 @@ from bench.kubeadm.sandbox import run_in_sandbox
 from tests.deploy.objects import ROOT
 from tests.kubeadm import image
 from tests.kubeadm.programs import link_programs
+from tests.kubeadm.three_nodes.disks import keep_logs
 from tests.kubeadm.three_nodes.situations import SITUATIONS
 
 
@@ -66,8 +67,8 @@ def main():
         try:
             code = run_in_sandbox(steps, environ)
         finally:
-            for log in folder.glob("cp-1/*.log"):
-                shutil.copy(log, logs)
+            keep_logs(folder, logs)
+            keep_logs(folder / "cluster", logs / "interrupted")
     print(f"failed; the logs are in {logs}" if code else "passed")
     return code
 

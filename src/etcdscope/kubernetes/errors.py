@@ -13,7 +13,7 @@ _BY_STATUS = {401: _F.UNAUTHENTICATED, 403: _F.PERMISSION_DENIED, 404: _F.UNSUPP
 _MESSAGES = {
     _F.REFUSED: "{where} refuses connections; check whether the API server runs.",
     _F.TIMEOUT: "{where} did not answer in time; check whether the API server is busy or cut off.",
-    _F.UNREACHABLE: "{where} is unreachable; check the network and its policies.",
+    _F.UNREACHABLE: "{where} is unreachable; check its host and the network to it.",
     _F.CLOSED: "{where} closed the connection early; check whether the API server restarts.",
     _F.DNS: "the host name of {where} does not resolve; check the server in the kubeconfig.",
     _F.TLS_UNTRUSTED: "the certificate of {where} is not trusted; check certificate-authority and"

@@ -21,7 +21,7 @@ async def set_up(folder: Path, saved: Path, logs: Path) -> None:
         async with machines(folder, LAB_ID) as cluster:
             await cluster.install({}, ETCD_FLAGS)
     finally:
-        _keep_logs(folder, logs)
+        keep_logs(folder, logs)
     incomplete = saved.with_name(f"{saved.name}.incomplete")
     shutil.rmtree(incomplete, ignore_errors=True)
     await run(("mv", str(folder), str(incomplete)))
@@ -35,11 +35,11 @@ async def started(folder: Path, saved: Path, logs: Path) -> AsyncIterator[Cluste
         async with machines(folder, LAB_ID) as cluster:
             yield cluster
     finally:
-        _keep_logs(folder, logs)
+        keep_logs(folder, logs)
         shutil.rmtree(folder)
 
 
-def _keep_logs(folder: Path, logs: Path) -> None:
+def keep_logs(folder: Path, logs: Path) -> None:
     for log in (*folder.glob("cp-*/*.log"), *folder.glob("cp-*/var/log/pods/*/*/*.log")):
         copy = logs / log.relative_to(folder)
         copy.parent.mkdir(parents=True, exist_ok=True)

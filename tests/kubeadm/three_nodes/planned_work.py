@@ -105,6 +105,7 @@ async def join(person: OnCall, printed: str, instead_of: Node) -> None:
     """Run the printed `kubeadm join` on a new machine, and check the cluster meanwhile."""
     (command,) = (line for line in printed.splitlines() if line.startswith("kubeadm join "))
     node = await person.cluster.new_machine(instead_of)
+    person.log(f"{node.name} joins")
     async with asyncio.TaskGroup() as group:
         joining = group.create_task(person.at(node).run(command))
         while not (await asyncio.wait([joining], timeout=10))[0]:

@@ -2,12 +2,14 @@
 
 from collections.abc import Iterator
 
-from etcdscope.detect.causality import ELECTIONS, UNLIMITED_SECONDS, on_any_subject
+from etcdscope.detect.causality import ELECTIONS, KUBERNETES, UNLIMITED_SECONDS, on_any_subject
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.member_lists import forced_new_cluster
+from etcdscope.detect.facts.place import detect_platform
 from etcdscope.detect.facts.restores import recent_change
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.place import KUBEADM
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import MEMBER_LIST
 from etcdscope.model.timeseries.window import Window
@@ -15,6 +17,18 @@ from etcdscope.model.timeseries.window import Window
 # Symptoms that start later than this were not caused by the restart, so this warning must not
 # suppress them.
 RESTART_EFFECTS_SECONDS = 30.0
+# The time allowed to restart the API server, and to delete the nodes of the former members.
+CLEANUP_SECONDS = 600.0
+_PROTECT_THE_DATA = (
+    Step(
+        "Check that the former members are stopped. If they still have a leader, there are two"
+        " clusters: stop this member before clients write to both."
+    ),
+    Step("Remove --force-new-cluster from its flags, or each start drops all other members."),
+    Step("Keep a copy of the former members' data directories."),
+    Step("If writes were lost, restart all clients with a cache, such as API servers."),
+    remedy(Procedure.SAVE_SNAPSHOT),
+)
 
 
 @detector(
@@ -35,21 +49,24 @@ RESTART_EFFECTS_SECONDS = 30.0
             only_past_effects=True,
         ),
         on_any_subject("revision-rewound", before=60),  # the member lacked the last writes
+        on_any_subject(
+            *KUBERNETES,
+            "node-without-member",
+            before=UNLIMITED_SECONDS,
+            within=CLEANUP_SECONDS,
+            may_start_after_cause=True,
+        ),
     ),
     kubernetes="no margin",
     impact="The cluster tolerates no failure, and has one copy of its data. Writes that this member"
     " had not received exist only in the data directories of the former members.",
     runbook=(
-        Step(
-            "Check that the former members are stopped. If they still have a leader, there are two"
-            " clusters: stop this member before clients write to both."
-        ),
-        Step("Remove --force-new-cluster from its flags, or each start drops all other members."),
-        Step("Keep a copy of the former members' data directories."),
-        Step("If writes were lost, restart all clients with a cache, such as API servers."),
-        remedy(Procedure.SAVE_SNAPSHOT),
+        *_PROTECT_THE_DATA,
         remedy(Procedure.ADD_LEARNER, "Add members again, one at a time and as learners."),
     ),
+    runbook_variants={
+        KUBEADM: (*_PROTECT_THE_DATA, remedy(Procedure.DELETE_NODE), remedy(Procedure.ADD_NODE))
+    },
 )
 def forced_single_voter(window: Window, limits: Limits) -> Iterator[Finding]:
     """A member was restarted with --force-new-cluster, and is now the only voter.
@@ -78,4 +95,5 @@ def forced_single_voter(window: Window, limits: Limits) -> Iterator[Finding]:
             ruled_out=(RuledOut("membership-changing", f"the list changed while {name} was down"),),
             confidence=0.9,
             latent=not rewind and window.now - change.at > RESTART_EFFECTS_SECONDS,
+            variant=detect_platform(window),
         )
