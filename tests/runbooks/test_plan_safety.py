@@ -21,6 +21,8 @@ PARTS = {
     Procedure.JOIN_MEMBER,
     Procedure.RESTORE_FILE,
     Procedure.REJOIN_MEMBER,
+    Procedure.DELETE_NODE,
+    Procedure.ADD_NODE,
 }
 WHOLE = [procedure for procedure in Procedure if procedure not in PARTS]
 

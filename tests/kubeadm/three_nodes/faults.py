@@ -94,6 +94,7 @@ async def two_nodes_lost(person: OnCall) -> None:
 
     person.expect("force-new-cluster" not in recovered, "the forced etcd ran on")
     person.expect(await _servers(survivor) == recovered, "there was a second outage")
+    await person.expect_message("Update, warning: The cluster was forced down to one voter")
     await person.expect_message("Resolved: ")
 
 

@@ -10,7 +10,7 @@ from typing import Any, TextIO
 
 from bench.kubeadm.cluster import Cluster
 from bench.kubeadm.node import Node
-from tests.kubeadm.administrator import Administrator
+from tests.kubeadm.administrator import TOKEN, Administrator
 from tests.kubeadm.receiver import receiver
 from tests.kubeadm.three_nodes.reports import ChatMessage, Check, Step, headline
 
@@ -140,4 +140,12 @@ class OnCall:
             )
 
     async def until_agents_run(self) -> None:
-        await self.at().until("kubectl -n etcdscope rollout status statefulset --timeout=20s")
+        """Wait until both agents reach each other."""
+        shell = self.at()
+        for pod in ("etcdscope-0", "etcdscope-1"):
+            await shell.until(
+                f"kubectl -n etcdscope wait pod/{pod} --for=condition=Ready --timeout=20s\n"
+                f"address=$(kubectl -n etcdscope get pod {pod} -o jsonpath={{.status.podIP}})\n"
+                f'curl -fsSm 5 --oauth2-bearer "$(cat {TOKEN})" $address:2390/api/v1/pair'
+                """ | grep '"partner_responds":true'"""
+            )

@@ -22,6 +22,7 @@ async def install(person: OnCall) -> None:
 
     names = {node.name for node in await person.nodes_with_agents()}
     person.expect(len(names) == 2, f"the agents run on {names}, not on two nodes")
+    await person.until_agents_run()
 
 
 async def idle(_: OnCall) -> None:
