@@ -21,7 +21,7 @@ import apsw
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.protocols import Evaluation, StoreError
 from etcdscope.model.source import SourceName
-from etcdscope.store import charts, flight, ledger
+from etcdscope.store import charts, flight, ledger, summaries
 from etcdscope.store.charts import Wanted
 from etcdscope.store.codec import FrameTally
 from etcdscope.store.database import FILE, open_for_reading, translated
@@ -57,6 +57,10 @@ class Archive:
             archive = cls(directory / FILE, worker)
             await archive.clusters()
             yield archive
+
+    def without_buffers(self) -> "Archive":
+        """Return a reader of what is in the file already, which makes nobody write."""
+        return Archive(self._path, self._worker)
 
     async def clusters(self) -> list[str]:
         return await self._ask(lambda c: [n for (n,) in c.execute("SELECT name FROM cluster")])
@@ -116,6 +120,10 @@ class Archive:
 
     async def known_series(self, cluster: str) -> list[Wanted]:
         return await self._of(charts.known_series, cluster)
+
+    async def samples_expired_before(self, cluster: str) -> float:
+        """Return the time before which there are only summaries; 0 if no day has expired."""
+        return await self._of(summaries.samples_expired_before, cluster)
 
     # --- events and incidents --------------------------------------------------------------------
 

@@ -1,4 +1,4 @@
-"""Reads samples for charts."""
+"""Reads charts: from the summaries if a step is whole hours, otherwise from the samples."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -8,9 +8,10 @@ from typing import Any, Final, NamedTuple
 import apsw
 import numpy as np
 
-from etcdscope.store import samples
-from etcdscope.store.chunks import Floats
+from etcdscope.store import samples, summaries
+from etcdscope.store.chunks import LENGTH, Floats
 from etcdscope.store.database import rows
+from etcdscope.store.hours import line_of
 from etcdscope.store.sampler import SLOT
 from etcdscope.store.series import How, Points, Run, of_histogram, reduced, runs
 
@@ -53,12 +54,28 @@ def draw(
     first = floor(begin / SLOT / slots) * slots
     grid = _Grid(first, max(ceil(end / SLOT / slots) * slots, first + slots), slots)
     at = np.arange(first + slots, grid.last + slots, slots) * np.float64(SLOT)
+    if slots % LENGTH == 0:
+        return [Points(at, line) for line in _hourly_lines(connection, cluster, wanted, grid)]
     lines: list[list[Floats]] = [[] for _ in wanted]
     for piece in _pieces(grid):
         fresh = _fresh_rows(connection, cluster, piece.first, piece.last)
         for line, one in zip(lines, wanted, strict=True):
             line.append(_line(connection, cluster, one, piece, fresh))
     return [Points(at, np.concatenate(line)) for line in lines]
+
+
+def _hourly_lines(
+    connection: apsw.Connection, cluster: int, wanted: Sequence[Wanted], grid: _Grid
+) -> Iterator[Floats]:
+    hours, hours_a_step = range(grid.first // LENGTH, grid.last // LENGTH), grid.slots // LENGTH
+    fresh = _fresh_rows(connection, cluster, grid.first, grid.last)
+    due = summaries.due_hours(connection, cluster, hours, fresh)
+    for one in wanted:
+        whole = np.full(len(hours) // hours_a_step, np.nan)
+        for series, bounds in _series(connection, cluster, one):
+            found = summaries.load(connection, series, bounds, hours, due, fresh)
+            whole = np.where(np.isnan(whole), line_of(found, hours_a_step, one.how, bounds), whole)
+        yield whole
 
 
 def _pieces(grid: _Grid) -> Iterator[_Grid]:

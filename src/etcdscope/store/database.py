@@ -22,12 +22,31 @@ _APPLICATION: Final = 0x45536370  # "EScp"
 _PAGE_BYTES: Final = 1_024
 _CHECKPOINT_BYTES: Final = 4 * 2**20
 FORMAT: Final = 5
+_SUMMARIES: Final = """
+CREATE TABLE IF NOT EXISTS summary (
+  series INTEGER NOT NULL, day INTEGER NOT NULL, data BLOB NOT NULL, PRIMARY KEY (series, day));
+CREATE TABLE IF NOT EXISTS summary_due (
+  id INTEGER PRIMARY KEY AUTOINCREMENT, cluster INTEGER NOT NULL, hour INTEGER NOT NULL,
+  UNIQUE (cluster, hour));
+"""
+# This only lists the hours, by the index. The agent summarizes them while it monitors.
+_ALL_HOURS_ARE_DUE: Final = """
+WITH RECURSIVE hours (cluster, hour, last) AS (
+  SELECT cluster,
+    min((SELECT min(chunk) FROM sample WHERE series = series.id)),
+    max((SELECT max(chunk) FROM sample WHERE series = series.id))
+  FROM series GROUP BY cluster
+  UNION ALL SELECT cluster, hour + 1, last FROM hours WHERE hour < last)
+INSERT OR REPLACE INTO summary_due (cluster, hour) SELECT cluster, hour FROM hours WHERE EXISTS (
+  SELECT 1 FROM series CROSS JOIN sample
+  WHERE series.cluster = hours.cluster AND sample.series = series.id AND chunk = hour)
+"""
 # By format: the statements that convert it to the next one.
 _MIGRATIONS: Final[Mapping[int, tuple[str, ...]]] = {
     1: (),  # format 2 has the same tables, and values that older versions would skip silently
     2: (),  # so has format 3: deleted keys, downgrades, and the episodes of an incident
     3: (),  # and format 4: heartbeats, without which a healthy member would seem silent
-    4: (),  # and format 5: vital signs, and alarms that were read without Status
+    4: (_SUMMARIES, _ALL_HOURS_ARE_DUE),  # format 5 also has new values, such as vital signs
 }
 
 _SCHEMA: Final = """
@@ -177,7 +196,7 @@ def _prepare(connection: apsw.Connection, path: Path) -> None:
     if not tables:
         path.chmod(0o600)
         with transaction(connection):
-            connection.execute(_SCHEMA)
+            connection.execute(_SCHEMA + _SUMMARIES)
             connection.pragma("application_id", _APPLICATION)
             connection.pragma("user_version", FORMAT)
     elif connection.pragma("user_version") != FORMAT:

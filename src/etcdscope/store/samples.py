@@ -190,6 +190,10 @@ def compact(connection: apsw.Connection, cluster: int, pause: Callable[[], None]
         connection.execute(
             "DELETE FROM sample_fresh WHERE cluster = ? AND id <= ?", (cluster, found[-1][0])
         )
+        connection.executemany(
+            "INSERT OR REPLACE INTO summary_due (cluster, hour) VALUES (?, ?)",
+            sorted({(cluster, row.slot // LENGTH) for row in fresh}),
+        )
 
 
 _Values = dict[int, Floats | float]  # by index in the chunk
@@ -238,10 +242,11 @@ def forget(connection: apsw.Connection, before_slot: int) -> bool:
 
 
 def forget_series(connection: apsw.Connection) -> None:
-    """Delete series without samples, unless new rows may refer to them."""
+    """Delete series without samples or summaries, unless new rows may refer to them."""
     with transaction(connection):
         connection.execute(
             "DELETE FROM series WHERE NOT EXISTS (SELECT 1 FROM sample WHERE series = series.id) "
+            "AND NOT EXISTS (SELECT 1 FROM summary WHERE series = series.id) "
             "AND NOT EXISTS (SELECT 1 FROM sample_fresh)"
         )
 

@@ -32,7 +32,7 @@ class Run:
 def reduced(samples: Floats, slots: int, how: How, seconds: float) -> Floats:
     """Aggregate every ``slots`` samples of a gauge or counter. ``seconds``: length of a step."""
     if how == "rate":
-        return _summed(grown(samples), slots) / _spanned(samples, slots, seconds)
+        return summed(grown(samples), slots) / _spanned(samples, slots, seconds)
     rows = samples.reshape(-1, slots)
     if how == "max":
         return np.asarray(np.fmax.reduce(rows, axis=1), np.float64)
@@ -63,10 +63,10 @@ def _spanned(samples: Floats, slots: int, seconds: float) -> Floats:
     seen = np.flatnonzero(~np.isnan(samples))
     spans = np.full(samples.shape, np.nan)
     spans[seen[1:]] = np.diff(seen) * seconds / slots
-    return _summed(spans, slots)
+    return summed(spans, slots)
 
 
-def _summed(growth: Floats, slots: int) -> Floats:
+def summed(growth: Floats, slots: int) -> Floats:
     rows = growth.reshape(-1, slots, *growth.shape[1:])
     none = np.isnan(rows).all(axis=1)
     total: Floats = np.nansum(rows, axis=1)
@@ -81,11 +81,16 @@ def of_histogram(
 
     ``samples``: cumulative counts by bound and, in the last column, the sum.
     """
-    growth = _summed(grown(samples), slots)
+    growth = summed(grown(samples), slots)
+    return of_increases(growth, _spanned(samples[:, 0], slots, seconds), how, bounds)
+
+
+def of_increases(growth: Floats, seconds: Floats, how: How, bounds: tuple[float, ...]) -> Floats:
+    """``growth``: for each step, the increase of the buckets and of the sum in ``seconds``."""
     counts, total = growth[:, :-1], growth[:, -1]
     number = counts[:, -1]
     if how == "rate":
-        return number / _spanned(samples[:, 0], slots, seconds)
+        return number / seconds
     some = np.where(number > 0, number, np.nan)
     if how in {"mean", "last"}:
         return total / some

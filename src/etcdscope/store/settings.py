@@ -17,6 +17,7 @@ class StoreSettings:
     flight_seconds: float = 7 * _DAY
     flight_bytes: int = 2**30
     samples_seconds: float = 30 * _DAY
+    summaries_seconds: float = 397 * _DAY  # any 13 months
     events_seconds: float = 365 * _DAY
     pending_bytes: int = 8 * 2**20  # encoded data while writes fail: more than an hour
     pending_events: int = 10_000

@@ -5,6 +5,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from itertools import islice
 from math import inf
 from pathlib import Path
 from typing import Final
@@ -14,7 +15,7 @@ import apsw
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation, StoreError
 from etcdscope.runtime.threads import Breaks
-from etcdscope.store import flight, ledger, samples
+from etcdscope.store import flight, ledger, samples, summaries
 from etcdscope.store.chunks import LENGTH
 from etcdscope.store.codec import FrameError, FrameTally, decode, frames
 from etcdscope.store.database import (
@@ -39,7 +40,10 @@ _JUMP: Final = 60.0
 _STEADY: Final = 600.0
 # New rows reuse free pages. The file shrinks only if more pages and a larger share are free.
 _SPARE_PAGES, _SPARE_SHARE = 1_024, 0.1
-
+# By this time after its end, the samples of an hour have been merged.
+_MERGED_SECONDS: Final = 900.0
+# Of one clean-up. The summaries of a migrated month must not hold up the merging of new rows.
+_SUMMARY_STEPS: Final = 40
 
 _LAST_SLOT: Final = "SELECT slot FROM sample_fresh WHERE cluster = ? ORDER BY id DESC LIMIT 1"
 _LAST_FRAMES: Final = (
@@ -81,6 +85,7 @@ class StoreWriter:
         self._names = samples.NameTable()
         self._samplers: dict[str, Sampler] = {}
         self._slices: Iterator[None] | None = None
+        self._summarizing: Iterator[None] = iter(())
         self._now = self._steady_since = self._tidied = self._stepped = 0.0
         self._expired_chunk: int | None = None  # all before it are deleted
         self.breaks = Breaks()
@@ -252,7 +257,7 @@ class StoreWriter:
     def _forget_rows(self) -> None:
         """Drop caches of rows that may not be in the file."""
         self._names.forget()
-        self._slices = None
+        self._slices, self._summarizing = None, iter(())
 
     def _join_emptied(self) -> None:
         """Merge the parcels without evaluations into one per cluster."""
@@ -311,8 +316,23 @@ class StoreWriter:
                     yield from samples.compact(self._connection, cluster, self.breaks.take)
                 if turn % 8 == 7:
                     yield
+            yield from islice(self._summarize(own), _SUMMARY_STEPS)
             while self._forget():
                 yield
+
+    def _summarize(self, own: list[int]) -> Iterator[None]:
+        """Continue the work of the previous clean-up, and then begin with the next days."""
+        for _ in self._summarizing:  # `yield from` would close it together with this generator
+            yield
+        before, expiring = map(self._hour_before, (_MERGED_SECONDS, self._settings.samples_seconds))
+        self._summarizing = summaries.update(
+            self._connection, own, max(before, expiring), expiring, self.breaks.take
+        )
+        for _ in self._summarizing:
+            yield
+
+    def _hour_before(self, seconds: float) -> int:
+        return int((self._now - seconds) // SLOT) // LENGTH
 
     def _forget(self) -> bool:
         """Delete a batch of expired rows; return whether there may be more."""
@@ -321,18 +341,23 @@ class StoreWriter:
         now = self._now if trusted else -inf
         more = flight.forget(connection, now - settings.flight_seconds, settings.flight_bytes)
         if trusted:
-            more = self._forget_samples(int((now - settings.samples_seconds) // SLOT)) or more
+            more = self._forget_samples() or more
             ledger.forget(connection, now - settings.events_seconds)
         spare = max(_SPARE_PAGES, _SPARE_SHARE * connection.pragma("page_count"))
         if connection.pragma("freelist_count") > spare:
             connection.execute("PRAGMA incremental_vacuum(1024)").fetchall()
         return more
 
-    def _forget_samples(self, oldest_slot: int) -> bool:
+    def _forget_samples(self) -> bool:
         """The search reads all samples, so it is repeated only when another hour has expired."""
-        chunk = oldest_slot // LENGTH
-        more = chunk != self._expired_chunk and samples.forget(self._connection, oldest_slot)
+        chunk = self._hour_before(self._settings.samples_seconds)
+        if (due := summaries.oldest_due_hour(self._connection)) is not None:
+            chunk = min(chunk, due)
+        if chunk == self._expired_chunk:
+            return False
+        more = samples.forget(self._connection, chunk * LENGTH)
         if not more:
+            summaries.forget(self._connection, self._hour_before(self._settings.summaries_seconds))
             self._expired_chunk = chunk
         return more
 
