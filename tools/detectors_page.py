@@ -46,7 +46,7 @@ CHAPTERS = (
     ),
     Chapter(
         "Disks",
-        ("disk", "hang", "disk_space", "disk_sharing", "backend", "upkeep"),
+        ("disk", "slowdown", "hang", "disk_space", "disk_sharing", "backend", "upkeep"),
         "slow, hung, full or shared disks; pauses during compaction, defragmentation and backups",
     ),
     Chapter(

@@ -20,7 +20,6 @@ def test_every_source_has_signals_unless_it_repeats_those_of_others() -> None:
     assert signal_kubernetes.KUBE_NODES.name in TABLE
 
     assert set(SourceName) - {source for s in TABLE.values() for source in s.sources} == {
-        SourceName.HISTORY,
         SourceName.HEARTBEAT,
     }
 

@@ -9,6 +9,7 @@ from pathlib import Path
 from unittest.mock import patch
 
 from tests.simulation.chat import Chat
+from tests.simulation.past_week import write_past_week
 from tests.simulation.prometheus import SimPoller
 from tests.simulation.wiring import connected_to
 from tests.simulation.world import LOOPBACK_URL, World
@@ -104,6 +105,7 @@ class Agent:
 
     async def run(self) -> None:
         """Run until cancelled, and restart whenever the scenario says so."""
+        write_past_week(self._world, self.data_dir)
         with (
             connected_to(self._world),
             patch("etcdscope.app.watcher_factory.open_engine", self._open_engine),

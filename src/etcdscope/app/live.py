@@ -8,7 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from etcdscope.app.cluster_set import ClusterSet
-from etcdscope.app.scraped import open_poller
+from etcdscope.app.scraped import open_client_for_the_past, open_poller
 from etcdscope.app.settings import Assignment, Settings
 from etcdscope.app.storage import (
     make_exporter,
@@ -102,8 +102,9 @@ async def _live(
     async with AsyncExitStack() as stack:
         shared, outbox = await _open_shared(settings, stack, relay, serves=serves)
         poller = await stack.enter_async_context(open_poller(settings, shared.clock))
+        prometheus = await stack.enter_async_context(open_client_for_the_past(settings))
         clusters = ClusterSet(
-            WatcherFactory(settings, shared, named, serves, troubled, poller, shown)
+            WatcherFactory(settings, shared, named, serves, troubled, poller, shown, prometheus)
         )
         if assignment:
             incidents, notified = assignment.open_incidents, assignment.notified

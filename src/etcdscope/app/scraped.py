@@ -1,7 +1,8 @@
 """Clusters are judged from what a Prometheus has scraped."""
 
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
+from functools import partial
 from time import time
 from typing import TYPE_CHECKING
 
@@ -16,6 +17,7 @@ from etcdscope.model.records import replace
 from etcdscope.monitoring.scraped import ScrapedJudge
 from etcdscope.prometheus.client import PrometheusClient
 from etcdscope.prometheus.errors import PrometheusError
+from etcdscope.sources.baseline import BaselineSource
 from etcdscope.sources.prometheus.alerts import alerts_for_cluster, fetch_fired_alerts
 from etcdscope.sources.prometheus.clusters import (
     describe_grouping,
@@ -24,6 +26,7 @@ from etcdscope.sources.prometheus.clusters import (
 from etcdscope.sources.prometheus.discovery import TargetDiscovery, without_retired
 from etcdscope.sources.prometheus.history import PrometheusHistory
 from etcdscope.sources.prometheus.live import Poller
+from etcdscope.sources.prometheus.past_hours import scraped_hours
 from etcdscope.sources.prometheus.roster import ClusterRoster
 
 if TYPE_CHECKING:
@@ -67,7 +70,10 @@ async def look_back(
             )
             state = initial_state(settings.limits_of(cluster.name), name=cluster.name)
             judge = ScrapedJudge(cluster, state, past=True)
+            past = BaselineSource(partial(scraped_hours, client, cluster.targets))
             async for span in source.readings(cluster, start, end):
+                if span.readings:
+                    judge.add(*await past.read(span.readings[0].at))
                 for _, events in judge.judge(span):
                     report.take(events)
                     evaluated(judge.state)
@@ -96,6 +102,13 @@ async def open_poller(settings: Settings, clock: Clock) -> AsyncIterator[Poller 
         yield Poller(PrometheusHistory(client), roster, clock)
 
 
+def open_client_for_the_past(
+    settings: Settings,
+) -> AbstractAsyncContextManager[PrometheusClient | None]:
+    """Open a second client, so that a warning about old data is not taken for one about scrapes."""
+    return PrometheusClient(settings.prometheus.access) if settings.prometheus else nullcontext()
+
+
 async def check_scraped(
     settings: Settings, progress: Progress = lambda _, __: None
 ) -> dict[str, Checked]:
@@ -108,7 +121,7 @@ async def check_scraped(
         for one in clusters:
             progress(one.name, len(checked) / len(clusters))
             try:
-                checked[one.name] = await _check(source, one)
+                checked[one.name] = await _check(client, source, one)
             except PrometheusError as error:
                 if len(clusters) == 1 or error.is_outage:
                     raise
@@ -116,14 +129,19 @@ async def check_scraped(
     return checked
 
 
-async def _check(source: PrometheusHistory, settings: Settings) -> Checked:
+async def _check(
+    client: PrometheusClient, source: PrometheusHistory, settings: Settings
+) -> Checked:
     assert settings.scraped
     began = time()
     start = initial_state(settings.limits, name=settings.name, accepted=settings.accepted)
     judge = ScrapedJudge(settings.scraped, start)
     scraped = False
     async for span in source.readings(settings.scraped, began - LATELY, began):
-        scraped |= bool(span.readings)
+        if span.readings and not scraped:
+            past = BaselineSource(partial(scraped_hours, client, settings.scraped.targets))
+            judge.add(*await past.read(began - LATELY))
+            scraped = True
         for _ in judge.judge(span):
             pass
     state, now = judge.state, time()

@@ -1,7 +1,7 @@
 """Builds the watcher of a cluster from its settings."""
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from functools import partial
@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from etcdscope.app.access import endpoints_of
 from etcdscope.app.auxiliary import count_keys, read_logs
+from etcdscope.app.baselines import BaselineFeed
 from etcdscope.app.direct import ScrapedOpener
 from etcdscope.app.initial_state import initial_state
 from etcdscope.app.settings import Settings
@@ -30,13 +31,16 @@ from etcdscope.monitoring.fleet import (
     SharedParts,
 )
 from etcdscope.scheduling.process_budget import ProcessBudget
+from etcdscope.sources.baseline import BaselineSource
 from etcdscope.store.keyspace_counts import KeyspaceCounts
 from etcdscope.store.locations import EtcdLocations
 
 if TYPE_CHECKING:
     from etcdscope.model.persisted import PersistedState
+    from etcdscope.prometheus.client import PrometheusClient
     from etcdscope.sources.logs.opened import Logs
     from etcdscope.sources.prometheus.live import Poller
+    from etcdscope.sources.prometheus.targets import Target
 
 # Gets a cluster's name and why it cannot be monitored; an empty reason once it can be again.
 Troubled = Callable[[str, str], None]
@@ -60,6 +64,8 @@ class WatcherFactory:
     troubled: Troubled | None = None
     poller: "Poller | None" = None
     shown: bool = False
+    prometheus: "PrometheusClient | None" = None
+    baseline_turn: asyncio.Lock = field(default_factory=asyncio.Lock)
     turns: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(COUNTS_AT_ONCE))
     budget: ProcessBudget = field(default_factory=ProcessBudget)
     alone: bool = field(init=False, default=True)
@@ -124,11 +130,37 @@ class WatcherFactory:
                 shown=lambda: watcher.has_viewers(),  # noqa: PLW0108 - the page replaces it later
             )
 
-        watcher = self._watcher(one, start, scraped.open if scraped else opened, scraped)
+        engines = scraped.open if scraped else opened
+        if past := self._past_of(start.name, lambda: watcher):
+            engines = BaselineFeed(engines, *past, shared.clock, self.baseline_turn).open_engine
+        watcher = self._watcher(one, start, engines, scraped)
         keys = KeyspaceCounts(shared.history, watcher.key)
         watcher.add_publisher(lambda _, state: keys.keep(state.window))
         self.configure(watcher, one)
         return watcher, logs
+
+    def _past_of(
+        self, name: str, watcher: Callable[[], ClusterWatcher]
+    ) -> tuple[BaselineSource, Callable[[], bool]] | None:
+        """Return the source of a cluster's past weeks, and a test of whether it can be asked."""
+        client, poller, history = self.prometheus, self.poller, self.shared.history
+        if client and poller:
+            from etcdscope.sources.prometheus.past_hours import scraped_hours
+
+            def targets() -> "Sequence[Target]":
+                feed = poller.roster.feeds.get(name)
+                return feed.cluster.targets if feed else ()
+
+            source = BaselineSource(lambda *hours: scraped_hours(client, targets(), *hours))
+            return source, lambda: bool(targets())
+        if reader := history.archive.without_buffers() if history else self.shared.reader:
+            from etcdscope.store.past_hours import stored_hours
+
+            source = BaselineSource(
+                lambda *hours: stored_hours(reader, watcher().stored_as, *hours)
+            )
+            return source, lambda: bool(watcher().state.window.persisted.cluster)
+        return None
 
     def _watcher(
         self, one: Settings, start: State, opened: EngineFactory, scraped: ScrapedOpener | None

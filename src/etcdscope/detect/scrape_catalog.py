@@ -16,7 +16,7 @@ from etcdscope.detect.facts.scrapes import RESTART_GRACE_SECONDS
 from etcdscope.detect.families.agent import monitor, presence, unseen
 from etcdscope.detect.families.consensus import leadership, quorum, raft, split
 from etcdscope.detect.families.database import deletions, forecast, history, space
-from etcdscope.detect.families.disks import backend, disk, hang, upkeep
+from etcdscope.detect.families.disks import backend, disk, hang, slowdown, upkeep
 from etcdscope.detect.families.links import cuts
 from etcdscope.detect.families.members import (
     descriptors,
@@ -86,6 +86,7 @@ _UNCHANGED: Final = (
     reads.list_storm,
     reads.watchers_slow,
     requests.watch_revision_compacted,
+    slowdown.disk_slower,
     space.db_fragmented,
     space.db_size_uneven,
     space.quota_near,

@@ -32,6 +32,8 @@ class Trait(Flag):
 
     # It often comes in short episodes, so its incident waits for the next one before it closes.
     EPISODIC = auto()
+    # Its value hovers for hours, so hysteresis applies to its severity too, not only to its end.
+    KEEPS_SEVERITY = auto()
 
     # When the finding is expected, and therefore joins an open incident.
     SYMPTOM = auto()  # clients or peers notice it during any fault that disturbs Raft

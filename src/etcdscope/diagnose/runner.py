@@ -4,6 +4,7 @@ import traceback
 from collections.abc import Iterator, Mapping, Sequence
 
 from etcdscope.detect.detector import Detector
+from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import SELF, BlindSpot, Finding, Limits, Severity
 from etcdscope.model.incident import DetectionResult
 from etcdscope.model.records import replace
@@ -71,20 +72,27 @@ def _run_with_hysteresis(
 
     A finding that crosses only a hysteresis limit is receding, so its severity cannot increase.
     """
-    keys = set()
-    for result in detector.evaluate(window, limits):
-        keys.add(result.key)
-        yield result
     if not detector.hysteresis:
+        yield from detector.evaluate(window, limits)
         return
-    previous_severity = {
-        f.key: f.severity for f in open_findings if f.detector == detector.id and f.key not in keys
-    }
-    for result in (
-        detector.evaluate(window, detector.hysteresis_limits(limits)) if previous_severity else ()
-    ):
-        if isinstance(result, Finding) and result.key in previous_severity:
-            yield replace(result, severity=min(result.severity, previous_severity[result.key]))
+    previous = {f.key: f.severity for f in open_findings if f.detector == detector.id}
+    milder = {}
+    for result in detector.evaluate(window, limits):
+        if (
+            isinstance(result, Finding)
+            and result.severity < previous.get(result.key, result.severity)
+            and Trait.KEEPS_SEVERITY in detector.traits
+        ):
+            milder[result.key] = result
+        else:
+            previous.pop(result.key, None)
+            yield result
+    if previous:
+        for result in detector.evaluate(window, detector.hysteresis_limits(limits)):
+            if isinstance(result, Finding) and result.key in previous:
+                milder.pop(result.key, None)
+                yield replace(result, severity=min(result.severity, previous[result.key]))
+    yield from milder.values()
 
 
 def _name_other_members(

@@ -15,7 +15,7 @@ from etcdscope.model.commands import changes
 from etcdscope.model.evaluation import Criteria, EvaluationScope
 from etcdscope.model.finding import SELF, Evidence, Limits, Subject
 from etcdscope.model.incident import Incident
-from etcdscope.model.values import deletion, keyspace, kubernetes, logs
+from etcdscope.model.values import baseline, deletion, keyspace, kubernetes, logs
 
 TextRule = Callable[[Pseudonyms, str], str]
 
@@ -71,6 +71,7 @@ KEY_RULES: Final[Mapping[str, TextRule]] = {
 VALUE_RULES: Final[Mapping[signal.Signal, Rule | None]] = {
     signal.ADVERTISED_STATE: word,
     signal.ALARMS: None,
+    signal.BASELINE: None,
     signal.CERTIFICATE: None,
     signal.CHANGES: None,
     signal.CLUSTER_ID: identifier,
@@ -125,6 +126,8 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
     },
     EvaluationScope: {"dropped": endpoint},
     Limits: {"values": word},
+    baseline.Baseline: {"problem": prose},
+    baseline.DiskLatency: {"member": endpoint},
     cluster.Alarm: {"kind": word, "member": identifier},
     cluster.Certificate: {
         **_each(address, "fingerprint names"),  # an IdentityChange has fingerprints too

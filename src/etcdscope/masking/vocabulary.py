@@ -20,12 +20,13 @@ from etcdscope.model.signal import TABLE
 from etcdscope.model.signal_kubernetes import BACKUPS, KUBERNETES
 from etcdscope.model.source import SourceName
 from etcdscope.model.values import deletion, logs
+from etcdscope.model.values.baseline import BASELINE_ENDPOINT
 from etcdscope.model.values.keyspace import OTHER, REGISTRY_ENDPOINT
 from etcdscope.sources.raft_status import KEPT_FLAGS
 
 FIXED_ENDPOINTS: Final = frozenset({
     BACKUPS, CHANGES_ENDPOINT, DELAYED, deletion.DELETIONS_ENDPOINT, KUBERNETES, PARTIAL,
-    REGISTRY_ENDPOINT, deletion.SCOPES_ENDPOINT,
+    BASELINE_ENDPOINT, REGISTRY_ENDPOINT, deletion.SCOPES_ENDPOINT,
 })  # fmt: skip
 # Flags whose value is a number, a duration or a switch.
 TUNING_FLAGS: Final = KEPT_FLAGS | {

@@ -342,6 +342,7 @@ DB_BYTES_LONG = _declare_long_term(DB_BYTES)
 DB_IN_USE_BYTES_LONG = _declare_long_term(DB_IN_USE_BYTES)
 COMPACT_REVISION_LONG = _declare_long_term(COMPACT_REVISION)
 CURRENT_REVISION_LONG = _declare_long_term(CURRENT_REVISION)
+BASELINE = declare(SourceName.HISTORY, FACT, "baseline")
 
 
 # --- network and raft: flags, snapshots, advertised URLs ---------------------------------------

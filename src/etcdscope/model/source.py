@@ -47,7 +47,7 @@ class SourceName(StrEnum):
     PROMETHEUS = "prometheus", "Prometheus"
 
     SELF = "self", "etcdscope"
-    HISTORY = "history", "history"  # samples of the previous run, read back at the start
+    HISTORY = "history", "history", 8100.0  # what the agent or Prometheus has stored earlier
 
     @property
     def proves_alive(self) -> bool:

@@ -51,6 +51,7 @@ from etcdscope.model.persisted import (
 from etcdscope.model.reading import Failure, Histogram
 from etcdscope.model.remedy import Procedure, Remedy
 from etcdscope.model.source import SourceName
+from etcdscope.model.values.baseline import Baseline, DiskLatency, SlowGrowth
 from etcdscope.model.values.deletion import DeletedGroup, DeletedScope, DeletedScopes, KeyDeletion
 from etcdscope.model.values.keyspace import (
     Cell,
@@ -80,6 +81,9 @@ from etcdscope.model.values.logs import LogEvent, TraceStep
 from etcdscope.model.vitals import VitalSign
 
 STORED_TYPES: Final[Mapping[str, type[Any]]] = {
+    "baseline.Baseline": Baseline,
+    "baseline.DiskLatency": DiskLatency,
+    "baseline.SlowGrowth": SlowGrowth,
     "census.Cell": Cell,
     "census.Census": KeyspaceCount,
     "census.Chronicle": CountHistory,

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
+from etcdscope.detect.facts.baseline import baseline
 from etcdscope.model.finding import CLUSTER, Finding
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
@@ -12,7 +13,9 @@ from etcdscope.model.signal import (
     QUOTA_BYTES,
     Signal,
 )
+from etcdscope.model.timeseries.slow_growth import forecast_slow_growth
 from etcdscope.model.timeseries.trend import (
+    HORIZON_TO_LOOKBACK_RATIO,
     LOOKBACKS_SECONDS,
     QuotaForecast,
     forecast_quota,
@@ -40,9 +43,39 @@ def merge_findings(window: Window, findings: Sequence[Finding]) -> Iterator[Find
     )
 
 
-@cached_per_window
 def member_quota_forecast(window: Window, member: str) -> QuotaForecast | None:
     """Return when the member's database will reach its quota, or None if it is not on course to."""
+    return forecast_by_hours(window, member) or forecast_by_days(window, member)
+
+
+def forecast_by_days(window: Window, member: str) -> QuotaForecast | None:
+    """Return the forecast from the trend of the last days."""
+    if (growth := baseline(window).growth) is None:
+        return None
+    quota, size = window.number(member, QUOTA_BYTES), window.number(member, DB_BYTES)
+    if not quota or not size or size >= quota:
+        return None
+    in_use = window.number(member, DB_IN_USE_BYTES) or size
+    return forecast_slow_growth(growth, in_use, quota, window.now)
+
+
+def is_within_usual_peak(window: Window, member: str, margin: float = 0.0) -> bool:
+    """Return whether earlier days had a burst this large, and such a burst fits into the quota.
+
+    ``margin``: by how much the size may exceed that peak, as a share of the free quota.
+    """
+    if not (peak := baseline(window).usual_peak):
+        return False
+    in_use = window.number(member, DB_IN_USE_BYTES) or window.number(member, DB_BYTES)
+    quota = window.number(member, QUOTA_BYTES)
+    return bool(in_use and quota and in_use - margin * (quota - in_use) <= peak < quota)
+
+
+@cached_per_window
+def forecast_by_hours(window: Window, member: str) -> QuotaForecast | None:
+    """Return the forecast from the trend of the last minutes or hours."""
+    if is_within_usual_peak(window, member):
+        return None
     quota, size = window.number(member, QUOTA_BYTES), window.number(member, DB_BYTES)
     if not quota or not size or not _grew_enough(window, member, quota - size):
         return None
@@ -51,6 +84,9 @@ def member_quota_forecast(window: Window, member: str) -> QuotaForecast | None:
         size_history(window, member, DB_IN_USE_BYTES),
     )
     forecast = forecast_quota(sizes, used, quota, window.now)
+    # Only the growth beyond the usual peak shows that this is more than a large batch.
+    if forecast and is_within_usual_peak(window, member, 1 / HORIZON_TO_LOOKBACK_RATIO):
+        forecast = replace(forecast, tentative=True)
     recent_in_use = window.numbers(member, DB_IN_USE_BYTES, over=BURST_SECONDS)
     freed = bool(recent_in_use) and recent_in_use[-1] < max(recent_in_use) / 2
     return None if forecast and forecast.looked_back <= BURST_SECONDS and freed else forecast

@@ -9,6 +9,7 @@ from etcdscope.model.finding import Evidence
 from etcdscope.model.signal import REGISTRY
 from etcdscope.model.text.formatting import size
 from etcdscope.model.timeseries.window import Window, cached_per_window
+from etcdscope.model.values.grower import Grower, fastest_grower
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, Cell, CountHistory, KeyspaceCount
 from etcdscope.model.values.keyspace_change import Difference, difference
 
@@ -39,6 +40,7 @@ class Digest(Struct, frozen=True):
     rows: Mapping[str, Cell]
     before: tuple[tuple[float, Mapping[str, Cell]], ...]
     growth: Difference | None
+    grower: Grower | None
 
     def earlier(self, seconds: float) -> tuple[tuple[float, Mapping[str, Cell]], ...]:
         """Return the older counts, starting at least ``seconds`` before the latest count."""
@@ -79,6 +81,7 @@ def _digest(by_id: _ById) -> Digest | None:
         _rows(last),
         tuple((keyspace.at, _rows(keyspace)) for keyspace in history.keyspaces[:-1]),
         _growth(history, last),
+        fastest_grower(history),
     )
 
 

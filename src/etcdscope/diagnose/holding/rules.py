@@ -23,6 +23,7 @@ RULES: Final[Sequence[Callable[[Undetected], Held | None]]] = (
     wrong_data.not_compared_again,
     sources.scrape_pending,
     sources.source_unreadable,
+    sources.past_not_read,
     vitals.member_still_missing,
     vitals.outage_continues,
     vitals.reads_still_fail,

@@ -10,10 +10,11 @@ from etcdscope.diagnose.holding.case import Held, Undetected
 from etcdscope.diagnose.lifecycle.phases import Phase
 from etcdscope.model.finding import CLUSTER, SELF, Severity, Subject
 from etcdscope.model.reading import TargetHealth
-from etcdscope.model.signal import HOST_VIEW, TABLE
+from etcdscope.model.signal import BASELINE, HOST_VIEW, TABLE
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import clock
 from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.baseline import BASELINE_ENDPOINT, Baseline
 
 # Sources that may fail while the fault continues. Failing status polls and probes are not listed,
 # because they are a fault in themselves.
@@ -36,6 +37,8 @@ TWO_POLLS_SECONDS = 12.0
 FIRST_READ_SECONDS = 60.0
 # During a fault metrics are read every second, and detectors look at the last five or six.
 STALE_SCRAPE_SECONDS = 2.5
+# The clusters of a fleet read their past one after the other.
+FIRST_BASELINE_SECONDS = 1800.0
 
 
 def scrape_pending(case: Undetected) -> Held | None:
@@ -63,6 +66,18 @@ def source_unreadable(case: Undetected) -> Held | None:
         if _is_unavailable(window, source, subject.name, held=held):
             return Held(f"not observed since {since}: {source.reads} cannot be read")
     return None
+
+
+def past_not_read(case: Undetected) -> Held | None:
+    """The past weeks have shown the fault, and they have not been read since the restart."""
+    window = case.window
+    if all(evidence.source != BASELINE.source for evidence in case.incident.evidence):
+        return None
+    if past := window.typed_value(BASELINE_ENDPOINT, BASELINE, Baseline):
+        unread = bool(past.problem and not past.usual_peak)
+    else:
+        unread = window.now - window.began < FIRST_BASELINE_SECONDS
+    return Held("the past weeks have not been read since the restart") if unread else None
 
 
 def _last_scrape_at(window: Window, subject: Subject) -> float:

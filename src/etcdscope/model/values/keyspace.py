@@ -156,6 +156,7 @@ class KeyspaceCount(Struct, frozen=True):
     namespaces: tuple[Cell, ...] = ()
     sized_at: float = 0.0
     read_bytes: int = 0
+    largest_cells: tuple[Cell, ...] = ()  # of a slim count, to show in which namespace data grows
 
     @property
     def total(self) -> Cell:
@@ -194,8 +195,17 @@ class KeyspaceCount(Struct, frozen=True):
         ordered = self.by_resource()
         others = (replace(cell, prefix=OTHER, resource=OTHER) for cell in ordered[rows:])
         cells = (*ordered[:rows], *sum_by(others, "prefix"))
+        named = (cell for cell in self.cells if cell.namespace not in ("", OTHER))
+        largest_cells = tuple(sorted(named, key=lambda cell: -cell.bytes)[:MAX_SUMMARY_CELLS])
         return replace(
-            self, cells=cells, largest=(), rewritten=(), notes=(), orphans=None, namespaces=()
+            self,
+            cells=cells,
+            largest_cells=largest_cells,
+            largest=(),
+            rewritten=(),
+            notes=(),
+            orphans=None,
+            namespaces=(),
         )
 
 
@@ -219,6 +229,7 @@ def last_count(counts: Iterable[KeyspaceCount], at: float) -> KeyspaceCount:
 # The history limits the cells of the newest count and the resources of older counts. It keeps
 # hourly counts for a day, and daily counts for two weeks.
 MAX_NEWEST_CELLS, MAX_SUMMARY_ROWS = 1_000, 60
+MAX_SUMMARY_CELLS = 10
 HOURLY_RETENTION_SECONDS, DAILY_RETENTION_SECONDS = 26 * 3600.0, 15 * 86400.0
 DAY_SECONDS = 86400.0
 
