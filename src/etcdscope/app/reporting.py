@@ -7,7 +7,12 @@ from etcdscope.model.protocols import StoreError
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.store.archive import Archive
 from etcdscope.surfaces.report.availability import Interval
-from etcdscope.surfaces.report.history import ClusterHistory, read_history, stored_clusters
+from etcdscope.surfaces.report.history import (
+    ClusterHistory,
+    read_history,
+    stored_clusters,
+    with_trends,
+)
 from etcdscope.surfaces.report.period import CHARTS
 from etcdscope.surfaces.report.postmortem import Postmortem, read_postmortem
 
@@ -26,4 +31,8 @@ async def read_report(
             raise SettingsError(f"--cluster {cluster}: the history has only {names}.")
         if incident is not None:
             return await read_postmortem(archive, chosen, incident, span[1])
-        return [await read_history(archive, one, span, CHARTS if charts else ()) for one in chosen]
+        drawn = CHARTS if charts else ()
+        return [
+            await with_trends(archive, one, await read_history(archive, one, span, drawn))
+            for one in chosen
+        ]

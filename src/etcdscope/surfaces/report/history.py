@@ -6,9 +6,10 @@ from typing import Final
 
 import numpy as np
 
-from etcdscope.model.incident import Event, Incident
+from etcdscope.model.incident import Event, Incident, warnings_and_critical
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.public.retrospect import at_its_worst
+from etcdscope.model.records import replace
 from etcdscope.store.archive import Archive
 from etcdscope.store.persisted import MEMORY, NAME
 from etcdscope.surfaces.report.availability import (
@@ -18,7 +19,19 @@ from etcdscope.surfaces.report.availability import (
     outages_of,
     read_availability,
 )
-from etcdscope.surfaces.view.chart_data import Drawn, TimeSpan, draw_history
+from etcdscope.surfaces.report.comparison import (
+    PeriodFigures,
+    QuotaDate,
+    read_figures,
+    read_quota_date,
+)
+from etcdscope.surfaces.view.chart_data import (
+    Drawn,
+    TimeSpan,
+    draw_history,
+    in_whole_hours,
+    usual_step,
+)
 from etcdscope.surfaces.view.charts import BY_ID
 
 _NO_LIMIT: Final = -1  # in SQLite
@@ -46,6 +59,7 @@ class DatabaseGrowth:
     seconds: float
     in_use: float | None
     quota_ratio: float | None
+    last_at: float
 
 
 @dataclass(frozen=True)
@@ -59,6 +73,9 @@ class ClusterHistory:
     still_open: tuple[Incident, ...]
     growth: tuple[DatabaseGrowth, ...]
     charts: tuple[Drawn, ...]
+    figures: PeriodFigures | None = None
+    figures_before: PeriodFigures | None = None
+    quota_date: QuotaDate | None = None
 
     def seconds_of(self, incident: Incident) -> float:
         """Return its time within the span; that of an open one up to the last observation."""
@@ -109,8 +126,11 @@ async def read_history(
         outages += outages_of(stored, events, end)
         names = {**stored.names, **names}
 
+    samples_begin = max([await archive.samples_expired_before(key) for key in cluster.keys])
+
     async def drawn(ids: Sequence[str], points: int) -> tuple[Drawn, ...]:
-        grid = TimeSpan(begin, end, (end - begin) / points)
+        step = usual_step(end - begin, points)
+        grid = TimeSpan(begin, end, in_whole_hours(step) if begin < samples_begin else step)
         return await draw_history([BY_ID[one] for one in ids], grid, names, archive, cluster.keys)
 
     return ClusterHistory(
@@ -121,6 +141,27 @@ async def read_history(
         tuple(still_open),
         tuple(_growth(*await drawn(("db-size", "db-in-use", "quota-used"), SIZE_POINTS))),
         tuple(chart for chart in await drawn(charts, CHART_POINTS) if chart.lines),
+    )
+
+
+async def with_trends(
+    archive: Archive, cluster: StoredCluster, history: ClusterHistory
+) -> ClusterHistory:
+    """Add the figures of the period and of the equally long one before it, and the forecast."""
+    begin, end = history.span
+    before = 2 * begin - end, begin
+    earlier = warnings_and_critical(await incidents_of(archive, cluster, before))
+    own = warnings_and_critical(history.incidents)
+    fullest = max(history.growth, key=lambda one: (one.last_at, one.quota_ratio or 0), default=None)
+    date = None
+    if fullest and fullest.quota_ratio and fullest.quota_ratio < 1:
+        sizes = fullest.in_use or fullest.last, fullest.last / fullest.quota_ratio
+        date = await read_quota_date(archive, cluster.keys, min(fullest.last_at, end), *sizes)
+    return replace(
+        history,
+        figures=await read_figures(archive, cluster.keys, history.span, len(own)),
+        figures_before=await read_figures(archive, cluster.keys, before, len(earlier)),
+        quota_date=date,
     )
 
 
@@ -137,4 +178,5 @@ def _growth(sizes: Drawn, in_use: Drawn, quota: Drawn) -> Iterator[DatabaseGrowt
             float(sizes.at[last] - sizes.at[first]),
             latest(in_use, member),
             latest(quota, member),
+            float(sizes.at[last]),
         )

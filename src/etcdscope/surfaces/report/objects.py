@@ -9,6 +9,7 @@ from etcdscope.model.public.contract import IncidentLine, latest_line
 from etcdscope.model.public.json_schemas import schema_of
 from etcdscope.model.public.reshaping import Moment, moment
 from etcdscope.surfaces.report.availability import ServiceState
+from etcdscope.surfaces.report.comparison import PeriodFigures, QuotaDate
 from etcdscope.surfaces.report.history import ClusterHistory
 from etcdscope.surfaces.report.postmortem import Postmortem
 from etcdscope.surfaces.report.short_episodes import ShortFaults, short_faults
@@ -31,6 +32,15 @@ class DatabaseGrowthObject(Struct, frozen=True):
     seconds: float
 
 
+class QuotaDateObject(Struct, frozen=True):
+    """When the quota is full, if the growth of the period's last days goes on."""
+
+    early: Moment
+    likely: Moment
+    late: Moment
+    bytes_per_second: float
+
+
 class TimelineEntryObject(Struct, frozen=True):
     at: Moment
     say: str
@@ -48,6 +58,9 @@ class ClusterHistoryObject(Struct, frozen=True, kw_only=True, omit_defaults=True
     incidents: tuple[IncidentLine, ...]
     databases: tuple[DatabaseGrowthObject, ...]
     short_faults: tuple[ShortFaults, ...] = ()
+    figures: PeriodFigures | None = None
+    figures_before: PeriodFigures | None = None
+    quota_full: QuotaDateObject | None = None
 
 
 class HistoryReportObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -88,10 +101,19 @@ def _cluster(cluster: ClusterHistory) -> ClusterHistoryObject:
         ),
         incidents=tuple(map(latest_line, cluster.incidents)),
         short_faults=short_faults(cluster.incidents),
+        figures=cluster.figures,
+        figures_before=cluster.figures_before,
+        quota_full=_quota_date(cluster.quota_date) if cluster.quota_date else None,
         databases=tuple(
             DatabaseGrowthObject(one.member, int(one.first), int(one.last), one.seconds)
             for one in cluster.growth
         ),
+    )
+
+
+def _quota_date(full: QuotaDate) -> QuotaDateObject:
+    return QuotaDateObject(
+        moment(full.early), moment(full.likely), moment(full.late), full.bytes_per_second
     )
 
 

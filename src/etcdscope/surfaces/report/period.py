@@ -1,7 +1,7 @@
 """The report of a period: availability, incidents by cause, database growth and open risks."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from datetime import tzinfo
 from math import floor
 from typing import Final
@@ -9,9 +9,10 @@ from typing import Final
 from etcdscope.model.episode import DEFAULT_WAITS
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Incident, Step, warnings_and_critical
-from etcdscope.model.text.formatting import elapsed, moment, share, size
+from etcdscope.model.text.formatting import count, duration, elapsed, moment, share, size
 from etcdscope.surfaces.report.availability import Availability, ServiceState
 from etcdscope.surfaces.report.blocks import Block, ChartBlock, HeadingBlock, ListBlock, TableBlock
+from etcdscope.surfaces.report.comparison import PeriodFigures, QuotaDate
 from etcdscope.surfaces.report.history import ClusterHistory, DatabaseGrowth
 from etcdscope.surfaces.report.short_episodes import short_faults
 
@@ -34,8 +35,8 @@ def period_report(clusters: Sequence[ClusterHistory], zone: tzinfo) -> Iterator[
     yield HeadingBlock(1, "etcd report")
     yield f"From {timestamp(begin, zone)} to {timestamp(end, zone)}. Time zone: {zone}."
     if len(clusters) > 1:
-        columns = ("Cluster", "Availability", "Observed", "Incidents", "Still open")
-        yield TableBlock(columns, [_overview(one) for one in clusters])
+        columns = ("Cluster", "Availability", "Observed", "Incidents", "Still open", "Quota full")
+        yield TableBlock(columns, [_overview(one, zone) for one in clusters])
     for cluster in clusters:
         yield HeadingBlock(2, f"Cluster {cluster.name}")
         yield HeadingBlock(3, "Availability")
@@ -47,15 +48,19 @@ def period_report(clusters: Sequence[ClusterHistory], zone: tzinfo) -> Iterator[
             yield HeadingBlock(3, "Database growth")
             sizes = ("Member", "First size", "Last size", "Change", "Per day", "In use", "Of quota")
             yield TableBlock(sizes, [_growth(one) for one in cluster.growth])
+        if cluster.quota_date:
+            yield _forecast(cluster.quota_date, zone)
+        yield from _comparison(cluster)
         yield from (ChartBlock(chart, cluster.span) for chart in cluster.charts)
 
 
-def _overview(cluster: ClusterHistory) -> tuple[str, ...]:
+def _overview(cluster: ClusterHistory, zone: tzinfo) -> tuple[str, ...]:
     observed = cluster.availability.observed_seconds / (cluster.span[1] - cluster.span[0])
     counts = (
         str(len(warnings_and_critical(found))) for found in (cluster.incidents, cluster.still_open)
     )
-    return cluster.name, percent(cluster.availability.ratio), percent(observed), *counts
+    full = _date(cluster.quota_date.likely, zone) if cluster.quota_date else "no forecast"
+    return cluster.name, percent(cluster.availability.ratio), percent(observed), *counts, full
 
 
 def availability_blocks(availability: Availability, zone: tzinfo) -> Iterator[Block]:
@@ -153,17 +158,58 @@ def _risks(cluster: ClusterHistory, zone: tzinfo) -> Iterator[Block]:
         yield ListBlock([Step(f"{i.cause} ({i.severity}): {i.summary}. {i.impact}") for i in risks])
 
 
-def _growth(one: DatabaseGrowth) -> tuple[str, ...]:
-    def signed(octets: float) -> str:
-        return f"{'-' if octets < 0 else '+'}{size(abs(octets))}"
+def _date(at: float, zone: tzinfo) -> str:
+    return f"{moment(at, zone):%Y-%m-%d}"
 
+
+def _forecast(full: QuotaDate, zone: tzinfo) -> str:
+    return (
+        f"In the last {full.days} days the database grew by {size(full.bytes_per_second * DAY)} a"
+        f" day. At this rate it reaches its quota around {_date(full.likely, zone)}"
+        f" ({_date(full.early, zone)} to {_date(full.late, zone)})."
+    )
+
+
+def _comparison(cluster: ClusterHistory) -> Iterator[Block]:
+    if cluster.figures is None:
+        return
+    yield HeadingBlock(3, "Compared with the period before")
+    if cluster.figures_before is None:
+        yield f"The history has no data of the {elapsed(cluster.span[1] - cluster.span[0])} before."
+        return
+    before, now = map(_figures, (cluster.figures_before, cluster.figures))
+    rows = [(name, before[name], now[name]) for name in now]
+    yield TableBlock(("Figure", "Period before", "This period"), rows)
+
+
+def _figures(one: PeriodFigures) -> dict[str, str]:
+    def shown(number: float | None, formatted: Callable[[float], str]) -> str:
+        return "unknown" if number is None else formatted(number)
+
+    return {
+        "Time with data": elapsed(one.seconds_with_data),
+        "Warning and critical incidents": str(one.incidents),
+        "Largest file": shown(one.largest_file_bytes, size),
+        "Largest size in use": shown(one.largest_in_use_bytes, size),
+        "Change of the size in use": shown(one.in_use_change_bytes, _signed),
+        "Usual WAL fsync p99": shown(one.wal_fsync_p99_seconds, duration),
+        "Usual backend commit p99": shown(one.backend_commit_p99_seconds, duration),
+        "Usual commits per second": shown(one.commits_per_second, count),
+    }
+
+
+def _signed(octets: float) -> str:
+    return f"{'-' if octets < 0 else '+'}{size(abs(octets))}"
+
+
+def _growth(one: DatabaseGrowth) -> tuple[str, ...]:
     change = one.last - one.first
     return (
         one.member,
         size(one.first),
         size(one.last),
-        signed(change),
-        signed(change * DAY / one.seconds) if one.seconds >= DAY / 2 else "n/a",
+        _signed(change),
+        _signed(change * DAY / one.seconds) if one.seconds >= DAY / 2 else "n/a",
         "unknown" if one.in_use is None else size(one.in_use),
         "unknown" if one.quota_ratio is None else share(one.quota_ratio, 1),
     )

@@ -9,6 +9,7 @@ import numpy as np
 from etcdscope.diagnose.step import State
 from etcdscope.model.reading import Histogram
 from etcdscope.model.signal import TABLE
+from etcdscope.model.timeseries.hourly import HOUR_SECONDS
 from etcdscope.model.timeseries.window import Window
 from etcdscope.store.charts import Wanted
 from etcdscope.store.chunks import Floats
@@ -30,6 +31,17 @@ class TimeSpan:
     begin: float
     end: float
     step: float
+
+
+def in_whole_hours(step: float) -> float:
+    """Round a step up, so that the chart is read from the hourly summaries."""
+    return ceil(step / HOUR_SECONDS) * HOUR_SECONDS
+
+
+def usual_step(seconds: float, points: int) -> float:
+    """Return the step of a chart over this time. From half an hour on it is whole hours."""
+    step = seconds / points
+    return step if step < HOUR_SECONDS / 2 else in_whole_hours(step)
 
 
 async def draw(

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.facts.database import size_history
+from etcdscope.detect.facts.database import forecast_by_days, is_within_usual_peak, size_history
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import headline_incident
 from etcdscope.model.finding import BlindSpot
@@ -163,7 +163,8 @@ class ClusterPresenter:
             "db_size": largest.db_bytes if largest else None,
             "db_in_use": largest.db_in_use_bytes if largest else None,
             "quota": largest.quota_bytes if largest else None,
-            "quota_full": full and QuotaFullObject(early=full.early, late=full.late),
+            "quota_full": full
+            and QuotaFullObject(early=full.early, likely=full.likely, late=full.late),
             "latency": latency(window) if past else self._cached_latency(window),
             "judged_at": window.now or None,
         }
@@ -217,7 +218,9 @@ def _forecast(window: Window, member: MemberState) -> ForecastObject | None:
         size_history(window, member.id, DB_BYTES),
         size_history(window, member.id, DB_IN_USE_BYTES),
     )
-    ahead = forecast_quota(sizes, used, member.quota_bytes, window.now)
+    usual = is_within_usual_peak(window, member.id)
+    soon = None if usual else forecast_quota(sizes, used, member.quota_bytes, window.now)
+    ahead = soon or forecast_by_days(window, member.id)
     if ahead is None:
         return None
     return ForecastObject(

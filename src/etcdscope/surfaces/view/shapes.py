@@ -42,6 +42,7 @@ class QuotaFullObject(Struct, frozen=True, kw_only=True):
 
     early: float
     late: float
+    likely: float | None = None
 
 
 class ChipObject(Struct, frozen=True, kw_only=True):

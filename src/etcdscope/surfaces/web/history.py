@@ -17,6 +17,7 @@ from etcdscope.model.public.reshaping import reshape
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import format_evidence
+from etcdscope.store.settings import StoreSettings
 from etcdscope.surfaces.view import chart_data, ending, roles, story, time_travel
 from etcdscope.surfaces.view.charts import BY_ID, CHARTS, Chart, limit, of_incident
 from etcdscope.surfaces.view.cluster import ClusterPresenter, incident_lines
@@ -76,11 +77,15 @@ class RangeQuery(SpanQuery, frozen=True, forbid_unknown_fields=True):
 
     step: Annotated[float, Meta(ge=1, le=7 * DAY)] | None = None
 
-    def chart_span(self, now: float) -> chart_data.TimeSpan:
+    def chart_span(self, now: float, *, has_history: bool) -> chart_data.TimeSpan:
         """Return the range of the chart. Errors: Refusal."""
-        begin, end = self.span(now)
-        wanted = self.step or (end - begin) / DEFAULT_POINTS
-        return chart_data.TimeSpan(begin, end, max(wanted, (end - begin) / MAX_POINTS))
+        longest = StoreSettings().summaries_seconds if has_history else MAX_SPAN_SECONDS
+        begin, end = self.span(now, longest)
+        step = self.step or chart_data.usual_step(end - begin, DEFAULT_POINTS)
+        step = max(step, (end - begin) / MAX_POINTS)
+        if has_history and max(now, end) - begin > MAX_SPAN_SECONDS:  # only summaries are that old
+            step = chart_data.in_whole_hours(step)
+        return chart_data.TimeSpan(begin, end, step)
 
 
 class RangesQuery(RangeQuery, frozen=True, forbid_unknown_fields=True):
@@ -163,7 +168,7 @@ class HistoryHandlers:
         query: RangeQuery,
     ) -> tuple[chart_data.Drawn, ...]:
         watched = presenter.watched
-        span = query.chart_span(self.now())
+        span = query.chart_span(self.now(), has_history=watched.archive is not None)
         async with self._exclusive():
             return await chart_data.draw(
                 charts, span, watched.state(), watched.archive, watched.stored_as()

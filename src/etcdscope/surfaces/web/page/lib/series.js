@@ -3,6 +3,8 @@ import { range } from "./ranges.js";
 
 // The agent keeps a value every five seconds.
 const SLOT = 5;
+// Steps of whole hours are read from the hourly summaries, which is much cheaper.
+const HOUR = 3600;
 const POINTS = 300;
 // Slots to load again, since they may have been incomplete.
 const UNSURE_SLOTS = 2;
@@ -25,7 +27,8 @@ export class Series {
 
   /** Loads a time range. */
   async load(from, to) {
-    const step = Math.max(SLOT, Math.ceil((to - from) / POINTS / SLOT) * SLOT);
+    const grain = (to - from) / POINTS < HOUR / 2 ? SLOT : HOUR;
+    const step = Math.max(SLOT, Math.ceil((to - from) / POINTS / grain) * grain);
     const data = await this.#ask(from, to, step);
     const { at, lines, unit, limit, source } = data;
     Object.assign(this, { step, at, lines, unit, limit, source, loaded: true });

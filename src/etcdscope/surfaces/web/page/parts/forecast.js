@@ -29,6 +29,7 @@ export const Forecast = memo(({ past, quota, full, now, say }) => {
       <path class="now" d="M${x(now)} ${PAD.top}V${H - PAD.bottom}" />
       ${full && known(quota) && html`<path class="cone" d="M${x(now)} ${y(last)}L${x(full.early)} ${y(quota)}H${x(Math.min(full.late ?? end, end))}Z" />`}
       ${past.length > 1 && html`<path class="size" d=${`M${past.map(([at, bytes]) => `${x(at).toFixed(1)} ${y(bytes).toFixed(1)}`).join("L")}`} />`}
+      ${x(now) - x(first) > 110 && html`<text class="axis" x=${x(first)} y=${H - 5}>${(now - first > 86_400 ? day : minute)(first)}</text>`}
       <circle class="here" cx=${x(now)} cy=${y(last)} r="3" />
       <text class="axis" x=${x(now)} y=${H - 5} text-anchor="middle">now</text>
       ${full && x(full.early) - x(now) > 44 && html`<text class="axis" x=${Math.min(x(full.early), width - 80)} y=${H - 5} text-anchor="middle">${label(full.early)}</text>`}

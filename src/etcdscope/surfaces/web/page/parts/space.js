@@ -2,12 +2,14 @@
 import { html, memo, useMemo } from "../lib/dom.js";
 import { path } from "../lib/api.js";
 import { now } from "../lib/clock.js";
-import { elapsed, known, moment, size } from "../lib/format.js";
+import { day, elapsed, known, moment, size } from "../lib/format.js";
 import { useEvery, useLoad } from "../lib/load.js";
 import { Bar } from "./bar.js";
 import { Forecast } from "./forecast.js";
 
 const PAST_SECONDS = 6 * 3600;
+// A forecast from a trend of days is drawn after two weeks, by the hour.
+const LONG_PAST_SECONDS = 14 * 86_400;
 // The last minutes are loaded more finely and more often: a database can fill in seconds.
 const RECENT_SECONDS = 900;
 // Below this share of the quota, and without growth, a bar is enough.
@@ -17,7 +19,8 @@ const LEAST_GROWTH = 0.01;
 
 /** `refuses`: the NOSPACE alarm is active. */
 export const Space = memo(({ cluster, at, refuses }) => {
-  const earlier = useSizes(cluster.key, at, PAST_SECONDS, 300, 60);
+  const byDays = cluster.forecast?.looked_back >= 86_400;
+  const earlier = useSizes(cluster.key, at, byDays ? LONG_PAST_SECONDS : PAST_SECONDS, byDays ? 3600 : 300, 60);
   const recent = useSizes(cluster.key, at, RECENT_SECONDS, 5, 10);
   if (!known(cluster.db_size) || !cluster.quota) return null;
   const to = at ?? cluster.judged_at ?? now();
@@ -68,5 +71,5 @@ function outlook({ db_size: whole, quota }, full, points, at) {
 function timeLeft({ early, late }, at) {
   const inDays = early - at >= 2 * 86_400;
   const [first, last] = [early, late].map((time) => (inDays ? Math.round((time - at) / 86_400) : elapsed(time - at)));
-  return `in ${first === last ? `about ${first}` : `${first} to ${last}`}${inDays ? " days" : ""}, by ${moment(late)}`;
+  return `in ${first === last ? `about ${first}` : `${first} to ${last}`}${inDays ? " days" : ""}, by ${inDays ? day(late) : moment(late)}`;
 }

@@ -1,6 +1,6 @@
 // All clusters, the worst first, one row each.
 import { html, memo, useMemo, useState } from "../lib/dom.js";
-import { day, known, millis, plural, short, size, when } from "../lib/format.js";
+import { day, elapsed, known, millis, plural, short, size, when } from "../lib/format.js";
 import { ask, link } from "../lib/route.js";
 import { matchersOfAll, silenceOf, useSilences } from "../lib/silences.js";
 import { useStore } from "../lib/store.js";
@@ -31,6 +31,8 @@ export function View({ query }) {
   const all = [...clusters.values()];
   const labels = useMemo(() => labelled(all), [clusters]);
   const shown = sorted(all.filter((one) => fits(one, text)));
+  const byDays = query.sort === "days";
+  if (byDays) shown.sort(byTimeLeft);
   const { data: silences } = useSilences(all.some((one) => one.headline_incident));
   const silence = (one) => one.headline_incident && silenceOf(silences, one.key, one.headline_incident.id);
   const groups = grouped(shown, query.group);
@@ -46,20 +48,32 @@ export function View({ query }) {
         <select value=${query.group ?? ""} onChange=${(event) => ask({ group: event.target.value }, true)}>
           <option value="">nothing</option>${labels.map((name) => html`<option key=${name} value=${name}>${name}</option>`)}
         </select></label>`}
+      ${(byDays || all.some((one) => one.quota_full)) && html`<label class="group">Sort by
+        <select value=${byDays ? "days" : ""} onChange=${(event) => ask({ sort: event.target.value }, true)}>
+          <option value="">state</option><option value="days">days left</option>
+        </select></label>`}
       <span class="faint tnum" role="status">${shown.length === all.length ? plural(all.length, "cluster") : `${shown.length} of ${all.length}`}</span>
     </div>
     <div class="row fleet-heads" aria-hidden="true"><span></span><span>cluster</span><span>verdict</span><span>quorum</span><span class="wide">leader</span><span>quota usage</span><span>read latency</span><span class="wide last">version</span></div>
     ${!shown.length && html`<${Empty} title="No matching cluster.">Change the filter “${text}”.<//>`}
     ${groups.map(([name, list]) => html`<section key=${name} class="fleet-group" aria-label=${name || "Clusters"}>
       ${name && html`<h2>${name}<span class="faint tnum"> ${list.length}</span></h2>`}
-      <ul class="rows">${byCause(list).map((same) => same.length > 1
+      <ul class="rows">${(byDays ? list.map((one) => [one]) : byCause(list)).map((same) => same.length > 1
         ? html`<${Together} key=${`cause ${same[0].headline_incident.cause}`} clusters=${same} silence=${silence} />`
         : html`<${Row} key=${same[0].key} cluster=${same[0]} silenced=${Boolean(silence(same[0]))} />`)}</ul>
     </section>`)}
   </div>`;
 }
 
-const sorted = (list) => list.sort((a, b) => byLevel(a, b) || (a.margin ?? 0) - (b.margin ?? 0) || a.key.localeCompare(b.key));
+/** When the quota is full, in unix seconds. Agents of earlier releases give only a range. */
+function fullAt({ quota_full: full, headline_incident: incident }) {
+  if (incident?.cause === "quota-exhausted") return 0;
+  return full ? (full.likely ?? full.early) : Number.MAX_VALUE;
+}
+
+const byTimeLeft = (a, b) => fullAt(a) - fullAt(b);
+
+const sorted = (list) => list.sort((a, b) => byLevel(a, b) || (a.margin ?? 0) - (b.margin ?? 0) || byTimeLeft(a, b) || a.key.localeCompare(b.key));
 
 function fits(one, text) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
@@ -154,7 +168,7 @@ const Row = memo(({ cluster, silenced }) => {
     </div>
     <${Pips} cluster=${cluster} small />
     <span class="row-leader tnum">${leader ? html`<span title=${leader.name}>${short(leader.name, 12)}</span> <${Age} since=${cluster.leader_since} />` : html`<span class="faint">no leader</span>`}</span>
-    <span class="row-quota"><${Bar} part=${cluster.db_size} inside=${cluster.db_in_use} whole=${cluster.quota} still what=${`database: ${known(cluster.db_size) ? size(cluster.db_size) : "unknown"} of its quota`} source="Status of the largest member" at=${cluster.judged_at} />${cluster.quota_full ? html`<span class="row-full tnum">${day(cluster.quota_full.early).slice(5)}</span>` : ""}</span>
+    <span class="row-quota"><${Bar} part=${cluster.db_size} inside=${cluster.db_in_use} whole=${cluster.quota} still what=${`database: ${known(cluster.db_size) ? size(cluster.db_size) : "unknown"} of its quota`} source="Status of the largest member" at=${cluster.judged_at} />${cluster.quota_full ? html`<span class="row-full tnum" title=${`The quota is full around ${day(fullAt(cluster))}`}>${elapsed(fullAt(cluster) - cluster.judged_at)} left</span>` : ""}</span>
     <span class="row-latency tnum"><${Spark} values=${cluster.latency} label="Latency of linearizable reads" />${known(latency) ? millis(latency) : "–"}</span>
     <span class="row-version tnum">${cluster.version}</span>
   </li>`;
