@@ -572,3 +572,34 @@ async def test_objects_return_after_all_of_the_registry_was_deleted(tmp_path):
         assert "/registry/deployments/shop/web" in reasons(first, "created")
         assert await contents(plane, paths) == before
         assert await plane.get("/apis/rbac.authorization.k8s.io/v1/clusterroles/cluster-admin")
+
+
+@pytest.mark.parametrize("selection", [(), ("--resource=deployments", "--name=web")])
+async def test_a_paused_deployment_gets_the_pods_that_it_had(plane, selection):
+    name = f"paused-{len(selection)}"
+    core, apps = await create(plane, NAMESPACES, name), f"/apis/apps/v1/namespaces/{name}"
+
+    def with_image(image):
+        pod = {"containers": [{"name": "web", "image": image}]}
+        return {"template": {"metadata": {"labels": LABELS}, "spec": pod}}
+
+    def images(pods):
+        return [one["spec"]["containers"][0]["image"] for one in pods["items"]]
+
+    spec = {"replicas": 2, "selector": {"matchLabels": LABELS}, "strategy": {"type": "Recreate"}}
+    web = await create(plane, f"{apps}/deployments", "web", spec=spec | with_image("old"))
+    await plane.until(f"{core}/pods", lambda pods: images(pods) == ["old"] * 2)
+    await plane.send("PATCH", web, {"spec": with_image("running")})
+    await plane.until(f"{core}/pods", lambda pods: images(pods) == ["running"] * 2)
+    await plane.send("PATCH", web, {"spec": {"paused": True} | with_image("not-rolled-out")})
+    flags = await from_now(plane, "-n", name, *selection)
+    await plane.delete(web)
+    await plane.until(f"{apps}/replicasets", lambda found: not found["items"])
+    await plane.until(f"{core}/pods", lambda pods: not pods["items"])
+
+    result = await undelete(*flags)
+
+    assert result["counts"]["created"] == 3, reasons(result, "created")
+    restored = await plane.until(web, lambda one: one["status"].get("replicas") == 2)
+    assert restored["spec"]["paused"]
+    assert images(await plane.get(f"{core}/pods")) == ["running"] * 2

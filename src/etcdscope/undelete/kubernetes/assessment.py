@@ -4,6 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from etcdscope.model.commands.undelete import KeySelection, KeyState
+from etcdscope.sources.registry.bursts import is_routine
 from etcdscope.sources.registry.selection import CLAIMS, name_of
 from etcdscope.undelete.errors import KeyRejectedError
 from etcdscope.undelete.kubernetes import related
@@ -69,7 +70,8 @@ async def _record_related(
 ) -> list[bytes]:
     """Return the missing dependents, and name the other objects of the same deletion."""
     dependents = set(related.dependents(deleted, out_of_scope, survey.objects.plain_value))
-    companions = set(related.companions(missing, out_of_scope, survey.objects.plain_value))
+    lasting = [key for key in out_of_scope if not is_routine(key)]
+    companions = set(related.companions(missing, lasting, survey.objects.plain_value))
     presence = await survey.present(dependents | companions)
     for key in sorted(dependents & presence.keys()):
         if presence[key].state is KeyState.EXISTS and name_of(key).resource == "secrets":

@@ -96,6 +96,8 @@ class ObjectCreator:
             now = await self.api.find(owner.api_version, owner.kind, metadata.namespace, owner.name)
             if now and now.deletion_timestamp is None:
                 new_uids[owner.uid] = now.uid
+            elif (stored.head.kind, owner.kind) == ("ReplicaSet", "Deployment"):
+                changes.append("It has no owner until a Deployment adopts it.")
             elif (stored.head.kind, owner.kind) != ("PersistentVolumeClaim", "StatefulSet"):
                 # A StatefulSet, which comes after its claims, adopts them by itself.
                 changes.append(f"It no longer refers to its owner, a {owner.kind} that is gone.")

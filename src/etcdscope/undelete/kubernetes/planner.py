@@ -22,6 +22,10 @@ MAX_OWNER_DEPTH: Final = 10
 _TERMINATING: Final = (
     "Its namespace is still Terminating; kubectl describe namespace shows what it waits for."
 )
+_OF_PAUSED_DEPLOYMENT: Final = (
+    "Its Deployment was paused, and creates no ReplicaSet until it is resumed. To create this one,"
+    " name it with --resource and --name."
+)
 _IS_DEPENDENT: Final = "It is not selected, but was deleted together with its owner."
 
 
@@ -69,7 +73,7 @@ class ObjectPlanner:
         except KeyRejectedError as error:
             self.reject(key, str(error))
             return
-        if not is_prerequisite and (why := policy.skipped_by_content(name, stored, self.selection)):
+        if not is_prerequisite and (why := self._skipped_by_content(key, stored)):
             self.ledger.set(key, KeyState.SKIPPED, why)
         elif name.namespace in self.terminating:
             self.reject(key, _TERMINATING)
@@ -82,9 +86,7 @@ class ObjectPlanner:
     def skip_reason(self, key: bytes) -> str:
         """Return why the object would not be created if it were missing, or ""."""
         with suppress(KeyRejectedError):
-            return self._skipped_by_name(key) or policy.skipped_by_content(
-                name_of(key), self.load(key), self.selection
-            )
+            return self._skipped_by_name(key) or self._skipped_by_content(key, self.load(key))
         return ""
 
     def _skipped_by_name(self, key: bytes) -> str:
@@ -100,6 +102,25 @@ class ObjectPlanner:
         if name.resource == "endpoints" and self._service_has_selector(key):
             return policy.RECREATED
         return "" if key in self.retained else policy.skipped_by_name(name, self.selection)
+
+    def _skipped_by_content(self, key: bytes, stored: StoredObject) -> str:
+        reason = policy.skipped_by_content(name_of(key), stored, self.selection)
+        if reason and (deployment := self._paused_deployment(key, stored.head)):
+            # It is decided first, since its key comes first.
+            return "" if deployment in self.heads else _OF_PAUSED_DEPLOYMENT
+        return reason
+
+    def _paused_deployment(self, key: bytes, head: ObjectHead) -> bytes | None:
+        """Return the key of a ReplicaSet's Deployment if that was paused, and so creates none."""
+        if head.type != "apps/v1/ReplicaSet":
+            return None
+        directory = key.replace(b"/replicasets/", b"/deployments/", 1).rpartition(b"/")[0]
+        for owner in head.metadata.owner_references:
+            deployment = directory + b"/" + owner.name.encode(errors="replace")
+            if owner.kind == "Deployment" and deployment in self.old:
+                with suppress(KeyRejectedError):
+                    return deployment if policy.is_paused(self.load(deployment)) else None
+        return None
 
     def _service_has_selector(self, endpoints: bytes) -> bool:
         service = endpoints.replace(b"/services/endpoints/", b"/services/specs/", 1)
@@ -124,12 +145,16 @@ class ObjectPlanner:
         by_name = {name_of(key): key for key in self.heads}
         needed = {one for name in by_name for one in name.prerequisites}
         positions = {key: (policy.stage_of(name_of(key).resource), 0) for key in self.heads}
+        # A paused Deployment would scale up whichever of its ReplicaSets came first, even an old
+        # revision. So it comes after all of them, and adopts them.
+        adopted = {key for key, head in self.heads.items() if self._paused_deployment(key, head)}
+        positions |= {key: (positions[key][0], -1) for key in adopted}
         # A namespace or a CRD does not wait for its owner, which may need it.
         edges = [
             (by_uid[owner.uid], key)
             for name, key in by_name.items()
             for owner in self.heads[key].metadata.owner_references
-            if owner.uid in by_uid and name not in needed
+            if owner.uid in by_uid and name not in needed and key not in adopted
             # A StatefulSet would be faster, and create empty claims.
             if (name.resource, owner.kind) != (CLAIMS, "StatefulSet")
         ]

@@ -77,9 +77,15 @@ def caveat(stored: StoredObject) -> str:
     """Return how the new object will differ from the old one, or ""."""
     if stored.head.type == "v1/Pod" and stored.section("spec").get("ephemeralContainers"):
         return "A new Pod cannot have its ephemeral containers."
+    if is_paused(stored):
+        return "It stays paused, and gets its Pods from its old ReplicaSets."
     if stored.head.kind == "CertificateSigningRequest":
         return "The new request is in your name, and needs a new approval."
     return ""
+
+
+def is_paused(stored: StoredObject) -> bool:
+    return stored.head.type == "apps/v1/Deployment" and bool(stored.section("spec").get("paused"))
 
 
 def is_default_account(head: ObjectHead) -> bool:

@@ -103,6 +103,7 @@ _SCHEMAS: Final[dict[str, Schema]] = {
         2: Field("rules", bytes, repeated=True),
         3: Field("aggregationRule", bytes),
     },
+    "apps/v1/Deployment": {2: Field("spec", {7: Field("paused", int)})},
     "batch/v1/Job": {2: Field("spec", _JOB_SPEC)},
 }
 

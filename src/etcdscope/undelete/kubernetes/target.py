@@ -71,7 +71,9 @@ class KubernetesTarget:
 
         def matches(key: bytes) -> bool:
             is_near = not selection.namespaces or name_of(key).namespace in nearby
-            return is_near and (not is_routine(key) or is_required(key))
+            # A paused Deployment needs its old ReplicaSets.
+            may_be_needed = not is_routine(key) or name_of(key).resource == "replicasets"
+            return is_near and (may_be_needed or is_required(key))
 
         def present(keys: Sequence[bytes]) -> set[bytes]:
             found = compress(keys, contained(existing, keys))
