@@ -53,7 +53,7 @@ async def namespace(plane, name):
     return f"{NAMESPACES}/{name}"
 
 
-async def define(plane, kind, within):
+async def define(plane, kind, within, **more):
     """Create a CRD, and return the path of its objects in a namespace."""
     plural = f"{kind.lower()}s"
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -61,7 +61,7 @@ async def define(plane, kind, within):
         "group": "example.com",
         "scope": "Namespaced",
         "names": {"kind": kind, "plural": plural},
-        "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
+        "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema, **more}],
     }
     await plane.send("POST", CRDS, {"metadata": {"name": f"{plural}.example.com"}, "spec": spec})
     await plane.until(path := f"/apis/example.com/v1/namespaces/{within}/{plural}")
@@ -254,3 +254,31 @@ async def test_the_text_begins_with_the_answer(plane):
 
     assert ran.code == 0, ran.told
     assert ran.out.splitlines()[0].endswith("of the bytes written.")
+
+
+@pytest.mark.parametrize(("field", "attributed"), [(None, 8), ("replicas", 8), ("size", 1)])
+async def test_repeated_scaling_never_counts_for_another_writer(plane, field, attributed):
+    """Without a field it is a Deployment, whose controller writes within the same second."""
+    name = f"scaled-{field}".lower()
+    await namespace(plane, name)
+    if field:
+        scale = {"specReplicasPath": f".spec.{field}", "statusReplicasPath": ".status.replicas"}
+        path = await define(plane, f"By{field}", name, subresources={"scale": scale})
+        content = {"apiVersion": "example.com/v1", "kind": f"By{field}", "spec": {field: 0, "a": 1}}
+    else:
+        path, labels = f"/apis/apps/v1/namespaces/{name}/deployments", {"app": "web"}
+        pod = {
+            "metadata": {"labels": labels},
+            "spec": {"containers": [{"name": "a", "image": "a"}]},
+        }
+        content = {"spec": {"replicas": 0, "selector": {"matchLabels": labels}, "template": pod}}
+    before = await revision_of(plane.lab)
+    await plane.send("POST", f"{path}?fieldManager=helm", {"metadata": {"name": "web"}} | content)
+
+    for number in range(8):
+        patch = {"spec": {"replicas": 1 + number % 2}}
+        await plane.send("PATCH", f"{path}/web/scale?fieldManager=autoscaler", patch)
+
+    found = await changes("-n", name, f"--from-revision={before}", *flags_of(plane.lab))
+    writes = {row.get("writer"): row["writes"] for row in found["rows"]}
+    assert (writes["autoscaler"], writes["helm"]) == (attributed, 1)

@@ -1,6 +1,7 @@
 """What the metadata of a stored Kubernetes object says about the write that stored it."""
 
 import sys
+from collections.abc import Iterable
 from datetime import datetime
 from functools import cache
 from typing import Any, Final, NamedTuple
@@ -29,11 +30,16 @@ _MESSAGES: Final = {
         ("fields", 7, "bytes", False),
     ],
     "Time": [("seconds", 1, "int64", False)],
+    # Every built-in kind that has the subresource scale begins its spec with the replicas.
+    "ScaledEnvelope": [("raw", 2, "ScaledObject", False)],
+    "ScaledObject": [("spec", 2, "ScaledSpec", False)],
+    "ScaledSpec": [("replicas", 1, "int64", False)],
 }
 # Helm labels the record of a release before it deletes anything. These are entries of that map.
 _HELM: Final = b"\n\x05owner\x12\x04helm"
 _UNINSTALLING: Final = (b"\n\x06status\x12\x0cuninstalling", b"\n\x06status\x12\x0buninstalled")
 _MAX_MANAGER_CHARS: Final = 128  # the API server's own limit
+_ONLY_REPLICAS: Final = b'{"f:spec":{"f:replicas":{}}}'
 
 # An entry of managedFields: the name of the manager, its time, and the size of its set of fields.
 Manager = tuple[str, float, int]
@@ -43,12 +49,14 @@ class WriteMarks(NamedTuple):
     """``not_before``: the latest time that the API server put into the object; 0 if unknown.
 
     ``is_uninstalling``: the object is the record of a Helm release that is being uninstalled.
+    ``replicas``: spec.replicas, if that is all that the entries without a time own.
     """
 
     not_before: float = 0.0
     is_terminating: bool = False
     is_uninstalling: bool = False
     managers: tuple[Manager, ...] = ()
+    replicas: int | None = None
 
 
 class _ManagedFields(msgspec.Struct):
@@ -68,19 +76,43 @@ class _Object(msgspec.Struct):
     metadata: _Metadata
 
 
+class _ScaledSpec(msgspec.Struct):
+    replicas: int | None = None
+
+
+class _ScaledObject(msgspec.Struct):
+    spec: _ScaledSpec
+
+
 def marks_of(value: bytes, *, with_managers: bool = False) -> WriteMarks:
     """A value that is encrypted, or is not an object, has no marks."""
     try:
         match envelopes.detect_encoding(value):
             case envelopes.PROTOBUF:
-                metadata = _envelope().FromString(value[4:]).raw.metadata
-                return _of_protobuf(metadata, with_managers=with_managers)
+                metadata = _message("Envelope").FromString(value[4:]).raw.metadata
+                marks = _of_protobuf(metadata, with_managers=with_managers)
+                if _was_scaled(marks, (entry.fields for entry in metadata.managed_fields)):
+                    spec = _message("ScaledEnvelope").FromString(value[4:]).raw.spec
+                    return marks._replace(replicas=spec.replicas)
+                return marks
             case envelopes.JSON:
                 metadata = msgspec.json.decode(value, type=_Object).metadata
-                return _of_json(metadata, with_managers=with_managers)
+                marks = _of_json(metadata, with_managers=with_managers)
+                if _was_scaled(marks, (bytes(e.fields) for e in metadata.managed_fields or ())):
+                    spec = msgspec.json.decode(value, type=_ScaledObject).spec
+                    return marks._replace(replicas=spec.replicas)
+                return marks
     except (DecodeError, ValueError, OverflowError, RecursionError):
         pass
     return WriteMarks()
+
+
+def _was_scaled(marks: WriteMarks, fields: Iterable[bytes]) -> bool:
+    """Return whether there are entries without a time, and they own only the replicas."""
+    if all(at for _, at, _ in marks.managers):
+        return False
+    entries = zip(marks.managers, fields, strict=True)
+    return all(owned.endswith(_ONLY_REPLICAS) for (_, at, _), owned in entries if not at)
 
 
 def _of_protobuf(metadata: Any, *, with_managers: bool) -> WriteMarks:  # noqa: ANN401
@@ -114,7 +146,7 @@ def _name(manager: str) -> str:
 
 
 @cache
-def _envelope() -> Any:  # noqa: ANN401
+def _message(type_name: str) -> Any:  # noqa: ANN401
     field = descriptor_pb2.FieldDescriptorProto
     scalars = {"int64": field.TYPE_INT64, "bytes": field.TYPE_BYTES}
     file = descriptor_pb2.FileDescriptorProto(name="marks.proto")
@@ -130,4 +162,4 @@ def _envelope() -> Any:  # noqa: ANN401
             )
     pool = descriptor_pool.DescriptorPool()
     pool.Add(file)
-    return message_factory.GetMessageClass(pool.FindMessageTypeByName("Envelope"))
+    return message_factory.GetMessageClass(pool.FindMessageTypeByName(type_name))

@@ -55,7 +55,8 @@ def writer_of(write: KeyChange, previous: KeyChange | None, now: float, stamped_
 
     The API server sets the time of a manager's entry in managedFields when that manager adds or
     changes a field. It does not when fields are only removed, an object is marked for deletion, or
-    a pod is bound. The newest entry can therefore belong to an earlier write.
+    a pod is bound. The newest entry can therefore belong to an earlier write. The entry for the
+    subresource scale has no time at all, so only the replicas show that its manager wrote again.
 
     ``now``: the newest time in all objects up to this write.
     ``stamped_at``: what that was when the key's entries last changed.
@@ -63,13 +64,17 @@ def writer_of(write: KeyChange, previous: KeyChange | None, now: float, stamped_
     marks = write.marks
     if not marks.managers:
         return ""
+    undated = {name for name, at, _ in marks.managers if not at}
     if previous is None:
         is_new = write.version == 1
-        return _newest(marks, marks.not_before if is_new else now)
+        return "" if undated else _newest(marks, marks.not_before if is_new else now)
     before = previous.marks.managers
     if marks.managers != before:
         return _changed(marks.managers, before)
-    if now - stamped_at > _SAME_MOMENT_SECONDS or write.key.startswith(_PODS):
+    if marks.replicas != previous.marks.replicas:
+        return _only(undated)
+    may_be_undated = bool(undated) and marks.replicas is None
+    if may_be_undated or now - stamped_at > _SAME_MOMENT_SECONDS or write.key.startswith(_PODS):
         return ""
     return _newest(marks, marks.not_before)
 
