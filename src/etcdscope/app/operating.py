@@ -25,6 +25,7 @@ from etcdscope.operations.executor import (
     Planner,
     StillFullError,
 )
+from etcdscope.operations.local_files import with_local_files
 from etcdscope.operations.member_names import find_member
 from etcdscope.operations.ok_to_stop import wait_until_ok
 from etcdscope.runbooks.caveats import unchecked, write_outage
@@ -33,6 +34,7 @@ from etcdscope.runbooks.leadership import plan_leader_move
 from etcdscope.runbooks.preconditions import Readiness, evaluate, fills_quota
 from etcdscope.runbooks.space import filled_by_live_data, plan_defragmentation, sufficient_quota
 from etcdscope.runtime.clock import SystemClock
+from etcdscope.runtime.threads import in_thread
 
 if TYPE_CHECKING:
     from etcdscope.diagnose.step import State
@@ -68,7 +70,11 @@ async def ok_to_stop(
 ) -> OperationResult:
     clock = SystemClock()
     async with open_session(settings, clock) as session:
-        result = await wait_until_ok(member, session.observe, clock, wait, waiting)
+
+        async def observe() -> ClusterState:
+            return await in_thread(partial(with_local_files, await session.observe()))
+
+        result = await wait_until_ok(member, observe, clock, wait, waiting)
     return replace(result, summary=with_rule(result.summary))
 
 

@@ -1,9 +1,6 @@
 """The members to audit, as the monitor knows them."""
 
-import socket
-import time
 from collections.abc import Mapping, Sequence
-from ipaddress import ip_address
 from typing import Final
 
 from msgspec import Struct
@@ -14,10 +11,8 @@ from etcdscope.model.records import replace
 from etcdscope.model.signal import VERSION
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.kubernetes import ETCD
-from etcdscope.sources.procfs.files import Files
+from etcdscope.sources.procfs.by_url import process_at
 from etcdscope.sources.procfs.matches import ProcessMatcher
-from etcdscope.sources.procfs.sockets import unmap_ipv4
-from etcdscope.sources.tcp_probe import advertised_port
 
 # A member that answered within so many seconds can be audited, even if it is slow.
 RECENT: Final = 30.0
@@ -66,12 +61,5 @@ def with_local_pids(targets: Sequence[AuditTarget]) -> list[AuditTarget]:
 
 
 def _pid(matcher: ProcessMatcher, url: str) -> int:
-    if (port := advertised_port(url)) is None:
-        return 0
-    try:
-        resolved = socket.getaddrinfo(port.host, None, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError):
-        return 0
-    addresses = (unmap_ipv4(ip_address(to[0])) for *_, to in resolved)
-    matches = (matcher.find(Files(), one, port.port, time.time()) for one in addresses)
-    return next((match.pid for match in matches if match), 0)
+    process = process_at(matcher, url)
+    return process.pid if process else 0

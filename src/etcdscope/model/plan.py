@@ -37,6 +37,7 @@ class MemberFacts(Struct, frozen=True, kw_only=True):
     defragmenting: bool | None = None
     sending_snapshot: bool | None = None
     hash_differs: bool = False  # its hash differs from that of a majority of the voters
+    db_deleted: bool | None = None  # it runs, but its database file is gone
     slow_disk: bool | None = None
     incidents: tuple[str, ...] = ()  # causes of its open warnings and critical incidents
     term: int | None = None

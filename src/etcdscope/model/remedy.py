@@ -16,6 +16,7 @@ class Procedure(StrEnum):
     SHRINK = "shrink"  # compact and defragment while clients still write
     COMPACT = "compact"
     DEFRAGMENT = "defragment"
+    DEFRAGMENT_MEMBER = "defragment-member"  # even if it has no free pages
     DISARM = "disarm"  # NOSPACE
     DISARM_CORRUPT = "disarm-corrupt"
     SAVE_SNAPSHOT = "save-snapshot"

@@ -398,6 +398,7 @@ NET_DROPS = _host(COUNTER, "net_drops")
 LEFTOVER_BYTES = _host(BYTES, "leftover_bytes", by="kind")
 LEFTOVER_FILES = _host(NUMBER, "leftover_files", by="kind")
 DATA_MISSING = _host(FLAG, "data_missing")
+DB_FILE_DELETED = _host(FLAG, "db_file_deleted")
 
 # --- registry: counts of the key space -----------------------------------------------------------
 _registry = partial(declare, SourceName.REGISTRY, keep=8100.0)

@@ -38,6 +38,12 @@ async def wait_until_ok(
 
 
 def may_stop(cluster: ClusterState, member: MemberFacts) -> OperationResult:
+    if deleted := sorted(one.label for one in cluster.members if one.db_deleted):
+        summary = (
+            f"Do not stop {member.label}. The database file of {join_with_and(deleted)} was"
+            " deleted, and exists only while etcd runs. etcdscope check prints the repair."
+        )
+        return OperationResult(OperationStatus.REFUSED, summary, cluster)
     found = all_of(evaluate(needed, cluster, member) for needed in _REQUIRED)
     if not found.holds:
         status = OperationStatus.UNKNOWN if found.holds is None else OperationStatus.REFUSED

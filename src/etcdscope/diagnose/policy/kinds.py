@@ -10,7 +10,7 @@ from etcdscope.model.incident import Incident
 _ALARMS: Final = frozenset({"alarm-corrupt", "quota-exhausted"})
 _LOST_DATA: Final = frozenset({
     "keys-deleted", "namespace-deleted", "crd-deleted",
-    "wal-corrupt", "backend-corrupt", "raft-state-rolled-back",
+    "wal-corrupt", "backend-corrupt", "raft-state-rolled-back", "db-file-deleted",
     "revision-rewound", "identity-changed", "forced-single-voter",
 })  # fmt: skip
 # None of these ends by itself, and a compaction or the next backup can make the damage final.

@@ -4,9 +4,17 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from threading import Lock
 
 from etcdscope.model.reading import Observation
-from etcdscope.model.signal import HOST_UNREADABLE, HOST_VIEW, PROC_PID, PROC_STATE, QUOTA_BYTES
+from etcdscope.model.signal import (
+    DB_FILE_DELETED,
+    HOST_UNREADABLE,
+    HOST_VIEW,
+    PROC_PID,
+    PROC_STATE,
+    QUOTA_BYTES,
+)
 from etcdscope.sources.procfs.cgroup import cgroup_observations
 from etcdscope.sources.procfs.command import configured_quota
+from etcdscope.sources.procfs.database_file import is_database_deleted
 from etcdscope.sources.procfs.files import Files
 from etcdscope.sources.procfs.machine import (
     Disk,
@@ -71,6 +79,8 @@ class LocalProcesses:
             yield from network_observations(files, match.pid)
             if quota := self._quota(files, match.pid):
                 yield Observation(QUOTA_BYTES, quota)
+            if (deleted := is_database_deleted(files, match.pid, match.place)) is not None:
+                yield Observation(DB_FILE_DELETED, float(deleted))
             if not match.place.data:
                 files.denied.add(DIRECTORY)
         else:

@@ -1,0 +1,52 @@
+"""A real member whose database file was deleted is not healthy, and must not be stopped."""
+
+import asyncio
+import shlex
+import shutil
+
+import pytest
+from bench.operations import flags_of
+from tests.e2e.commands import run
+
+from etcdscope.model.plan import ClusterState, MemberFacts
+from etcdscope.operations.local_files import with_local_files
+from etcdscope_lab.cluster import Lab, LabSpec
+from etcdscope_lab.gateway import encoded
+from etcdscope_lab.programs import find
+
+pytestmark = pytest.mark.etcd
+
+
+def is_deleted(member):
+    cluster = ClusterState(members=(MemberFacts(endpoint=member.client_url),))
+    return with_local_files(cluster).members[0].db_deleted
+
+
+async def test_nothing_may_be_stopped_until_a_defragmentation_has_written_the_file(tmp_path):
+    async with Lab.start(LabSpec(members=3, version="3.5", network="loopback")) as lab:
+        first, second, third = lab.members
+        await lab.call("kv/put", key=encoded(b"/kept"), value=encoded(b"a value that is kept"))
+        (database := second.data_dir / "member/snap/db").unlink()
+
+        for name in (second.name, first.name):
+            refused = await run("ok-to-stop", name, "--json", *flags_of(lab))
+            assert refused.code == 2, refused.told
+            assert f"The database file of {second.name} was deleted" in refused.json["summary"]
+        checked = await run("check", "--json", *flags_of(lab))
+        (incident,) = (i for i in checked.json["incidents"] if i["cause"] == "db-file-deleted")
+        assert (checked.code, incident["subject"]["member"]) == (2, second.name)
+
+        etcdctl = await asyncio.to_thread(find, "etcdctl", "3.5")
+        for command in (one.get("run", "") for one in incident["runbook"]):
+            if command.startswith("etcdctl "):
+                script = shlex.join(map(str, etcdctl.argv)) + command.removeprefix("etcdctl")
+                step = await asyncio.create_subprocess_shell(script, cwd=tmp_path)
+                assert await step.wait() == 0
+        (snapshot,) = tmp_path.glob("rescued*")
+        for file in (snapshot, database):
+            assert b"a value that is kept" in file.read_bytes()
+        assert (await run("ok-to-stop", second.name, "--wait=1m", *flags_of(lab))).code == 0
+
+        (first.data_dir / "member/snap/db").rename(first.data_dir / "moved")
+        shutil.rmtree(third.data_dir)
+        assert [is_deleted(one) for one in lab.members] == [True, False, True]
