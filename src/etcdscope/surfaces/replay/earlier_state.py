@@ -56,7 +56,7 @@ async def earlier_state(stored: ClusterEvaluations, at: float) -> list[Reading]:
 
 async def _lasting_readings(stored: ClusterEvaluations, at: float) -> list[Reading]:
     """Return the run's last reading of each kind from those sources, in order of arrival."""
-    latest: dict[tuple[SourceName, str, Hashable], Reading] = {}
+    latest: dict[tuple[SourceName, str, str, Hashable], Reading] = {}
     async for evaluation in stored.between(at - _SEARCHED_SECONDS, at, sources=_LASTING_SOURCES):
         if starts_a_run(evaluation):
             latest.clear()
@@ -64,7 +64,7 @@ async def _lasting_readings(stored: ClusterEvaluations, at: float) -> list[Readi
             latest = {kind: one for kind, one in latest.items() if kind[:2] not in dropped}
         for reading in map(_without_start_signals, evaluation.readings):
             signals = frozenset(one.signal for one in reading.observations)
-            kind = reading.source, reading.endpoint, signals
+            kind = reading.source, reading.endpoint, reading.member, signals
             latest.pop(kind, None)
             latest[kind] = reading
     return [*latest.values()]
