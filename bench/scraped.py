@@ -40,12 +40,13 @@ from tests.monitoring_stacks.stores import (
 from bench.process_usage import cpu_seconds, resident_mb
 from etcdscope.cli.process.gc_tuning import collect
 from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import FLEET_IDLE_INTERVAL_SECONDS, State
+from etcdscope.diagnose.step import State
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.signal import BACKEND_COMMIT, SCRAPED, SERVER_ID, SERVER_VERSION, WAL_FSYNC
 from etcdscope.monitoring.scraped import ScrapedEngine
 from etcdscope.prometheus.client import PrometheusAccess, PrometheusClient
+from etcdscope.scheduling.profile import FLEET
 from etcdscope.sources.prometheus.discovery import TargetDiscovery
 from etcdscope.sources.prometheus.history import PrometheusHistory
 from etcdscope.sources.prometheus.live import WARM_UP_SECONDS, Poller
@@ -183,8 +184,9 @@ async def judge(url: str, database: int, begin: float, seconds: float) -> Sequen
             ScrapedEngine(
                 one,
                 poller.spans(one),
-                State(DETECTORS, name=one.name, idle_interval=FLEET_IDLE_INTERVAL_SECONDS),
+                State(DETECTORS, name=one.name),
                 deliver,
+                profile=lambda: FLEET,
             )
             for one in clusters
         ]

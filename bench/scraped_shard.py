@@ -23,9 +23,10 @@ from bench.process_usage import cpu_seconds, resident_mb
 from bench.scraped import INTERVAL, Body, named
 from etcdscope.cli.process.gc_tuning import collect
 from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import FLEET_IDLE_INTERVAL_SECONDS, State
+from etcdscope.diagnose.step import State
 from etcdscope.monitoring.scraped import ScrapedEngine
 from etcdscope.prometheus.client import PrometheusAccess, PrometheusClient
+from etcdscope.scheduling.profile import FLEET
 from etcdscope.sources.prometheus.discovery import TargetDiscovery
 from etcdscope.sources.prometheus.history import PrometheusHistory
 from etcdscope.sources.prometheus.live import WARM_UP_SECONDS, Poller
@@ -68,8 +69,11 @@ async def monitor(url: str, store: int, own: range, begin: int) -> list[float]:
             discovery, clusters, lambda name, _: name in names, discovered_at=begin
         )
         poller = Poller(PrometheusHistory(client), roster, clock, timeout=3600.0)
-        start = State(DETECTORS, idle_interval=FLEET_IDLE_INTERVAL_SECONDS)
-        engines = [ScrapedEngine(c, poller.spans(c), start, lambda *_: None) for c in clusters]
+        start = State(DETECTORS)
+        engines = [
+            ScrapedEngine(c, poller.spans(c), start, lambda *_: None, profile=lambda: FLEET)
+            for c in clusters
+        ]
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(engine.run()) for engine in engines]
             tasks.append(group.create_task(poller.run()))

@@ -6,8 +6,7 @@ from pathlib import Path
 from bench.faults.facts import Trial
 from bench.faults.observer import NAME, TOLD, notice
 from bench.watcher import Line
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State, step
+from etcdscope.app.replaying import Replayer
 from etcdscope.model.public.contract import line
 from etcdscope.model.records import replace
 from etcdscope.store.recording import open_recording
@@ -20,9 +19,9 @@ def judged_again(trial: Trial, recordings: Path) -> Trial:
     """
     if not trial.recording:
         return trial
-    state, lines = State(DETECTORS), list[Line]()
+    replayer, lines = Replayer({}), list[Line]()
     for evaluation in open_recording(recordings / trial.recording):
-        state, events = step(state, evaluation.readings, evaluation.now)
+        events = replayer.evaluate(evaluation)
         lines += (Line(event.at, json.loads(line(event))) for event in events)
     notices = tuple(notice(one) for one in lines if one.event in TOLD)
     ours = replace(trial.observers[NAME], notices=notices)

@@ -30,7 +30,7 @@ SEEDS = range(8)
 
 
 def states(evaluations, detectors):
-    state = State(detectors, idle_interval=0.0)
+    state = State(detectors)
     for now, readings in evaluations:
         state, _ = step(state, readings, now)
         yield state
@@ -82,7 +82,7 @@ def test_an_outage_is_never_healthy_even_if_no_detector_finds_it(name):
 
     for seed in SEEDS:
         for state in states(damaged(evaluations, Random(f"{name}/{seed}")), ()):
-            if state.verdict_at in outage:
-                at = f"seed {seed}, after {state.verdict_at - evaluations[0][0]:.1f} s"
+            if state.window.now in outage:
+                at = f"seed {seed}, after {state.window.now - evaluations[0][0]:.1f} s"
                 assert state.verdict.level is not Level.OK, at
                 assert "Healthy" not in state.verdict.sentence, at

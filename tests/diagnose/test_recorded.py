@@ -8,8 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import State, step
+from etcdscope.app.replaying import Replayer
 from etcdscope.model.finding import Evidence, Severity
 from etcdscope.store.recording import open_recording
 
@@ -107,26 +106,28 @@ def _fits_its_unit(evidence: Evidence) -> bool:
 @pytest.mark.exhaustive_sampled
 @pytest.mark.parametrize("name", PAGES)
 def test_one_trouble_pages_once_with_its_cause(name: str) -> None:
-    state = State(DETECTORS)
+    replayer = Replayer({})
     causes: dict[str, list[str]] = {}
     for evaluation in open_recording(RECORDED / f"{name}.recording"):
-        state, events = step(state, evaluation.readings, evaluation.now)
+        events = replayer.evaluate(evaluation)
         for event in events:
             if event.incident and event.incident.severity > Severity.INFO:
                 causes.setdefault(event.incident.id, []).append(event.incident.cause)
                 assert [e for e in event.incident.evidence if not _fits_its_unit(e)] == []
 
-    assert state.window.members
+    assert replayer.state.window.members
     assert [" ".join(dict.fromkeys(one)) for one in causes.values()] == PAGES[name]
 
 
 @pytest.mark.replay
 def test_an_incident_of_leaders_that_freeze_in_turn_reports_the_elections():
-    state, pages = State(DETECTORS), []
+    replayer, pages = Replayer({}), []
     for evaluation in open_recording(RECORDED / "leaders-freeze-in-turn.recording"):
-        state, events = step(state, evaluation.readings, evaluation.now)
+        events = replayer.evaluate(evaluation)
         pages += [e.incident for e in events if e.incident and e.incident.severity > Severity.INFO]
 
     assert {(page.id, page.cause) for page in pages} == {(pages[0].id, "member-frozen")}
     assert pages[-1].summary.startswith("Leadership keeps changing")
-    assert state.incidents[0].summary.startswith("Leadership keeps changing (4 elections).")
+    assert replayer.state.incidents[0].summary.startswith(
+        "Leadership keeps changing (4 elections)."
+    )

@@ -1,68 +1,59 @@
 """The one step of judgement: pure, and never at a loss."""
 
-from collections.abc import Callable, Iterator, Sequence
-from itertools import pairwise
+from collections.abc import Iterator, Sequence
 from unittest.mock import patch
 
 import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
+from tests.scheduling.stepping import stepped
 from tests.simulation.run import readings_of
 from tests.simulation.scenario import ScenarioEvent, parse
 from tests.virtual_time import T0
 
 from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.detector import Detector, detector
+from etcdscope.detect.detector import detector
 from etcdscope.diagnose.lifecycle.state import RESTORED_HOLD_SECONDS
-from etcdscope.diagnose.polling import TRIGGER_LIFETIME_SECONDS
 from etcdscope.diagnose.step import (
     BLIND_SPOT_DELAY_SECONDS,
-    IDLE_INTERVAL_SECONDS,
-    STABLE_INTERVAL_SECONDS,
     State,
     step,
 )
 from etcdscope.model.cluster import Alarm, Member, MemberList
 from etcdscope.model.finding import Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Event, EventKind, Step
-from etcdscope.model.reading import Failure, Histogram, Observation, Reading, Value
+from etcdscope.model.reading import Failure, Histogram, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     CURRENT_REVISION,
-    DB_BYTES,
-    LEADER,
     MEMBER_LIST,
-    STATUS_ERRORS,
     TABLE,
     Kind,
     Signal,
 )
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
-from etcdscope.monitoring.engine import TICK_SECONDS
 from etcdscope.runbooks.incidents import fit_to
+from etcdscope.scheduling.profile import SINGLE
 
 Sweeps = Sequence[tuple[float, tuple[Reading, ...]]]
 
 
 def swept(*events: ScenarioEvent, seconds: float) -> Sweeps:
     """Return the agent's readings of three members with these events, in ticks of equal length."""
-    end = seconds + STABLE_INTERVAL_SECONDS  # readings are recorded only with their evaluation
+    end = seconds + SINGLE.detector_interval  # readings are recorded only with their evaluation
     scenario = replace(parse(f"cluster m1 m2 m3 leader=m1\n{end}s end"), events=events)
     with patch("etcdscope.app.watching.HeartbeatSource", lambda _: None):  # as if it were shown
         polled = readings_of(scenario)
     readings = sorted(polled, key=lambda reading: reading.ended)
-    ticks = (T0 + TICK_SECONDS * (number + 1) for number in range(round(seconds / TICK_SECONDS)))
-    return [(t, tuple(r for r in readings if t - TICK_SECONDS <= r.ended < t)) for t in ticks]
+    ticks = (T0 + SINGLE.tick * (number + 1) for number in range(round(seconds / SINGLE.tick)))
+    return [(t, tuple(r for r in readings if t - SINGLE.tick <= r.ended < t)) for t in ticks]
 
 
-def run(state: State, evaluations: Sweeps) -> tuple[State, list[Event]]:
-    effects: list[Event] = []
-    for now, readings in evaluations:
-        state, seen = step(state, readings, now)
-        effects += seen
-    return state, effects
+def run(state: State, evaluations: Sweeps, profile=SINGLE) -> tuple[State, list[Event]]:
+    results = list(stepped(state, evaluations, profile))
+    return results[-1].state, [event for result in results for event in result.events]
 
 
 def kinds(effects: Sequence[Event], *wanted: EventKind) -> list[tuple[EventKind, float]]:
@@ -95,155 +86,6 @@ def test_no_data_is_no_finding() -> None:
     assert effects == []
     assert state.verdict is not None
     assert state.verdict.level == "unknown"
-    assert not state.fast_polling
-
-
-# --- how often detectors run ---------------------------------------------------------------------
-
-
-def counted(
-    seconds: float, *events: ScenarioEvent, detectors: Sequence[Detector] = ()
-) -> list[float]:
-    """Return when detectors ran, in seconds from the begin."""
-    at: list[float] = []
-
-    @detector("counting")
-    def counting(window: Window, limits: Limits) -> Iterator[Finding]:
-        """Count."""
-        at.append(round(window.now - T0, 2))
-        yield from ()
-
-    run(State((counting, *detectors)), swept(*events, seconds=seconds))
-    return at
-
-
-def test_detectors_of_a_calm_cluster_run_when_metrics_have_come() -> None:
-    ran = [at for at in counted(40) if at > 20.0]
-
-    assert len(ran) == 8
-    assert all(at % 5.0 < 2.0 for at in ran)
-
-
-def test_verdict_is_renewed_every_second_while_detectors_rest() -> None:
-    state, indexes = State(DETECTORS), {}
-    for now, readings in swept(seconds=25):
-        state, _ = step(state, readings, now)
-        if state.verdict and now > T0 + 15:
-            indexes[state.verdict_at] = state.verdict.members[0].committed_index
-
-    assert all(b - a <= 1.0 for a, b in pairwise(indexes))
-    assert len(set(indexes.values())) >= 5  # Status is polled every two seconds
-
-
-def test_detectors_run_at_every_tick_after_a_failed_poll_and_then_less_often() -> None:
-    ran = [at for at in counted(40, ScenarioEvent(10.1, "m2", "killed")) if at > 10.25]
-
-    assert ran[:8] == [round(10.5 + i * TICK_SECONDS, 2) for i in range(8)]
-    assert all(b - a <= 1.0 for a, b in pairwise(ran))
-    assert len([at for at in ran if at > 30]) <= 12
-
-
-def test_state_change_is_evaluated_at_once_and_new_numbers_are_not() -> None:
-    def brings(signal: Signal, *values: Value) -> list[float]:
-        """Return at which ticks a verdict was made, if those after the first bring these values."""
-        state, ran = State(DETECTORS), []
-        for i, value in enumerate(values):
-            seen = (Observation(signal, value),)
-            state, _ = step(
-                state, [Reading(SourceName.STATUS, "", T0 + i / 4, 0, "a1", seen)], T0 + i / 4
-            )
-            ran += [i / 4] if state.verdict_at == T0 + i / 4 else []
-        return ran
-
-    assert brings(DB_BYTES, 1.0, 2.0, 3.0, 4.0, 5.0, 6.0) == [0.0, 1.0]
-    assert brings(LEADER, "a1", "a1", "b2", "b2", "b2", "b2") == [0.0, 0.5]
-    assert brings(STATUS_ERRORS, (), (), (), ("alarm:NOSPACE",), ()) == [0.0, 0.75, 1.0]
-
-
-@pytest.mark.replay
-@pytest.mark.parametrize(
-    "event",
-    [
-        pytest.param(ScenarioEvent(10.1, "m1", "killed"), id="the leader dies"),
-        pytest.param(ScenarioEvent(10.1, "m2", "killed"), id="a follower dies"),
-        pytest.param(ScenarioEvent(10.1, "m1", "frozen"), id="the leader freezes"),
-        pytest.param(ScenarioEvent(10.1, "m2", "isolated"), id="a follower is cut off"),
-    ],
-)
-def test_idle_interval_does_not_delay_hard_faults(event: ScenarioEvent) -> None:
-    evaluations = swept(event, seconds=20)
-
-    resting, always = (
-        run(State(DETECTORS, idle_interval=rest), evaluations)[1]
-        for rest in (IDLE_INTERVAL_SECONDS, 0.0)
-    )
-
-    opened = kinds(always, EventKind.OPENED)
-    assert opened
-    assert kinds(resting, EventKind.OPENED) == opened
-
-
-# --- zoom ----------------------------------------------------------------------------------------
-
-
-def fast_interval(
-    severity: Callable[[float], Severity], *, seconds: int, every: int = 1
-) -> list[int]:
-    """Return in which seconds zoom was asked for, of a finding with that severity then."""
-
-    @detector("standing")
-    def standing(window: Window, limits: Limits) -> Iterator[Finding]:
-        """Accuse."""
-        yield Finding(Subject.member("a1"), severity(window.now - T0), "it is so")
-
-    state, asked = State((standing,)), []
-    for second in range(0, seconds, every):
-        state, _ = step(state, [], T0 + second)
-        asked += [second] if state.fast_polling else []
-    return asked
-
-
-def test_fast_polling_ends_after_ten_minutes() -> None:
-    asked = fast_interval(lambda _: Severity.WARNING, seconds=700)
-
-    assert asked == list(range(round(TRIGGER_LIFETIME_SECONDS)))
-
-
-def test_fast_polling_restarts_if_severity_rises() -> None:
-    def worse(at: float) -> Severity:
-        return Severity.WARNING if at < 2000 else Severity.CRITICAL
-
-    asked = fast_interval(worse, seconds=4000, every=10)
-
-    assert asked == [
-        *range(0, round(TRIGGER_LIFETIME_SECONDS), 10),
-        *range(2000, 2000 + round(TRIGGER_LIFETIME_SECONDS), 10),
-    ]
-
-
-def test_info_does_not_trigger_fast_polling() -> None:
-    assert fast_interval(lambda _: Severity.INFO, seconds=10) == []
-
-
-def test_fast_polling_ends_for_a_member_that_stays_down_and_restarts_at_the_next_failure() -> None:
-    def looked(at: float, *failing: str) -> list[Reading]:
-        return [
-            Reading.failed(SourceName.STATUS, e, at, Failure.REFUSED)
-            if e in failing
-            else Reading(SourceName.STATUS, e, at)
-            for e in ("http://m1:2379", "http://m2:2379", "http://m3:2379")
-        ]
-
-    state, asked = State(()), []
-    for second in range(0, 3000, 10):
-        gone = ("http://m2:2379", *(("http://m3:2379",) if second >= 2000 else ()))
-        state, _ = step(state, looked(T0 + second, *gone), T0 + second)
-        asked += [second] if state.fast_polling else []
-
-    assert asked == [
-        *range(0, round(TRIGGER_LIFETIME_SECONDS), 10),
-        *range(2000, 2000 + round(TRIGGER_LIFETIME_SECONDS), 10),
-    ]
 
 
 def test_verdict_is_reported_at_the_start_and_when_it_changes() -> None:

@@ -34,15 +34,13 @@ from etcdscope.model.signal import (
     SINK_FAILING,
 )
 from etcdscope.model.source import SourceName
-from etcdscope.monitoring.engine import (
-    OVERDUE_SECONDS,
-    RECHECK_DUPLICATES_SECONDS,
-    REPOLL_SECONDS,
-    TICK_SECONDS,
-    Engine,
-)
-from etcdscope.scheduling.guarded_poll import TIMEOUT_GRACE_SECONDS
-from etcdscope.scheduling.pacing import APPLY_SECONDS
+from etcdscope.monitoring.endpoints import RECHECK_DUPLICATES_SECONDS
+from etcdscope.monitoring.engine import Engine
+from etcdscope.monitoring.guarded_poll import TIMEOUT_GRACE_SECONDS
+from etcdscope.scheduling.evaluations import REPOLL_SECONDS
+from etcdscope.scheduling.polls import APPLY_SECONDS
+from etcdscope.scheduling.profile import CHECK, SINGLE, Profile
+from etcdscope.scheduling.state import OVERDUE_SECONDS
 
 HALF_A_SECOND = Schedule(interval=0.5, timeout=1.0)
 M1, M2 = "http://m1:2379", "http://m2:2379"
@@ -83,7 +81,7 @@ class Watch:
         given: Sequence[str] = (M1,),
         left: Callable[[str], Awaitable[None]] | None = None,
         shown: bool = True,
-        tick: float = TICK_SECONDS,
+        profile: Profile = SINGLE,
     ) -> None:
         self.clock = VirtualClock()
         self.evaluations: list[Evaluation] = []
@@ -92,8 +90,8 @@ class Watch:
         self.auxiliary: dict[str, Source] = {}
         self.engine = Engine(
             clock=self.clock,
-            state=State(DETECTORS) if tick == TICK_SECONDS else State(DETECTORS, idle_interval=0.0),
-            tick=tick,
+            state=State(DETECTORS),
+            profile=lambda: profile,
             sources=sources,
             given=given,
             deliver=self.deliver,
@@ -480,7 +478,7 @@ def test_polls_follow_the_member_list() -> None:
     _run(watching, (3.0, remove), (8.1, None))
     there = source.times(M2)
 
-    assert there[0] == pytest.approx(TICK_SECONDS + REPOLL_SECONDS)
+    assert there[0] == pytest.approx(SINGLE.tick + REPOLL_SECONDS)
     assert there[-1] < 4.0
     assert ("status", M2) not in watching.engine.state.window.targets
     assert source.times(M1)[-1] == 8.0
@@ -567,7 +565,7 @@ def test_check_does_not_evaluate_while_first_polls_are_running(
     takes: float, evaluations: int
 ) -> None:
     status = Fake(gives=listed("a1"), takes=0.005)
-    watching = Watch(status, Fake(SourceName.METRICS, takes=takes), tick=0.01)
+    watching = Watch(status, Fake(SourceName.METRICS, takes=takes), profile=CHECK)
     complete: list[bool] = []
 
     _run(watching, (takes + 0.06, lambda: complete.append(watching.engine.complete)))
@@ -586,8 +584,8 @@ def test_auxiliary_sources_are_polled_while_they_exist() -> None:
     _run(watching, (1.0, begin), (3.0, watching.auxiliary.clear), (5.0, None))
 
     assert {where for _, where in log.looked} == {"log:m1"}
-    assert log.looked[0][0] == pytest.approx(1.0, abs=TICK_SECONDS)
-    assert log.looked[-1][0] == pytest.approx(3.0, abs=TICK_SECONDS)
+    assert log.looked[0][0] == pytest.approx(1.0, abs=SINGLE.tick)
+    assert log.looked[-1][0] == pytest.approx(3.0, abs=SINGLE.tick)
     assert ("logs", "log:m1") not in watching.engine.state.window.targets
     assert "log:m1" not in watching.engine.state.window.endpoints
 
@@ -641,7 +639,7 @@ def test_replay_emits_the_same_events() -> None:
     _run(watching, (3.0, fail), (8.0, None))
     state, effects = State(DETECTORS), list[Event]()
     for evaluation in watching.evaluations:
-        state, told = step(state, evaluation.readings, evaluation.now)
+        state, told = step(state, evaluation.readings, evaluation.now, evaluation.scope)
         effects += told
 
     assert watching.effects

@@ -34,6 +34,7 @@ from etcdscope.monitoring.fleet import (
     ClusterWatcher,
     SharedParts,
 )
+from etcdscope.scheduling.profile import SINGLE
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.outbox import Outbox
 from etcdscope.store.history import History
@@ -74,7 +75,12 @@ def opened(
         if isinstance(life, Exception):
             raise life
         engine = Engine(
-            clock=clock, state=State(DETECTORS), sources=(), given=(), deliver=deliver, tick=1.0
+            clock=clock,
+            state=State(DETECTORS),
+            sources=(),
+            given=(),
+            deliver=deliver,
+            profile=lambda: replace(SINGLE, tick=1.0),
         )
         life(engine, deliver)
         yield engine
@@ -338,7 +344,7 @@ async def test_clusters_with_the_same_id_have_histories_of_their_own(tmp_path: P
         def life(engine: Engine, _: Deliver) -> None:
             known = replace(alike.window.persisted, revision=HighWaterMark(revision, BEGAN))
             window = replace(alike.window, persisted=known)
-            engine.state = replace(alike, window=window, fast_polling=True)
+            engine.state = replace(alike, window=window)
 
         return life
 

@@ -31,7 +31,7 @@ NO_EXPORTER = Reading.failed(SourceName.HOST, URL, NOW, Failure.REFUSED, "refuse
 
 
 def after(*readings):
-    state = State((), idle_interval=0.0)
+    state = State(())
     for number, reading in enumerate(readings, 1):
         state, _ = step(state, [reading], NOW + number / 10)
     return state

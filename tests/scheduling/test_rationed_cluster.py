@@ -9,7 +9,7 @@ from tests.virtual_time import T0
 
 from etcdscope.model.finding import SELF, Severity
 from etcdscope.model.source import SourceName
-from etcdscope.scheduling.guarded_poll import MAX_EXTENSION_SECONDS
+from etcdscope.monitoring.guarded_poll import MAX_EXTENSION_SECONDS
 
 pytestmark = pytest.mark.replay
 

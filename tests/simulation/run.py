@@ -8,17 +8,18 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from logging.handlers import BufferingHandler
+from math import inf
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.simulation.agent import Agent, Process, Shown
+from tests.simulation.agent import NAME, Agent, Process, Shown
 from tests.simulation.machine import virtual_machine
 from tests.simulation.scenario import Scenario
 from tests.simulation.truth import Truth
 from tests.simulation.world import World
 from tests.virtual_time import T0, VirtualLoop
 
-from etcdscope.app.replaying import replay
+from etcdscope.app.replaying import Replayer, replay
 from etcdscope.diagnose.step import State
 from etcdscope.model.incident import Event
 from etcdscope.model.reading import Reading
@@ -43,7 +44,7 @@ class Run:
     ``notifications``: of a receiver without waits. ``chat``: of one with the default policy.
     ``errors``: what the agent logged as an error.
     ``past``: what the history shows for some moments. ``replayed``: the events of each process's
-    recording. Both are filled only if the run was reviewed.
+    recording, or in a fleet of the history. Both are filled only if the run was reviewed.
     """
 
     scenario: Scenario
@@ -80,7 +81,7 @@ def run_scenario(scenario: Scenario, *, review: bool = False, until: Until | Non
         )
         if review:
             runner.run(_look_back(run, agent))
-            runner.run(_replay(run))
+            runner.run(_replay(run, agent))
     return run
 
 
@@ -160,11 +161,21 @@ async def _look_back(run: Run, agent: Agent) -> None:
                 )
 
 
-async def _replay(run: Run) -> None:
+async def _replay(run: Run, agent: Agent) -> None:
+    if not run.processes[0].recording:
+        run.replayed.append((Process(0.0, None, run.events), await _replay_history(agent)))
+        return
     for process in run.processes:
-        if process.recording:
-            run.replayed.append((process, events := []))
-            await replay(process.recording, lambda new, _, events=events: events.extend(new))
+        run.replayed.append((process, events := []))
+        await replay(process.recording, lambda new, _, events=events: events.extend(new))
+
+
+async def _replay_history(agent: Agent) -> list[Event]:
+    replayer, events = Replayer(), []
+    async with Archive.open(agent.data_dir) as archive:
+        async for evaluation in archive.evaluations(NAME, 0.0, inf):
+            events += replayer.evaluate(evaluation)
+    return events
 
 
 @contextmanager

@@ -14,13 +14,13 @@ from tests.simulation.http_client import SimHttpClient
 from tests.simulation.world import World
 from tests.virtual_time import T0
 
-from etcdscope.diagnose.polling import without_own_delay
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model import signal
 from etcdscope.model.protocols import KeepsConnections, Schedule, Source
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
+from etcdscope.monitoring.own_lag import without_own_delay
 from etcdscope.sources.host import HostSource
 from etcdscope.sources.pages import fetch_page
 from etcdscope.sources.poll import Poll

@@ -46,6 +46,7 @@ from etcdscope.model.source import DEFAULT_SCRAPE_SECONDS, FAST_POLL_SOURCES, So
 from etcdscope.model.timeseries.window import Window
 from etcdscope.monitoring.engine import Engine
 from etcdscope.runtime.clock import SystemClock
+from etcdscope.scheduling.profile import CHECK
 
 # `check` polls a troubled cluster for at most so many seconds.
 TIMEOUT = 5.0
@@ -63,8 +64,6 @@ HASHES_TIMEOUT = 20.0
 AWAITED_TIMEOUT = 15.0
 # On a machine that lacks CPU it may take so much longer.
 MOST_DELAY = 10.0
-# Where nothing is wrong it does not wait for anything but the answers.
-CHECK_TICK = 0.01
 # Beside a longer response time the delay by our own start does not matter.
 TIMED_AGAIN = 0.05
 # An evaluation that began within this time is not repeated for the verdict.
@@ -107,8 +106,7 @@ async def check(
         settings,
         clock,
         publish,
-        tick=CHECK_TICK,
-        idle_interval=0.0,
+        profile=lambda: CHECK,
         liveness=False,
         hashes=observe > 0,
         logs=logs,
@@ -200,10 +198,10 @@ async def _run_until_sure(
     running = asyncio.create_task(engine.run())
     try:
         while not running.done() and engine.connecting:  # the user has raised the timeouts
-            await clock.sleep(CHECK_TICK)
+            await clock.sleep(CHECK.tick)
             began, late = clock.now(), clock.late()
         while not running.done() and not finished():
-            await clock.sleep(CHECK_TICK / 2)
+            await clock.sleep(CHECK.tick / 2)
         if running.done():
             await running
         if clock.now() - engine.state.window.now > RECENT:

@@ -18,6 +18,8 @@ from etcdscope.monitoring.engine import Deliver
 from etcdscope.monitoring.fleet import RunningEngine
 from etcdscope.monitoring.scraped import ScrapedEngine
 from etcdscope.scheduling.process_budget import ProcessBudget
+from etcdscope.scheduling.profile import SINGLE, Profile
+from etcdscope.scheduling.state import ClusterSchedule
 from etcdscope.sources.prometheus.live import Poller
 
 log = logging.getLogger(__name__)
@@ -40,8 +42,9 @@ class ScrapedOpener:
         start: State,
         own: Callable[[], Iterable[Observation]],
         budget: ProcessBudget | None = None,
+        profile: Callable[[], Profile] = lambda: SINGLE,
     ) -> None:
-        self._budget = budget
+        self._budget, self._profile = budget, profile
         self._name, self._direct = name, direct
         self._poller = poller
         self._clock = clock
@@ -50,7 +53,7 @@ class ScrapedOpener:
         self._polls = False
         self._troubled = self._tried = float("-inf")
 
-    def switches(self, state: State) -> bool:
+    def switches(self, state: State, schedule: ClusterSchedule) -> bool:
         """Take the newest state; return whether direct polling begins or ends."""
         if self._direct is None:
             return False
@@ -59,7 +62,7 @@ class ScrapedOpener:
         faults = [
             i for i in warnings_and_critical(state.incidents) if i.cause != cluster_unobserved.id
         ]
-        if state.fast_polling or faults:
+        if schedule.activity.triggered or faults:
             self._troubled = now
         since = now - self._troubled
         self._polls = since < CALM if polled else not since and now > self._tried + TRIES_AGAIN
@@ -75,6 +78,7 @@ class ScrapedOpener:
                 self._direct,
                 self._clock,
                 deliver,
+                profile=self._profile,
                 own=self._own,
                 start=self._start,
                 members=members,
@@ -85,7 +89,7 @@ class ScrapedOpener:
             return
         cluster = self._poller.cluster(self._name)
         spans = self._poller.spans(cluster)
-        yield ScrapedEngine(cluster, spans, self._start, deliver, self._own)
+        yield ScrapedEngine(cluster, spans, self._start, deliver, self._own, self._profile)
 
     async def _answers(self, direct: Settings) -> bool:
         """Return whether a member answers. Otherwise the scrapes have to do."""

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector
-from etcdscope.diagnose.step import IDLE_INTERVAL_SECONDS, State
+from etcdscope.diagnose.step import State
 from etcdscope.model.acceptance import AcceptedCauses
 from etcdscope.model.finding import Limits, NextTest
 from etcdscope.runbooks.incidents import fit_to
@@ -15,7 +15,6 @@ def initial_state(
     *,
     name: str = "unknown",
     detectors: tuple[Detector, ...] = DETECTORS,
-    idle_interval: float = IDLE_INTERVAL_SECONDS,
     accepted: AcceptedCauses | None = None,
 ) -> State:
     """Return an empty state with the reference lookups that the pure core cannot import."""
@@ -23,7 +22,6 @@ def initial_state(
         detectors,
         limits,
         name=name,
-        idle_interval=idle_interval,
         accepted=accepted or AcceptedCauses(),
         fit_to=fit_to,
         find_test=_find_test,

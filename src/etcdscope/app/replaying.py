@@ -5,6 +5,7 @@ from pathlib import Path
 
 from etcdscope.app.initial_state import initial_state
 from etcdscope.diagnose.step import State, step
+from etcdscope.model.evaluation import Criteria, EvaluationScope
 from etcdscope.model.finding import Limits
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.protocols import Evaluation
@@ -12,7 +13,10 @@ from etcdscope.model.records import replace
 from etcdscope.model.runs import starts_a_run
 from etcdscope.model.signal import RESUMED
 from etcdscope.model.source import SourceName
+from etcdscope.monitoring.criteria import with_criteria
 from etcdscope.monitoring.fleet import Publish
+from etcdscope.scheduling.scheduled_step import scheduled_step
+from etcdscope.scheduling.state import ClusterSchedule
 
 
 class Replayer:
@@ -20,17 +24,35 @@ class Replayer:
 
     def __init__(self, limits: Mapping[str, Limits] | None = None) -> None:
         self._limits = limits
+        self._criteria: Criteria | None = None
+        self._schedule = ClusterSchedule()
         self.state = initial_state(limits or {})
 
     def evaluate(self, evaluation: Evaluation) -> list[Event]:
-        state = self.state
+        readings, now, scope = evaluation.readings, evaluation.now, evaluation.scope
         # Under Prometheus, a new run evaluates the last minutes again.
-        if starts_a_run(evaluation) or evaluation.now < state.window.now:
-            state = initial_state(state.limits)
-        if evaluation.criteria and self._limits is None:
-            state = replace(state, limits=evaluation.criteria.limits)
-        self.state, events = step(_resumed(state, evaluation), evaluation.readings, evaluation.now)
+        if starts_a_run(evaluation) or now < self.state.window.now:
+            self._restart(scope)
+        self._configure(evaluation.criteria)
+        state = _resumed(self.state, evaluation)
+        if scope and self._limits is None:
+            self.state, events = step(state, readings, now, scope)
+        else:  # other thresholds need detectors that the agent may have skipped
+            self._schedule, self.state, _, events = scheduled_step(
+                self._schedule, state, readings, now, scope.dropped if scope else ()
+            )
         return events
+
+    def _restart(self, scope: EvaluationScope | None) -> None:
+        blind = self.state.blind if scope and scope.keeps_blind_spots else {}
+        self.state = replace(initial_state(self._limits or {}), blind=blind)
+        self._schedule, self._criteria = ClusterSchedule(), None
+
+    def _configure(self, criteria: Criteria | None) -> None:
+        if criteria and criteria != self._criteria:
+            self._criteria = criteria
+            limits = criteria.limits if self._limits is None else self._limits
+            self.state = with_criteria(self.state, replace(criteria, limits=limits))
 
 
 async def replay(path: Path, publish: Publish, limits: Mapping[str, Limits] | None = None) -> str:

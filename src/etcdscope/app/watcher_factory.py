@@ -19,7 +19,7 @@ from etcdscope.app.storage import (
 )
 from etcdscope.app.watching import open_engine
 from etcdscope.detect.catalog import DETECTORS
-from etcdscope.diagnose.step import FLEET_IDLE_INTERVAL_SECONDS, IDLE_INTERVAL_SECONDS, State
+from etcdscope.diagnose.step import State
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.reading import Observation
 from etcdscope.monitoring.engine import Deliver
@@ -31,6 +31,7 @@ from etcdscope.monitoring.fleet import (
     SharedParts,
 )
 from etcdscope.scheduling.process_budget import ProcessBudget
+from etcdscope.scheduling.profile import FEW_CLUSTERS, FLEET, SINGLE, Profile
 from etcdscope.sources.baseline import BaselineSource
 from etcdscope.store.keyspace_counts import KeyspaceCounts
 from etcdscope.store.locations import EtcdLocations
@@ -48,7 +49,6 @@ Troubled = Callable[[str, str], None]
 # Detectors about the agent itself run with one cluster only.
 _OF_THE_AGENT = ("monitor-starved", "monitor-paused")
 _OF_CLUSTERS = tuple(d for d in DETECTORS if d.id not in _OF_THE_AGENT)
-FEW_CLUSTERS = 10
 # To count a cluster's keys takes several percent of a core, and all clusters are due together.
 COUNTS_AT_ONCE = 2
 
@@ -106,7 +106,14 @@ class WatcherFactory:
         scraped = None
         if self.poller:
             scraped = ScrapedOpener(
-                start.name, one.direct, self.poller, shared.clock, start, own, self.budget
+                start.name,
+                one.direct,
+                self.poller,
+                shared.clock,
+                start,
+                own,
+                self.budget,
+                self._profile,
             )
 
         def opened(
@@ -119,6 +126,7 @@ class WatcherFactory:
                 one,
                 shared.clock,
                 deliver,
+                profile=self._profile,
                 own=own,
                 changes=self.settings.registry,
                 logs=logs,
@@ -189,10 +197,10 @@ class WatcherFactory:
             accepted=one.accepted,
             detectors=DETECTORS if self._is_first(one) else _OF_CLUSTERS,
             name=one.name or UNKNOWN,
-            idle_interval=FLEET_IDLE_INTERVAL_SECONDS
-            if len(self._names) > FEW_CLUSTERS
-            else IDLE_INTERVAL_SECONDS,
         )
+
+    def _profile(self) -> Profile:
+        return FLEET if len(self._names) > FEW_CLUSTERS else SINGLE
 
     def _is_first(self, one: Settings) -> bool:
         """Return whether the agent's own health is reported with this cluster."""

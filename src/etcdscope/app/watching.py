@@ -20,7 +20,7 @@ from etcdscope.detect.facts.hashes import under_corrupt_alarm
 from etcdscope.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS
 from etcdscope.detect.families.database.deletions import keys_deleted
 from etcdscope.detect.families.links.advertised import urls_to_probe
-from etcdscope.diagnose.step import IDLE_INTERVAL_SECONDS, State
+from etcdscope.diagnose.step import State
 from etcdscope.etcd.clients import POLL_DEADLINE_SECONDS, Clients
 from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.settings import Access
@@ -31,10 +31,11 @@ from etcdscope.model.signal import PLACE
 from etcdscope.model.source import FLEET_SCRAPE_SECONDS
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT
-from etcdscope.monitoring.engine import TICK_SECONDS, Deliver, Engine
+from etcdscope.monitoring.engine import Deliver, Engine
 from etcdscope.runbooks.connection import DirectConnection, DiscoveredConnection
 from etcdscope.runbooks.incidents import fit_to
 from etcdscope.scheduling.process_budget import ProcessBudget
+from etcdscope.scheduling.profile import FLEET, SINGLE, Profile
 from etcdscope.sources.alarms import AlarmsSource
 from etcdscope.sources.certificates import CertificatesSource
 from etcdscope.sources.deletions import DeletionSource
@@ -71,8 +72,7 @@ async def open_engine(
     clock: LoopClock,
     deliver: Deliver,
     *,
-    tick: float = TICK_SECONDS,
-    idle_interval: float = IDLE_INTERVAL_SECONDS,
+    profile: Callable[[], Profile] = lambda: SINGLE,
     liveness: bool = True,
     hashes: bool = True,
     changes: bool = False,
@@ -101,16 +101,15 @@ async def open_engine(
         clients = route.clients(given, members=members)
         stack.push_async_callback(clients.aclose)
         counted = await counting(clients) if counting else None
-        start = start or initial_state(
-            settings.limits, accepted=settings.accepted, idle_interval=idle_interval
-        )
+        start = start or initial_state(settings.limits, accepted=settings.accepted)
         start = _repeating_connection(start, settings, route)
+        in_fleet = profile() is FLEET
         phase = next(_PHASES) % 1.0 * FLEET_SCRAPE_SECONDS
         sources = await open_sources(
-            settings, route, clients, window, stack, liveness=liveness, in_fleet=start.in_fleet
+            settings, route, clients, window, stack, liveness=liveness, in_fleet=in_fleet
         )
         sources += (
-            _hashes(route, clients, clock, window, phase, always=hashes, in_fleet=start.in_fleet),
+            _hashes(route, clients, clock, window, phase, always=hashes, in_fleet=in_fleet),
         )
         auxiliary = _auxiliary(settings, route, logs, counted, window, stack, liveness=liveness)
         deletions = DeletionSource(
@@ -130,7 +129,7 @@ async def open_engine(
             sources=sources,
             given=given,
             deliver=deliver,
-            tick=tick,
+            profile=profile,
             agent_observations=own,
             close_endpoint=clients.leave,
             shown=shown,

@@ -1,6 +1,7 @@
 """One evaluation: readings in, events out. Live watching, ``check`` and replays all use it."""
 
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import partial
 from math import inf
 
@@ -18,6 +19,7 @@ from etcdscope.detect.facts.voters import voters
 from etcdscope.detect.families.agent.unseen import cluster_unobserved
 from etcdscope.detect.scrape_catalog import scrape_detectors
 from etcdscope.diagnose.accepting import mark_accepted
+from etcdscope.diagnose.anomalies import anomalies
 from etcdscope.diagnose.causes import LOSSY
 from etcdscope.diagnose.description import Context, render_plain_steps
 from etcdscope.diagnose.endings import with_endings
@@ -32,19 +34,10 @@ from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.load import with_load
 from etcdscope.diagnose.persist import persist
 from etcdscope.diagnose.placeholders import placeholder_values
-from etcdscope.diagnose.polling import (
-    TRIGGER_LIFETIME_SECONDS,
-    falls_silent_at,
-    has_new_scrape,
-    needs_evaluation,
-    state_changed,
-    triggers,
-)
 from etcdscope.diagnose.ranking import FindTest, no_test
 from etcdscope.diagnose.runner import run_detectors
 from etcdscope.diagnose.triage import (
     is_unexplained,
-    needs_peer_metrics,
     run_affected_detectors,
     with_rationing_noted,
 )
@@ -57,7 +50,8 @@ from etcdscope.diagnose.verdict import (
 )
 from etcdscope.model.acceptance import AcceptedCauses
 from etcdscope.model.cluster import tolerance
-from etcdscope.model.finding import SELF, BlindSpot, Finding, Limits, Severity, Subject
+from etcdscope.model.evaluation import Depth, EvaluationScope, TargetKey
+from etcdscope.model.finding import BlindSpot, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import (
     DetectionResult,
     Event,
@@ -71,7 +65,6 @@ from etcdscope.model.persisted import PersistedState
 from etcdscope.model.reading import Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import PERSISTED
-from etcdscope.model.source import FLEET_SCRAPE_SECONDS
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
 
@@ -84,18 +77,9 @@ FIRST_VERDICT_SECONDS = 2.0
 UNKNOWN_GRACE_SECONDS = 6.0
 # A blind spot is reported once it has lasted this long.
 BLIND_SPOT_DELAY_SECONDS = 2.0
-# Without a state change the verdict is renewed once a second, less a margin for early ticks.
-IDLE_INTERVAL_SECONDS = 0.9
-# The idle interval of an agent that monitors many clusters.
-FLEET_IDLE_INTERVAL_SECONDS = 2.4
-# In a stable cluster, the detectors run after each scrape, and at least this often.
-STABLE_INTERVAL_SECONDS = 5.5
-FLEET_STABLE_INTERVAL_SECONDS = FLEET_SCRAPE_SECONDS + 0.5
-# A cluster counts as stable once its triggers and findings have not changed for this long.
-STABLE_AFTER_SECONDS = 10.0
-# During a fault, evaluations pause for this fraction of the time since the last change, which
-# bounds the relative detection delay.
-BACKOFF_RATIO = 0.1
+# A bad vital sign beside an anomaly waits this long for the incident that explains it.
+BAD_SIGN_GRACE_SECONDS = 60.0
+FULL_SCOPE = EvaluationScope()
 
 # Renders a runbook for the cluster in a window, given the values of its placeholders.
 ClusterRunbookRenderer = Callable[[Window, tuple[Step, ...], Mapping[str, str]], tuple[Step, ...]]
@@ -107,20 +91,10 @@ class State(Struct, frozen=True):
     """The state of one cluster that is kept between evaluations.
 
     ``name``: the cluster's name until its id is known.
-    ``idle_interval``: the seconds between two verdicts while nothing changes.
-    ``verdict_at``: the time of the last verdict.
-    ``detectors_ran_at``: when the detectors last ran.
-    ``changed_at``: when a trigger, finding or blind spot last appeared or disappeared.
-    ``triggers``: the reasons for fast polling, with their start times.
-    ``fast_polling``: whether any trigger has not expired yet.
+    ``bad_sign_since``: since when a vital sign is bad although no incident needs attention.
     ``fit_to``: adapts runbooks to the platform on which etcd runs.
     ``polled_at``: when Prometheus was last polled. The window lags behind this time if scrapes are
         infrequent or arrive late.
-    ``rationed``: the process budget denies fast polling, so only the affected detectors run between
-        two full evaluations.
-    ``in_triage``: it is rationed, and no incident names a member that has just stopped responding.
-        Only the detectors of availability run, and the full evaluation follows.
-    ``unexplained`` and ``needs_peer_metrics``: see ``triage.py``.
     """
 
     detectors: tuple[Detector, ...]
@@ -132,33 +106,12 @@ class State(Struct, frozen=True):
     verdict: Verdict | None = None
     reported: Verdict | None = None
     name: str = "unknown"
-    idle_interval: float = IDLE_INTERVAL_SECONDS
-    verdict_at: float = float("-inf")
-    detectors_ran_at: float = float("-inf")
-    changed_at: float = float("-inf")
+    bad_sign_since: float = inf
     context: Context = field(default_factory=lambda: Context("unknown", {}, {}))
-    triggers: Mapping[Hashable, float] = field(default_factory=dict)
-    fast_polling: bool = False
     fit_to: ClusterRunbookRenderer = lambda _, steps, values: render_plain_steps(steps, values)
     find_test: FindTest = no_test  # looks up how to distinguish two causes
     polled_at: float = 0.0
-    rationed: bool = False
-    rationed_since: float = inf
-    in_triage: bool = False
-    fully_evaluated_at: float = float("-inf")
-    findings_changed_at: float = float("-inf")
-    unexplained: bool = False
-    needs_peer_metrics: bool = False
     accepted: AcceptedCauses = field(default_factory=AcceptedCauses)
-
-    @property
-    def in_fleet(self) -> bool:
-        return self.idle_interval > IDLE_INTERVAL_SECONDS
-
-    @property
-    def detector_interval(self) -> float:
-        """Return the most seconds between two runs of all detectors: a little over one scrape."""
-        return FLEET_STABLE_INTERVAL_SECONDS if self.in_fleet else STABLE_INTERVAL_SECONDS
 
     @property
     def evaluated_at(self) -> float:
@@ -175,16 +128,12 @@ class State(Struct, frozen=True):
             )
         )
 
-    def is_stable(self, now: float) -> bool:
-        """Return whether the cluster is stable, so that routine readings need no detector run."""
-        changed_at = self.findings_changed_at if self.in_fleet else self.changed_at
-        return (
-            self.idle_interval > 0
-            and self.reported is not None
-            and not self.fast_polling
-            and now - changed_at >= STABLE_AFTER_SECONDS
-            and now - self.detectors_ran_at < self.detector_interval
-        )
+    def without_targets(self, dropped: Collection[TargetKey]) -> "State":
+        """Return the state without the health of targets that are no longer polled."""
+        if not dropped:
+            return self
+        targets = {key: one for key, one in self.window.targets.items() if key not in dropped}
+        return replace(self, window=replace(self.window, targets=targets))
 
     def resumed(self, incidents: Sequence[Incident], now: float) -> "State":
         """Return the state with the open and the recently closed incidents of the previous run."""
@@ -204,54 +153,48 @@ class State(Struct, frozen=True):
         )
 
 
-def step(state: State, readings: Sequence[Reading], now: float) -> tuple[State, list[Event]]:
+def step(
+    state: State, readings: Sequence[Reading], now: float, scope: EvaluationScope = FULL_SCOPE
+) -> tuple[State, list[Event]]:
     """Evaluate once. The function is pure: the same inputs always give the same outputs.
 
     ``readings`` are all readings since the last step, in order of arrival. ``now`` is a Unix time.
     """
-    window = slide(state.window, readings, now)
-    changed = state_changed(state.window, readings) or now > falls_silent_at(state.window)
-    changed = changed or state.rationed  # then the engine decides how often to evaluate
-    if not changed and now - state.verdict_at < _pause(state, now):
-        return replace(state, window=window), []
+    with advanced(state, readings, now, scope.dropped) as window:
+        return diagnose(state, window, readings, scope)
+
+
+@contextmanager
+def advanced(
+    state: State, readings: Sequence[Reading], now: float, dropped: Collection[TargetKey]
+) -> Iterator[Window]:
+    """Yield the window with the new readings. Within the block it computes each fact only once."""
     memo: dict[Hashable, object] = {}
-    cached = replace(window, memo=memo)
     try:
-        if not changed and _can_skip_detectors(state, cached):
-            current = verdict(cached, state.incidents, state.limits)
-            return replace(state, window=window, verdict=current, verdict_at=now), []
-        persisted = persist(_restored_state(readings) or window.persisted, cached)
-        since = _unknown_since(state, cached)
-        grace = updated_grace(cached, state.tracking, state.limits)
-        updated = replace(cached, persisted=persisted, unknown_since=since, grace=grace)
-        return _evaluate(state, updated)
+        yield replace(slide(state.without_targets(dropped).window, readings, now), memo=memo)
     finally:
         memo.clear()  # breaks the reference cycle between the memo and its cached windows
 
 
-def _unknown_since(state: State, window: Window) -> float | None:
+def diagnose(
+    state: State, window: Window, readings: Sequence[Reading], scope: EvaluationScope
+) -> tuple[State, list[Event]]:
+    """Do the rest of ``step``, for a caller that needs the window to choose the scope."""
+    if not scope.depth.runs_detectors:
+        if scope.depth is Depth.VERDICT:
+            state = replace(state, verdict=verdict(window, state.incidents, state.limits))
+        return replace(state, window=replace(window, memo=None)), []
+    persisted = persist(_restored_state(readings) or window.persisted, window)
+    since = unknown_since(state, window)
+    grace = updated_grace(window, state.tracking, state.limits)
+    updated = replace(window, persisted=persisted, unknown_since=since, grace=grace)
+    return _evaluate(state, updated, scope)
+
+
+def unknown_since(state: State, window: Window) -> float | None:
     if not is_unobserved(window, state.incidents):
         return None
     return window.now if window.unknown_since is None else window.unknown_since
-
-
-def _pause(state: State, now: float) -> float:
-    """Return the seconds from one verdict to the next, unless a state changes."""
-    if not state.fast_polling:
-        return state.idle_interval
-    return min(BACKOFF_RATIO * (now - state.changed_at), state.idle_interval, IDLE_INTERVAL_SECONDS)
-
-
-def _can_skip_detectors(state: State, window: Window) -> bool:
-    """Return whether the detectors would find what they found last time."""
-    # In a fleet some response is always late, so only scrapes and triggers cause a run.
-    has_new_input = has_new_scrape if state.in_fleet else needs_evaluation
-    return (
-        state.is_stable(window.now)
-        and _unknown_since(state, window) == window.unknown_since
-        and not has_new_input(window, state.detectors_ran_at)
-        and all(trigger in state.triggers for trigger in triggers(window))
-    )
 
 
 def _open_findings(state: State, now: float) -> list[Finding]:
@@ -265,23 +208,25 @@ def _open_findings(state: State, now: float) -> list[Finding]:
     return [finding for finding in (*lossy, *state.judged.findings) if finding.key in keys]
 
 
-def _evaluate(state: State, window: Window) -> tuple[State, list[Event]]:
-    """Run the detectors, and advance incidents, blind spots, triggers and the verdict."""
-    now = window.now
-    detectors = scrape_detectors(window.interval) if window.interval else state.detectors
-    previous_keys = {finding.key for finding in state.judged.findings}
-    inputs = detectors, window, state.limits, _open_findings(state, now)
-    if state.in_triage:
-        results = run_affected_detectors(*inputs, state.judged, state.tracking, in_triage=True)
-        state = replace(state, fully_evaluated_at=float("-inf"))
-    elif state.rationed and now - state.fully_evaluated_at < state.detector_interval:
-        results = run_affected_detectors(*inputs, state.judged, state.tracking)
-    else:
-        results, state = run_detectors(*inputs), replace(state, fully_evaluated_at=now)
-        if not window.interval:
+def _detect(
+    state: State, window: Window, detectors: Sequence[Detector], scope: EvaluationScope
+) -> DetectionResult:
+    inputs = detectors, window, state.limits, _open_findings(state, window.now)
+    if scope.depth is Depth.ALL:
+        results = run_detectors(*inputs)
+        if not window.through_prometheus:
             results = replace(results, blind_spots=results.blind_spots + unknown_metrics(window))
-    rationed_since = min(state.rationed_since, now) if state.rationed else inf
-    results = with_rationing_noted(results, detectors, now - rationed_since)
+    else:
+        in_triage = scope.depth is Depth.AVAILABILITY
+        results = run_affected_detectors(*inputs, state.judged, state.tracking, in_triage=in_triage)
+    return with_rationing_noted(results, detectors, sparse=scope.sparse)
+
+
+def _evaluate(state: State, window: Window, scope: EvaluationScope) -> tuple[State, list[Event]]:
+    """Run the detectors, and advance incidents, blind spots and the verdict."""
+    now = window.now
+    detectors = scrape_detectors(window.interval) if window.through_prometheus else state.detectors
+    results = _detect(state, window, detectors, scope)
     context = _context(window, state, results.findings)
     catalog = {d.id: d for d in detectors}
     visible = bool(window.members) or not missing_evidence(window)
@@ -300,29 +245,13 @@ def _evaluate(state: State, window: Window) -> tuple[State, list[Event]]:
         window=replace(window, memo=None),
         tracking=tracking,
         judged=results,
-        rationed_since=rationed_since,
-        detectors_ran_at=now,
-        verdict_at=now,
         context=context,
         blind=spots,
     )
-    since = {t: state.triggers.get(t, now) for t in (*triggers(window), *_fault_triggers(new))}
-    fast = any(now - at < TRIGGER_LIFETIME_SECONDS for at in since.values())
     current = verdict(window, new.incidents, state.limits)
-    previous = state.triggers.keys(), previous_keys, state.blind.keys()
-    changed = previous != (since.keys(), {f.key for f in results.findings}, spots.keys())
-    changed_at = now if changed else state.changed_at
-    same_findings = previous_keys == {finding.key for finding in results.findings}
-    new = replace(
-        new,
-        triggers=since,
-        fast_polling=fast,
-        verdict=current,
-        changed_at=changed_at,
-        findings_changed_at=state.findings_changed_at if same_findings else now,
-        unexplained=is_unexplained(tracking, results.findings, suspected=fast),
-        needs_peer_metrics=state.rationed and needs_peer_metrics(window),
-    )
+    bad_sign = current.level is Level.OK and any(s.state == "bad" for s in current.vital_signs)
+    since = min(state.bad_sign_since, now) if bad_sign else inf
+    new = replace(new, verdict=current, bad_sign_since=since)
     if _should_report(new, window, current, catalog):
         new = replace(new, reported=current)
         events.append(
@@ -340,23 +269,6 @@ def _hold_restored_incidents(tracking: Tracking, now: float) -> Tracking:
         for incident in tracking.open
     )
     return replace(tracking, open=tuple(held))
-
-
-def _fault_triggers(state: State) -> Iterator[Hashable]:
-    """Yield findings and incidents as triggers. A change of severity counts as a new trigger.
-
-    The agent's own problems are excluded, because fast polling does not help with them.
-    """
-    if state.window.unknown_since is not None and any_apiserver_ready(state.window):
-        yield "no write seen"  # observing a write takes two scrapes of an API server
-    if requests_may_fail(state.window, unless_known=not state.idle_interval):
-        yield "requests fail"
-    for finding in state.judged.findings:
-        if finding.severity > Severity.INFO and finding.subject.kind != SELF.kind:
-            yield finding.key, finding.severity
-    for incident in state.incidents:
-        if incident.severity > Severity.INFO and incident.subject.kind != SELF.kind:
-            yield incident.id, incident.cause, incident.severity
 
 
 def _restored_state(readings: Sequence[Reading]) -> PersistedState | None:
@@ -381,13 +293,20 @@ def _should_report(
         return _lacks_scrapes(state) and (previous is None or _differ(previous, current))
     if current.level is Level.UNKNOWN and _may_be_transient(state, window, current):
         return False
-    bad_sign = any(sign.state == "bad" for sign in current.vital_signs)
-    if bad_sign and current.level is Level.OK and state.unexplained and not planned:
-        return False  # an incident is about to open
+    if not planned and _incident_is_imminent(state, window):
+        return False
     if state.reported is None:
         complete = bool(current.members) and not unpolled_members(window)
         return complete or window.now - window.began > FIRST_VERDICT_SECONDS
     return _differ(state.reported, current)
+
+
+def _incident_is_imminent(state: State, window: Window) -> bool:
+    """Return whether a vital sign has just become bad, and detectors are about to say why."""
+    if not 0 <= window.now - state.bad_sign_since < BAD_SIGN_GRACE_SECONDS:
+        return False
+    suspected = any(anomalies(window)) or requests_may_fail(window, unless_known=False)
+    return is_unexplained(state.tracking, state.judged.findings, suspected=suspected)
 
 
 def _may_be_transient(state: State, window: Window, current: Verdict) -> bool:
@@ -402,7 +321,7 @@ def _may_be_transient(state: State, window: Window, current: Verdict) -> bool:
 
 
 def _lacks_scrapes(state: State) -> bool:
-    return bool(state.window.interval and unscraped_members(state.window))
+    return state.window.through_prometheus and bool(unscraped_members(state.window))
 
 
 def _differ(first: Verdict, second: Verdict) -> bool:

@@ -5,10 +5,6 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from etcdscope.detect.detector import Detector
-from etcdscope.detect.facts.leader import leader
-from etcdscope.detect.facts.liveness import PortState, port_state
-from etcdscope.detect.facts.reachability import not_following
-from etcdscope.detect.facts.voters import voters
 from etcdscope.detect.families.agent.monitor import source_blind
 from etcdscope.detect.traits import Trait
 from etcdscope.diagnose.causes import SYMPTOMS, TABLE
@@ -27,10 +23,6 @@ AVAILABILITY_TRAITS: Final = (
 # These sources have new numbers at every evaluation, so their readings do not count as a change.
 CONTINUOUS_SOURCES: Final = frozenset({*FAST_POLL_SOURCES, SourceName.PROBE, SourceName.PORTS})
 
-# For this long after a member has lost its leader, its peers are scraped often.
-LEADER_LOSS_TRIAGE_SECONDS: Final = 5.0
-# A slow response rations a cluster of a fleet for some seconds, which hides nothing.
-NOTE_RATIONING_AFTER_SECONDS: Final = 5.0
 _RATIONED: Final = BlindSpot(
     "rationed",
     CLUSTER,
@@ -87,11 +79,11 @@ def run_affected_detectors(
 
 
 def with_rationing_noted(
-    results: DetectionResult, detectors: Sequence[Detector], rationed_seconds: float
+    results: DetectionResult, detectors: Sequence[Detector], *, sparse: bool
 ) -> DetectionResult:
     """Add a blind spot while a cluster has had to do without fast polling for a while."""
     spots = [spot for spot in results.blind_spots if spot.source != _RATIONED.source]
-    if rationed_seconds >= NOTE_RATIONING_AFTER_SECONDS:
+    if sparse:
         hidden = (d.id for d in detectors if not d.traits & AVAILABILITY_TRAITS)
         spots.append(replace(_RATIONED, hides=tuple(sorted(hidden))))
     return replace(results, blind_spots=tuple(spots))
@@ -104,18 +96,6 @@ def is_unexplained(tracking: Tracking, findings: Sequence[Finding], *, suspected
     if serious:
         return not serious <= explained
     return suspected and all(entry.incident.severity is Severity.INFO for entry in tracking.open)
-
-
-def needs_peer_metrics(window: Window) -> bool:
-    """Return whether only the peers' traffic can show the cause.
-
-    It distinguishes a dead host from a blocked path, and an isolated member from one cut link.
-    """
-    if any(port_state(window, member) is not PortState.OPEN for member in voters(window).unsure):
-        return True
-    leader_id = leader(window)
-    losses = (not_following(window, voter.id, leader_id) for voter in window.voters if leader_id)
-    return any(loss and loss.seconds < LEADER_LOSS_TRIAGE_SECONDS for loss in losses)
 
 
 def _explained_keys(tracking: Tracking) -> set[object]:

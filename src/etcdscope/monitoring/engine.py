@@ -1,70 +1,54 @@
 """The loops of one cluster: poll the sources, evaluate the readings, deliver the events.
 
-A healthy cluster gets a heartbeat, and is otherwise polled once for each scrape. A cluster polls
-fast while a fault is suspected. If too many clusters of the process want that at once, the process
-budget refuses it; such a cluster is called *rationed*.
+The engine has the tasks and the inbox. The rules of ``scheduling`` say when each task runs.
 """
 
 import asyncio
 import logging
-from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import closing
 
-from etcdscope.diagnose.polling import (
-    NON_TRIGGERING_FAILURES,
-    falls_silent_at,
-    is_unusual,
-    state_changed,
-    without_own_delay,
-)
-from etcdscope.diagnose.step import STABLE_INTERVAL_SECONDS, State, step
+from etcdscope.diagnose.anomalies import NON_TRIGGERING_FAILURES
+from etcdscope.diagnose.step import State
+from etcdscope.model.evaluation import TargetKey
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation, KeepsConnections, LoopClock, Source
 from etcdscope.model.reading import CONNECTION_FAILURES, Failure, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import LOOP_LAG
 from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
-from etcdscope.runtime.clock import TimedEvent
+from etcdscope.monitoring.endpoints import PolledEndpoints
+from etcdscope.monitoring.guarded_poll import failed_by_bug, poll_once
+from etcdscope.monitoring.heartbeat import Heartbeats, Surprise
+from etcdscope.monitoring.own_lag import PeerResponses, without_own_delay
+from etcdscope.monitoring.timers import Timers
 from etcdscope.scheduling.coverage import heartbeat_endpoints
-from etcdscope.scheduling.guarded_poll import failed_by_bug, poll_once
-from etcdscope.scheduling.heartbeat import Heartbeats, Surprise
-from etcdscope.scheduling.pacing import MAX_SLOWDOWN_FACTOR, OVERDUE_SECONDS, Pacer
-from etcdscope.scheduling.process_budget import Demand, ProcessBudget
+from etcdscope.scheduling.evaluations import Waiting, can_wait, next_evaluation
+from etcdscope.scheduling.polls import LastPoll
+from etcdscope.scheduling.process_budget import ProcessBudget
+from etcdscope.scheduling.profile import CHECK, FLEET, SINGLE, Profile
+from etcdscope.scheduling.readings import is_unusual, state_changed
+from etcdscope.scheduling.scheduled_step import scheduled_step
+from etcdscope.scheduling.state import OVERDUE_SECONDS, ClusterSchedule, MemberEvent, MemberPace
 from etcdscope.scheduling.urgency import (
-    MIN_RATIONED_PAUSE_SECONDS,
-    awaits_triage,
     demand_of,
     priority_of,
-    rationed_pause,
 )
-from etcdscope.sources.discover import choose_from_window, normalise_url, proxy_notices
 from etcdscope.sources.heartbeat import HeartbeatSource
 from etcdscope.sources.precedence import Precedence
 
 log = logging.getLogger(__name__)
 
-# The shortest time between two evaluations, unless a member reaches the silence threshold sooner.
-TICK_SECONDS = 0.25
 # A lag of the event loop above this is a stall, as when the machine was paused or had no CPU.
 STALL_SECONDS = 1.0
 # The first polls after a stall have their responses within this time, even from distant members.
 REFRESH_AFTER_STALL_SECONDS = 0.5
-# Within this time after one poll fails, the other targets have been polled again.
-REPOLL_SECONDS = 0.15
 PAUSE_AFTER_BUG_SECONDS = 1.0
 # A fleet's evaluations can be many seconds apart. The lag is sampled this often in between, because
 # the sum of many short lags would otherwise look like one stall.
 LAG_SAMPLE_SECONDS = 1.5
-# Timers may fire a little early, and a member is silent only once it is past the threshold.
-SILENCE_MARGIN_SECONDS = 0.02
-# The time between two checks of whether a duplicate URL still leads to the same member.
-RECHECK_DUPLICATES_SECONDS = 60.0
-# A lagging agent trusts a member's timeouts after this many responses from one of its peers.
-MIN_PEER_RESPONSES = 3
 
 Deliver = Callable[[Evaluation, Sequence[Event]], None]
-TargetKey = tuple[SourceName, str]  # source, endpoint
 
 
 class Engine:
@@ -72,6 +56,7 @@ class Engine:
 
     ``given``: the configured endpoints.
     ``deliver``: receives every evaluation with its events, and must not block.
+    ``profile``: returns the profile, which changes as the agent gains and loses clusters.
     ``agent_observations``: returns observations of etcdscope itself, which are read once a second.
     ``auxiliary``: returns the sources without a member URL, such as logs, by endpoint.
     ``close_endpoint``: closes the connections to an endpoint that is no longer polled.
@@ -91,7 +76,7 @@ class Engine:
         sources: Sequence[Source],
         given: Sequence[str],
         deliver: Deliver,
-        tick: float = TICK_SECONDS,
+        profile: Callable[[], Profile] = lambda: SINGLE,
         agent_observations: Callable[[], Iterable[Observation]] = tuple,
         auxiliary: Callable[[], Mapping[str, Source]] = dict,
         close_endpoint: Callable[[str], Awaitable[None]] | None = None,
@@ -104,32 +89,36 @@ class Engine:
         self.state = state
         self.sources = sources
         self.given = tuple(given)
-        self.notices: tuple[str, ...] = ()
         self.connecting = extra_time > 0
         self._extra_time = extra_time
         self._clock = clock
         self._deliver = deliver
-        self._tick = tick
+        self._profile = profile
         self._agent_observations = agent_observations
         self._auxiliary = auxiliary
         self._close_endpoint = close_endpoint
         self._is_shown = shown
         self._budget = budget or ProcessBudget()
-        self._pacer = Pacer(clock, phase, lambda: self.state.in_fleet)
+        self._timers = Timers(clock, ClusterSchedule(profile(), phase))
         self._heartbeats = Heartbeats(
-            heartbeat, clock, self._pacer, phase, self._on_heartbeat, self._on_surprise
+            heartbeat, clock, self._timers, self._on_heartbeat, self._on_surprise
         )
         self._precedence = Precedence()
         self._inbox: list[Reading] = []
         self._has_unusual_reading = False
-        self._state_changed = TimedEvent(clock)
-        self._timer = TimedEvent(clock)  # never set
+        self._dropped: tuple[TargetKey, ...] = ()
         self._polls: dict[TargetKey, asyncio.Task[None]] = {}
-        self._proxy_notices: dict[str, str] = {}  # by endpoint
-        self._stopped_at: dict[str, float] = {}  # by endpoint
-        # By unresponsive endpoint: how often each other endpoint has responded since.
-        self._peer_responses: dict[str, Counter[str]] = {}
+        self._endpoints = PolledEndpoints(self.given)
+        self._peer_responses = PeerResponses()
         self._lag_recorded_at, self._recorded_lag = 0.0, 0.0
+
+    @property
+    def schedule(self) -> ClusterSchedule:
+        return self._timers.schedule
+
+    @property
+    def notices(self) -> tuple[str, ...]:
+        return self._endpoints.notices
 
     async def run(self) -> None:
         """Poll and evaluate until cancelled."""
@@ -139,62 +128,29 @@ class Engine:
                 self._update_polls(group)
                 while True:
                     await self._wait_for_evaluation()
-                    priority = priority_of(self.state, self._pacer, self._clock.now())
-                    await self._budget.wait_for_turn(priority)
+                    await self._budget.wait_for_turn(priority_of(self.schedule, self._clock.now()))
                     self._record_lag()
                     self.evaluate(now := self._clock.now())
-                    if self.state.detectors_ran_at == now:  # else the endpoints are unchanged
+                    if self.schedule.activity.detectors_ran_at == now:  # else no endpoint is new
                         self._update_polls(group)
                     self._update_heartbeats()
 
     async def _wait_for_evaluation(self) -> None:
         while True:
             lag_before = self._clock.late()
-            await (self._wait_rationed() if self._pacer.rationed else self._wait_for_tick())
+            await self._timers.wait_for_evaluation(next_evaluation(self._waiting()))
             lag = self._clock.late() - lag_before
             self._adapt_to_lag()
             if stalled := lag > STALL_SECONDS:  # all readings are old, so poll before evaluating
                 await self._clock.sleep(REFRESH_AFTER_STALL_SECONDS)
-            now = self._clock.now()
-            wanted = stalled or self._has_unusual_reading or self._pacer.fast or self._is_shown()
-            verdict_is_fresh = (
-                bool(self._pacer.covered) or now - self.state.verdict_at < STABLE_INTERVAL_SECONDS
-            )
-            if self.state.is_stable(now) and verdict_is_fresh and not wanted:
-                if not self._pacer.covered:
+            if not stalled and not self._has_unusual_reading and can_wait(self._waiting()):
+                if not self.schedule.has_member(MemberPace.COVERED):
                     self._update_heartbeats()
-                continue
-            if not self._awaits_connections() and not self._awaits_responses(now):
+            elif not self._awaits_connections() and not self._awaits_responses():
                 return
 
-    async def _wait_for_tick(self) -> None:
-        """Wait for a state change, for a member to become silent, or for the idle interval."""
-        window, slowdown = self.state.window, self._pacer.slowdown
-        # The short tick of `check` grows with time, so that evaluations leave CPU for the polls.
-        tick = max(self._tick, min((window.now - window.began) / 8, TICK_SECONDS))
-        earliest = self._clock.now() + tick
-        idle_seconds = self.state.idle_interval - self._tick
-        if self.state.fast_polling:  # an overloaded agent must not add to its own lag
-            idle_seconds *= (slowdown - 1.0) / (MAX_SLOWDOWN_FACTOR - 1.0)
-        if self._pacer.fast:  # a silent member produces no reading that would end the wait
-            silent_at = max(falls_silent_at(window), self._clock.now()) + SILENCE_MARGIN_SECONDS
-            if slowdown == 1.0:  # lag would postpone that moment again and again
-                earliest = min(earliest, silent_at)
-            idle_seconds = min(idle_seconds, silent_at - earliest)
-        elif self._pacer.covered:
-            idle_seconds = min(idle_seconds, self._pacer.end_of_round(earliest) - earliest)
-        if idle_seconds <= 0.0:
-            await self._clock.sleep(earliest - self._clock.now())
-        elif await self._state_changed.wait(latest := earliest + idle_seconds):
-            await self._timer.wait(min(max(self._clock.now(), earliest) + REPOLL_SECONDS, latest))
-        self._state_changed.clear()
-
-    async def _wait_rationed(self) -> None:
-        now = self._clock.now()
-        latest = now + rationed_pause(self.state, self._pacer, now, shown=self._is_shown())
-        if await self._state_changed.wait(latest):
-            await self._timer.wait(min(self._clock.now() + MIN_RATIONED_PAUSE_SECONDS, latest))
-        self._state_changed.clear()
+    def _waiting(self) -> Waiting:
+        return Waiting(self.schedule, self.state, self._clock.now(), self._is_shown())
 
     def _awaits_connections(self) -> bool:
         """Return whether first polls are still within a timeout that the user has raised.
@@ -207,13 +163,14 @@ class Engine:
         self.connecting = bool(first)
         return bool(first - {(reading.source, reading.endpoint) for reading in self._inbox})
 
-    def _awaits_responses(self, now: float) -> bool:
+    def _awaits_responses(self) -> bool:
         """Return whether `check` should leave the CPU to first polls that are still running.
 
         It ticks fast to learn the members, and needs every response for a verdict anyway.
         """
         window = self.state.window
-        if self._tick >= TICK_SECONDS or now - window.now >= TICK_SECONDS or self._pacer.fast:
+        waited = self._clock.now() - window.now >= SINGLE.tick
+        if self.schedule.profile is not CHECK or waited or self.schedule.suspects_fault:
             return False
         finished = {(reading.source, reading.endpoint) for reading in self._inbox}
         return bool(window.members) and any(map(self._awaits_first, self._polls.keys() - finished))
@@ -240,34 +197,31 @@ class Engine:
     def evaluate(self, now: float) -> None:
         """Evaluate the new readings and deliver the events."""
         readings, self._inbox, self._has_unusual_reading = tuple(self._inbox), [], False
-        rationed = self._pacer.rationed
-        in_triage = rationed and awaits_triage(self.state, self._pacer, now)
-        self.state = replace(self.state, rationed=rationed, in_triage=in_triage)
+        dropped, self._dropped = self._dropped, ()
+        schedule = replace(self.schedule, profile=self._profile())
         try:
-            self.state, events = step(self.state, readings, now)
+            result = scheduled_step(schedule, self.state, readings, now, dropped)
         except Exception:  # a bug that one reading uncovers must not stop the evaluation
             log.exception("the evaluation failed")
             readings = tuple(self._evaluable(reading, now) for reading in readings)
-            self.state, events = step(self.state, readings, now)
+            result = scheduled_step(schedule, self.state, readings, now, dropped)
+        self.state = result.state
         for finding in self.state.judged.findings:
             if finding.traceback:
                 log.error("%s\n%s", finding.summary, finding.traceback)
-        self._pacer.after_evaluation(
-            fast_polling=self.state.fast_polling,
-            unexplained=self.state.unexplained,
-            needs_peer_metrics=self.state.needs_peer_metrics,
-            in_triage=awaits_triage(self.state, self._pacer, now),
-        )
-        self._request(demand_of(self.state, self._pacer, now))
-        self._deliver(Evaluation(now, readings), events)
+        self._apply(result.schedule)
+        self._deliver(result.evaluation, result.events)
 
-    def _request(self, demand: Demand) -> None:
-        self._pacer.set_rationed(rationed=self._budget.rations(self, demand, self._clock.now()))
+    def _apply(self, schedule: ClusterSchedule) -> None:
+        """Use a new schedule, at the pace that the process budget allows."""
+        now = self._clock.now()
+        rationed = self._budget.rations(self, demand_of(schedule, self.state, now), now)
+        self._timers.update(replace(schedule, lacks_slot=rationed))
 
     def _evaluable(self, reading: Reading, now: float) -> Reading:
         """Return the reading, or a failed one if it cannot be evaluated."""
         try:
-            step(self.state, (reading,), now)
+            scheduled_step(self.schedule, self.state, (reading,), now)
         except Exception:  # noqa: BLE001 - logged by the caller
             return failed_by_bug(reading.source, reading.endpoint, reading.at)
         return reading
@@ -279,13 +233,13 @@ class Engine:
         )
 
     def _adapt_to_lag(self) -> None:
-        # `check`, which has a shorter tick, lags only while it starts and must not shed load.
-        if self._tick >= TICK_SECONDS:
-            self._pacer.shed_load(self._clock.late())
+        if self.schedule.profile is not CHECK:  # which lags only while it starts
+            overload = self.schedule.overload.measured(self._clock.late(), self._clock.now())
+            self._timers.update(replace(self.schedule, overload=overload))
         self._record_lag()
 
     def _sample_lag(self, now: float) -> None:
-        if self.state.in_fleet and now - self._lag_recorded_at > LAG_SAMPLE_SECONDS:
+        if self.schedule.profile is FLEET and now - self._lag_recorded_at > LAG_SAMPLE_SECONDS:
             self._adapt_to_lag()
 
     def _record_lag(self) -> None:
@@ -300,7 +254,8 @@ class Engine:
 
     def _update_polls(self, group: asyncio.TaskGroup) -> None:
         """Start and stop polls as endpoints appear and disappear."""
-        wanted = {(s.name, e): s for e in self._endpoints() for s in self.sources}
+        endpoints = self._endpoints.choose(self.state.window, self._clock.now())
+        wanted = {(s.name, e): s for e in endpoints for s in self.sources}
         wanted |= {(s.name, e): s for e, s in self._auxiliary().items()}
         obsolete = [key for key in self._polls if key not in wanted and not self._awaits_first(key)]
         if obsolete:
@@ -313,28 +268,16 @@ class Engine:
         """Return whether the first poll is still running: its response may reveal a new member."""
         return key not in self.state.window.targets and key[0] not in self._event_driven
 
-    def _endpoints(self) -> Mapping[str, str]:
-        recently = self._clock.now() - RECHECK_DUPLICATES_SECONDS
-        dropped = [e for e in self.given if self._stopped_at.get(e, 0.0) > recently]
-        self._proxy_notices |= proxy_notices(self.state.window)
-        direct = [e for e in self.given if normalise_url(e) not in self._proxy_notices]
-        choice = choose_from_window(self.state.window, direct or self.given, dropped)
-        self.notices = (*choice.notices, *(self._proxy_notices.values() if direct else ()))
-        return choice.endpoints
-
     def _stop(self, key: TargetKey) -> asyncio.Task[None]:
         """Cancel a poll and drop its health; return the task that is ending."""
         task = self._polls.pop(key)
         task.cancel()
-        window, endpoint = self.state.window, key[1]
-        self._stopped_at[endpoint] = self._clock.now()
-        self._pacer.unresponsive.pop(endpoint, None)
-        self._peer_responses.pop(endpoint, None)
-        dropped = key, (SourceName.HEARTBEAT, endpoint)
-        targets = {
-            other: target for other, target in window.targets.items() if other not in dropped
-        }
-        self.state = replace(self.state, window=replace(window, targets=targets))
+        _, endpoint = key
+        self._endpoints.stopped(endpoint, self._clock.now())
+        self._timers.update(self.schedule.without(endpoint))
+        self._peer_responses.end(endpoint)
+        self._dropped += key, (SourceName.HEARTBEAT, endpoint)
+        self.state = self.state.without_targets(self._dropped)
         return task
 
     async def _release(self, ending: Mapping[TargetKey, asyncio.Task[None]]) -> None:
@@ -362,15 +305,18 @@ class Engine:
             self._track_responses(reading, previous)
             duration = max(self._clock.now() - started, 1.0)  # a poll for hashes waits a minute
             lag_ratio = (self._clock.late() - lag_before) / duration
-            peers_respond = self._only_peers_respond(endpoint)
+            peers_respond = self._peer_responses.rule_out_lag(endpoint)
             if trusted := without_own_delay(reading, lag_ratio, peers_respond=peers_respond):
                 self._enqueue(self._precedence.apply(trusted), previous)
             previous = reading
             self._sample_lag(started)
             if reading.failure is Failure.BUG:  # an event-driven source would fail in a tight loop
                 await self._clock.sleep(PAUSE_AFTER_BUG_SECONDS)
-            offset, failed = self._stagger(source, endpoint), reading.failure in CONNECTION_FAILURES
-            await self._pacer.wait(source, endpoint, started, offset, failed=failed)
+            stagger = self._stagger(source, endpoint)
+            failed = reading.failure in CONNECTION_FAILURES
+            await self._timers.wait_for_poll(
+                source, LastPoll(source.name, endpoint, source.schedule, started, stagger, failed)
+            )
 
     async def read(self, source: Source, endpoint: str, at: float) -> Reading:
         """Poll once. Failures become readings."""
@@ -385,24 +331,19 @@ class Engine:
         """Record which endpoints respond to the polls that show liveness."""
         endpoint, failure = reading.endpoint, reading.failure
         if failure is None and reading.source in FAST_POLL_SOURCES:
-            self._pacer.mark_responsive(endpoint)
-            self._peer_responses.pop(endpoint, None)
-            for responses in self._peer_responses.values():
-                responses[endpoint] += 1
+            self._timers.report(endpoint, MemberEvent.RESPONDED)
+            self._peer_responses.end(endpoint)
+            self._peer_responses.count(endpoint)
         elif (
             failure in CONNECTION_FAILURES
             and reading.source in (*FAST_POLL_SOURCES, SourceName.LIVENESS)
             and (previous is None or previous.failure is None)
         ):
-            self._mark_unresponsive(endpoint, refused=failure is not Failure.TIMEOUT)
+            self._mark_missing(endpoint, refused=failure is not Failure.TIMEOUT)
 
-    def _mark_unresponsive(self, endpoint: str, *, refused: bool = False) -> None:
-        self._peer_responses.setdefault(endpoint, Counter())
-        self._pacer.mark_unresponsive(endpoint, refused=refused)
-
-    def _only_peers_respond(self, endpoint: str) -> bool:
-        responses = self._peer_responses.get(endpoint)
-        return responses is not None and max(responses.values(), default=0) >= MIN_PEER_RESPONSES
+    def _mark_missing(self, endpoint: str, *, refused: bool = False) -> None:
+        self._peer_responses.begin(endpoint)
+        self._timers.report(endpoint, MemberEvent.REFUSED if refused else MemberEvent.TIMED_OUT)
 
     def _enqueue(self, reading: Reading, previous: Reading | None) -> None:
         """Keep a reading for the next evaluation, which a state change brings forward."""
@@ -413,9 +354,9 @@ class Engine:
                 self._has_unusual_reading = is_unusual(window, previous, reading)
             return
         self._has_unusual_reading = True
-        self._state_changed.set()
+        self._timers.state_changed.set()
         if reading.source is SourceName.PORTS:
-            self._pacer.restart_triage(reading.endpoint)
+            self._timers.report(reading.endpoint, MemberEvent.PORT_CHANGED)
         if reading.failure not in NON_TRIGGERING_FAILURES:
             self._suspect_fault()
 
@@ -428,16 +369,15 @@ class Engine:
 
         def on_overdue() -> None:
             if self._clock.late() - lag_before < OVERDUE_SECONDS / 2:
-                self._mark_unresponsive(previous.endpoint)
+                self._mark_missing(previous.endpoint)
                 self._suspect_fault()
-                self._state_changed.set()
+                self._timers.state_changed.set()
 
         delay = OVERDUE_SECONDS + 2 * previous.took
         return asyncio.get_running_loop().call_later(delay, on_overdue)
 
     def _suspect_fault(self) -> None:
-        self._pacer.suspect_fault()
-        self._request(demand_of(self.state, self._pacer, self._clock.now()))
+        self._apply(self.schedule.after_failure(self._clock.now()))
         self._heartbeats.keep_only(self._heartbeat_endpoints())
 
     # --- the heartbeat -------------------------------------------------------------------------
@@ -446,24 +386,22 @@ class Engine:
         if self._is_shown():
             return ()
         polled = [endpoint for name, endpoint in self._polls if name is SourceName.STATUS]
-        return heartbeat_endpoints(self.state, self._pacer, polled, self._clock.now())
+        return heartbeat_endpoints(self.schedule, self.state, polled, self._clock.now())
 
     def _update_heartbeats(self) -> None:
-        endpoints, state = self._heartbeat_endpoints(), self.state
-        self._heartbeats.send_to(endpoints, state.window, in_fleet=state.in_fleet)
+        self._heartbeats.send_to(self._heartbeat_endpoints(), self.state.window)
 
     def _on_heartbeat(self, reading: Reading) -> None:
         self._inbox.append(reading)
-        for responses in self._peer_responses.values():
-            responses[reading.endpoint] += 1
+        self._peer_responses.count(reading.endpoint)
         self._sample_lag(reading.at)
 
     def _on_surprise(self, endpoints: Collection[str], surprise: Surprise) -> None:
         self._has_unusual_reading = True
-        self._state_changed.set()
+        self._timers.state_changed.set()
         if surprise in (Surprise.OVERDUE, Surprise.DISCONNECTED):
             for endpoint in endpoints:
-                self._mark_unresponsive(endpoint, refused=surprise is Surprise.DISCONNECTED)
+                self._mark_missing(endpoint, refused=surprise is Surprise.DISCONNECTED)
         if surprise is Surprise.SLOW:
             self._heartbeats.keep_only(self._heartbeat_endpoints())
         else:

@@ -10,12 +10,16 @@ from typing import TYPE_CHECKING, Final, Protocol
 from etcdscope.diagnose.lifecycle.flapping import SOON_SECONDS
 from etcdscope.diagnose.step import State, step
 from etcdscope.diagnose.unavailable import failed_start, unavailable_state
+from etcdscope.model.evaluation import EvaluationScope
 from etcdscope.model.incident import Event, Incident, warnings_and_critical
 from etcdscope.model.protocols import Evaluation, LoopClock
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import PERSISTED, RESUMED
+from etcdscope.model.source import SourceName
+from etcdscope.monitoring.criteria import criteria_of
 from etcdscope.monitoring.engine import Deliver
+from etcdscope.scheduling.state import ClusterSchedule
 from etcdscope.sinks.past_events import PastEvents
 from etcdscope.store.persisted import PersistedStates
 from etcdscope.surfaces.outlet import is_of_output
@@ -55,6 +59,8 @@ class RunningEngine(Protocol):
     @property
     def notices(self) -> tuple[str, ...]: ...
     def restore(self, readings: Sequence[Reading]) -> None: ...
+    @property
+    def schedule(self) -> ClusterSchedule: ...
     def receive(self, *observations: Observation) -> None: ...
     async def run(self) -> None: ...
 
@@ -100,7 +106,7 @@ class ClusterWatcher:
         is_only_cluster: bool,
         start: State,
         on_failure: Callable[[str], None] | None = None,
-        should_switch: Callable[[State], bool] | None = None,
+        should_switch: Callable[[State, ClusterSchedule], bool] | None = None,
         former_names: tuple[str, ...] = (),
     ) -> None:
         self.former_names = former_names
@@ -109,6 +115,7 @@ class ClusterWatcher:
         self.labels: dict[str, str] = {}
         self._reported_at = float("-inf")
         self._configured: State | None = None
+        self._criteria = criteria_of(start)
         self.has_viewers: Callable[[], bool] = lambda: False
         self.incidents: tuple[Incident, ...] = ()
         self.name, self._fallback_key = name, fallback_key
@@ -157,7 +164,7 @@ class ClusterWatcher:
 
     def configure(self, start: State, labels: Mapping[str, str]) -> None:
         """Use these labels, and the detectors and thresholds of ``start``, without a restart."""
-        self._configured = start
+        self._configured, self._criteria = start, criteria_of(start)
         self.labels.clear()  # the page shares this dictionary
         self.labels.update(labels)
         if self._engine:
@@ -170,7 +177,6 @@ class ClusterWatcher:
             detectors=new.detectors,
             limits=new.limits,
             accepted=new.accepted,
-            idle_interval=new.idle_interval,
         )
 
     def adopt(self, incidents: Iterable[Incident]) -> None:
@@ -276,17 +282,23 @@ class ClusterWatcher:
     def _evaluate_failure(self, error: Exception) -> None:
         """Open a warning once the attempts to monitor the cluster have failed for a minute."""
         shared, now = self._shared, self._shared.clock.now()
-        evaluation = Evaluation(now, (failed_start(_first_error(error), now),))
+        readings = [failed_start(_first_error(error), now)]
+        scope = EvaluationScope(first=self._unavailable is None)
+        if scope.first and self.incidents:  # a replay needs them too
+            resumed = Observation(RESUMED, (now, self.incidents))
+            readings.insert(0, Reading(SourceName.SELF, "", now, observations=(resumed,)))
         with bugs_logged():
             before = self._unavailable or unavailable_state(self._state, self.incidents, now)
-            state, events = step(before, evaluation.readings, now)
+            evaluation = Evaluation(now, tuple(readings), scope, criteria_of(before))
+            state, events = step(before, readings, now, scope)
             self._unavailable = state
-            if changes := [self._with_cluster_name(e) for e in events if e.incident]:
+            changes = [self._with_cluster_name(e) for e in events if e.incident]
+            if shared.history:
+                shared.history.append(self.key or self._fallback_key, evaluation, changes)
+            if changes:
                 self._state, self.incidents = state, state.incidents
                 if shared.outbox:
                     shared.outbox.put(changes)
-                if shared.history:
-                    shared.history.append(self.key or self._fallback_key, evaluation, changes)
                 for publish in self._publishers:
                     publish(changes, state)
             if shared.outbox:
@@ -333,6 +345,7 @@ class ClusterWatcher:
     def _deliver(self, evaluation: Evaluation, events: Sequence[Event]) -> None:
         engine, shared = self._engine, self._shared
         assert engine is not None
+        evaluation = replace(evaluation, criteria=self._criteria)
         for publish in self._publishers:
             with bugs_logged():
                 publish(events, engine.state)
@@ -355,7 +368,7 @@ class ClusterWatcher:
         if shared.recorder:
             with bugs_logged():
                 self._record(shared.recorder, evaluation)
-        if self._should_switch and self._should_switch(engine.state):
+        if self._should_switch and self._should_switch(engine.state, engine.schedule):
             self._switched.set()
 
     def _notify(self, outbox: "Outbox | Relay", at: float, events: Sequence[Event]) -> None:
@@ -369,7 +382,7 @@ class ClusterWatcher:
         if now - self._reported_at >= REPORT_INTERVAL_SECONDS:
             self._reported_at = now
             outbox.evaluated(self._faults(state))
-        elif state.detectors_ran_at == at and (faults := self._faults(state)):
+        elif state.tracking.at == at and (faults := self._faults(state)):
             outbox.refresh(faults)  # one of them may have lasted long enough now
 
     def _faults(self, state: State) -> list[Incident]:

@@ -1,18 +1,22 @@
 """The loop of a cluster whose members a Prometheus reads: take its scrapes, evaluate, publish."""
 
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import NamedTuple
 
 from etcdscope.detect.facts.scrapes import DELAYED, PARTIAL, QUERY, scrape_problem
-from etcdscope.diagnose.polling import state_changed
-from etcdscope.diagnose.step import IDLE_INTERVAL_SECONDS, State, step
+from etcdscope.diagnose.step import State
 from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
+from etcdscope.scheduling.activity import finding_keys
+from etcdscope.scheduling.profile import FLEET, SINGLE, Profile
+from etcdscope.scheduling.readings import state_changed
+from etcdscope.scheduling.scheduled_step import scheduled_step
+from etcdscope.scheduling.state import ClusterSchedule
 from etcdscope.sources.prometheus.cluster_tracker import ClusterTracker
 from etcdscope.sources.prometheus.clusters import ScrapedCluster, why_never_scraped
 from etcdscope.sources.prometheus.history import Span
@@ -42,6 +46,7 @@ class ScrapedJudge:
 
     def __init__(self, cluster: ScrapedCluster, state: State, *, past: bool = False) -> None:
         self.state = state
+        self.schedule = ClusterSchedule()
         self._past = past
         self._together = ClusterTracker(cluster)
         self._never_scraped = why_never_scraped(cluster)
@@ -88,9 +93,9 @@ class ScrapedJudge:
             now, readings, complete = moments.popleft()
             self._new += readings
             if complete and self._due(now):
-                evaluation, self._new = Evaluation(now, self._new), ()
-                self.state, events = step(self.state, evaluation.readings, now)
-                yield evaluation, events
+                result = scheduled_step(self.schedule, self.state, self._new, now)
+                self.schedule, self.state, self._new = result.schedule, result.state, ()
+                yield result.evaluation, result.events
 
     def _as_setup_problem(self, reading: Reading) -> Reading:
         """Until some member has answered, failed scrapes say nothing about etcd."""
@@ -136,30 +141,29 @@ class ScrapedJudge:
         That is at every scrape. In a fleet it is once an interval, unless a state has changed or a
         problem has no named cause yet.
         """
-        window = self.state.window
-        if self._new and self.state.idle_interval <= IDLE_INTERVAL_SECONDS:
+        window, activity = self.state.window, self.schedule.activity
+        in_fleet = self.schedule.profile is FLEET
+        if self._new and not in_fleet:
             return True
         waited = now - window.now > 0.9 * self._interval
-        urgent = self.state.fast_polling and (self.state.unexplained or not self.state.in_fleet)
+        urgent = activity.triggered and (activity.unexplained or not in_fleet)
         return waited or urgent or state_changed(window, self._new)
 
     def _skip(self, ahead: Sequence[_Moment]) -> Evaluation | None:
         """Evaluate several moments at once; return that evaluation if nothing changed in them."""
-        before = self.state
-        if len(ahead) < 2 or before.fast_polling or not all(one.complete for one in ahead):
+        before, triggered = self.state, self.schedule.activity.triggered
+        if len(ahead) < 2 or triggered or not all(one.complete for one in ahead):
             return None
         readings = (*self._new, *(reading for one in ahead for reading in one.readings))
         if state_changed(before.window, readings):
             return None
-        after, events = step(before, readings, ahead[-1].now)
-        if events or after.fast_polling or _found(after) != _found(before):
+        schedule, after, evaluation, events = scheduled_step(
+            self.schedule, before, readings, ahead[-1].now
+        )
+        if events or schedule.activity.triggered or finding_keys(after) != finding_keys(before):
             return None
-        self.state, self._new = after, ()
-        return Evaluation(ahead[-1].now, readings)
-
-
-def _found(state: State) -> frozenset[Hashable]:
-    return frozenset(finding.key for finding in state.judged.findings)
+        self.schedule, self.state, self._new = schedule, after, ()
+        return evaluation
 
 
 class ScrapedEngine:
@@ -175,6 +179,7 @@ class ScrapedEngine:
         state: State,
         deliver: Deliver,
         own: Callable[[], Iterable[Observation]] = tuple,
+        profile: Callable[[], Profile] = lambda: SINGLE,
     ) -> None:
         self.notices: tuple[str, ...] = ()
         self.given = tuple(target.instance for target in cluster.targets)
@@ -182,6 +187,11 @@ class ScrapedEngine:
         self._spans = spans
         self._deliver = deliver
         self._own = own
+        self._profile = profile
+
+    @property
+    def schedule(self) -> ClusterSchedule:
+        return self._judge.schedule
 
     @property
     def state(self) -> State:
@@ -203,6 +213,7 @@ class ScrapedEngine:
     async def run(self) -> None:
         """Evaluate until cancelled."""
         async for span in self._spans:
+            self._judge.schedule = replace(self.schedule, profile=self._profile())
             if own := tuple(self._own()):
                 self._judge.add(Reading(SourceName.SELF, "", span.until, observations=own))
             for evaluation, events in self._judge.judge(span):

@@ -6,8 +6,7 @@ from typing import Final
 
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.facts.leader import leader
-from etcdscope.diagnose.polling import MAX_UNAPPLIED_ENTRIES
-from etcdscope.diagnose.step import STABLE_AFTER_SECONDS, State
+from etcdscope.diagnose.step import State
 from etcdscope.diagnose.triage import AVAILABILITY_TRAITS
 from etcdscope.model.signal import (
     APPLIED_INDEX,
@@ -20,39 +19,39 @@ from etcdscope.model.signal import (
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.measurements import Measurements, Unknown
 from etcdscope.model.timeseries.window import Window
-from etcdscope.scheduling.pacing import Pacer
+from etcdscope.scheduling.profile import FLEET
+from etcdscope.scheduling.readings import MAX_UNAPPLIED_ENTRIES
+from etcdscope.scheduling.state import ClusterPace, ClusterSchedule
 
-# A large fleet starts at several times its later cost, so it must not wait long.
-FLEET_STABLE_AFTER_SECONDS: Final = 6.0
 # A member that is behind by the writes of this time may lag, which only frequent polls can show.
 MAX_BACKLOG_SECONDS: Final = 0.3
 WRITE_RATE_SECONDS: Final = 25.0
 _FREQUENT_SOURCES: Final = frozenset({SourceName.RAFTVARS, SourceName.PROBE, SourceName.PORTS})
 
 
-def rests_on_heartbeat(state: State, pacer: Pacer, now: float) -> bool:
+def heartbeat_endpoints(
+    schedule: ClusterSchedule, state: State, polled: Collection[str], now: float
+) -> Collection[str]:
+    """Return all endpoints of a healthy cluster, and in a rationed outage those that respond."""
+    if schedule.pace is ClusterPace.RATIONED and schedule.missing:
+        return [endpoint for endpoint in polled if endpoint not in schedule.missing]
+    return polled if _rests_on_heartbeat(schedule, state, now) else ()
+
+
+def _rests_on_heartbeat(schedule: ClusterSchedule, state: State, now: float) -> bool:
     """Return whether the cluster has been unchanged for a while, and needs no frequent polls."""
-    explained = pacer.rationed and not state.unexplained
-    if (pacer.fast and not explained) or pacer.unresponsive or state.reported is None:
+    profile, activity = schedule.profile, schedule.activity
+    explained = schedule.pace is ClusterPace.RATIONED and not activity.unexplained
+    if (schedule.suspects_fault and not explained) or schedule.missing or state.reported is None:
         return False
-    changed_at = state.findings_changed_at if state.in_fleet else state.changed_at
-    stable_after = FLEET_STABLE_AFTER_SECONDS if state.in_fleet else STABLE_AFTER_SECONDS
-    woken_at = -inf if state.in_fleet and pacer.woken_by_single_delay else pacer.woken_at
-    if now - max(changed_at, woken_at, state.window.began) < stable_after:
+    uncovered_at = -inf if profile is FLEET and schedule.single_delay else schedule.uncovered_at
+    changed_at = max(activity.unchanged_since(profile), uncovered_at, state.window.began)
+    if now - changed_at < profile.cover_after:
         return False
     found = {finding.detector for finding in state.judged.findings}
     if any(_needs_frequent_polls(d) for d in state.detectors if d.id in found):
         return False
     return not any(is_odd(state.window) for is_odd in _ODDITIES)
-
-
-def heartbeat_endpoints(
-    state: State, pacer: Pacer, polled: Collection[str], now: float
-) -> Collection[str]:
-    """Return all endpoints of a healthy cluster, and in a rationed outage those that respond."""
-    if pacer.rationed and pacer.unresponsive:
-        return [endpoint for endpoint in polled if endpoint not in pacer.unresponsive]
-    return polled if rests_on_heartbeat(state, pacer, now) else ()
 
 
 def _needs_frequent_polls(detector: Detector) -> bool:

@@ -14,7 +14,7 @@ from etcdscope.detect.families.agent.monitor import (
     source_blind,
     store_failing,
 )
-from etcdscope.diagnose.polling import triggers
+from etcdscope.diagnose.anomalies import anomalies
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
@@ -195,7 +195,7 @@ def test_unreadable_log_is_one_blind_spot(failure: Failure, away: dict[str, Away
     assert blind(log_unreadable, seen) == [("logs", "m1")]
     assert blind(source_blind, seen) == []
     assert blind(monitor_permission_denied, seen) == []
-    assert not list(triggers(window(targets=[unread])))
+    assert not list(anomalies(window(targets=[unread])))
 
 
 def reading(usual: float, last: float) -> Window:
@@ -219,4 +219,4 @@ def reading(usual: float, last: float) -> Window:
     ],
 )
 def test_triggers_for_fast_polling(seen: Window, said: bool) -> None:
-    assert bool(list(triggers(seen))) is said
+    assert bool(list(anomalies(seen))) is said

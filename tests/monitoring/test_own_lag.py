@@ -3,7 +3,6 @@
 import pytest
 from tests.detect.windows import NOW
 
-from etcdscope.diagnose.polling import without_own_delay
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import (
     LINEARIZABLE_OK,
@@ -12,6 +11,7 @@ from etcdscope.model.signal import (
     RAFT_LEAD,
 )
 from etcdscope.model.source import SourceName
+from etcdscope.monitoring.own_lag import without_own_delay
 
 LEADS = Observation(RAFT_LEAD, "a1")
 SLOW = Observation(LINEARIZABLE_SECONDS, 0.7)

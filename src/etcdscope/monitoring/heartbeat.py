@@ -15,7 +15,6 @@ from typing import Final, Self
 from msgspec import Struct
 
 from etcdscope.detect.facts.cpu import MILD_DELAY_SECONDS, SLOW_READ_SECONDS
-from etcdscope.diagnose.polling import DURATION_LAG_RATIO
 from etcdscope.etcd.answers import ResponseHeader
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.protocols import LoopClock
@@ -23,7 +22,10 @@ from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.signal import LINEARIZABLE_SECONDS, STATUS_SECONDS
 from etcdscope.model.source import HEARTBEAT_SECONDS
 from etcdscope.model.timeseries.window import Window
-from etcdscope.scheduling.pacing import OVERDUE_SECONDS, Pacer
+from etcdscope.monitoring.own_lag import DURATION_LAG_RATIO
+from etcdscope.monitoring.timers import Timers
+from etcdscope.scheduling.profile import FLEET, Profile
+from etcdscope.scheduling.state import OVERDUE_SECONDS, MemberEvent, MemberPace
 from etcdscope.sources.heartbeat import ExpectedReply, HeartbeatSource, RepeatedRequest
 
 # Response times are compared with those of this period before the first heartbeat.
@@ -53,11 +55,11 @@ class DelayThresholds(Struct, frozen=True):
     lasting: float
 
     @classmethod
-    def after(cls, samples: Collection[float], *, in_fleet: bool) -> Self:
+    def after(cls, samples: Collection[float], profile: Profile) -> Self:
         """In a fleet, the evaluations of other clusters delay single replies."""
         usual = median(samples) if samples else 0.0
         jitter = 2 * (usual - min(samples, default=0.0))
-        single = inf if in_fleet else 2 * usual + SLOW_READ_SECONDS
+        single = inf if profile is FLEET else 2 * usual + SLOW_READ_SECONDS
         return cls(usual, single, usual + jitter + MILD_DELAY_SECONDS)
 
 
@@ -78,21 +80,21 @@ class Heartbeats:
         self,
         source: HeartbeatSource | None,
         clock: LoopClock,
-        pacer: Pacer,
-        phase: float,
+        timers: Timers,
         on_reading: Callable[[Reading], None],
         on_surprise: Callable[[Collection[str], Surprise], None],
     ) -> None:
-        self._source, self._clock, self._pacer = source, clock, pacer
+        self._source, self._clock, self._timers = source, clock, timers
         self._on_reading, self._on_surprise = on_reading, on_surprise
         # Half a beat after the scrapes, which would delay the replies.
-        self._phase = floor(phase * SLOTS_PER_BEAT) / SLOTS_PER_BEAT + HEARTBEAT_SECONDS / 2
+        slot = floor(timers.schedule.phase * SLOTS_PER_BEAT)
+        self._phase = slot / SLOTS_PER_BEAT + HEARTBEAT_SECONDS / 2
         self._beats: dict[str, _Beat] = {}
         self._next_beat: asyncio.TimerHandle | None = None
         self._deadline: asyncio.TimerHandle | None = None
         self._lag_when_sent = 0.0
 
-    def send_to(self, endpoints: Collection[str], window: Window, *, in_fleet: bool) -> None:
+    def send_to(self, endpoints: Collection[str], window: Window) -> None:
         """Send heartbeats to those of the endpoints that allow it, and to no other."""
         if (source := self._source) is None:
             return
@@ -100,7 +102,7 @@ class Heartbeats:
         self.keep_only([e for e, beat in self._beats.items() if wanted.get(e) == beat.expected])
         for endpoint, expected in wanted.items():
             if expected and endpoint not in self._beats:
-                self._start(source, expected, window, in_fleet=in_fleet)
+                self._start(source, expected, window)
         if self._beats and self._next_beat is None:
             self._schedule(self._clock.now())
 
@@ -111,15 +113,13 @@ class Heartbeats:
     def close(self) -> None:
         self.keep_only(())
 
-    def _start(
-        self, source: HeartbeatSource, expected: ExpectedReply, window: Window, *, in_fleet: bool
-    ) -> None:
+    def _start(self, source: HeartbeatSource, expected: ExpectedReply, window: Window) -> None:
         member = window.endpoints[expected.endpoint]
         reads, statuses = (
             window.numbers(member, signal, over=BASELINE_SECONDS)
             for signal in (LINEARIZABLE_SECONDS, STATUS_SECONDS)
         )
-        thresholds = DelayThresholds.after(reads or statuses, in_fleet=in_fleet)
+        thresholds = DelayThresholds.after(reads or statuses, self._timers.schedule.profile)
         if thresholds.usual > MAX_USUAL_SECONDS:
             return
         if request := source.request(expected, partial(self._on_reply, expected.endpoint)):
@@ -127,7 +127,8 @@ class Heartbeats:
 
     def _stop(self, endpoint: str, *, overdue: bool = False) -> None:
         self._beats.pop(endpoint).request.cancel()
-        self._pacer.uncover(endpoint, overdue=overdue)
+        event = MemberEvent.HEARTBEAT_OVERDUE if overdue else MemberEvent.HEARTBEAT_ENDED
+        self._timers.report(endpoint, event)
         if not self._beats and self._next_beat:
             self._next_beat.cancel()
             self._next_beat = None
@@ -173,7 +174,7 @@ class Heartbeats:
         if timed and (took > thresholds.single or beat.slow_replies >= SLOW_REPLIES_IN_A_ROW):
             self._end([endpoint], Surprise.SLOW)
         elif not beat.slow_replies:
-            self._pacer.cover(endpoint)
+            self._timers.report(endpoint, MemberEvent.HEARTBEAT_REPLIED)
 
     def _on_deadline(self) -> None:
         """The event loop reads its sockets before it runs timers, so the lag delays no reply."""
@@ -181,7 +182,7 @@ class Heartbeats:
         self._end([e for e, b in self._beats.items() if b.sent_at is not None], Surprise.OVERDUE)
 
     def _end(self, endpoints: Collection[str], surprise: Surprise) -> None:
-        covered = [endpoint for endpoint in endpoints if endpoint in self._pacer.covered]
+        covered = [e for e in endpoints if self._timers.schedule.member(e) is MemberPace.COVERED]
         for endpoint in endpoints:
             self._stop(endpoint, overdue=surprise is Surprise.OVERDUE)
         if covered:

@@ -7,7 +7,7 @@ from tests.monitoring.test_engine import M1, Fake
 from tests.virtual_time import T0, VirtualClock, VirtualLoop
 
 from etcdscope.model.reading import Failure
-from etcdscope.scheduling.guarded_poll import poll_once
+from etcdscope.monitoring.guarded_poll import poll_once
 
 
 @pytest.mark.parametrize(

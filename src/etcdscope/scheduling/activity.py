@@ -1,0 +1,114 @@
+"""What the scheduler remembers of a cluster's evaluations: when they ran, and what they found."""
+
+from collections.abc import Hashable, Iterator, Mapping
+from math import inf
+from typing import Final
+
+from msgspec import Struct, field
+
+from etcdscope.detect.facts.apiservers import any_apiserver_ready
+from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.liveness import PortState, port_state
+from etcdscope.detect.facts.reachability import not_following
+from etcdscope.detect.facts.refusals import requests_may_fail
+from etcdscope.detect.facts.voters import voters
+from etcdscope.diagnose.anomalies import anomalies
+from etcdscope.diagnose.step import State
+from etcdscope.diagnose.triage import is_unexplained
+from etcdscope.model.evaluation import Depth
+from etcdscope.model.finding import SELF, Severity
+from etcdscope.model.records import replace
+from etcdscope.model.timeseries.window import Window
+from etcdscope.scheduling.profile import CHECK, FLEET, Profile
+
+# A trigger expires. A certificate that ends next month, or a member that is down overnight, needs
+# no fast polling.
+TRIGGER_LIFETIME_SECONDS: Final = 600.0
+# For this long after a member has lost its leader, only its peers' metrics show why.
+LEADER_LOSS_SECONDS: Final = 5.0
+
+
+class Activity(Struct, frozen=True, kw_only=True):
+    """``triggers``: the reasons for fast polling, each with its start.
+
+    ``triggered``: one of them has not expired. ``unexplained``: a problem has no named cause.
+    ``changed_at``: when a trigger, finding or blind spot last began or ended.
+    ``rationed_since``: the first of the consecutive detector runs in a rationed cluster.
+    """
+
+    verdict_at: float = -inf
+    detectors_ran_at: float = -inf
+    all_detectors_ran_at: float = -inf
+    changed_at: float = -inf
+    findings_changed_at: float = -inf
+    rationed_since: float = inf
+    triggers: Mapping[Hashable, float] = field(default_factory=dict)
+    triggered: bool = False
+    unexplained: bool = False
+    needs_peer_metrics: bool = False
+
+    def unchanged_since(self, profile: Profile) -> float:
+        """In a fleet some response is always late, so only findings count there."""
+        return self.findings_changed_at if profile is FLEET else self.changed_at
+
+    def after(
+        self, depth: Depth, before: State, state: State, profile: Profile, *, rationed: bool
+    ) -> "Activity":
+        """Return the activity after an evaluation that has led from ``before`` to ``state``."""
+        now = state.window.now
+        if not depth.runs_detectors:
+            return replace(self, verdict_at=now) if depth is Depth.VERDICT else self
+        triggers = {key: self.triggers.get(key, now) for key in _triggers(state, profile)}
+        triggered = any(now - since < TRIGGER_LIFETIME_SECONDS for since in triggers.values())
+        findings_changed = finding_keys(before) != finding_keys(state)
+        others_changed = (
+            triggers.keys() != self.triggers.keys() or state.blind.keys() != before.blind.keys()
+        )
+        # A triage ignores new inputs, so all detectors are due as soon as it ends.
+        all_ran_at = {Depth.ALL: now, Depth.AVAILABILITY: -inf}
+        return Activity(
+            verdict_at=now,
+            detectors_ran_at=now,
+            all_detectors_ran_at=all_ran_at.get(depth, self.all_detectors_ran_at),
+            changed_at=now if findings_changed or others_changed else self.changed_at,
+            findings_changed_at=now if findings_changed else self.findings_changed_at,
+            rationed_since=min(self.rationed_since, now) if rationed else inf,
+            triggers=triggers,
+            triggered=triggered,
+            unexplained=is_unexplained(state.tracking, state.judged.findings, suspected=triggered),
+            needs_peer_metrics=rationed and _needs_peer_metrics(state.window),
+        )
+
+
+def finding_keys(state: State) -> set[Hashable]:
+    return {finding.key for finding in state.judged.findings}
+
+
+def _triggers(state: State, profile: Profile) -> Iterator[Hashable]:
+    """Yield anomalies, findings and incidents. A change of severity counts as a new trigger.
+
+    The agent's own problems are excluded, because fast polling does not help with them.
+    """
+    yield from anomalies(state.window)
+    if state.window.unknown_since is not None and any_apiserver_ready(state.window):
+        yield "no write seen"  # observing a write takes two scrapes of an API server
+    if requests_may_fail(state.window, unless_known=profile is CHECK):
+        yield "requests fail"
+    for finding in state.judged.findings:
+        if finding.severity > Severity.INFO and finding.subject.kind != SELF.kind:
+            yield finding.key, finding.severity
+    for incident in state.incidents:
+        if incident.severity > Severity.INFO and incident.subject.kind != SELF.kind:
+            yield incident.id, incident.cause, incident.severity
+
+
+def _needs_peer_metrics(window: Window) -> bool:
+    """Return whether only the peers' traffic can show the cause.
+
+    It distinguishes a dead host from a blocked path, and an isolated member from one cut link.
+    """
+    if any(port_state(window, member) is not PortState.OPEN for member in voters(window).unsure):
+        return True
+    leader_id = leader(window)
+    losses = (not_following(window, voter.id, leader_id) for voter in window.voters if leader_id)
+    return any(loss and loss.seconds < LEADER_LOSS_SECONDS for loss in losses)

@@ -1,0 +1,114 @@
+"""How much of the diagnosis an evaluation renews, and by which rule.
+
+The first rule that applies decides. The rules' docstrings are the text of docs/scheduling.md.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec import Struct
+
+from etcdscope.diagnose.anomalies import anomalies
+from etcdscope.diagnose.step import State, unknown_since
+from etcdscope.model.evaluation import Depth
+from etcdscope.model.reading import Reading
+from etcdscope.model.timeseries.window import Window
+from etcdscope.scheduling.profile import CHECK, FLEET, SINGLE
+from etcdscope.scheduling.readings import (
+    falls_silent_at,
+    has_new_scrape,
+    needs_evaluation,
+    state_changed,
+)
+from etcdscope.scheduling.state import ClusterPace, ClusterSchedule
+
+STABLE_AFTER_SECONDS: Final = 10.0
+
+
+class Arrival(Struct, frozen=True):
+    """New readings. ``window`` has them, and ``state`` is that of the previous evaluation."""
+
+    schedule: ClusterSchedule
+    state: State
+    readings: Sequence[Reading]
+    window: Window
+
+
+def depth_of(arrival: Arrival) -> tuple[Depth, str]:
+    """Return the depth, and the name of the rule that decided."""
+    return next((depth, rule.__name__) for rule, depth in DEPTH_RULES if rule(arrival))
+
+
+def is_stable(schedule: ClusterSchedule, state: State, now: float) -> bool:
+    """Return whether routine readings need no run of the detectors."""
+    activity = schedule.activity
+    return (
+        schedule.profile is not CHECK
+        and state.reported is not None
+        and not activity.triggered
+        and now - activity.unchanged_since(schedule.profile) >= STABLE_AFTER_SECONDS
+        and now - activity.detectors_ran_at < schedule.profile.detector_interval
+    )
+
+
+def rationed_in_triage(arrival: Arrival) -> bool:
+    """A member of a rationed cluster waits for its incident."""
+    return rationed(arrival) and arrival.schedule.awaits_incident(arrival.window.now)
+
+
+def rationed_within_round(arrival: Arrival) -> bool:
+    """All detectors of a rationed cluster have run within the last round."""
+    elapsed = arrival.window.now - arrival.schedule.activity.all_detectors_ran_at
+    return rationed(arrival) and elapsed < arrival.schedule.profile.detector_interval
+
+
+def rationed(arrival: Arrival) -> bool:
+    """The cluster is rationed, so its evaluations are rare."""
+    return arrival.schedule.pace is ClusterPace.RATIONED
+
+
+def state_change(arrival: Arrival) -> bool:
+    """A poll begins to fail or to succeed, a member falls silent, or a leader or alarm changes."""
+    before = arrival.state.window
+    return state_changed(before, arrival.readings) or arrival.window.now > falls_silent_at(before)
+
+
+def recent_verdict(arrival: Arrival) -> bool:
+    """The verdict is younger than the profile's interval.
+
+    During a fault the limit is a tenth of the time since the last change, and under a second.
+    """
+    activity, now = arrival.schedule.activity, arrival.window.now
+    pause = arrival.schedule.profile.verdict_interval
+    if activity.triggered:
+        pause = min(pause, 0.1 * (now - activity.changed_at), SINGLE.verdict_interval)
+    return now - activity.verdict_at < pause
+
+
+def nothing_new(arrival: Arrival) -> bool:
+    """Nothing has changed for STABLE_AFTER_SECONDS, and there is no new scrape or anomaly."""
+    schedule, window = arrival.schedule, arrival.window
+    # In a fleet some response is always late, so only scrapes and triggers cause a run.
+    has_new_input = has_new_scrape if schedule.profile is FLEET else needs_evaluation
+    return (
+        is_stable(schedule, arrival.state, window.now)
+        and unknown_since(arrival.state, window) == window.unknown_since
+        and not has_new_input(window, schedule.activity.detectors_ran_at)
+        and all(anomaly in schedule.activity.triggers for anomaly in anomalies(window))
+    )
+
+
+def otherwise(_arrival: Arrival) -> bool:
+    """No other rule applies."""
+    return True
+
+
+DEPTH_RULES: Final = (
+    (rationed_in_triage, Depth.AVAILABILITY),
+    (rationed_within_round, Depth.AFFECTED),
+    (rationed, Depth.ALL),
+    (state_change, Depth.ALL),
+    (recent_verdict, Depth.READINGS),
+    (nothing_new, Depth.VERDICT),
+    (otherwise, Depth.ALL),
+)

@@ -1,0 +1,348 @@
+"""When a target is polled next, and by which rule.
+
+A covered member, and every member of a rationed cluster, is polled by the SPARING_RULES. All others
+are polled by the FULL_RULES. The first rule that returns a time decides. The rules' docstrings are
+the text of docs/scheduling.md.
+"""
+
+from collections.abc import Callable, Sequence
+from enum import Enum, auto
+from math import floor
+from typing import Final
+
+from msgspec import Struct
+
+from etcdscope.model.protocols import Schedule
+from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
+from etcdscope.scheduling.profile import FLEET
+from etcdscope.scheduling.state import TRIAGE_SECONDS, ClusterPace, ClusterSchedule, MemberPace
+
+# Within this time the other members have applied what made one member fail, such as its removal.
+APPLY_SECONDS: Final = 0.1
+# A poll that a failure brought forward by at most this much replaces the one that is due.
+EARLY_POLL_SECONDS: Final = 1.0
+FAULT_INTERVAL_SECONDS: Final = 5.0
+OVERLOAD_REVIEW_SECONDS: Final = 1.0
+RETRY_SECONDS: Final = 3.0
+FALSE_ALARM_SECONDS: Final = 2.0
+MISSING_PORTS_SECONDS: Final = 1.0
+MISSING_RAFT_STATUS_SECONDS: Final = 4.0
+MISSING_STATUS_SECONDS: Final = 10.0
+MISSING_OTHERS_SECONDS: Final = 30.0
+
+
+class LastPoll(Struct, frozen=True):
+    """The poll of one source at one endpoint that has just ended. Polls of a target never overlap.
+
+    ``intervals``: as the source declares them. ``stagger``: its delay behind the first member's.
+    """
+
+    source: SourceName
+    endpoint: str
+    intervals: Schedule
+    started: float
+    stagger: float = 0.0
+    failed: bool = False
+
+
+class Review(Enum):
+    """What makes the rules be asked again before a poll is due."""
+
+    NEVER = auto()
+    ON_FAST_PACE = auto()
+    ON_FAILURE = auto()  # and every OVERLOAD_REVIEW_SECONDS
+    ON_CHANGE = auto()  # of anything that ``reviews`` compares
+
+
+class NextPoll(Struct, frozen=True):
+    """``at`` may have passed, which means at once. ``rule``: the name of the one that decided."""
+
+    at: float
+    rule: str
+    review: Review
+    alone: bool = False  # it is off the grid, on which polls share a timer
+
+
+PollRule = Callable[[ClusterSchedule, LastPoll, float], float | None]
+
+
+def next_poll(schedule: ClusterSchedule, last: LastPoll, now: float) -> NextPoll:
+    covered = schedule.member(last.endpoint) is MemberPace.COVERED
+    if covered or schedule.pace is ClusterPace.RATIONED:
+        at, rule = _first(SPARING_RULES, schedule, last, now)
+        if rule in ON_GRID:
+            for delay in DELAYS:
+                if (later := delay(schedule, last, at)) is not None:
+                    if later != at:
+                        at, rule = later, delay
+                    break
+        for advance in ADVANCES:
+            if (earlier := advance(schedule, last, now)) is not None and earlier < at:
+                at, rule = earlier, advance
+        return NextPoll(at, rule.__name__, Review.ON_CHANGE)
+    at, rule = _first(FULL_RULES, schedule, last, now)
+    if rule is overloaded:
+        return NextPoll(at, rule.__name__, Review.ON_FAILURE)
+    if rule is usual_interval and last.intervals.fast_interval is not None:
+        return NextPoll(at, rule.__name__, Review.ON_FAST_PACE)
+    return NextPoll(at, rule.__name__, Review.NEVER, alone=rule in (after_failure, fast_interval))
+
+
+def reviews(before: ClusterSchedule, after: ClusterSchedule) -> list[Review]:
+    """Return which waiting polls a change of the schedule concerns."""
+    changes = {
+        Review.ON_FAST_PACE: after.suspects_fault and not before.suspects_fault,
+        Review.ON_FAILURE: after.suspected_at != before.suspected_at,
+        Review.ON_CHANGE: _sparing_inputs(after) != _sparing_inputs(before),
+    }
+    return [review for review, changed in changes.items() if changed]
+
+
+def _sparing_inputs(schedule: ClusterSchedule) -> tuple[object, ...]:
+    return (
+        schedule.lacks_slot,
+        schedule.uncovered_at,
+        schedule.has_member(MemberPace.IN_TRIAGE),
+        schedule.missing,
+        schedule.needs_metrics,
+        schedule.activity.needs_peer_metrics,
+    )
+
+
+def _first(
+    rules: Sequence[PollRule], schedule: ClusterSchedule, last: LastPoll, now: float
+) -> tuple[float, PollRule]:
+    for rule in rules:
+        if (at := rule(schedule, last, now)) is not None:
+            return at, rule
+    raise AssertionError("the last rule always applies")
+
+
+# --- the full rules ------------------------------------------------------------------------------
+
+
+def overloaded(schedule: ClusterSchedule, last: LastPoll, now: float) -> float | None:
+    """An agent that lacks CPU multiplies all intervals but those of Status and the raft status.
+
+    A failure still gets one poll of every source that has a fast interval. During a fault, their
+    intervals count as at most FAULT_INTERVAL_SECONDS, because a certificate may be the cause.
+    """
+    if schedule.overload.slowdown == 1.0 or last.source in FAST_POLL_SOURCES:
+        return None
+    interval = last.intervals.interval
+    if last.intervals.fast_interval:
+        if last.started < schedule.suspected_at:
+            return None
+        if schedule.pace is ClusterPace.FAST:
+            interval = min(_usual(schedule, last), FAULT_INTERVAL_SECONDS)
+    at = last.started + schedule.overload.slowdown * interval
+    return at if at - now >= APPLY_SECONDS else None
+
+
+def already_due(schedule: ClusterSchedule, last: LastPoll, now: float) -> float | None:
+    """A poll that took longer than its usual interval is repeated at once."""
+    at = usual_interval(schedule, last, now)
+    return at if at <= now else None
+
+
+def after_failure(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+    """APPLY_SECONDS after any poll fails, the sources with a fast interval show what else has."""
+    fast = schedule.pace is ClusterPace.FAST and last.intervals.fast_interval is not None
+    outdated = last.started < schedule.suspected_at
+    return schedule.suspected_at + APPLY_SECONDS if fast and outdated else None
+
+
+def fast_interval(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+    """A fast cluster is polled at the source's fast interval, if it has one."""
+    if schedule.pace is not ClusterPace.FAST or last.intervals.fast_interval is None:
+        return None
+    return last.started + min(last.intervals.fast_interval, _usual(schedule, last))
+
+
+def usual_interval(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float:
+    """Otherwise the source's usual interval applies, or its interval for fleets."""
+    return _on_grid(schedule, last, _usual(schedule, last))
+
+
+# --- the sparing rules ---------------------------------------------------------------------------
+
+
+def ports_in_triage(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+    """In triage, the ports are probed at their fast interval: they show if the process runs."""
+    if last.source is not SourceName.PORTS or not _in_triage(schedule, last):
+        return None
+    at = last.started + (last.intervals.fast_interval or _usual(schedule, last))
+    # A member that only waits for its leader responds to the raft poll meanwhile.
+    return max(at, schedule.missing[last.endpoint] + APPLY_SECONDS)
+
+
+def status_in_triage(schedule: ClusterSchedule, last: LastPoll, now: float) -> float | None:
+    """In triage, Status and the raft status keep their usual interval, to confirm the silence."""
+    if last.source not in FAST_POLL_SOURCES or not _in_triage(schedule, last):
+        return None
+    return usual_interval(schedule, last, now)
+
+
+def missing_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+    """Each poll of a missing member costs a connection, so it gets few.
+
+    Detectors need its ports every MISSING_PORTS_SECONDS. The raft status, every
+    MISSING_RAFT_STATUS_SECONDS, shows its return. Status waits MISSING_STATUS_SECONDS, and the
+    other sources except the host at least MISSING_OTHERS_SECONDS.
+    """
+    if (since := schedule.missing.get(last.endpoint)) is None or last.source is SourceName.HOST:
+        return None
+    usual = _usual(schedule, last)
+    match last.source:
+        case SourceName.PORTS:
+            interval = max(last.intervals.fast_interval or usual, MISSING_PORTS_SECONDS)
+        case SourceName.RAFTVARS:
+            interval = max(usual, MISSING_RAFT_STATUS_SECONDS)
+        case SourceName.STATUS:
+            interval = max(usual, MISSING_STATUS_SECONDS)
+        case _:
+            interval = max(usual, MISSING_OTHERS_SECONDS)
+    return max(last.started + interval, since + APPLY_SECONDS)
+
+
+def peer_metrics(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+    """Metrics have their fast interval while only the peers can show whether a member runs."""
+    if last.source is not SourceName.METRICS or not schedule.activity.needs_peer_metrics:
+        return None
+    return last.started + (last.intervals.fast_interval or last.intervals.interval)
+
+
+def after_refusal(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+    """When a member exits, member list and host show whether it was removed or lacked memory."""
+    if last.source in (SourceName.MEMBERS, SourceName.HOST) and last.started < schedule.refused_at:
+        return schedule.refused_at + APPLY_SECONDS
+    return None
+
+
+def unexplained_problem(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+    """Until a problem has a cause, metrics are read at least every FAULT_INTERVAL_SECONDS."""
+    if last.source is not SourceName.METRICS or not schedule.needs_metrics:
+        return None
+    return _on_grid(schedule, last, min(_usual(schedule, last), FAULT_INTERVAL_SECONDS))
+
+
+def peer_status(schedule: ClusterSchedule, last: LastPoll, now: float) -> float | None:
+    """When a member goes or returns, the raft status of its peers shows what has become of it."""
+    outdated = last.started < schedule.availability_changed_at + APPLY_SECONDS
+    if last.source is SourceName.RAFTVARS and outdated:
+        return usual_interval(schedule, last, now)
+    return None
+
+
+def covered_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+    """A covered member is polled once a round, or at the source's longer interval for that."""
+    if schedule.member(last.endpoint) is not MemberPace.COVERED:
+        return None
+    return _on_grid(schedule, last, _covered(schedule, last))
+
+
+def beside_missing_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+    """So are the peers of a missing member, except by the sources that show the quorum."""
+    if not schedule.missing or _shows_quorum(last.source):
+        return None
+    return _on_grid(schedule, last, _covered(schedule, last))
+
+
+def slowed_down(schedule: ClusterSchedule, last: LastPoll, _at: float) -> float | None:
+    """An agent that lacks CPU multiplies these intervals too."""
+    if schedule.overload.slowdown == 1.0 or last.source in FAST_POLL_SOURCES:
+        return None
+    slowed = schedule.overload.slowdown * last.intervals.interval
+    return last.started + max(slowed, _sparing(schedule, last))
+
+
+def behind_triage(schedule: ClusterSchedule, last: LastPoll, at: float) -> float | None:
+    """In a failed zone, polls that do not show the quorum wait for the end of the triage."""
+    if not schedule.has_member(MemberPace.IN_TRIAGE) or not _may_wait(last):
+        return None
+    ends_at = min(schedule.missing.values()) + TRIAGE_SECONDS
+    return max(at, min(ends_at, at + _sparing(schedule, last)))
+
+
+def behind_single_delay(schedule: ClusterSchedule, last: LastPoll, at: float) -> float | None:
+    """They wait FALSE_ALARM_SECONDS after one late heartbeat, which is mostly a false alarm."""
+    if not schedule.single_delay or not _may_wait(last):
+        return None
+    return max(at, schedule.uncovered_at + FALSE_ALARM_SECONDS)
+
+
+def after_return(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+    """A poll that failed with its member is repeated within RETRY_SECONDS of its return."""
+    if last.failed and last.started < schedule.availability_changed_at and not schedule.missing:
+        return schedule.availability_changed_at + RETRY_SECONDS
+    return None
+
+
+FULL_RULES: Final = (overloaded, already_due, after_failure, fast_interval, usual_interval)
+ON_GRID: Final = (
+    unexplained_problem,
+    peer_status,
+    covered_member,
+    beside_missing_member,
+    usual_interval,
+)
+SPARING_RULES: Final = (
+    ports_in_triage,
+    status_in_triage,
+    missing_member,
+    peer_metrics,
+    after_refusal,
+    *ON_GRID,
+)
+DELAYS: Final = (slowed_down, behind_triage, behind_single_delay)
+ADVANCES: Final = (after_return,)
+
+
+def _in_triage(schedule: ClusterSchedule, last: LastPoll) -> bool:
+    """Return whether the next poll belongs to a triage, as the first after a failure does."""
+    if (since := schedule.missing.get(last.endpoint)) is None:
+        return False
+    is_first = last.started < since
+    if schedule.refused_at >= since:  # that is conclusive, and the port shows the return
+        return is_first and last.source is not SourceName.STATUS
+    ongoing = schedule.member(last.endpoint) is MemberPace.IN_TRIAGE
+    return is_first or (ongoing and last.started < since + TRIAGE_SECONDS)
+
+
+def _shows_quorum(source: SourceName) -> bool:
+    return source in FAST_POLL_SOURCES or source is SourceName.PROBE or source.auxiliary
+
+
+def _may_wait(last: LastPoll) -> bool:
+    return last.intervals.interval > 0 and not _shows_quorum(last.source)
+
+
+def _usual(schedule: ClusterSchedule, last: LastPoll) -> float:
+    if schedule.profile is FLEET and last.intervals.fleet_interval:
+        return last.intervals.fleet_interval
+    return last.intervals.interval
+
+
+def _covered(schedule: ClusterSchedule, last: LastPoll) -> float:
+    usual = _usual(schedule, last)
+    if not usual or last.intervals.covered_interval == 0:
+        return usual
+    return max(usual, schedule.profile.round_interval, last.intervals.covered_interval or 0.0)
+
+
+def _sparing(schedule: ClusterSchedule, last: LastPoll) -> float:
+    if last.source is SourceName.METRICS and schedule.needs_metrics:
+        return min(_usual(schedule, last), FAULT_INTERVAL_SECONDS)
+    covered = schedule.member(last.endpoint) is MemberPace.COVERED
+    if covered or (schedule.missing and not _shows_quorum(last.source)):
+        return _covered(schedule, last)
+    return _usual(schedule, last)
+
+
+def _on_grid(schedule: ClusterSchedule, last: LastPoll, interval: float) -> float:
+    """Return the next multiple of the interval, so that one evaluation gets all new readings."""
+    if not interval:  # the source itself waits for an event
+        return last.started
+    early_ratio = min(EARLY_POLL_SECONDS / interval, 0.5)
+    number = floor((last.started - schedule.phase) / interval + early_ratio + 1)
+    return schedule.phase + number * interval + last.stagger

@@ -1,0 +1,40 @@
+"""The three ways to run: once, as the agent of a few clusters, and as the agent of a fleet."""
+
+from typing import Final
+
+from msgspec import Struct
+
+from etcdscope.model.source import DEFAULT_SCRAPE_SECONDS, FLEET_SCRAPE_SECONDS
+
+# A process with more clusters than this has the profile FLEET.
+FEW_CLUSTERS: Final = 10
+
+
+class Profile(Struct, frozen=True, kw_only=True):
+    """The intervals of a profile, in seconds.
+
+    ``tick``: the shortest time between two evaluations.
+    ``verdict_interval``: between two verdicts while nothing changes, less a margin for early ticks.
+    ``round_interval``: between two *rounds*, in which a covered member's sources are polled.
+    ``cover_after``: how long a cluster must be unchanged before the heartbeat begins.
+    """
+
+    name: str
+    tick: float = 0.25
+    verdict_interval: float
+    round_interval: float = DEFAULT_SCRAPE_SECONDS
+    cover_after: float = 10.0
+
+    @property
+    def detector_interval(self) -> float:
+        """Return the most seconds between two runs of all detectors: a little over one round."""
+        return self.round_interval + 0.5
+
+
+# Where nothing is wrong, `check` waits for nothing but the responses.
+CHECK: Final = Profile(name="check", tick=0.01, verdict_interval=0.0)
+SINGLE: Final = Profile(name="single", verdict_interval=0.9)
+# Without the heartbeat a fleet costs several times as much, so it must not wait long for it.
+FLEET: Final = Profile(
+    name="fleet", verdict_interval=2.4, round_interval=FLEET_SCRAPE_SECONDS, cover_after=6.0
+)
