@@ -2,15 +2,17 @@
 
 import asyncio
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 
 import pytest
 from tests.sources.fakes import HEADER, value, values
-from tests.virtual_time import VirtualClock, VirtualLoop
+from tests.virtual_time import T0, VirtualClock, VirtualLoop
 
 from etcdscope.etcd.answers import HashKV
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.identity import MemberIdentity
+from etcdscope.inputs.recurring import RecurringTime
 from etcdscope.model.cluster import Hashed
 from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.signal import AUTH_ON, HASHED
@@ -21,6 +23,7 @@ from etcdscope.sources.hashes import (
     ROUND_INTERVAL_SECONDS,
     HashesSource,
     HashTargets,
+    LargeHashes,
 )
 
 M1, M2, M3 = (f"http://m{i}:2379" for i in (1, 2, 3))
@@ -69,13 +72,16 @@ def looking(
     *,
     anonymous: bool = True,
     meanwhile: Callable[[Cluster], None] | None = None,
+    large: LargeHashes | None = None,
 ) -> list[Reading]:
     """Look at three members as the engine does, for so many seconds of virtual time."""
     readings: list[Reading] = []
 
     async def run() -> None:
         clock = VirtualClock()
-        source = HashesSource(cluster.client, clock, lambda: cluster.held, anonymous=anonymous)
+        source = HashesSource(
+            cluster.client, clock, lambda: cluster.held, anonymous=anonymous, large=large
+        )
 
         async def keep(endpoint: str) -> None:
             while True:
@@ -301,3 +307,26 @@ def test_a_corrupt_alarm_starts_one_round_at_once() -> None:
     looking(cluster, 30, meanwhile=raise_alarm)
 
     assert [15 <= at < 19 for at, _, revision in cluster.calls if revision == 60] == [True] * 3
+
+
+@pytest.mark.parametrize(
+    ("hashes", "fails", "minutes"),
+    [
+        pytest.param({}, {}, [2, 12], id="they agree"),
+        pytest.param({}, {M3: EtcdError(Failure.REFUSED, "no")}, [2, 12], id="one is down"),
+        pytest.param({M3: 8}, {}, list(range(2, 14)), id="one differs"),
+    ],
+)
+def test_large_databases_are_hashed_on_schedule_and_while_they_differ(hashes, fails, minutes):
+    sizes = dict.fromkeys((M1, M2, M3), 2.0**31)
+    cluster = Cluster(HashTargets(50, bytes=sizes), hashes=hashes, fails=fails)
+    at = RecurringTime(600, int(T0 + 120) % 600)
+
+    readings = looking(
+        cluster, 830, large=LargeHashes(at, lambda url: nullcontext(cluster.client(url)))
+    )
+
+    hashed = [int(second // 60) for second, endpoint, _ in cluster.calls if endpoint == M1]
+    assert (sorted(set(hashed)) if hashes else hashed) == minutes
+    assert cluster.most_at_once == 1
+    assert "is next hashed on" in readings[0].detail

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from etcdscope.etcd.settings import Access
+from etcdscope.inputs.recurring import RecurringTime
 from etcdscope.model.acceptance import Acceptance, AcceptedCauses
 from etcdscope.model.finding import Limits
 
@@ -104,6 +105,7 @@ class Settings:
     identities: "Identities" = field(default=(), repr=False)  # private keys for the backups
     registry: bool = True  # whether the agent counts keys and reads their changes
     protected_namespaces: tuple[str, ...] = ()
+    compare_data_at: RecurringTime | None = None
     also: tuple["Settings", ...] = ()
     prometheus: PrometheusSettings | None = None
     scraped: "ScrapedCluster | None" = None

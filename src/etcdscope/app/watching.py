@@ -24,6 +24,7 @@ from etcdscope.diagnose.step import State
 from etcdscope.etcd.clients import POLL_DEADLINE_SECONDS, Clients
 from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.settings import Access
+from etcdscope.inputs.recurring import RecurringTime
 from etcdscope.model.protocols import Clock, LoopClock, Source
 from etcdscope.model.reading import Observation
 from etcdscope.model.records import replace
@@ -39,7 +40,13 @@ from etcdscope.scheduling.profile import FLEET, SINGLE, Profile
 from etcdscope.sources.alarms import AlarmsSource
 from etcdscope.sources.certificates import CertificatesSource
 from etcdscope.sources.deletions import DeletionSource
-from etcdscope.sources.hashes import HashesSource, HashTargets, hash_targets
+from etcdscope.sources.hashes import (
+    LARGE_HASH_TIMEOUT_SECONDS,
+    HashesSource,
+    HashTargets,
+    LargeHashes,
+    hash_targets,
+)
 from etcdscope.sources.heartbeat import HeartbeatSource
 from etcdscope.sources.host import HostSource
 from etcdscope.sources.liveness import LivenessSource
@@ -109,7 +116,16 @@ async def open_engine(
             settings, route, clients, window, stack, liveness=liveness, in_fleet=in_fleet
         )
         sources += (
-            _hashes(route, clients, clock, window, phase, always=hashes, in_fleet=in_fleet),
+            _hashes(
+                route,
+                clients,
+                clock,
+                window,
+                phase,
+                always=hashes,
+                in_fleet=in_fleet,
+                large_at=settings.compare_data_at,
+            ),
         )
         auxiliary = _auxiliary(settings, route, logs, counted, window, stack, liveness=liveness)
         deletions = DeletionSource(
@@ -277,6 +293,7 @@ def _hashes(
     *,
     always: bool,
     in_fleet: bool,
+    large_at: RecurringTime | None,
 ) -> HashesSource:
     def targets() -> HashTargets:
         return hash_targets(window()) if always or under_corrupt_alarm(window()) else HashTargets()
@@ -286,8 +303,17 @@ def _hashes(
         security.user or security.token or security.cert or route.through
     )  # a pod has a certificate
     turn = phase / FLEET_SCRAPE_SECONDS
+    open_client = partial(clients.separate, deadline_seconds=LARGE_HASH_TIMEOUT_SECONDS)
+    large = LargeHashes(large_at, open_client) if large_at and not route.through else None
     return HashesSource(
-        clients, clock, targets, anonymous=anonymous, phase=phase, turn=turn, in_fleet=in_fleet
+        clients,
+        clock,
+        targets,
+        anonymous=anonymous,
+        phase=phase,
+        turn=turn,
+        in_fleet=in_fleet,
+        large=large,
     )
 
 

@@ -1,6 +1,8 @@
 """Reads HashKV of all members at one revision, to compare their data."""
 
 from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager
+from datetime import UTC, datetime
 from typing import Protocol
 
 from msgspec import Struct, field
@@ -9,6 +11,7 @@ from etcdscope.detect.facts.hashes import under_corrupt_alarm
 from etcdscope.etcd.answers import HashKV
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.identity import MemberIdentity
+from etcdscope.inputs.recurring import RecurringTime
 from etcdscope.model.cluster import Hashed
 from etcdscope.model.protocols import Clock, Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
@@ -30,7 +33,7 @@ from etcdscope.sources.poll import Poll
 # (HashByRev in mvcc/kvstore.go). Members are therefore hashed one at a time, and for at most this
 # fraction of the time.
 MAX_HASHING_TIME_RATIO = 0.001
-ROUND_INTERVAL_SECONDS = 60.0
+ROUND_INTERVAL_SECONDS, MAX_ROUND_INTERVAL_SECONDS = 60.0, 3600.0
 # By then every member has reported its revision, and `check --for 10s` can still use the hashes.
 FIRST_ROUND_DELAY_SECONDS = 3.0
 # A round is retried early if the hashes differ, a request fails or a compaction intervenes.
@@ -42,6 +45,7 @@ MIN_SLEEP_SECONDS, MAX_SLEEP_SECONDS = 0.25, 2.0
 # Measured on etcd 3.5.30 and 3.4.23 with 100,000 keys in 63 MiB: 32 to 41 ms; meanwhile the slowest
 # put took 35 to 40 ms instead of 3 to 5. A larger database would block for more than half a second.
 MAX_DB_BYTES = 1 << 30
+LARGE_HASH_TIMEOUT_SECONDS = 120.0
 # etcd's errors if the revision is compacted or does not exist yet (mvcc/kvstore.go).
 REVISION_UNAVAILABLE_ERRORS = (
     "required revision has been compacted",
@@ -54,6 +58,13 @@ class HashReader(Protocol):
     """The part of ``EtcdClient`` that is used here. Errors: EtcdError."""
 
     async def hash_kv(self, revision: int = 0, of: MemberIdentity | None = None) -> HashKV: ...
+
+
+class LargeHashes(Struct, frozen=True):
+    """When databases above MAX_DB_BYTES are hashed, and what opens a client that waits for it."""
+
+    at: RecurringTime
+    open_client: Callable[[str], AbstractAsyncContextManager[HashReader]]
 
 
 class HashTargets(Struct, frozen=True):
@@ -104,6 +115,7 @@ class _Round(Struct):
     retries: int  # consecutive early retries up to this round
     delay_seconds: float  # extra delay before the next round
     corrupt: bool  # whether the round began during a CORRUPT alarm
+    includes_large: bool
     polled: set[str] = field(default_factory=set)
     hashes: set[tuple[int, int]] = field(default_factory=set)  # compact revision and hash
     slowest_seconds: float = 0.0
@@ -111,11 +123,8 @@ class _Round(Struct):
     @property
     def next_round_at(self) -> float:
         """Return when the next round is due, keeping within MAX_HASHING_TIME_RATIO."""
-        return (
-            self.started_at
-            + max(ROUND_INTERVAL_SECONDS, self.slowest_seconds / MAX_HASHING_TIME_RATIO)
-            + self.delay_seconds
-        )
+        seconds = min(self.slowest_seconds / MAX_HASHING_TIME_RATIO, MAX_ROUND_INTERVAL_SECONDS)
+        return self.started_at + max(ROUND_INTERVAL_SECONDS, seconds) + self.delay_seconds
 
 
 class HashesSource:
@@ -147,12 +156,15 @@ class HashesSource:
         phase: float = 0.0,
         turn: float = 0.0,
         in_fleet: bool = False,
+        large: LargeHashes | None = None,
     ) -> None:
         self._client = client
         self._clock = clock
         self._targets = targets
         self._anonymous = anonymous
         self._phase = phase
+        self._large = large
+        self._large_due = large.at.next_after(clock.now()) if large else float("inf")
         self._max_sleep = FLEET_SCRAPE_SECONDS if in_fleet else MAX_SLEEP_SECONDS
         self._delay_seconds = turn * ROUND_INTERVAL_SECONDS
         self._round: _Round | None = None
@@ -167,9 +179,10 @@ class HashesSource:
             started_at = self._clock.now()
             poll = Poll(self.name, endpoint, started_at)
             targets = self._targets()
-            if targets.bytes.get(endpoint, 0.0) > MAX_DB_BYTES:
+            is_large = targets.bytes.get(endpoint, 0.0) > MAX_DB_BYTES
+            if is_large and not round_.includes_large:
                 self._hashing_endpoint = ""
-                return poll.failure(Failure.TOO_LARGE, f"{endpoint} {_TOO_LARGE}")
+                return poll.failure(Failure.TOO_LARGE, f"{endpoint} {self._why_not_hashed()}")
             try:
                 # Before etcd 3.5.10 the compact revision itself cannot be requested.
                 revision = (
@@ -178,7 +191,11 @@ class HashesSource:
                     else round_.revision
                 )
                 member = targets.members.get(endpoint)
-                response = await self._client(endpoint).hash_kv(revision, member)
+                if is_large and self._large:
+                    async with self._large.open_client(endpoint) as client:
+                        response = await client.hash_kv(revision, member)
+                else:
+                    response = await self._client(endpoint).hash_kv(revision, member)
             except EtcdError as error:
                 denied = error.failure in AUTH_FAILURES
                 unavailable = any(message in error.code for message in REVISION_UNAVAILABLE_ERRORS)
@@ -229,14 +246,39 @@ class HashesSource:
             due = min(due, previous.started_at + RESTART_INTERVAL_SECONDS)
         if targets.corrupt and not (previous and previous.corrupt):
             due = now  # only new hashes show which member is damaged
-        if now >= due and targets.revision:
+        if now >= min(due, self._large_due) and targets.revision:
             retries = previous.retries + 1 if previous and self._due < previous.next_round_at else 0
             self._revision_unavailable = self._revision_unavailable and retries > 0
             self._round = _Round(
-                now, targets.revision, targets.starts, retries, self._delay_seconds, targets.corrupt
+                now,
+                targets.revision,
+                targets.starts,
+                retries,
+                self._delay_seconds,
+                targets.corrupt,
+                self._includes_large(now),
             )
             self._due, self._delay_seconds = float("inf"), 0.0
+            if self._large:
+                self._large_due = self._large.at.next_after(now)
         return self._round
+
+    def _includes_large(self, now: float) -> bool:
+        """After its time, a comparison is repeated while members differ, or after a compaction."""
+        if now >= self._large_due:
+            return True
+        previous = self._round
+        if previous is None or not previous.includes_large:
+            return False
+        return len(previous.hashes) > 1 or self._revision_unavailable
+
+    def _why_not_hashed(self) -> str:
+        reason = "with more than 1 GiB in use, hashing would block it for over half a second"
+        if self._large is None:
+            advice = "choose a time with --compare-data-at, or run etcdscope backup save"
+            return f"is not hashed: {reason}; {advice}."
+        due = datetime.fromtimestamp(self._large_due, UTC)
+        return f"is next hashed on {due:%F at %H:%M} UTC: {reason}."
 
     def _schedule_retry(self, round_: _Round) -> bool:
         """Schedule an early retry. Return False if the retries are used up."""
@@ -244,9 +286,3 @@ class HashesSource:
             return False
         self._due = min(self._due, self._clock.now() + RETRY_DELAY_SECONDS)
         return True
-
-
-_TOO_LARGE = (
-    "is not hashed: with more than 1 GiB in use, hashing would block it for over half a second;"
-    " compare the members with etcdctl endpoint hashkv when the load is low."
-)

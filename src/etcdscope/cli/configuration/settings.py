@@ -14,6 +14,7 @@ from etcdscope.cli.configuration.thresholds import default_thresholds
 from etcdscope.cli.flags.access import Cluster
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.inputs.durations import parse_duration
+from etcdscope.inputs.recurring import recurring_time
 from etcdscope.inputs.urls import base_url, without_invisible
 from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import split_url
@@ -223,6 +224,9 @@ def _settings(
         kubernetes=kubernetes,
         backups=tuple(one.backups or ()),
         protected_namespaces=_patterns(one.protected_namespace or ()),
+        compare_data_at=None
+        if one.compare_data_at is None
+        else recurring_time(one.compare_data_at, "--compare-data-at"),
         limits=limits_of(file, name),
         acceptances=tuple(file.acceptances.values()),
         logs=_logs(one.logs or ()),

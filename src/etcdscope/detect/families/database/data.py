@@ -88,7 +88,7 @@ def data_diverged(window: Window, limits: Limits) -> Iterator[Finding | BlindSpo
              was edited or copied. etcd itself detects it only with corruption checks switched on.
     Not:     a member that lags, whose hash at the same revision is the same. etcd commits nothing
              on a member while it hashes (35 to 40 ms for 100,000 keys), so etcdscope asks one
-             member at a time and skips databases over 1 GiB.
+             member at a time, and above 1 GiB only at the time of --compare-data-at.
     """
     comparison = latest_hash_comparison(window)
     hash_findings = list(_check_hashes(window, comparison)) if comparison else []
