@@ -209,6 +209,10 @@ bench-cause: $(VENV)/dev ## seconds to the right cause, beside another commit (a
 bench-outage: $(VENV)/dev ## every cluster of a fleet loses a member (as root): BENCH="--before COMMIT"
 	$(BIN)/python -m bench.capacity $(BENCH)
 
+.PHONY: bench-scale
+bench-scale: $(VENV)/dev ## what reading costs a cluster of 2.3 GB: BENCH="--keep DIRECTORY"
+	$(BIN)/python -m bench.scale $(BENCH)
+
 .PHONY: bench-memory
 bench-memory: $(VENV)/dev ## an agent's memory over 45 minutes with outages (as root)
 	$(BIN)/python -m bench.capacity.memory $(BENCH)
