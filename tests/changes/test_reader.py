@@ -11,9 +11,13 @@ from bench.operations import caller_of, flags_of
 from tests.changes.running import agent, load_view
 
 from etcdscope.etcd.errors import EtcdError
+from etcdscope.model.commands.change_wording import change_headline
+from etcdscope.model.commands.changes import ChangeQuery
 from etcdscope.model.reading import Failure
 from etcdscope.model.values.deletion import DeletedGroup
 from etcdscope.runtime.clock import SystemClock
+from etcdscope.sources.registry.changes.cluster import HistoryScan
+from etcdscope.sources.registry.changes.times import RevisionTimes
 from etcdscope.sources.registry.deleted_keys import KeyComparison
 from etcdscope.sources.registry.deletion_history import DeletionSearch
 from etcdscope.sources.registry.reader.events import EventScan
@@ -123,3 +127,20 @@ async def test_the_load_view_reads_further_back_when_a_longer_period_is_asked_fo
             shown = await load_view(url, since=ENDED_AT - seconds)
 
             assert shown["writes"] == seconds * WRITES_PER_SECOND
+
+
+async def test_an_interrupted_summary_claims_nothing_about_what_it_has_not_read(reader):
+    done = [0]
+    scan = HistoryScan(
+        reader=reader,
+        clock=SystemClock(),
+        query=ChangeQuery(since=ENDED_AT - 80, until=ENDED_AT - 70),
+        times=RevisionTimes(),
+        limit=5,
+        stop=lambda: done[-1] >= 2_000,
+    )
+
+    found = await scan.summary(lambda revisions, _: done.append(revisions))
+
+    assert (found.complete, found.from_revision) == (False, LAST - 2_000)
+    assert change_headline(found) == "Not all changes of this period have been read"

@@ -5,7 +5,7 @@ from tests.sources.fakes import values
 
 from etcdscope.etcd.call_counts import CallCounts
 from etcdscope.model.reading import Observation
-from etcdscope.model.signal import GRPC_ERRORS, GRPC_STARTED
+from etcdscope.model.signal import CLIENT_SENT_BYTES, GRPC_ERRORS, GRPC_STARTED
 from etcdscope.sources.own_calls import OwnCallFilter
 
 RANGE = "etcdserverpb.KV/Range"
@@ -21,13 +21,14 @@ RANGE = "etcdserverpb.KV/Range"
         pytest.param([900, 955, 12], [0, 5, 10], [0, 50, 7], id="etcd restarts"),
     ],
 )
-def test_own_calls_are_subtracted(scraped, own, clients):
+@pytest.mark.parametrize(("signal", "key"), [(GRPC_STARTED, RANGE), (CLIENT_SENT_BYTES, "")])
+def test_own_calls_and_their_bytes_are_subtracted(signal, key, scraped, own, clients):
     counts = CallCounts()
     calls, totals = OwnCallFilter(counts), []
 
     for total, ours in zip(scraped, own, strict=True):
-        counts.started[f"/{RANGE}"] = ours
-        totals.append(calls.apply([Observation(GRPC_STARTED, total, RANGE)])[0].value)
+        counts.started[f"/{RANGE}"] = counts.received_bytes[f"/{RANGE}"] = ours
+        totals.append(calls.apply([Observation(signal, total, key)])[0].value)
 
     assert totals == clients
 

@@ -21,7 +21,7 @@ from etcdscope.sources.registry.reader.old_values import old_values
 # The API server's --etcd-prefix: of Kubernetes, of OpenShift.
 PREFIXES: Final = ("/registry", "/kubernetes.io")
 APPROVED: Final = frozenset({"aescbc", "kms", "secretbox"})
-HISTORY_SECONDS: Final = 30.0
+HISTORY_SECONDS: Final = 120.0
 _PROGRESS_EVERY: Final = 10_000
 _ENCRYPTED: Final = b"k8s:enc:"
 _PLAIN: Final = "identity"

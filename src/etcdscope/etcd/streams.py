@@ -4,6 +4,7 @@ A bulk connection is a separate HTTP/2 connection that is not shared with the re
 """
 
 import asyncio
+from collections.abc import Iterable, Mapping
 from typing import Self
 
 from msgspec import field
@@ -77,10 +78,14 @@ class MessageStream:
 
     def send(self, **fields: object) -> None:
         """Send another request of a duplex method. The next read raises any error."""
+        self.send_all([fields])
+
+    def send_all(self, requests: Iterable[Mapping[str, object]]) -> None:
+        """Send several requests with one write, so that they arrive together."""
         if not self._method.duplex:
             raise TypeError(f"{self._method.name} takes only one request")
-        request = self._method.request(**fields)
-        self._connection.send(self._inbox, frame_message(request.SerializeToString()))
+        messages = (self._method.request(**fields).SerializeToString() for fields in requests)
+        self._connection.send(self._inbox, b"".join(map(frame_message, messages)))
         self._connection.flush()
 
     def close(self) -> None:

@@ -25,9 +25,11 @@ def change_headline(summary: ChangeSummary) -> str:
     if row is None:
         if not summary.complete:
             return "Not all changes of this period have been read"
+        is_cut_off = summary.oldest_revision >= max(summary.from_revision, 2)
+        reach = " in the revisions that are not compacted" if is_cut_off else ""
         if summary.deletions:
-            return f"Nothing was written, and {plural(summary.deletions, 'key')} deleted"
-        return "Nothing was written or deleted"
+            return f"Nothing was written, and {plural(summary.deletions, 'key')} deleted{reach}"
+        return f"Nothing was written or deleted{reach}"
     stopped = (summary.until or 0) - (row.last_at or 0) > _ACTIVE_SECONDS
     rate = None if stopped else row.per_second
     if 2 * row.created > row.writes:

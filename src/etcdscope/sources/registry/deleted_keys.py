@@ -24,7 +24,9 @@ from etcdscope.sources.registry.reader.resources import (
 # After this time, one page of each prefix is compared and its other keys are only counted.
 FULL_COMPARISON_SECONDS: Final = 3.0
 # After this time, the resources that are left get only the difference of their counts.
-_LAST_PAGE_SECONDS: Final = 10.0
+_LAST_PAGE_SECONDS: Final = 15.0
+# After this time, the smallest resources are skipped if they cannot hold most of the loss.
+_LAST_COUNT_SECONDS: Final = 6.0
 # After this many sampled pages, the remaining keys of a range are counted together.
 _SAMPLED_PAGES: Final = 40
 # Up to this many keys may disappear just before a single bulk deletion and still count as ordinary
@@ -72,18 +74,18 @@ class KeyComparison:
         self._namespaces = Counter[str]()
         self._estimated = False
         self._sampled_pages = 0
+        self._started_at = clock.now()
 
     async def since(self, revision: int, *, exact: bool = False) -> KeyDeletion:
         """Unless ``exact``, compare with a later revision if one request deleted the keys."""
-        deadline = self._clock.now() + _LAST_PAGE_SECONDS
         current = await self._reader.page(ZERO_KEY, ZERO_KEY, count_only=True)
         self._old_revision, self._new_revision = revision, current.revision
         losses = await self._losses()
         if losses and not exact:
             self._old_revision = await self._recovery_revision(losses, current.total)
-            if self._old_revision != revision:
+            if self._old_revision != revision and self._elapsed() < _LAST_COUNT_SECONDS:
                 losses = await self._losses()
-        await self._compare(losses, deadline)
+        await self._compare(losses)
         prefixes = +self._prefixes
         objects = Counter(
             {prefix: keys for prefix, keys in prefixes.items() if is_kubernetes_key(prefix)}
@@ -104,15 +106,26 @@ class KeyComparison:
             routine=sum(keys for prefix, keys in objects.items() if comes_and_goes(prefix)),
         )
 
+    def _elapsed(self) -> float:
+        return self._clock.now() - self._started_at
+
     async def _losses(self) -> dict[KeyRange, int]:
         """Return by how many keys each resource of the old revision has shrunk, the most first."""
-        ranges, counts = await resource_ranges(self._reader, self._old_revision), list[int]()
-        for start in range(0, len(ranges), DISCOVERY_CONCURRENCY):
-            counts += await concurrently(
-                self._reader.count(one.begin, one.end, self._new_revision)
-                for one in ranges[start : start + DISCOVERY_CONCURRENCY]
+        ranges = await resource_ranges(self._reader, self._old_revision)
+        ranges.sort(key=lambda one: -one.keys)
+        losses = Counter(dict.fromkeys(ranges, 0))
+
+        async def count(one: KeyRange) -> None:
+            losses[one] = one.keys - await self._reader.count(
+                one.begin, one.end, self._new_revision
             )
-        losses = Counter({one: one.keys - keys for one, keys in zip(ranges, counts, strict=True)})
+
+        for start in range(0, len(ranges), DISCOVERY_CONCURRENCY):
+            is_late = self._elapsed() > _LAST_COUNT_SECONDS
+            if is_late and losses.total() > sum(one.keys for one in ranges[start:]):
+                self._estimated = True
+                break
+            await concurrently(map(count, ranges[start : start + DISCOVERY_CONCURRENCY]))
         return dict(losses.most_common())
 
     async def _recovery_revision(self, losses: dict[KeyRange, int], keys_now: int) -> int:
@@ -134,17 +147,15 @@ class KeyComparison:
         single_request = lost_before <= min(_UNRELATED_KEYS, _UNRELATED_RATIO * (keys - keys_now))
         return low if single_request else self._old_revision
 
-    async def _compare(self, losses: dict[KeyRange, int], deadline: float) -> None:
+    async def _compare(self, losses: dict[KeyRange, int]) -> None:
         pending = {one: lost for one, lost in losses.items() if not _is_event(one.begin)}
         sample_from = self._clock.now() + FULL_COMPARISON_SECONDS
-        finished = Counter[bytes]()
         try:
-            async with asyncio.timeout(deadline - self._clock.now()):
+            async with asyncio.timeout(_LAST_PAGE_SECONDS - self._elapsed()):
                 for key_range, lost in list(pending.items()):
                     # New keys can hide deleted ones from a count, so all are compared at first.
                     if lost > 0 or self._clock.now() <= sample_from:
                         await self._compare_range(key_range.begin, key_range.end, sample_from)
-                        finished = self._prefixes.copy()
                     del pending[key_range]
         except (EtcdError, TimeoutError):
             # Outside Kubernetes, only the keys themselves show whether they had leases.
@@ -152,7 +163,7 @@ class KeyComparison:
             for key_range, lost in pending.items():
                 if lost > 0 and is_kubernetes_key(key_range.begin):
                     counted[key_prefix(key_range.begin)] += lost
-            self._prefixes |= finished + counted
+            self._prefixes |= counted
             self._estimated = True
             if not self._prefixes:
                 raise

@@ -13,7 +13,7 @@ from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import DB_BYTES, QUOTA_BYTES, REGISTRY
 from etcdscope.model.text.formatting import mib, rough_duration
 from etcdscope.model.timeseries.window import Window
-from etcdscope.model.values.keyspace import EVENTS, MAX_REQUEST_BYTES, Cell, KeyspaceCount
+from etcdscope.model.values.keyspace import EVENTS, MAX_REQUEST_BYTES, OTHER, Cell, KeyspaceCount
 
 MIB = 2.0**20
 # Keys are counted once an hour, so a finding cannot flap and may close at once.
@@ -55,7 +55,7 @@ def events_flood(window: Window, limits: Limits) -> Iterator[Finding]:
     """Kubernetes events fill the database.
 
     Signal:  the number and size of events compared with all keys and with their usual number.
-    Source:  registry (a key-space count every hour).
+    Source:  registry (keys are counted every hour, and their values read once a day).
     Means:   Events expire after an hour, so the flood is recent or still goes on.
     Not:     a busy cluster, which always has as many events.
     """
@@ -99,7 +99,7 @@ def _namespace_suffix(last: KeyspaceCount, resource: str) -> str:
     cells = [c for c in last.cells if c.resource == resource and c.namespace]
     largest = max(cells, key=lambda c: c.bytes, default=None)
     total_bytes = sum(c.bytes for c in cells)
-    if largest is None or largest.bytes < 0.5 * total_bytes:
+    if largest is None or largest.namespace == OTHER or largest.bytes < 0.5 * total_bytes:
         return ""
     return f", {largest.bytes / total_bytes:.0%} in namespace {largest.namespace}"
 
@@ -128,7 +128,7 @@ def keys_orphaned(window: Window, limits: Limits) -> Iterator[Finding]:
 
     Signal:  keys under /registry/GROUP/PLURAL without PLURAL.GROUP among the
              CustomResourceDefinitions, at one revision.
-    Source:  registry (a key-space count every hour).
+    Source:  registry (keys are counted every hour, and their values read once a day).
     Means:   Somebody removed the definition's finalizer by hand, or restored the objects without
              their definition.
     Not:     objects of an aggregated API server, whose group is served and has no definitions at
@@ -176,7 +176,7 @@ def objects_giant(window: Window, limits: Limits) -> Iterator[Finding]:
     """A few objects are very large: near etcd's limit, or most of the database.
 
     Signal:  the size of the largest values; the share of the twenty largest.
-    Source:  registry (a key-space count every hour).
+    Source:  registry (keys are counted every hour, and their values read once a day).
     Means:   etcd may refuse the next change of such an object. etcdscope does not see whether
              --max-request-bytes changes the limit.
     """

@@ -142,7 +142,8 @@ def list_storm(window: Window, limits: Limits) -> Iterator[Finding]:
     Source:  etcd_network_client_grpc_sent_bytes_total, grpc_server_started_total.
     Means:   Clients list without a limit: API servers or operators that start together, or that
              list instead of watching. Info, unless requests have become slow.
-    Not:     a backup or many watchers; snapshots and watch events are left out.
+    Not:     a backup or many watchers; snapshots and watch events are left out, and so is what
+             this agent reads.
     Next:    etcdscope does not see which client it is, nor the prefix. Many small reads make the
              lists look smaller.
     """

@@ -27,6 +27,8 @@ _MAX_WATCHES: Final = 100
 MAX_REVISIONS: Final = _MAX_WATCHES * BATCH_REVISIONS
 DELETE: Final = 1  # mvccpb.Event.DELETE
 _IDLE_SECONDS: Final = 60.0
+# By then a scan has begun. Cancellations wait for its lock, and so take effect as soon as it ends.
+_SCAN_BEGUN_SECONDS: Final = 0.25
 # After this silence, the missing batches belong to watches that came too late for the scan.
 _DRAINED_SECONDS: Final = 1.0
 _PROGRESS_INTERVAL_SECONDS: Final = 0.2
@@ -61,6 +63,7 @@ class EventScan(Generic[_T]):
             start: min(start + BATCH_REVISIONS, last)
             for start in range(after, last, BATCH_REVISIONS)
         }
+        self._cancel_after_seconds = _SCAN_BEGUN_SECONDS
         self._batches: dict[int, list[_T]] = {}
 
     async def read(self) -> list[_T]:
@@ -73,6 +76,7 @@ class EventScan(Generic[_T]):
                 if len(self._missing) > 1 and not fragment:
                     await self._read_together(sorted(self._missing, reverse=True)[:_MAX_WATCHES])
                 if self._done == done:
+                    self._cancel_after_seconds = _IDLE_SECONDS
                     after = max(self._missing)
                     events, reached = await next_batch(
                         self._reader, after, self._missing[after], self._convert, fragment=fragment
@@ -91,13 +95,12 @@ class EventScan(Generic[_T]):
         # Opening the stream takes a round trip, during which a real watch might start a scan.
         async with _watching(self._reader, _NO_EVENTS) as stream:
             await _next_response(stream)
-            for request in requests:
-                stream.send(create_request=request)
+            stream.send_all({"create_request": request} for request in requests)
             confirmed = 0
             while confirmed < len(ids) and not (response := await _next_response(stream)).events:
                 confirmed += response.created
             if not response.events:
-                await _has_data(stream, _IDLE_SECONDS)
+                await _has_data(stream, self._cancel_after_seconds)
             _cancel_but_deliver(stream, ids)
             self._take(response)
             while self._missing:
@@ -131,10 +134,9 @@ def _cancel_but_deliver(stream: MessageStream, ids: Sequence[int]) -> None:
     etcd holds back the batch of a cancelled watch until its id is in use again (sendLoop in
     v3rpc/watch.go). If a release dropped it instead, the batch would be requested once more.
     """
-    for watch_id in ids:
-        stream.send(cancel_request={"watch_id": watch_id})
-    for watch_id in ids:
-        stream.send(create_request={**_NO_EVENTS, "watch_id": watch_id})
+    oldest_first = [{"cancel_request": {"watch_id": watch_id}} for watch_id in reversed(ids)]
+    reuses = [{"create_request": {**_NO_EVENTS, "watch_id": watch_id}} for watch_id in ids]
+    stream.send_all([*oldest_first, *reuses])
 
 
 async def next_batch(

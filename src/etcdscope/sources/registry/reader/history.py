@@ -20,7 +20,8 @@ from etcdscope.sources.registry.reader.member import COMPACTED, MemberReader
 from etcdscope.sources.registry.selection import ROOT_PREFIXES
 
 # Each step back makes the member scan the newer revisions again, so steps grow quickly.
-_GROWTH_FACTOR: Final = 8
+_GROWTH_FACTOR, _DATED_GROWTH_FACTOR = 8, 32
+_SLACK_SECONDS: Final = 3.0  # objects have whole seconds
 _MAX_KNOWN_KEYS: Final = 100_000
 
 
@@ -66,8 +67,8 @@ class HistoryTail:
             dated = newest.revision - self.first - BATCH_REVISIONS
             if dated > 0:
                 per_second = dated / max(newest.marks.not_before - began, 1.0)
-                expected = int((began - since) * per_second) + BATCH_REVISIONS
-                step = min(step, max(expected, revisions // 2))
+                expected = int((began - since + _SLACK_SECONDS) * per_second)
+                step = min(max(expected, revisions // 2), revisions * _DATED_GROWTH_FACTOR)
         return max(self.first - step, floor)
 
     def expected_bytes(self, first: int) -> float:

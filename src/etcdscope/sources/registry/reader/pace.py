@@ -36,7 +36,7 @@ class Pace:
     def __init__(self, clock: Clock, rate: float) -> None:
         self.bytes = 0
         self._clock, self._rate = clock, rate
-        self._resume_at = 0.0
+        self._resume_at = self._answered_at = 0.0
         self._round_trip = float("inf")  # the fastest response: time on the network is no load
 
     async def wait(self) -> float:
@@ -52,6 +52,9 @@ class Pace:
         now = self._clock.now()
         seconds = now - sent_at
         self._round_trip = min(self._round_trip, seconds)
-        yielded = min(PAUSE_FACTOR * (seconds - self._round_trip), _MAX_YIELD_SECONDS)
+        # The time in which several requests were in flight counts once.
+        worked = min(seconds - self._round_trip, now - self._answered_at)
+        self._answered_at = now
+        yielded = min(PAUSE_FACTOR * worked, _MAX_YIELD_SECONDS)
         pause = max(yielded, response_bytes / self._rate - seconds)
         self._resume_at = max(self._resume_at, now) + pause
