@@ -69,8 +69,8 @@ class Benchmark:
             await self._cpu(cluster, comparison)
             await self._latency(cluster, comparison)
 
-    def charts(self) -> None:
-        before, now = long_charts.measure()
+    def charts(self, directory: Path) -> None:
+        now, before = long_charts.charts_cpu(directory)
         self._row("CPU for all charts of 30 days, and of 0.4.0", now, before, "s", MAX_CHARTS_RATIO)
 
     def _commands(self, cluster: Cluster) -> dict[str, Work]:
@@ -148,8 +148,8 @@ def main() -> int:
         directory = asked.keep or Path(temporary)
         directory.mkdir(parents=True, exist_ok=True)
         asyncio.run(on_clusters(benchmark, asked, directory))
-    if "charts" in asked.rows:
-        benchmark.charts()
+        if "charts" in asked.rows:
+            benchmark.charts(directory)
     return benchmark.missed
 
 
