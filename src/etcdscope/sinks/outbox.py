@@ -20,7 +20,7 @@ from etcdscope.sinks.receipts import ReceiptStore
 from etcdscope.sinks.routing import Router
 from etcdscope.sinks.succession import fingerprint, successors
 from etcdscope.sinks.tracking import ClusterLabels
-from etcdscope.sinks.uptime import Presence, Uptime
+from etcdscope.sinks.uptime import AgentPresence, Uptime
 
 log = logging.getLogger(__name__)
 
@@ -72,9 +72,9 @@ class Outbox:
         if partner:
             self.pairing = Pairing(partner, self.queue, self.router, self.deliveries, self.uptime)
 
-    def presence(self) -> Presence:
+    def presence(self) -> AgentPresence:
         source = self.pairing or self.uptime
-        return source.presence() if source else Presence()
+        return source.presence() if source else AgentPresence()
 
     def _delivery(self, receiver: ReceiverQueue) -> Delivery:
         return Delivery(receiver, self.queue, self.queue.clock, receipts=self.receipts)

@@ -14,7 +14,7 @@ from etcdscope.model.incident import Event, Incident
 from etcdscope.sinks.deliver import SinkHealth, encode_event
 from etcdscope.sinks.outbox import FLUSH_SECONDS
 from etcdscope.sinks.tracking import ClusterLabels
-from etcdscope.sinks.uptime import Presence
+from etcdscope.sinks.uptime import AgentPresence
 
 
 class StillOpen(msgspec.Struct, frozen=True):
@@ -58,7 +58,7 @@ class Relay:
         self._pipe = pipe
         self._reports = reports
         self._receivers: tuple[SinkHealth, ...] = ()
-        self._presence = Presence()
+        self._presence = AgentPresence()
 
     def resume(self, incidents: Sequence[Incident]) -> None:
         """Pass on the incidents that are still open since the previous run."""
@@ -84,7 +84,7 @@ class Relay:
     def health(self) -> tuple[SinkHealth, ...]:
         return self._receivers
 
-    def presence(self) -> Presence:
+    def presence(self) -> AgentPresence:
         return self._presence
 
     async def run(self) -> None:
@@ -95,7 +95,7 @@ class Relay:
                 if report.startswith(ASSIGNMENT):
                     self.assignments.put_nowait(report[1:])
                 elif report.startswith(PRESENCE):
-                    self._presence = msgspec.msgpack.decode(report[1:], type=Presence)
+                    self._presence = msgspec.msgpack.decode(report[1:], type=AgentPresence)
                 else:
                     self._receivers = _health_decoder.decode(report[1:])
         finally:

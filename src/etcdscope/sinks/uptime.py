@@ -21,7 +21,7 @@ class ObservedPeriod(Struct, frozen=True):
     until: float
 
 
-class Presence(Struct, frozen=True, kw_only=True):
+class AgentPresence(Struct, frozen=True, kw_only=True):
     """Who has been missing, in seconds. ``partner``: its name, if there is one.
 
     ``gap``: before this start; 0 once it is old news. ``unasked``: the partner, if it could not
@@ -45,7 +45,7 @@ class Uptime:
         self._present: ObservedPeriod | None = None
         self._saved_at = float("-inf")
         self._measured_at: float | None = None
-        self._gap = Presence()
+        self._gap = AgentPresence()
 
     @property
     def periods(self) -> tuple[ObservedPeriod, ...]:
@@ -70,10 +70,10 @@ class Uptime:
         start, self._measured_at = self._present.since, self._queue.clock.now()
         ends = [one.until for one in (*self.periods, *of_partner) if one.since < start]
         if ends and max(ends) < start:
-            self._gap = Presence(gap=start - max(ends), unasked=unasked)
+            self._gap = AgentPresence(gap=start - max(ends), unasked=unasked)
         self.save()
 
-    def presence(self) -> Presence:
+    def presence(self) -> AgentPresence:
         if self._gap.gap and self._queue.clock.now() - (self._measured_at or 0.0) > REPORT_SECONDS:
-            return Presence(gap=0.0, unasked=self._gap.unasked)
+            return AgentPresence(gap=0.0, unasked=self._gap.unasked)
         return self._gap

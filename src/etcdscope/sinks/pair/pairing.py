@@ -17,7 +17,7 @@ from etcdscope.sinks.pair.status import PairCursor, PairStatus
 from etcdscope.sinks.pair.threads import SharedThreads
 from etcdscope.sinks.queue import Queue
 from etcdscope.sinks.routing import Router
-from etcdscope.sinks.uptime import Presence, Uptime
+from etcdscope.sinks.uptime import AgentPresence, Uptime
 
 POLL_SECONDS: Final = 2.0
 # The agents may see the end of a fault this far apart without contradicting each other.
@@ -76,7 +76,7 @@ class Pairing:
             silences=tuple(silences.all()) if is_new or known.silences != silences.changes else (),
         )
 
-    def presence(self) -> Presence:
+    def presence(self) -> AgentPresence:
         return replace(
             self._uptime.presence(),
             partner=self.partner.client.name,
