@@ -83,6 +83,19 @@ def test_what_no_rule_reports_is_named() -> None:
     assert "EtcdLeaderMissing" not in missing
 
 
+@pytest.mark.parametrize(
+    ("expr", "covered"),
+    [
+        ("avg(changes(etcd_server_is_leader[10m])) > 5", True),
+        ("sum(etcd_server_is_leader) > 1", False),
+    ],
+)
+def test_changes_of_the_leader_gauge_count_as_leader_changes(expr, covered) -> None:
+    missing = audit([ForeignRule("x", expr)]).missing
+
+    assert any("leader_changes" in rule.expr for rule in missing) != covered
+
+
 def test_rules_of_the_operator_are_read_and_those_of_others_left_out(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

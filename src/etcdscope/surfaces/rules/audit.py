@@ -35,6 +35,7 @@ _OF_ETCD: Final = frozenset({
     "method", "code", "action", "client_api_version", "server_id", "alarm_type", "grpc_code",
     "grpc_method", "grpc_service", "grpc_type", "server_version", "cluster_version",
 })  # fmt: skip
+_COUNTS_LEADER_CHANGES: Final = re.compile(r"\b(?:changes|resets)\s*\(\s*etcd_server_is_leader\b")
 _RATES: Final = frozenset({"rate", "irate", "increase"})
 _OF_COUNTERS: Final = _RATES | {"delta", "idelta", "changes", "resets", "deriv", "absent"}
 # Gauges that only grow.
@@ -79,6 +80,8 @@ def audit(rules: Iterable[ForeignRule]) -> Audit:
     about = [rule for rule in rules if _ABOUT_ETCD.search(rule.expr)]
     audited = tuple(AuditedRule(rule, tuple(_remarks(rule))) for rule in about)
     used = {word for rule in about for word in re.findall(r"[a-zA-Z_][\w:]*", rule.expr)}
+    if any(_COUNTS_LEADER_CHANGES.search(rule.expr) for rule in about):
+        used.add("etcd_server_leader_changes_seen_total")
     own = (one for one in alerting_rules(RuleSettings()) if one.labels["severity"] != "info")
     return Audit(audited, tuple(one for one in own if not _shown_by(one) & used))
 
