@@ -136,7 +136,7 @@ def test_no_words_are_a_call_for_help(capsys: pytest.CaptureFixture[str]) -> Non
         (["check", "--log", "m1=/a", "--log", "m1=/b"], 3, "given twice"),
         (["logs"], 64, "name a file"),
         (["logs", "/nope.log"], 64, "/nope.log cannot be read: no such file"),
-        (["logs", "/"], 64, "cannot be read: is a directory"),
+        (["logs", str(Path(__file__).parent)], 64, "no log of etcd was found"),
     ],
 )
 @pytest.mark.exhaustive_sampled

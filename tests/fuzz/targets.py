@@ -20,7 +20,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from tests.fuzz.repaired import database, recording, wal
 from tests.sources.fakes import ENDPOINT, FakeClient, FakePages
 
-from etcdscope.app.saved_logs import add_file
+from etcdscope.app.saved_logs import add_files
 from etcdscope.cli.configuration import file as configuration
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.runner import DETECTOR_FAILED
@@ -313,9 +313,15 @@ def log(data: bytes) -> None:
     taken(done(source.read(source.endpoint, NOW)))
     digest = LogDigest()
     with file(data) as path, suppress(SettingsError):
-        add_file(digest, f"m1={path}")
+        add_files(digest, f"m1={path}")
         assert msgspec.json.encode(objects_of(digest))
         assert logs(digest)
+
+
+@target("healthy/*.tar.gz")
+def bundle(data: bytes) -> None:
+    with file(data) as path, suppress(SettingsError):
+        add_files(LogDigest(), str(path))
 
 
 @target("cases/*", "etcdctl/*.txt")

@@ -1,47 +1,97 @@
-"""`logs`: reads a saved log once, for both its timeline and its diagnosis."""
+"""`logs`: reads saved logs once, for both their timeline and their diagnosis."""
 
-from collections.abc import Callable, Collection, Iterator
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
 from itertools import chain, count
+from pathlib import Path
 
+from etcdscope.etcd.errors import SettingsError
+from etcdscope.etcd.logs.bundles import open_bundle
+from etcdscope.etcd.logs.files import is_bundle
+from etcdscope.etcd.logs.layouts import location_of
+from etcdscope.inputs.errors import reason_of
+from etcdscope.inputs.trees import Progress
 from etcdscope.paste.reading.evidence import PastedText
 from etcdscope.paste.reading.origins import OriginSorter
+from etcdscope.paste.reading.transfers import share_transfers
 from etcdscope.sources.logs.offline import SavedLog, parse_log_argument, read_log_chunks
+from etcdscope.surfaces.explain.bundles import bundle_page
 from etcdscope.surfaces.explain.page import ManualPage
 from etcdscope.surfaces.explain.pasted import pasted
-from etcdscope.surfaces.logs.digest import LogDigest
-
-# Passes the chunks of a named file on.
-Progress = Callable[[Iterator[bytes], str], Iterator[bytes]]
+from etcdscope.surfaces.logs.digest import Log, LogDigest
 
 
-def add_file(
-    digest: LogDigest, file: str, place: str = "", progress: Progress = lambda text, _: text
+def add_files(
+    digest: LogDigest, *files: str, place: str = "", progress: Progress = lambda text, _: text
 ) -> None:
-    """Add ``FILE``, ``NAME=FILE`` or ``-``; as several logs if several pods or hosts wrote it.
+    """Add bundles, and each ``FILE``, ``NAME=FILE`` or ``-``. Errors: SettingsError."""
+    if bundles := list(filter(is_bundle, files)):
+        _add_bundles(digest, bundles, place, progress)
+    arguments = [(file, *parse_log_argument(file)) for file in files if file not in bundles]
+    uses = Counter(name for _, name, _ in arguments)
+    texts = list[tuple[PastedText, list[str]]]()
+    for file, name, path in arguments:
+        text, logs = _read(digest, progress(read_log_chunks(path), path))
+        is_named = path != file
+        own = name if is_named else _member_name(path, text, ambiguous=uses[name] > 1) or name
+        _name_logs(digest, logs, text, own, as_prefix=is_named)
+        texts.append((text, [log.name for log in logs]))
+        digest.files += text.sections
+    digest.transfer_terms |= share_transfers([text for text, _ in texts])
+    for text, names in texts:
+        digest.troubles |= _troubles(text, names, place)
 
-    Errors: SettingsError.
-    """
-    name, where = parse_log_argument(file)
-    name = name.encode(errors="replace").decode()  # a file's name need not be UTF-8
-    taken = {log.name for log in digest.logs}
+
+def _add_bundles(digest: LogDigest, names: Sequence[str], place: str, progress: Progress) -> None:
+    texts = dict[str, PastedText]()
+    try:
+        with open_bundle(names, progress) as bundle:
+            for member, chunks in bundle.logs().items():
+                texts[member], logs = _read(digest, progress(chunks, ""))
+                _name_logs(digest, logs, texts[member], member, as_prefix=True)
+            page = bundle_page(bundle, texts, place)
+    except OSError as error:
+        raise SettingsError(f"{error.filename or names[0]}: {reason_of(error)}.") from None
+    digest.transfer_terms |= share_transfers(list(texts.values()))
+    digest.troubles[", ".join(names)] = page
+    digest.files += page.read
+    digest.skipped.update(page.skipped)
+
+
+def _read(digest: LogDigest, chunks: Iterator[bytes]) -> tuple[PastedText, list[Log]]:
+    """Add a text to the timeline; as several logs if several pods or hosts wrote it."""
     saved = [SavedLog()]
-    logs = [digest.begin(name, saved[0].reader.tally)]
+    logs = [digest.begin("", saved[0].reader.tally)]
 
     def read(part: int, text: bytes) -> None:
         if part == len(saved):
             saved.append(SavedLog())
             saved[part].reader.dated = saved[0].reader.dated  # a journal says its year once
-            logs.append(digest.begin(name, saved[part].reader.tally))
+            logs.append(digest.begin("", saved[part].reader.tally))
         digest.read(logs[part], saved[part].events(text))
 
     sorter = OriginSorter(read)
-    sorter.read(progress(read_log_chunks(where), where))
-    for log, own, origin in zip(logs, saved, sorter.combined.parts or [""], strict=True):
+    sorter.read(chunks)
+    for log, own in zip(logs, saved, strict=True):
         digest.read(log, own.end())
         log.dated = bool(own.reader.dated)
-        log.name = _free(f"{name}/{origin}" if origin and where != file else origin or name, taken)
-        taken.add(log.name)
-    digest.troubles |= _troubles(sorter.combined, [log.name for log in logs], place)
+    return sorter.combined, logs
+
+
+def _member_name(path: str, text: PastedText, *, ambiguous: bool) -> str:
+    """Return the member of a file whose own name, such as current.log, does not show it."""
+    if location := location_of(str(Path(path).absolute())):
+        return location.member
+    return min(text.names) if (ambiguous or text.sections) and len(text.names) == 1 else ""
+
+
+def _name_logs(
+    digest: LogDigest, logs: list[Log], text: PastedText, name: str, *, as_prefix: bool
+) -> None:
+    name = name.encode(errors="replace").decode()  # a file's name need not be UTF-8
+    for log, origin in zip(logs, text.parts or [""], strict=True):
+        wanted = f"{name}/{origin}" if origin and as_prefix else origin or name
+        log.name = _free(wanted, {other.name for other in digest.logs})
 
 
 def _free(name: str, taken: Collection[str]) -> str:

@@ -132,7 +132,9 @@ def _run_command(words: list[str]) -> int:
             except OSError as error:
                 if not error.filename:
                     raise
-                return _complain(f"{error.filename}: {(error.strerror or '').lower()}.", FAILED)
+                from etcdscope.inputs.errors import reason_of
+
+                return _complain(f"{error.filename}: {reason_of(error)}.", FAILED)
     try:
         if words[:1] == ["check"]:
             from etcdscope.cli.monitor.checking import check_plainly, plain_flags

@@ -49,6 +49,9 @@ _UNSUPPORTED: Final = {
     "openssl": "it is encrypted; decrypt it with `openssl enc -d`",
 }
 _XZ_OPTIONS: Final = "it uses a filter of a newer xz; unpack it with `xz -d`"
+ZIP_UNREADABLE: Final = (
+    "the zip archive is encrypted or uses an unknown method; unpack it with `unzip`"
+)
 _ZSTD_HEADER_BYTES: Final = 18  # at most
 _MAX_ZSTD_WINDOW_LOG: Final = 31
 
@@ -137,7 +140,7 @@ def unpacked_chunks(
         return
     if packing in _UNSUPPORTED:
         raise UnsupportedPackingError(name, _UNSUPPORTED[packing])
-    with _reporting_damage(name, packing):
+    with reporting_damage(name, packing):
         if packing == "zip":
             with _zip_files(file, name) as files:
                 yield from _chosen(files, name, select)
@@ -162,15 +165,35 @@ def archive_files(file: IO[bytes], name: str) -> Generator[ArchiveFile, None, No
         raise UnsupportedPackingError(name, _UNSUPPORTED[packing])
 
     def checked(chunks: Iterator[bytes]) -> Iterator[bytes]:
-        with _reporting_damage(name, packing):
+        with reporting_damage(name, packing):
             yield from chunks
 
-    with _reporting_damage(name, packing):
+    with reporting_damage(name, packing):
         if packing not in ("", "zip", "tar"):
             head, content = _peek(_chunks(_decompressed(chunk_reader(content), packing)))
         if packing == "zip" or packing_of(head) == "tar":
             with _zip_files(file, name) if packing == "zip" else _tar_files(content) as files:
                 yield from ((path, checked(chunks)) for path, chunks in files)
+
+
+def decompressed_chunks(chunks: Iterator[bytes], name: str) -> Iterator[bytes]:
+    """Undo a compression, if any, but leave an archive as it is. Errors: as ``unpacked_chunks``."""
+    head, content = _peek(chunks)
+    packing = packing_of(head)
+    if packing in _UNSUPPORTED:
+        raise UnsupportedPackingError(name, _UNSUPPORTED[packing])
+    if packing in ("", "zip", "tar"):
+        yield from content
+        return
+    with reporting_damage(name, packing):
+        yield from _chunks(_decompressed(chunk_reader(content), packing))
+
+
+def is_archive(path: Path) -> bool:
+    """Return whether a regular file is a zip or a tar, compressed or not. Errors: OSError."""
+    with path.open("rb") as file:
+        head = next(decompressed_chunks(_chunks(file), fspath(path)), b"")
+    return packing_of(head) in ("zip", "tar")
 
 
 def chunk_reader(chunks: Iterable[bytes]) -> BufferedReader:
@@ -209,7 +232,8 @@ class _DecoderLimitError(Exception):
 
 
 @contextmanager
-def _reporting_damage(name: str, packing: str) -> Iterator[None]:
+def reporting_damage(name: str, packing: str) -> Iterator[None]:
+    """Turn the errors of the decompressors and archive readers into FileContentError."""
     import zlib
     from lzma import LZMAError
     from tarfile import TarError
@@ -298,7 +322,7 @@ def _zip_files(file: IO[bytes], name: str) -> Iterator[Iterator[ArchiveFile]]:
         for entry in archive.infolist():
             if entry.header_offset < 0:
                 raise BadZipFile
-            if not entry.filename.endswith("/") and not _is_macos_metadata(entry.filename):
+            if not entry.filename.endswith("/") and not is_macos_metadata(entry.filename):
                 with archive.open(entry) as member:
                     yield entry.filename, _chunks(member)
 
@@ -306,9 +330,7 @@ def _zip_files(file: IO[bytes], name: str) -> Iterator[Iterator[ArchiveFile]]:
         with ZipFile(file) as archive:
             yield members(archive)
     except RuntimeError:
-        raise UnsupportedPackingError(
-            name, "the zip archive is encrypted or uses an unknown method; unpack it with `unzip`"
-        ) from None
+        raise UnsupportedPackingError(name, ZIP_UNREADABLE) from None
 
 
 @contextmanager
@@ -319,14 +341,14 @@ def _tar_files(content: Iterator[bytes]) -> Iterator[Iterator[ArchiveFile]]:
         files = (
             (entry.name, archive.extractfile(entry))
             for entry in archive
-            if entry.isfile() and not _is_macos_metadata(entry.name)
+            if entry.isfile() and not is_macos_metadata(entry.name)
         )
         yield ((path, _chunks(file)) for path, file in files if file)
     for _ in content:  # the checksum of a .tar.gz is at its very end
         pass
 
 
-def _is_macos_metadata(name: str) -> bool:
+def is_macos_metadata(name: str) -> bool:
     return name.rpartition("/")[2].startswith(("._", ".DS_Store"))
 
 

@@ -27,7 +27,12 @@ from etcdscope.paste.matching.transients import etcd_runs_after, hides_recoverie
 from etcdscope.paste.outputs.cross_checks import CrossCheck, cross_check
 from etcdscope.paste.outputs.quotas import uneven_quotas
 from etcdscope.paste.outputs.rows import EtcdctlOutput
-from etcdscope.paste.outputs.transcripts import latest_outputs, mark_disarmed_alarms, outputs_in
+from etcdscope.paste.outputs.transcripts import (
+    latest_outputs,
+    mark_disarmed_alarms,
+    outputs_in,
+    without_placeholder_endpoints,
+)
 from etcdscope.paste.placeholders import values_in, with_values
 from etcdscope.paste.platform import relocate_paths, resolve_platform
 from etcdscope.paste.ranking.causality import cause_first
@@ -42,13 +47,20 @@ from etcdscope.paste.ranking.ranks import (
     RankedProblem,
 )
 from etcdscope.paste.ranking.readings import best_reading
+from etcdscope.paste.ranking.successes import quiet_seconds
 from etcdscope.paste.reading.evidence import HEAD_BYTES, PastedText, SeenLine
+from etcdscope.paste.reading.failures import only_waits
 from etcdscope.paste.reading.narration import (
     cluster_size,
     reports_majority_failure,
     strip_mentioned_errors,
 )
-from etcdscope.paste.reading.unrelated_lines import find_other_programs
+from etcdscope.paste.reading.transfers import share_transfers
+from etcdscope.paste.reading.unrelated_lines import (
+    find_other_programs,
+    is_about_other_work,
+    is_whole_log,
+)
 from etcdscope.paste.repairs import repair_after
 from etcdscope.reference import brief, places, situations, steps
 from etcdscope.reference.entries import (
@@ -69,6 +81,8 @@ _GENERIC_EXITS: Final = ("crashed", "crashed-in-database", "flags-refused", "ser
 _MAX_QUOTED_LINES, _MAX_OTHER_PROBLEMS = 4, 4
 _MAX_OUTPUT_LINES: Final = 400  # a longer text is not searched for etcdctl output
 _RESOLVED_PREFIX: Final = "It is over, as later lines show. Earlier: "
+_QUIET_PREFIX: Final = "It seems to be over. Earlier: "
+_IF_IT_RETURNS: Final = Step("Only if it comes back:", branch="alternative")
 # A log cannot prove a cluster of one: the first member of a grown cluster lists only itself.
 _ONLY_MEMBER: Final = (
     "This text shows a cluster of one, and the next steps are for that. But a first member may"
@@ -120,6 +134,7 @@ class Diagnosis(Struct, frozen=True, kw_only=True):
     ``is_old_noise``: the problem is harmless and precedes the last start.
     ``implied_platforms``: the platforms that the entry declares for the problem.
     ``is_tailored``: the text selects a variant of the entry, contradicts it, or shows a recovery.
+    ``over``: later lines show a recovery, or the log has long gone on without the problem.
     """
 
     name: str
@@ -143,6 +158,7 @@ class Diagnosis(Struct, frozen=True, kw_only=True):
     is_old_noise: bool = False
     implied_platforms: tuple[str, ...] = ()
     is_tailored: bool = False
+    over: bool = False
 
 
 def diagnose(paste: PastedText) -> Diagnosis | None:
@@ -152,9 +168,8 @@ def diagnose(paste: PastedText) -> Diagnosis | None:
     texts, text, outputs, is_etcd_log = [paste], "", [], paste.is_etcd_log
     if paste.total <= _MAX_OUTPUT_LINES:
         original = paste.head.decode(errors="replace")
-        text = mark_disarmed_alarms(
-            strip_mentioned_errors(convert_query_results(strip_markup(original)))
-        )
+        text = strip_mentioned_errors(convert_query_results(strip_markup(original)))
+        text = without_placeholder_endpoints(mark_disarmed_alarms(text))
         outputs = outputs_in(text)
         if len(paste.head) < HEAD_BYTES:
             texts = [
@@ -169,6 +184,7 @@ def diagnose(paste: PastedText) -> Diagnosis | None:
 
         problems = rank_with_outputs(outputs, problems, paste)
     problems = cause_first(problems)
+    unknown = [one for one in unknown if not (is_whole_log(paste) and is_about_other_work(one))]
     shown = tuple(_quote_lines(unknown, paste))
     unrelated = find_other_programs(paste) if unknown else {}
     weight = max(
@@ -266,17 +282,24 @@ def _apply_cross_check(diagnosis: Diagnosis, check: CrossCheck) -> Diagnosis:
 
 def _diagnose_member_logs(logs: Mapping[str, PastedText]) -> Diagnosis | None:
     """Return the worst problem in several members' logs, with a summary of the other logs."""
+    share_transfers(list(logs.values()))
     by_origin = {origin: diagnosis for origin, log in logs.items() if (diagnosis := diagnose(log))}
     if not by_origin:
         return None
-    main = by_origin.pop(origin := max(by_origin, key=lambda name: by_origin[name].rank))
+    main = by_origin.pop(origin := max(by_origin, key=lambda name: _urgency(by_origin[name])))
     others = {
-        name: f"in {name}: {other.says.partition('. ')[0].rstrip('.')}"
+        name: f"in {name}: {other.says.removeprefix(_QUIET_PREFIX).partition('. ')[0].rstrip('.')}"
+        + " (over)" * other.over
         for name, other in by_origin.items()
         if not other.harmless
     }
     summary = f"In {origin or 'the input'}: {main.says}"
     return replace(main, says=summary, others={**main.others, **others}, is_old_noise=False)
+
+
+def _urgency(diagnosis: Diagnosis) -> tuple[bool, int, bool]:
+    goes_on = diagnosis.rank >= ACTIONABLE_RANK and not diagnosis.over
+    return goes_on, diagnosis.rank, diagnosis.confidence != "possible"
 
 
 def _diagnose_split_cluster(paste: PastedText) -> Diagnosis | None:
@@ -325,11 +348,12 @@ def _build_diagnosis(
     written, fill = _runbook(entry, places().get(name), members), partial(_fill_step, values=values)
     runbook = relocate_paths(advise(written, name, _cluster(entry, members), filled=fill), paste)
     resolved = main.rank == RESOLVED_RANK
-    caveat, first = _caveat(main, paste)
+    quiet = _quiet_seconds(problems, paste)
+    caveat, first = ("", _IF_IT_RETURNS) if resolved else _caveat(main, paste)
     runbook = (first, *runbook) if first and runbook else runbook
     return Diagnosis(
         name=main.match.name,
-        says=_add_recency(main, format_sentence(entry.means, values))
+        says=_add_recency(main, format_sentence(entry.means, values), quiet)
         + _harmless_note(main)
         + caveat,
         harmless=main.rank < ACTIONABLE_RANK,
@@ -338,7 +362,8 @@ def _build_diagnosis(
         lines=tuple(_quote_lines(main.lines, paste, main)),
         steps=tuple(runbook),
         written=tuple(map(fill, written)),
-        confidence=_confidence(main),
+        confidence=_confidence(main, is_quiet=bool(quiet)),
+        over=resolved or bool(quiet),
         instead={} if resolved else entry.instead,
         others=dict(_secondary_problems(main, problems[1:])),
         unknown=unknown,
@@ -355,8 +380,6 @@ def _build_diagnosis(
 
 def _caveat(problem: RankedProblem, paste: PastedText) -> tuple[str, Step | None]:
     """Return a caveat based on the rest of the text, and a step to put first in the runbook."""
-    if problem.rank == RESOLVED_RANK:
-        return "", Step("Only if it comes back:", branch="alternative")
     if not (
         problem.is_destructive and any(line.parsed.level in FATAL_LEVELS for line in problem.lines)
     ):
@@ -380,15 +403,30 @@ def _is_old_noise(problem: RankedProblem, paste: PastedText) -> bool:
     return never_mattered and bool(problem.lines and paste.start_line_number) and before_last_start
 
 
-def _confidence(problem: RankedProblem) -> Literal["certain", "likely", "possible"]:
+def _confidence(
+    problem: RankedProblem, *, is_quiet: bool
+) -> Literal["certain", "likely", "possible"]:
     confidence = problem.entry.sure if isinstance(problem.entry, SituationEntry) else "likely"
-    guessed = problem.lines and all(line.ending_was_guessed for line in problem.lines)
-    return "likely" if guessed and confidence == "certain" else confidence
+    # Certainty needs the failure's own text.
+    inferred = problem.lines and all(
+        one.ending_was_guessed or only_waits(one) for one in problem.lines
+    )
+    return "likely" if (inferred or is_quiet) and confidence == "certain" else confidence
 
 
-def _add_recency(problem: RankedProblem, summary: str) -> str:
-    if problem.age:
-        return f"{summary} The last such line is {duration(problem.age)} before the end of the log."
+def _quiet_seconds(problems: list[RankedProblem], paste: PastedText) -> float:
+    """Return for how long the main problem has been absent, unless a notable one goes on."""
+    main, *others = problems
+    if main.rank < ACTIONABLE_RANK or not (quiet := quiet_seconds(main, paste)):
+        return 0.0
+    notable = (other for other in others if other.rank >= NOTABLE_RANK)
+    return quiet if all(other.age or quiet_seconds(other, paste) for other in notable) else 0.0
+
+
+def _add_recency(problem: RankedProblem, summary: str, quiet: float) -> str:
+    if age := quiet or problem.age:
+        ago = f"The last such line is {duration(age)} before the end of the log."
+        return f"{_QUIET_PREFIX if quiet else ''}{summary} {ago}"
     return _RESOLVED_PREFIX * (problem.rank == RESOLVED_RANK) + summary
 
 

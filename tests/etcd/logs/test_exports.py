@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import zstandard
 
-from etcdscope.app.saved_logs import add_file
+from etcdscope.app.saved_logs import add_files
 from etcdscope.cli.diagnose.explain_input import explained
 from etcdscope.etcd.logs.exports import normalize_export
 from etcdscope.surfaces.logs.digest import LogDigest
@@ -94,7 +94,7 @@ def result(content, folder):
     (file := folder / "etcd.log").write_bytes(
         content.encode() if isinstance(content, str) else content
     )
-    add_file(digest := LogDigest(), str(file))
+    add_files(digest := LogDigest(), str(file))
     found = objects(digest)
     return found.logs, found.timeline, found.requests, found.traces, explained([str(file)]).name
 

@@ -12,7 +12,7 @@ import pytest
 from tests.etcd.logs.recorded import FOLDER
 from tests.surfaces.conftest import Shows
 
-from etcdscope.app.saved_logs import add_file
+from etcdscope.app.saved_logs import add_files
 from etcdscope.cli import main
 from etcdscope.etcd.logs.reader import LineTally
 from etcdscope.model.values.logs import WAL_CORRUPT, LogEvent
@@ -39,7 +39,7 @@ def digest(*events: LogEvent, name: str = "m1") -> LogDigest:
 @pytest.mark.exhaustive_sampled
 def test_a_recorded_log_for_people(name: str, shows: Shows) -> None:
     one = LogDigest()
-    add_file(one, f"{FOLDER / name}.log.gz")
+    add_files(one, f"{FOLDER / name}.log.gz")
 
     shows(f"logs-{name}", logs(one, zone=UTC, width=120))
 
@@ -96,7 +96,7 @@ def test_each_pod_or_host_of_a_file_has_its_own_timeline(prefix: str, tmp_path: 
     said = (("cp-1", "a1 became leader at term 7"), ("cp-2", "slow fdatasync"))
     (path := tmp_path / "all.log").write_text("".join(line % one for one in said) * 2)
 
-    add_file(found := LogDigest(), str(path))
+    add_files(found := LogDigest(), str(path))
 
     assert [(e.log, e.event.kind, e.count) for e in found.timeline] == [
         ("cp-1", "raft-leader", 2),
@@ -109,7 +109,7 @@ def test_logs_of_the_same_name_keep_their_own_troubles(tmp_path: Path) -> None:
     found = LogDigest()
     for text in ("panic: removed all voters", "etcdserver: mvcc: database space exceeded"):
         (path := tmp_path / "etcd.log").write_text(text)
-        add_file(found, str(path))
+        add_files(found, str(path))
 
     assert {name: page.name for name, page in found.troubles.items()} == {
         "etcd": "raft-no-voter-left",

@@ -29,8 +29,9 @@ def explain(
     *words: Annotated[
         str,
         Parameter(
-            help="A log line, error, alert, metric, cause or term; a file; or - for standard"
-            " input. Without arguments, all causes are listed.",
+            help="A log line, error, alert, metric, cause or term; a file; a support bundle, as"
+            " a folder or an archive; or - for standard input."
+            " Without arguments, all causes are listed.",
             completer=_names,
         ),
     ],

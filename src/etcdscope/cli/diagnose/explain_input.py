@@ -15,17 +15,17 @@ from typing import TYPE_CHECKING, Final, NamedTuple, cast
 from etcdscope.cli import MISUSED, report
 from etcdscope.cli.terminal.output import Colour, write, write_spans
 from etcdscope.cli.terminal.read_progress import with_progress
-from etcdscope.etcd.logs.files import chunks
+from etcdscope.etcd.logs.files import chunks, first_timestamp, is_bundle
 from etcdscope.model.text.printable import json_text
 
 if TYPE_CHECKING:
+    from etcdscope.paste.reading.evidence import PastedText
     from etcdscope.surfaces.explain.page import ManualPage
 
 EXPLAINED, NOT_UNDERSTOOD = 0, 1
 _COLOURS: Final = ("auto", "always", "never")
 _WITH_VALUE: Final = ("--color", "--runs-in", "--log-level", "--log-format")
 _WORDS_OF_A_NAME: Final = 5
-_FIRST: Final = 4096  # bytes of a log that have a time
 _NOTHING: Final = (
     "no known etcd problem in this text. Paste more of etcd's log, or the output of"
     " `etcdctl endpoint status -w table`."
@@ -144,15 +144,17 @@ def _input_waits() -> bool:
 def explained(
     words: Sequence[str], runs_in: str = "", host: Path | None = None
 ) -> "ManualPage | None":
-    """Return the answer to words, files and ``-`` for standard input, all taken together."""
+    """Return the answer to words, files, bundles and ``-`` for standard input, taken together."""
     from etcdscope.surfaces.explain.answers import answer_pasted, answer_text
 
+    bundles = _bundles_in(words)
+    words = [word for word in words if word not in bundles]
     files = [word for word in words if word == "-" or _is_file(word)]
     others = [word for word in words if word not in files]
     if others and all(map(_is_like_a_file, others)):  # a missing log must not read as a quiet one
         files, others = list(words), []
     text = _sentences(others)
-    if not files:
+    if not (files or bundles):
         return answer_text(text, runs_in, host)
     from etcdscope.paste.reading.origins import OriginSorter
 
@@ -161,22 +163,50 @@ def explained(
         evidence.begin("" if file == "-" else file)
         evidence.read(with_progress(chunks(file), file))
     evidence.read([text.encode(errors="replace")])
-    return answer_pasted(evidence.combined, runs_in, host)
+    if bundles:
+        return _answer_bundles(bundles, evidence.combined, runs_in)
+    return answer_pasted(evidence.combined, runs_in or _platform_of(files), host)
+
+
+def _bundles_in(words: Sequence[str]) -> list[str]:
+    """A term, or a word of a sentence, stays a word even if a folder has that name."""
+    from etcdscope.surfaces.explain import explain
+
+    found = list(filter(is_bundle, words))
+    if any(not (word in found or word == "-" or " " in word or _is_file(word)) for word in words):
+        return list(filter(_is_file, found))
+    if len(words) == 1 and found and (page := explain(words[0])) and page.name == words[0]:
+        return []
+    return found
+
+
+def _answer_bundles(names: Sequence[str], beside: "PastedText", runs_in: str) -> "ManualPage":
+    from etcdscope.etcd.logs.bundles import open_bundle
+    from etcdscope.paste.reading.origins import read_text
+    from etcdscope.surfaces.explain.bundles import bundle_page
+
+    with open_bundle(names, with_progress) as bundle:
+        logs = {name: read_text(with_progress(text, "")) for name, text in bundle.logs().items()}
+        return bundle_page(
+            bundle, logs | ({"the other input": beside} if beside.total else {}), runs_in
+        )
+
+
+def _platform_of(files: Sequence[str]) -> str:
+    """Return the platform that the paths show, if the files were picked from a bundle."""
+    from etcdscope.etcd.logs.layouts import location_of
+
+    locations = (location_of(str(Path(file).absolute())) for file in files)
+    return max((found.platform for found in locations if found), default="")
 
 
 def _oldest_first(files: list[str]) -> list[str]:
     """Sort logs by their first time: a shell puts etcd.log before the older etcd.log.1."""
     from etcdscope.etcd.logs.exports import normalize_export
-    from etcdscope.etcd.logs.wrappings import parse
 
     def began(file: str) -> str:
         with suppress(OSError):  # it is reported when the file is read
-            lines = (
-                next(normalize_export(chunks(file)), b"")[:_FIRST]
-                .decode(errors="replace")
-                .splitlines()
-            )
-            return next(filter(None, (parse(one).stamp for one in lines)), "").replace("/", "-")
+            return first_timestamp(next(normalize_export(chunks(file)), b""))
         return ""
 
     can_reread = all(Path(one).is_file() for one in files)
@@ -208,7 +238,22 @@ def _is_data_directory(word: str) -> bool:
 def _is_like_a_file(word: str) -> bool:
     suffixes = set(Path(word).suffixes) if len(word.split()) == 1 and "=" not in word else set()
     return (
-        bool(suffixes & {".log", ".txt", ".gz", ".xz", ".bz2", ".zst", ".zip", ".json", ".csv"})
+        bool(
+            suffixes
+            & {
+                ".log",
+                ".txt",
+                ".tar",
+                ".tgz",
+                ".gz",
+                ".xz",
+                ".bz2",
+                ".zst",
+                ".zip",
+                ".json",
+                ".csv",
+            }
+        )
         and '"' not in word
     )
 

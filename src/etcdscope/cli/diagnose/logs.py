@@ -16,6 +16,7 @@ def logs(
         str,
         Parameter(
             help="Log file, which may be compressed: FILE, NAME=FILE, or - for standard input."
+            " Or a support bundle, as a folder or an archive."
             " Default: the logs of etcd's pods, from this control-plane node or with --kubeconfig.",
             allow_leading_hyphen=True,
         ),
@@ -85,13 +86,12 @@ async def _of_pods(cluster: Cluster, folder: Path) -> tuple[tuple[str, ...], str
 def _show(
     files: tuple[str, ...], *, json: bool, output: Output, explain: str = "", place: str = ""
 ) -> int:
-    from etcdscope.app.saved_logs import add_file
+    from etcdscope.app.saved_logs import add_files
     from etcdscope.cli.terminal.read_progress import with_progress
     from etcdscope.surfaces.logs.digest import LogDigest
 
     digest = LogDigest(explain) if explain else LogDigest()
-    for file in files:
-        add_file(digest, file, place, with_progress)
+    add_files(digest, *files, place=place, progress=with_progress)
     if json:
         from etcdscope.surfaces.logs.objects import objects
 

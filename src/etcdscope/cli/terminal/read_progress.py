@@ -12,7 +12,7 @@ _BAR: Final = 24
 
 
 def with_progress(source: Iterator[bytes], file: str) -> Iterator[bytes]:
-    """Yield the chunks of a file, or of ``-`` for standard input."""
+    """Yield the chunks of a file, or of ``-`` for standard input. ``file`` may be empty."""
     done, size, begin, shown = 0, 0, time.monotonic(), 0.0
     visible = sys.stderr.isatty()
     for chunk in source:

@@ -6,14 +6,17 @@ import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from io import BufferedReader
+from itertools import chain
 from typing import Final
 
 from etcdscope.inputs.errors import FileContentError
-from etcdscope.inputs.packed import CHUNK_BYTES, unpacked_chunks
+from etcdscope.inputs.packed import CHUNK_BYTES, is_archive, unpacked_chunks
 from etcdscope.inputs.paths import expand_path
 from etcdscope.inputs.text import as_utf8
 
 _JOURNAL_MAGIC: Final = b"LPKSHHRH"
+_WAL_CRC_RECORD: Final = b"\x08\x04\x10"  # begins every segment, after its length
+_FIRST_LINES_BYTES: Final = 4096
 
 
 def chunks(path: str) -> Iterator[bytes]:
@@ -28,9 +31,52 @@ def chunks(path: str) -> Iterator[bytes]:
             _enlarge_pipe_buffer(file)
             if file.peek(len(_JOURNAL_MAGIC)).startswith(_JOURNAL_MAGIC):
                 raise FileContentError(path, "it is a binary journal; pipe `journalctl --file`")
-            yield from as_utf8(unpacked_chunks(file, path))
+            content = unpacked_chunks(file, path)
+            head = next(content, b"")
+            _refuse_data(head, path)
+            yield from as_utf8(chain([head], content))
+    except FileContentError:
+        raise
     except OSError as error:
         raise OSError(error.errno, error.strerror or str(error), path) from None
+
+
+def _refuse_data(head: bytes, path: str) -> None:
+    """A database has the text of errors too, in the events and scripts that it stores."""
+    if b"\0" not in head[:8]:
+        return
+    from etcdscope.etcd.bolt.pages import is_database  # noqa: PLC0415  # rarely needed
+
+    if is_database(head):
+        raise FileContentError(
+            path,
+            "it is a snapshot or a database, not a log; check it with `etcdscope backup verify`",
+        )
+    if head[8:].startswith(_WAL_CRC_RECORD):
+        raise FileContentError(
+            path, "it is a WAL file; check its data directory with `etcdscope inspect`"
+        )
+
+
+def is_bundle(name: str) -> bool:
+    """Return whether a path is a folder or an archive, other than that of a single plain file."""
+    try:
+        path = expand_path(name)
+        if not (path.is_file() and is_archive(path)):
+            return bool(name) and path.is_dir()
+    except (OSError, ValueError):  # reading it as a file reports why
+        return False
+    from etcdscope.inputs.trees import TreeWalk  # noqa: PLC0415  # slow to import
+
+    return not TreeWalk(path, lambda content, _: content).has_one_file()
+
+
+def first_timestamp(text: bytes) -> str:
+    """Return the first time in a log as text that sorts, or "" if its first lines have none."""
+    from etcdscope.etcd.logs.wrappings import parse  # noqa: PLC0415  # slow to import
+
+    lines = text[:_FIRST_LINES_BYTES].decode(errors="replace").splitlines()
+    return next(filter(None, (parse(line).stamp for line in lines)), "").replace("/", "-")
 
 
 def _enlarge_pipe_buffer(file: BufferedReader) -> None:

@@ -68,7 +68,8 @@ def _join_ragged(lines: list[str]) -> str:
 def _continues(record: str, line: str) -> bool:
     """In a log without prefixes, what looks like one, such as an address, is part of a message."""
     both_prefixed = _has_prefix(record) and _has_prefix(line)
-    return bool(parse(record).level) and not (both_prefixed or _has_own_format(line))
+    is_record = bool(parse(record).level) or "rpc error: " in record
+    return is_record and not (both_prefixed or _has_own_format(line))
 
 
 def _starts_record(line: str) -> bool:

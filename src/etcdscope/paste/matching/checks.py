@@ -17,6 +17,7 @@ from etcdscope.model.text.formatting import count, etcdctl_size, join_with_and, 
 from etcdscope.model.text.regex import regex
 from etcdscope.model.values.logs import ERROR_LEVELS, FATAL_LEVELS
 from etcdscope.paste.matching import attribution, metrics, peers, settings, starts
+from etcdscope.paste.matching.transients import is_jitter
 from etcdscope.paste.reading.evidence import PastedText
 from etcdscope.reference import flags
 
@@ -181,7 +182,11 @@ def _several_endpoints_unreachable(paste: PastedText) -> Mapping[str, str] | Non
 
 def _rarely_slow(paste: PastedText) -> bool:
     """Return whether the only slow requests are a few reads or logins under 200 ms."""
-    slow = [line for line in paste.lines if _SLOW_REQUEST.search(line.full_text)]
+    slow = [
+        line
+        for line in paste.lines
+        if _SLOW_REQUEST.search(line.full_text) and not is_jitter(line, paste)
+    ]
     all_minor = all(
         _UNDER_200_MS.search(line.full_text) and _WRITES_NO_KEY.search(line.full_text)
         for line in slow

@@ -13,6 +13,7 @@ from typing import Final
 
 from etcdscope.etcd.logs.quantities import parse_go_duration
 from etcdscope.model.text.formatting import join_with_and
+from etcdscope.model.text.numbers import parse_uint
 from etcdscope.model.text.regex import regex
 from etcdscope.paste.matching.transients import PROBER, drop_recovered_peers, matches_redial_rate
 from etcdscope.paste.reading.evidence import VOTERS, PastedText
@@ -169,12 +170,13 @@ def _peer_never_active(paste: PastedText) -> Mapping[str, str] | None:
 
 def _new_leader(paste: PastedText) -> Mapping[str, str] | None:
     """Match if another member replaced the last lost leader without a leadership transfer."""
-    old, new, elected = "", "", 0
+    old, new, elected, term = "", "", 0, ""
     for line in paste.newest(_LEADER_CHANGE):
         if found := _LEADER_CHANGE.search(line.full_text):
             old, new = found["lost"] or found["old"] or old, found["won"] or found["new"] or ""
-            elected = line.number
+            elected, term = line.number, line.full_text.rpartition(" at term ")[2].partition(" ")[0]
     transferred = any("MsgTimeoutNow" in line.full_text for line in paste.lines)
+    transferred |= (new, parse_uint(term)) in paste.transfers
     if not old or new in ("", old) or transferred or _stepped_down(old, paste):
         return None
     after = (line for line in paste.lines if 0 < line.number - elected < _NEARBY_LINES)

@@ -16,6 +16,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.regex import regex
 from etcdscope.paste.reading.chronology import parse_timestamp, timestamp_format
 from etcdscope.paste.reading.evidence import PastedText, SeenLine
+from etcdscope.paste.reading.unrelated_lines import is_whole_log
 
 # etcd times a request out after 5 s plus two election timeouts (server/config/config.go), and only
 # then logs it. k3s and RKE2 have the longest common election timeout, 5 s.
@@ -57,6 +58,10 @@ _WAS_REMOVED: Final = regex(r"reject.{0,80}(?:it was removed|from removed member
 _REMOVAL: Final = regex(r"^removed (?:member|(?:remote )?peer) ")
 _MAX_EXCERPT_LINES: Final = 8  # a text this short is probably an excerpt
 _STABLE_SECONDS: Final = 600.0  # a member is stable after this long without a crash
+_SLIGHTLY_LATE: Final = regex(
+    r"(?:exceeded-duration=|timeout for )(?:\d\d?(?:\.\d++)?ms|[\d.]++µs)"
+)
+_MAX_JITTER_LINES: Final = 4  # one line for each follower
 _FLOOD_LINES: Final = 200
 
 
@@ -150,6 +155,12 @@ def rejected_during_removal(lines: Sequence[SeenLine], text: PastedText) -> bool
     if any(abs(text.age(line) - last) < _LOG_REPEAT_SECONDS for line in text.served):
         return False  # --force-new-cluster removes members as etcd starts
     return any(0 < text.age(line) < last + _LOG_REPEAT_SECONDS for line in text.newest(_REMOVAL))
+
+
+def is_jitter(line: SeenLine, text: PastedText) -> bool:
+    """Return whether this is one of a few heartbeats in a whole log, late by less than 100 ms."""
+    is_rare = is_whole_log(text) and text.count(line) <= _MAX_JITTER_LINES
+    return is_rare and bool(_SLIGHTLY_LATE.search(line.full_text))
 
 
 def hides_recoveries(text: PastedText) -> bool:

@@ -32,6 +32,16 @@ _CLIENT_ERROR: Final = regex(r"Failed to get the \w+ of endpoint|retrying of una
 _LOOPBACK: Final = regex(
     r"(?:127\.0\.0\.1|localhost)(?=:\d++(?: is (?:un)?healthy| ++[|│] ++(?:true|false) ))"
 )
+_PLACEHOLDER_ENDPOINT: Final = regex(
+    r'(?m)(?<=\[)(?:\{"endpoint":"unixs?://[^"]++(?<=:0)"[^{}]*+\},)++'
+    r'|,\{"endpoint":"unixs?://[^"]++(?<=:0)"[^{}]*+\}'
+    r"|^(?:[|│] ++|Failed to get the status of endpoint )?unixs?://\S++(?<=:0) .*\n"
+)
+
+
+def without_placeholder_endpoints(text: str) -> str:
+    """Drop the failures of unixs://IP:0, which OpenShift's members advertise but never serve."""
+    return _PLACEHOLDER_ENDPOINT.sub("", text) if "unix" in text else text
 
 
 def split_by_host(text: str) -> dict[str, str]:

@@ -275,6 +275,8 @@ def _match_entries(
 
 def _is_notable(problem: RankedProblem, paste: PastedText) -> bool:
     """Return whether to report a problem. A minor one must repeat or dominate the text."""
+    if _is_lookalike_of_failed_start(problem):
+        return False
     occurrences = problem.count_lines(paste)
     entry = problem.entry
     is_warning = (
@@ -286,6 +288,15 @@ def _is_notable(problem: RankedProblem, paste: PastedText) -> bool:
         problem.rank >= ACTIONABLE_RANK
         or (is_warning and bool(entry.steps))
         or paste.total <= max(_SHORT_TEXT_LINES, 2 * occurrences)
+    )
+
+
+def _is_lookalike_of_failed_start(problem: RankedProblem) -> bool:
+    """Kubernetes shares libraries with etcd, and only warns of some errors that end etcd."""
+    return (
+        isinstance(problem.entry, MessageEntry)
+        and kind_of(problem.match.name) in (START_FAILED, "flags-refused")
+        and all((one.parsed.program, one.parsed.level) == ("klog", "warn") for one in problem.lines)
     )
 
 

@@ -37,6 +37,7 @@ _STOPS: Final = regex(
 )
 _STARTS: Final = regex(r"\bkubeadm (?:init|join)\b|\b(?:systemctl|docker) (?:re)?start\b")
 _REMOVES: Final = regex(r"\bmember remove\b")
+_SCALES: Final = regex(r"\b(?:kubectl|oc)\b.{0,80} scale ")
 _MAJORITY_ANSWERS: Final = "endpoint-down"
 
 
@@ -55,7 +56,12 @@ def reason_in_context(
     """Return a better reason than the top-ranked problem, if the rest of the text shows one."""
     if main.rank < ACTIONABLE_RANK:
         return None
-    return _moved_member(main, rows_of(outputs, "members")) or _from_commands(main, text)
+    return (
+        _moved_member(main, rows_of(outputs, "members"))
+        or _only_client_fails(main, outputs)
+        or _scaled_without_members(main, text)
+        or _from_commands(main, text)
+    )
 
 
 def _selected(name: str, main: RankedProblem, **values: str) -> RankedProblem:
@@ -87,6 +93,47 @@ def _moved_member(main: RankedProblem, members: Sequence[Row]) -> Reason | None:
         f" the member list has the peer URL {stored}, which the others cannot reach.",
         "likely",
         (Step(f"If you can, give the host its old address {old} again, and stop here."),),
+    )
+
+
+def _only_client_fails(main: RankedProblem, outputs: Sequence[EtcdctlOutput]) -> Reason | None:
+    """A member list can rule out the other reasons for a quorum despite many failed endpoints."""
+    members = rows_of(outputs, "members")
+    if main.match.name != "minority-has-quorum" or not members:
+        return None
+    asked = {row["endpoint"] for row in rows_of(outputs, "health", "status")}
+    asked.update(*(output.unreachable for output in outputs))
+    listed = {url for row in members for url in row["client_addrs"].split(",")}
+    if asked != listed or any(row["is_learner"] == "true" for row in members):
+        return None
+    return Reason(
+        main,
+        f"{main.resolve_entry()[1]['who']} gave no healthy response, yet the cluster has a quorum."
+        " All members were asked and all vote, so etcdctl fails to reach a member that runs.",
+    )
+
+
+def _scaled_without_members(main: RankedProblem, text: str) -> Reason | None:
+    if main.match.name != "name-not-in-initial-cluster":
+        return None
+    if not any(_SCALES.search(typed.command) for typed in typed_commands(text)):
+        return None
+    return Reason(
+        main,
+        "`kubectl scale` has added pods, but no members: the StatefulSet's --initial-cluster still"
+        " lists only the old ones, so the new pods exit.",
+        "likely",
+        (
+            Step(
+                "Scale back to the number of members in `etcdctl member list`, and not below it.",
+                "kubectl scale statefulset NAME --replicas=MEMBERS",
+            ),
+            Step(
+                "Add one member at a time through the chart or the operator that installed etcd.",
+                "helm upgrade RELEASE CHART --reuse-values --set replicaCount=COUNT",
+            ),
+            Step("Only without a chart or an operator:", branch="last-resort"),
+        ),
     )
 
 

@@ -11,9 +11,15 @@ from typing import Final, NamedTuple
 from etcdscope.etcd.logs.messages import recognise
 from etcdscope.model.text.regex import regex
 from etcdscope.model.values.logs import UNKNOWN
-from etcdscope.paste.ranking.ranks import RankedProblem
+from etcdscope.paste.ranking.candidates import OTHER_PROGRAM_FAILS
+from etcdscope.paste.ranking.ranks import ACTIONABLE_RANK, FREQUENT_LINES, RankedProblem
 from etcdscope.paste.reading.evidence import PastedText, SeenLine
-from etcdscope.paste.reading.unrelated_lines import foreign_program, writer_of
+from etcdscope.paste.reading.unrelated_lines import (
+    foreign_program,
+    is_about_other_work,
+    is_whole_log,
+    writer_of,
+)
 from etcdscope.reference import errors
 from etcdscope.reference.entries import ErrorEntry, MessageEntry, SituationEntry
 from etcdscope.reference.patterns import Patterns
@@ -46,7 +52,25 @@ def doubt_about(problem: RankedProblem, paste: PastedText) -> Doubt | None:
     if isinstance(problem.entry, MessageEntry) and all(map(foreign_program, problem.lines)):
         program = foreign_program(problem.lines[0])
         return Doubt(f"This line is from {program}, which may not be etcd.", is_partial=True)
-    return _doubt_about_ending(problem)
+    return _doubt_about_ending(problem) or _doubt_in_whole_log(problem, paste)
+
+
+def _doubt_in_whole_log(problem: RankedProblem, paste: PastedText) -> Doubt | None:
+    """Doubt what the long log of any healthy system has somewhere."""
+    is_fault = problem.rank >= ACTIONABLE_RANK or problem.match.name == OTHER_PROGRAM_FAILS
+    if not (is_fault and is_whole_log(paste)):
+        return None
+    if all(map(is_about_other_work, problem.lines)):
+        return Doubt("These lines do not mention etcd, and healthy systems log some of them too.")
+    if _is_brief_delay(problem, paste):
+        return Doubt("But these delays are few and below a second, as in many healthy clusters.")
+    return None
+
+
+def _is_brief_delay(problem: RankedProblem, paste: PastedText) -> bool:
+    worst = problem.resolve_entry()[1].get("took", "")
+    minutes = max(map(paste.age, problem.lines)) / 60
+    return worst.endswith(" ms") and problem.count_lines(paste) < max(FREQUENT_LINES, minutes)
 
 
 def _doubt_about_ending(problem: RankedProblem) -> Doubt | None:

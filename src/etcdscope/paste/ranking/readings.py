@@ -26,6 +26,8 @@ def best_reading(texts: Iterable[PastedText]) -> TextReading:
 def _completes(joined: TextReading, wrapped: TextReading) -> bool:
     """Return whether joined lines explain what seemed harmless, or a failure without a reason."""
     main = next(iter(wrapped.problems), None)
+    if main and all(line.ending_was_guessed for line in main.lines):
+        return _continues(joined, main)
     if main is None or not (main.is_vague or main.rank < ACTIONABLE_RANK):
         return False
     explained = [
@@ -37,6 +39,18 @@ def _completes(joined: TextReading, wrapped: TextReading) -> bool:
     ]
     parts = map(_without_spaces, main.lines)
     return all(any(part in line and part != line for line in explained) for part in parts)
+
+
+def _continues(joined: TextReading, guessed: RankedProblem) -> bool:
+    """Return whether the next lines hold the ending that was only guessed."""
+    whole = [
+        _without_spaces(line)
+        for problem in joined.problems
+        if not problem.is_vague
+        for line in problem.lines
+        if not line.ending_was_guessed
+    ]
+    return all(any(_without_spaces(part) in line for line in whole) for part in guessed.lines)
 
 
 def _without_spaces(line: SeenLine) -> str:

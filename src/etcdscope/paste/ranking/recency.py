@@ -27,6 +27,7 @@ from etcdscope.paste.matching.transients import (
     ended_by_reconnecting,
     etcd_runs_after,
     followed_by,
+    is_jitter,
     is_outlasted,
     keep_inactive_peers,
     rejected_during_removal,
@@ -42,7 +43,9 @@ from etcdscope.paste.ranking.ranks import (
     SYMPTOM_RANK,
     RankedProblem,
 )
+from etcdscope.paste.ranking.successes import succeeded_later
 from etcdscope.paste.reading.evidence import PastedText
+from etcdscope.paste.reading.failures import only_waits
 from etcdscope.paste.reading.narration import user_prose
 from etcdscope.reference.entries import (
     SituationEntry,
@@ -78,6 +81,8 @@ def rerank_by_recency(problems: list[RankedProblem], paste: PastedText) -> list[
     problems = [
         problem._replace(rank=RESOLVED_RANK) if _is_resolved(problem, paste) else problem
         for problem in problems
+        if not (all(map(only_waits, problem.lines)) and succeeded_later(problem, paste))
+        and not all(is_jitter(line, paste) for line in problem.lines)
     ]
     problems = [_reopen_for_inactive_peers(problem, paste) for problem in problems]
     if paste.total > _MAX_EXCERPT_LINES:
@@ -90,6 +95,8 @@ def rerank_by_recency(problems: list[RankedProblem], paste: PastedText) -> list[
 
 def _is_resolved(problem: RankedProblem, paste: PastedText) -> bool:
     """Return whether the problem blocked etcd or a peer connection that has since recovered."""
+    if succeeded_later(problem, paste):
+        return True
     entry = problem.entry
     # ``match_situations`` has already checked the recovery patterns of a situation.
     recovery_patterns = () if isinstance(entry, SituationEntry) else entry.over

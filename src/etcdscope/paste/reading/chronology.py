@@ -31,10 +31,16 @@ def parse_timestamp(line: bytes) -> datetime | None:
     try:
         if parsed.syslog_stamp:  # syslog adds this timestamp to the lines of every program
             month, day, time = parsed.syslog_stamp.split()
-            return datetime.fromisoformat(
-                f"{_PLACEHOLDER_YEAR}-{_MONTHS.index(month) // 3 + 1:02}-{day:0>2} {time}"
-            )
+            return time_without_year(_MONTHS.index(month) // 3 + 1, day, time)
         return datetime.fromisoformat(parsed.stamp.replace("/", "-"))
+    except ValueError:
+        return None
+
+
+def time_without_year(month: int, day: str, time: str) -> datetime | None:
+    """Return a time in a placeholder year, or None if there is no such time."""
+    try:
+        return datetime.fromisoformat(f"{_PLACEHOLDER_YEAR}-{month:02}-{day:0>2} {time}")
     except ValueError:
         return None
 

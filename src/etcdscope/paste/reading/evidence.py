@@ -166,6 +166,8 @@ class PastedText:
     ``parts``: a separate summary for each file, pod or host, if the text combines several.
     ``runs_in``: the platform that runs etcd, such as kubeadm, or "" if unknown.
     ``is_etcd_log``: whether the user stated that the text is an etcd log.
+    ``sections``: the titles of the sections that were read, if those of other programs were not.
+    ``transfers``: the leader and term after each leadership transfer, also from other logs.
     """
 
     lines: list[SeenLine] = field(default_factory=list)
@@ -175,6 +177,8 @@ class PastedText:
     parts: dict[str, "PastedText"] = field(default_factory=dict)
     runs_in: str = ""
     is_etcd_log: bool = False
+    sections: list[str] = field(default_factory=list)
+    transfers: set[tuple[str, int]] = field(default_factory=set)
     _partial_line: bytes = b""
     _last_by_signature: dict[bytes, tuple[int, bytes]] = field(default_factory=dict)
     _is_stop_by_signature: dict[bytes, bool] = field(default_factory=dict)
@@ -195,6 +199,11 @@ class PastedText:
         summary.take(text.encode(errors="replace"))
         summary.end()
         return summary
+
+    @classmethod
+    def of_members(cls, logs: dict[str, "PastedText"]) -> "PastedText":
+        """Return a text that consists of separate logs."""
+        return cls(parts=logs, total=sum(log.total for log in logs.values()), _skipped=True)
 
     def take(self, chunk: bytes) -> None:
         """Read the next chunk of the text."""
@@ -303,6 +312,10 @@ class PastedText:
     def last_number(self, line: SeenLine) -> int:
         """Return the line number at which this line's signature last occurs."""
         return self._last_by_signature[line.signature][0]
+
+    def last_text(self, line: SeenLine) -> str:
+        """Return the beginning of the last line that has this line's signature."""
+        return self._last_by_signature[line.signature][1].decode(errors="replace")
 
     def follows(self, line: SeenLine, others: Sequence[SeenLine]) -> bool:
         """Return whether the last occurrence of this line's signature comes after all ``others``.

@@ -19,6 +19,7 @@ from etcdscope.model.text.regex import regex
 from etcdscope.paste.reading.chronology import oldest_first
 from etcdscope.paste.reading.evidence import MAX_LINE_BYTES, PastedText
 from etcdscope.paste.reading.identities import PastedIdentity, identity_in
+from etcdscope.paste.reading.sections import etcd_sections
 from etcdscope.paste.reading.signatures import lines_of
 
 _PREFIX: Final = regex(
@@ -36,7 +37,7 @@ _STARTS: Final = (b"starting an etcd server", b" I | embed: name = ")
 _MARKERS: Final = (b"$", b"#", b" <==\n", *_STARTS)
 _TITLE: Final = regex(
     rb"""
-    ==>\ (\S{1,200})\ <==                                   # head, tail
+    ==>\ (.{1,200}?)\ <==                                   # head, tail
     |[^{]{0,80}?[$\#]\ (?:sudo\ )?(?:kubectl|oc|docker)\ .{0,80}?logs\ (?:\S++\ ){0,6}?
         (?!openshift-)(\S{0,60}etcd\S{1,60})
     |\[?\w{1,32}@([\w.\-]{1,64}+)[^$\#]{0,80}[$\#]\ (?:sudo\ )?journalctl
@@ -76,6 +77,7 @@ class OriginSorter:
 
     def read(self, chunks: Iterable[bytes]) -> None:
         """Read a whole file in chronological order."""
+        chunks = etcd_sections(chunks, self.combined.sections.append)
         for chunk in oldest_first(normalize_export(chunks)):
             self.take(chunk)
         self.end()
@@ -173,8 +175,13 @@ class OriginSorter:
 
 def split_by_origin(text: str) -> PastedText:
     """Read a short text, and separate its lines by origin."""
+    return read_text([text.encode(errors="replace")])
+
+
+def read_text(chunks: Iterable[bytes]) -> PastedText:
+    """Read one file, and separate its lines by origin."""
     sorter = OriginSorter()
-    sorter.read([text.encode(errors="replace")])
+    sorter.read(chunks)
     return sorter.combined
 
 

@@ -35,8 +35,12 @@ _MENTIONS_ETCD: Final = regex(
     r"(?i)(?<![a-z])(?<!go\.)etcd|:23(?:79|8\d|99)\b|/registry/"
     r"|storage backend|data ?store|/member/|/server/db/|\.(?:db\.)?part\b"
 )
+# A controller's exit, which newer releases log as a mere error, and gRPC to any TCP port.
+_MAY_CONCERN_ETCD: Final = regex(r'[Ll]eaderelection lost|failed to connect to \{Addr: "[^/"]++"')
 # The log formats of Kubernetes, the k3s supervisor and their HTTP servers, which etcd does not use.
-_OTHER_FORMAT: Final = regex(r'(?:^|\s)(?:[IWE]\d{4} \d\d:|time="\d{4}-|http: )')
+_OTHER_FORMAT: Final = regex(
+    r'(?:^|\s|"log":")(?:[IWE]\d{4} \d\d:|time="\d{4}-|http: |\{"ts":\d)|,"time":"[^"]{20,40}"\}$'
+)
 # Messages about Kubernetes managing its pods, which can appear in any log.
 _POD_MESSAGES: Final = (
     "failed calling webhook", "conversion webhook", "metrics.k8s.io", "pullimage", "subpath",
@@ -45,6 +49,7 @@ _POD_MESSAGES: Final = (
     "from runtime service failed",
 )  # fmt: skip
 _ETCD_POD: Final = regex(r'[/"(\-]etcd\b|:23(?:79|80)\b')  # its image, its name, its ports
+_MIN_WHOLE_LOG_LINES: Final = 40
 _UNTAGGED: Final = "Kubernetes"
 _MAX_EXCERPT_LINES: Final = 100  # a shorter text without journal tags is an excerpt
 
@@ -64,12 +69,18 @@ def find_other_programs(text: PastedText) -> dict[int, OtherProgram]:
 
     If the text has no line from etcd, an unknown program may be etcd's start script or client.
     """
-    tagged = [(_journal_tag(line), line) for line in text.lines]
+    tagged = [(journal_tag(line), line) for line in text.lines]
     found = {
         line.number: OtherProgram(tag or _UNTAGGED)
         for tag, line in tagged
         if _is_about_other_pods(line)
     }
+    if is_whole_log(text):
+        found |= {
+            line.number: OtherProgram(tag or _UNTAGGED)
+            for tag, line in tagged
+            if is_about_other_work(line)
+        }
     if text.total < _MAX_EXCERPT_LINES and not any(tag for tag, _ in tagged):
         return found
     etcd_tags = {tag for tag, line in tagged if "etcd" in tag or _LOGGED_BY_ETCD.search(line.raw)}
@@ -88,20 +99,32 @@ def find_other_programs(text: PastedText) -> dict[int, OtherProgram]:
     return found
 
 
+def is_whole_log(text: PastedText) -> bool:
+    """Return whether a text is too long for a user to have picked its lines for what they say."""
+    return text.total >= _MIN_WHOLE_LOG_LINES
+
+
+def is_about_other_work(line: SeenLine) -> bool:
+    """Return whether Kubernetes or a container runtime logs a nonfatal line without etcd in it."""
+    text = line.full_text
+    may_matter = _MENTIONS_ETCD.search(text) or _MAY_CONCERN_ETCD.search(text)
+    return _is_from_other_component(line) and not may_matter
+
+
 def writer_of(line: SeenLine) -> str:
     """Return the program that logged a line, as far as its tag or its format shows it."""
     if _LOGGED_BY_ETCD.search(line.raw):
         return "etcd"
-    return _journal_tag(line) or _WRITERS.get(line.parsed.program, line.parsed.program)
+    return journal_tag(line) or _WRITERS.get(line.parsed.program, line.parsed.program)
 
 
 def foreign_program(line: SeenLine) -> str:
     """Return the tag of a line that has no log format, unless that program may be running etcd."""
-    tag = "" if line.parsed.level or line.parsed.fields else _journal_tag(line)
+    tag = "" if line.parsed.level or line.parsed.fields else journal_tag(line)
     return "" if _RUNS_ETCD.search(tag) or _FORWARDS.search(tag) else tag
 
 
-def _journal_tag(line: SeenLine) -> str:
+def journal_tag(line: SeenLine) -> str:
     found = ("]: " in line.raw or "SYSLOG_" in line.raw) and _TAG.search(line.raw)
     return found[1] or found[2] if found else ""
 

@@ -10,6 +10,7 @@ from etcdscope.etcd.logs.files import chunks
 from etcdscope.etcd.logs.reader import Reader
 from etcdscope.etcd.logs.repeats import LineBatch, Repeats
 from etcdscope.etcd.logs.times import with_year
+from etcdscope.inputs.errors import reason_of
 from etcdscope.model.records import replace
 from etcdscope.model.values.logs import LogEvent
 from etcdscope.sources.logs.lines import Splitter
@@ -34,7 +35,7 @@ def read_log_chunks(path: str) -> Iterator[bytes]:
     try:
         yield from chunks(path)
     except OSError as error:
-        raise SettingsError(f"{path} cannot be read: {str(error.strerror).lower()}.") from None
+        raise SettingsError(f"{path} cannot be read: {reason_of(error)}.") from None
 
 
 class SavedLog:

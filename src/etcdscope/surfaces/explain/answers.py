@@ -47,16 +47,25 @@ def answer_pasted(
 ) -> ManualPage | None:
     """Return the trouble that a text shows, else what it mentions, else how to go on."""
     from etcdscope.paste.platform import detect_platform
+    from etcdscope.surfaces.explain.documents import document_page
     from etcdscope.surfaces.explain.pasted import with_cut_lines
-    from etcdscope.surfaces.explain.placing import as_guess, with_unit
 
     shown, guessed = (runs_in, False) if runs_in else detect_platform(evidence)
     otherwise = _place_of(host)
     for text in (evidence, *evidence.parts.values()):
         text.runs_in = shown or otherwise
-    if (found := _chosen(evidence)) is None:
+    if (found := document_page(evidence) or _chosen(evidence)) is None:
         return None
-    found = with_cut_lines(found, evidence)
+    found = replace(with_cut_lines(found, evidence), read=tuple(evidence.sections))
+    return for_platform(found, evidence, shown, otherwise, guessed=guessed)
+
+
+def for_platform(
+    found: ManualPage, evidence: "PastedText", shown: str, otherwise: str = "", *, guessed: bool
+) -> ManualPage:
+    """Fit an answer to the platform that the text has ``shown``, or else to that of this host."""
+    from etcdscope.surfaces.explain.placing import as_guess, with_unit
+
     lines = "\n".join(one.raw for one in evidence.lines[:_LINES_FOR_PLATFORM])
     found = _with_platforms(_with_commands(found, shown, otherwise), lines, shown or otherwise)
     return as_guess(found) if guessed else with_unit(found, (one.raw for one in evidence.lines))
@@ -106,13 +115,14 @@ def _chosen(evidence: "PastedText") -> ManualPage | None:
         with_question,
     )
     from etcdscope.surfaces.explain.uneventful import (
+        ended_well,
         no_reason,
         not_about_etcd,
         nothing_wrong,
         with_outage,
     )
 
-    found = pasted(evidence) or configuration_page(evidence)
+    found = pasted(evidence) or configuration_page(evidence) or ended_well(evidence)
     text = evidence.head[:2000].decode(errors="replace")
     if found and found.name != NOT_UNDERSTOOD:
         if found.name not in _UNREMARKABLE:

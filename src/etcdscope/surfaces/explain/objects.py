@@ -21,7 +21,9 @@ class ExplainObject(Struct, omit_defaults=True, forbid_unknown_fields=True, kw_o
     if nobody needs to act, ``other`` if it is another program's, and ``unknown`` if the text is not
     understood. ``platforms``: those that the text or its explanation mentions. ``cause``: the id
     of the fault, which answers with different names can share; that of a detector if one reports
-    the same fault.
+    the same fault. A diagnosis has a ``confidence``, and ``over`` says whether the fault had ended
+    by the end of the text. ``read``: the files of a bundle, or the sections of a text, that were
+    selected. ``skipped``: the files that were left out, each with the reason.
     """
 
     name: str
@@ -43,6 +45,10 @@ class ExplainObject(Struct, omit_defaults=True, forbid_unknown_fields=True, kw_o
     see: tuple[str, ...] = ()
     platforms: tuple[str, ...] = ()
     cause: str = ""
+    confidence: Literal["certain", "likely", "possible"] | None = None
+    over: bool = False
+    read: tuple[str, ...] = ()
+    skipped: dict[str, str] = {}
 
 
 def schema() -> dict[str, Any]:

@@ -49,6 +49,10 @@ class ManualPage(Struct, frozen=True):
     lines: tuple[str, ...] = ()
     platforms: tuple[str, ...] = ()
     cause: str = ""
+    confidence: str = ""  # certain, likely or possible; empty unless a text was diagnosed
+    over: bool = False
+    read: tuple[str, ...] = ()  # the files or sections that were selected from the input
+    skipped: Mapping[str, str] = field(default_factory=dict)  # why a bundle's file was not read
     written: tuple[Step, ...] = ()  # the runbook before its procedures were expanded
     implied_platforms: tuple[str, ...] = ()  # the platforms that the entry declares
     is_tailored: bool = False  # whether a pasted text has changed the entry's explanation
@@ -62,9 +66,10 @@ class ManualPage(Struct, frozen=True):
         """Return the output of ``explain --json``, without empty fields."""
         runbook = [{name: getattr(step, name) for name in _STEP_FIELDS} for step in self.runbook]
         found = structs.asdict(self) | {"runbook": runbook}
-        return {
+        shown = {
             name: value for name, value in found.items() if value and name not in _INTERNAL_FIELDS
         }
+        return shown | ({"over": self.over} if self.confidence else {})
 
 
 def releases(since: str | None, until: str | None) -> str:

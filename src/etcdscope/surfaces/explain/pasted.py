@@ -58,7 +58,9 @@ def pasted(evidence: PastedText) -> ManualPage | None:
 def situation_page(name: str) -> ManualPage:
     """Return the page of a situation that somebody asks for by its name."""
     found = describe_situation(name)
-    return replace(_page(found), facts={"Note": _WITHOUT_TEXT}, written=found.written)
+    return replace(
+        _page(found), facts={"Note": _WITHOUT_TEXT}, written=found.written, confidence=""
+    )
 
 
 def question_page(evidence: PastedText) -> ManualPage | None:
@@ -68,7 +70,10 @@ def question_page(evidence: PastedText) -> ManualPage | None:
     page = _page(describe_situation(names[0], evidence))
     others = {name: format_sentence(brief(situations()[name]), {}) for name in names[1:3]}
     return replace(
-        page, facts={**page.facts, "Sure": _BY_WORDS}, instead={**page.instead, **others}
+        page,
+        facts={**page.facts, "Sure": _BY_WORDS},
+        instead={**page.instead, **others},
+        confidence="",
     )
 
 
@@ -153,6 +158,8 @@ def _page(found: Diagnosis) -> ManualPage:
         lines=tuple(map(_counted, found.lines)),
         implied_platforms=found.implied_platforms,
         is_tailored=found.is_tailored,
+        confidence=found.confidence if found.understood else "",
+        over=found.over,
     )
 
 

@@ -65,6 +65,7 @@ def _short_answer(shown: ManualPage) -> list[list[Span]]:
     sure = shown.facts.get("Sure", "")
     grade, graded, _ = sure.partition(": ")
     label = f"{shown.name}, {grade.lower()}" if graded else shown.name
+    label += ", over" * shown.over
     lines = [_line("", (shown.says, "bold"), (f"  {label}", DIM))]
     lines += [_line("  > ", (text, DIM)) for text in shown.lines]
     lines += _section("what to do", _steps(shown))
@@ -74,7 +75,8 @@ def _short_answer(shown: ManualPage) -> list[list[Span]]:
         "Sure": "" if graded else sure,
     }
     above = _above_steps(shown)
-    return lines + _titled_lines({t: fact for t, fact in facts.items() if fact and t not in above})
+    lines += _titled_lines({t: fact for t, fact in facts.items() if fact and t not in above})
+    return lines + _selection(shown)
 
 
 def _answer(shown: ManualPage) -> list[list[Span]]:
@@ -90,7 +92,13 @@ def _answer(shown: ManualPage) -> list[list[Span]]:
     above = ("Sure", *_above_steps(shown))
     rest = {title: fact for title, fact in shown.facts.items() if title not in above}
     rest |= {"Cause id": shown.cause} if shown.cause not in ("", shown.name) else {}
-    return [*lines, *_titled_lines(rest)]
+    return [*lines, *_titled_lines(rest), *_selection(shown)]
+
+
+def _selection(shown: ManualPage) -> list[list[Span]]:
+    read = [_line("  ", (path, DIM)) for path in shown.read]
+    skipped = [_line("  ", f"{path}: {why}") for path, why in shown.skipped.items()]
+    return _section("what was read", read) + _section("what was not read", skipped)
 
 
 def _section(title: str, lines: Sequence[list[Span]]) -> list[list[Span]]:

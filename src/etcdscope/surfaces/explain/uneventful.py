@@ -10,8 +10,11 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import count
 from etcdscope.model.text.regex import regex
 from etcdscope.model.values.logs import UNKNOWN
-from etcdscope.paste.reading.evidence import PastedText
+from etcdscope.paste.ranking.successes import final_success
+from etcdscope.paste.reading.evidence import PastedText, SeenLine
+from etcdscope.paste.reading.failures import mentions_failure
 from etcdscope.paste.reading.narration import reports_outage
+from etcdscope.paste.reading.unrelated_lines import is_about_other_work, is_whole_log
 from etcdscope.surfaces.explain.page import NOT_KNOWN, NOT_UNDERSTOOD, TROUBLE, ManualPage
 
 _ELSEWHERE = (
@@ -55,11 +58,6 @@ _ASK_AGAIN: Final = (
 _FRAME: Final = regex(r"\.(?:go|s):\d++ \+0x[0-9a-f]")
 _HEAD_OF_STACK: Final = regex(r"panic: |fatal error: |SIG[A-Z]{3,4}: ")
 _WHOLE_LOG: Final = 50  # lines
-_FAILS: Final = regex(
-    r"(?<!\bno )\b(?:fail\w*|errors?|cannot|can't|unable|unhealthy|\w*exception|lost"
-    r"|refused|time[d-]? ?out|not|invalid|missing|mismatch|different|killed|denied)\b",
-    re.IGNORECASE,
-)
 # What a start script, a command or a person writes between etcd's lines.
 _ERROR: Final = regex(
     r"\b(?:ERROR|FATAL)\b|^SIG\w+: |^\w+: (?:error|cannot) |\b(?:gone|lost)\b.*\?$"
@@ -73,9 +71,11 @@ def nothing_wrong(evidence: PastedText) -> ManualPage | None:
     if shouts or not any(map(_is_of_etcd, lines)) or any(map(_fails_unknown, lines)):
         return None
     # Errors that any program may have were left out, as nothing says that they are etcd's.
-    if not evidence.concerns_etcd and any(_fails(line.text) for line in lines):
+    if not evidence.concerns_etcd and any(mentions_failure(line.text) for line in lines):
         return None
-    if evidence.total <= _CHOSEN and any(_fails(one.text) for one in lines if not _is_of_etcd(one)):
+    if evidence.total <= _CHOSEN and any(
+        mentions_failure(one.text) for one in lines if not _is_of_etcd(one)
+    ):
         return None
     if _ends_while_starting(evidence):
         return ManualPage("start-unfinished", TROUBLE, "unknown", _UNFINISHED, runbook=_ASK_AGAIN)
@@ -86,6 +86,14 @@ def nothing_wrong(evidence: PastedText) -> ManualPage | None:
         says += " They end with a start of etcd, and do not show why it started."
         runbook = (_READ_FURTHER_BACK,)
     return ManualPage("nothing-wrong", TROUBLE, "harmless", says, runbook=runbook)
+
+
+def ended_well(evidence: PastedText) -> ManualPage | None:
+    """Return the all-clear if the text ends with the success of an installer or of Patroni."""
+    if not (program := final_success(evidence)):
+        return None
+    says = f"{program} reports success, and no later line reports an error."
+    return ManualPage("nothing-wrong", TROUBLE, "harmless", says)
 
 
 def as_remark(found: ManualPage, evidence: PastedText) -> ManualPage:
@@ -124,7 +132,9 @@ def not_about_etcd(evidence: PastedText) -> ManualPage | None:
 def no_reason(evidence: PastedText) -> ManualPage | None:
     """Return how to go on from a text in which nothing is known; None for a few words."""
     text = evidence.head.decode(errors="replace")
-    fails = len(text.split()) >= _A_SENTENCE and _fails(_OF_METRICS.sub("", text))
+    fails = len(text.split()) >= _A_SENTENCE and mentions_failure(_OF_METRICS.sub("", text))
+    if is_whole_log(evidence) and any(line.parsed.level for line in evidence.lines):
+        fails = any(map(_may_report_fault, evidence.lines))
     if fails and not evidence.concerns_etcd:
         return not_about_etcd(evidence)
     if fails:
@@ -138,16 +148,17 @@ def no_reason(evidence: PastedText) -> ManualPage | None:
     return ManualPage(name, TROUBLE, "unknown", says, runbook=_ASK_ETCD)
 
 
+def _may_report_fault(line: SeenLine) -> bool:
+    is_routine = line.parsed.level in ("info", "debug") or is_about_other_work(line)
+    return not is_routine and mentions_failure(line.full_text)
+
+
 def _ends_while_starting(evidence: PastedText) -> bool:
     began, runs = (
         max((line.number for line in evidence.newest(sign)), default=0)
         for sign in (_STARTING, _RUNNING)
     )
     return began > runs and evidence.total > _CHOSEN
-
-
-def _fails(text: str) -> bool:
-    return bool(_FAILS.search(text))
 
 
 def _is_of_etcd(line: ParsedLine) -> bool:
@@ -157,5 +168,8 @@ def _is_of_etcd(line: ParsedLine) -> bool:
 def _fails_unknown(line: ParsedLine) -> bool:
     """Return whether another program reports a failure that no entry explains."""
     return (
-        line.level == "warn" and bool(line.program) and not _is_of_etcd(line) and _fails(line.text)
+        line.level == "warn"
+        and bool(line.program)
+        and not _is_of_etcd(line)
+        and mentions_failure(line.text)
     )

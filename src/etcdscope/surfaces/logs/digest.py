@@ -123,6 +123,9 @@ class LogDigest:
     requests: dict[tuple[str, str, str], RequestTotals] = field(default_factory=dict)
     traced: dict[str, Traced] = field(default_factory=dict)
     troubles: dict[str, ManualPage] = field(default_factory=dict)
+    files: list[str] = field(default_factory=list)  # those selected from a bundle
+    skipped: dict[str, str] = field(default_factory=dict)
+    transfer_terms: set[int] = field(default_factory=set)  # begun by a leadership transfer
     _open: dict[tuple[Log, str, str], Episode] = field(default_factory=dict)
 
     def begin(self, name: str, tally: LineTally) -> Log:

@@ -82,10 +82,12 @@ class TroubleObject(Struct):
     name: str
     says: str
     lines: list[str]
+    confidence: str | None = None
+    over: bool = False
 
 
 class LogsObject(Struct):
-    """What ``etcdscope logs --json`` prints."""
+    """What ``etcdscope logs --json`` prints. ``read`` and ``skipped`` are a bundle's files."""
 
     logs: list[LogFileObject]
     timeline: list[EpisodeObject]
@@ -94,6 +96,8 @@ class LogsObject(Struct):
     traces: list[TraceObject]
     unknown: list[UnknownObject]
     troubles: list[TroubleObject]
+    read: list[str] = []
+    skipped: dict[str, str] = {}
 
 
 def schema() -> dict[str, Any]:
@@ -127,9 +131,13 @@ def objects(digest: LogDigest) -> LogsObject:
         ],
         [UnknownObject(message, count) for message, count in digest.unknown.most_common()],
         [
-            TroubleObject(log, page.name, page.says, list(page.lines))
+            TroubleObject(
+                log, page.name, page.says, list(page.lines), page.confidence or None, page.over
+            )
             for log, page in troubles(digest).items()
         ],
+        digest.files,
+        digest.skipped,
     )
 
 

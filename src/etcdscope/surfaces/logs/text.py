@@ -18,6 +18,7 @@ from etcdscope.model.text.formatting import (
     share,
     size,
 )
+from etcdscope.model.text.regex import regex
 from etcdscope.model.values.logs import (
     BACKEND_CORRUPT,
     CLOCK_DRIFT,
@@ -42,6 +43,7 @@ MOST_ROWS = 200
 MOST_REQUESTS = 12
 MOST_UNKNOWN = 12
 NAMED = 18  # maximum columns of a log's name
+_DOMAIN = regex(r"(?:\.[a-z][\w\-]*+){2,}+$")
 _NO_TIME = "without a time"
 _PROBE = "a client left during the TLS handshake, as etcdscope and health checks do (harmless)"
 _BRIEF = 90  # maximum length of an error in a line below level error
@@ -66,6 +68,7 @@ def logs(digest: LogDigest, *, width: int | None = None, zone: tzinfo | None = N
         list(_traced(digest)),
         list(_caveats(digest)),
         list(_unknown(digest)),
+        list(_selection(digest)),
     )
     lines = [one for section in sections if section for one in (*section, EMPTY)]
     return fold(lines[:-1], width)
@@ -136,12 +139,23 @@ def _log(log: Log) -> WrappedLine:
     return line("  ", (f"{log.name}  ", "bold"), (f"{member}, {_lines(log.tally.lines)}", DIM))
 
 
+def _selection(digest: LogDigest) -> Iterator[WrappedLine]:
+    """Yield the files of a bundle that were read, and those that were not."""
+    if digest.files:
+        yield line("", ("Read", "bold"))
+    yield from (line("  ", (path, DIM)) for path in digest.files)
+    yield from (line("  ", f"Not read: {path}: {why}") for path, why in digest.skipped.items())
+
+
 def _summary(digest: LogDigest) -> Iterator[WrappedLine]:
     """Yield elections and the most serious events."""
     heads = chain(("Summary   ",), repeat(" " * 10))
     won = {e.event.term: e for e in digest.timeline if e.event.kind == "raft-leader"}
     if won:
-        leaders = ", ".join(f"{e.log} (term {term})" for term, e in list(won.items())[:8])
+        leaders = ", ".join(
+            f"{e.log} (term {term}{', planned transfer' * (term in digest.transfer_terms)})"
+            for term, e in list(won.items())[:8]
+        )
         elections = "1 election" if len(won) == 1 else f"{count(len(won))} elections"
         yield line(next(heads), f"{elections}, won by {leaders}.")
     for log in digest.logs:
@@ -160,7 +174,9 @@ def _summary(digest: LogDigest) -> Iterator[WrappedLine]:
 
 
 def _shortened(name: str) -> str:
-    return name if len(name) <= NAMED else f"{name[: NAMED - 1]}…"
+    """Keep the end of the host's name, in which the members of one cluster differ."""
+    name = name if len(name) <= NAMED else _DOMAIN.sub("", name)
+    return name if len(name) <= NAMED else f"…{name[1 - NAMED :]}"
 
 
 def _timeline(digest: LogDigest, zone: tzinfo | None) -> list[WrappedLine]:

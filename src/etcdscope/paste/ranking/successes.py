@@ -1,0 +1,161 @@
+"""Decides whether a program has got past a failure: it succeeded later, or went on without it.
+
+Nearly every whole log begins with the errors of a start. etcd's own recoveries are in
+``recency.py``, and those of a single problem are in the ``over`` of its entry.
+"""
+
+import re
+from datetime import UTC, datetime
+from typing import Final, NamedTuple
+
+from etcdscope.model.text.regex import regex
+from etcdscope.model.values.logs import FATAL_LEVELS
+from etcdscope.paste.ranking.ranks import ACTIONABLE_RANK, PERSISTENT_RANK, RankedProblem
+from etcdscope.paste.reading.chronology import parse_timestamp, time_without_year, timestamp_format
+from etcdscope.paste.reading.evidence import PastedText, SeenLine
+from etcdscope.paste.reading.unrelated_lines import is_whole_log, journal_tag, writer_of
+from etcdscope.reference.entries import ErrorEntry, SituationEntry
+
+
+class _Success(NamedTuple):
+    """A program's line of success, and the earlier lines that it ``ends``; by default all.
+
+    It does not count if any line of the text matches ``unless``.
+    """
+
+    line: re.Pattern[str]
+    ends: re.Pattern[str] | None = None
+    unless: re.Pattern[str] | None = None
+
+    def lines_in(self, paste: PastedText) -> list[SeenLine]:
+        found = [line for line in paste.lines if self.line.search(line.full_text)]
+        return [] if found and self.unless and paste.count_lines(self.unless) else found
+
+
+_TO_APISERVER: Final = regex(r":(?:[68]?443|7445)\b")
+_SUCCESSES: Final = {
+    "kubeadm": _Success(
+        regex(
+            r"has initialized successfully!|^This node has joined the cluster"
+            r"|\] SUCCESS! (?:Your cluster|A control plane node)"
+        )
+    ),
+    "minikube": _Success(regex(r"Done! kubectl is now configured")),
+    "Ansible": _Success(
+        regex(r"unreachable=0 ++failed=0"), unless=regex(r"(?:unreachable|failed)=[1-9]")
+    ),
+    "Helm": _Success(regex(r"^STATUS: deployed"), unless=regex(r"CrashLoopBackOff|\b[Ee]rror\b")),
+    "RKE": _Success(regex(r"Finished building Kubernetes cluster successfully")),
+    "OpenShift's installer": _Success(regex(r"Install complete!")),
+    "k3s and RKE2": _Success(
+        regex(r"^(?:k3s|rke2) is up and running"), regex(r":644[34]\b|^Waiting for ")
+    ),
+    # One member is enough for the API server, so its start says nothing about those on other hosts.
+    "kube-apiserver": _Success(
+        regex(r"^Serving securely on \S+:[68]?44[34]\b"),
+        regex(r"(?:127\.0\.0\.1|localhost|\[::1\]):2379.*connection refused"),
+    ),
+    "kubelet": _Success(regex(r"Successfully registered node"), _TO_APISERVER),
+    "informers": _Success(regex(r"Caches (?:are synced|populated)"), _TO_APISERVER),
+    "controllers": _Success(
+        regex(r"[Ss]uccessfully acquired lease"),
+        regex(r"retrieving (?:resource|lease) lock|:(?:[68]?443|7445)\b"),
+    ),
+    "gRPC": _Success(
+        regex(r"Channel Connectivity change to READY"), regex(r"^\[core\] .*connection refused")
+    ),
+    "OpenShift's operator": _Success(
+        regex(
+            r'(?:^| to ")(?:(?! to ").){0,400}'
+            r'EtcdMembersAvailable: \d members are available(?!.* to ")'
+        ),
+        regex(r"members are available|not fault tolerant|unhealthy"),
+    ),
+    "Patroni": _Success(regex(r"no action\. +[Ii] am ")),
+    "Talos": _Success(
+        regex(r"service\[etcd\]\(Running\): Health check successful"), regex(r"service\[etcd\]")
+    ),
+}
+# Clients retry, and the kubelet restarts a container, at least every five minutes.
+_MIN_QUIET_SECONDS: Final = 900.0
+_ERROR: Final = regex(r"(?i)\b(?:error|fatal|panic|failed(?!=0)|refused|unable)\b")
+_KLOG_TIME: Final = regex(r"[IWEF](\d\d)(\d\d) (\d\d:\d\d:\d\d)")
+_KLOG_JSON_TIME: Final = regex(r'\{"ts":(\d{10})')
+
+
+def succeeded_later(problem: RankedProblem, paste: PastedText) -> bool:
+    """Return whether the program that logged the problem has reported success since."""
+    if max(problem.rank, problem.former_rank) < ACTIONABLE_RANK or _outlives_its_lines(problem):
+        return False
+    if any(writer_of(line) == "etcd" for line in problem.lines):
+        return False
+    tags = set(map(journal_tag, problem.lines))
+    return any(
+        tags == {journal_tag(later)} and paste.follows(later, problem.lines)
+        for success in _SUCCESSES.values()
+        if not success.ends or all(success.ends.search(line.full_text) for line in problem.lines)
+        for later in success.lines_in(paste)
+    )
+
+
+def final_success(paste: PastedText) -> str:
+    """Return the program whose overall success no error follows, or "" if there is none."""
+    errors = (
+        line for line in paste.lines if _ERROR.search(f"{line.parsed.level} {line.full_text}")
+    )
+    last_error = max(map(paste.last_number, errors), default=0)
+    for program, success in _SUCCESSES.items():
+        if not success.ends and any(
+            paste.last_number(line) > last_error for line in success.lines_in(paste)
+        ):
+            return program
+    return ""
+
+
+def quiet_seconds(problem: RankedProblem, paste: PastedText) -> float:
+    """Return for how long a log has gone on without a problem, or 0 if it may well go on.
+
+    A problem that has come and gone for an hour must stay away for an hour.
+    """
+    if not (problem.lines and is_whole_log(paste) and _is_logged_each_time(problem)):
+        return 0.0
+    first = min(problem.lines, key=lambda line: line.number)
+    began = _time(first.raw)
+    ended = _time(paste.last_text(max(problem.lines, key=paste.last_number)))
+    now = next(filter(None, (_time(line.raw) for line in reversed(paste.lines))), None)
+    if not (began and ended and now) or len(set(map(timestamp_format, (began, ended, now)))) > 1:
+        return 0.0
+    quiet = (now - ended).total_seconds()
+    return quiet if quiet >= max(_MIN_QUIET_SECONDS, (ended - began).total_seconds()) else 0.0
+
+
+def _outlives_its_lines(problem: RankedProblem) -> bool:
+    """An alarm stays, and so does a risk such as a certificate that expires soon."""
+    entry = problem.entry
+    return problem.rank >= PERSISTENT_RANK or (isinstance(entry, SituationEntry) and entry.risk)
+
+
+def _is_logged_each_time(problem: RankedProblem) -> bool:
+    """Silence says nothing after a crash, or about a state that is logged only as it begins."""
+    entry = problem.entry
+    if _outlives_its_lines(problem) or any(map(_is_fatal, problem.lines)):
+        return False
+    if isinstance(entry, SituationEntry) and entry.cause in ("leader-changed", "wal-fsync-slow"):
+        return True
+    is_of_client = isinstance(entry, ErrorEntry) or all(
+        line.parsed.program == "klog" or "grpc: " in line.full_text for line in problem.lines
+    )
+    return is_of_client or entry.common or entry.course in ("waits", "stalls", "passes", "repeats")
+
+
+def _is_fatal(line: SeenLine) -> bool:
+    return line.parsed.level in FATAL_LEVELS
+
+
+def _time(line: str) -> datetime | None:
+    """Also read the timestamps of Kubernetes, which have no year or count from 1970."""
+    if unix := _KLOG_JSON_TIME.match(line):
+        return datetime.fromtimestamp(int(unix[1]), UTC)
+    if klog := _KLOG_TIME.match(line):
+        return time_without_year(int(klog[1]), klog[2], klog[3])
+    return parse_timestamp(line.encode())

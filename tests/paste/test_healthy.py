@@ -1,0 +1,170 @@
+"""Healthy output is no fault, and a fault that is over says so.
+
+``tests/recorded/healthy/`` has whole outputs of kubeadm, Kubernetes, containerd and Helm from the
+installation of three nodes, and of a Patroni that started before its etcd. Tokens and paths are
+replaced.
+"""
+
+import gzip
+import json
+from pathlib import Path
+
+import pytest
+from tests.paste.test_cases import answer, steps
+
+from etcdscope.cli import main
+
+ROOT = Path(__file__).parents[2]
+HEALTHY = ROOT / "tests" / "recorded" / "healthy"
+DEFINITIONS = sorted(
+    path
+    for folder in ("deploy", "bench", ".github/workflows")
+    for path in (ROOT / folder).rglob("*")
+    if path.suffix in (".yaml", ".yml", ".sh", ".service")
+)
+STATEFULSET = """\
+apiVersion: apps/v1
+kind: StatefulSet
+spec:
+  containers:
+  - name: etcd
+    command:
+    - |
+      echo "Error: etcdserver: mvcc: database space exceeded"
+"""
+REFUSED = (
+    "W0102 03:04:05.000000       1 logging.go:55] [core] grpc: addrConn.createTransport failed to"
+    " connect. Err: dial tcp 127.0.0.1:2379: connect: connection refused"
+)
+SERVING = "I0102 03:04:05.000000       1 secure_serving.go:211] Serving securely on [::]:6443"
+TWO = '"EtcdMembersAvailable: 2 of 3 members are available, cp-2 is unhealthy"'
+THREE = '"EtcdMembersAvailable: 3 members are available"'
+
+
+def recorded(name):
+    return gzip.decompress((HEALTHY / f"{name}.log.gz").read_bytes()).decode()
+
+
+@pytest.mark.exhaustive_sampled
+@pytest.mark.parametrize("path", sorted(HEALTHY.iterdir()), ids=lambda path: path.name)
+def test_a_healthy_output_shows_no_present_fault(path):
+    page = answer(str(path))
+
+    assert page.family != "etcd", page.says
+    assert page.name != "not-understood"
+    assert page.family != "other" or page.confidence == "possible"
+
+
+@pytest.mark.exhaustive_sampled
+@pytest.mark.parametrize("path", DEFINITIONS, ids=lambda path: str(path.relative_to(ROOT)))
+def test_no_manifest_or_script_of_this_repository_is_a_fault(path):
+    assert answer(str(path)).name in ("not-a-log", "no-known-trouble", "not-about-etcd", "settings")
+
+
+@pytest.mark.parametrize("name", ["kubeadm-init", "kubeadm-join"])
+def test_a_successful_kubeadm_needs_no_step(name):
+    page = answer(recorded(name))
+
+    assert (page.name, page.runbook) == ("nothing-wrong", ())
+
+
+def test_only_its_failure_shows_that_the_kubelet_does_not_run():
+    waits = recorded("kubeadm-init").partition("The kubelet is healthy")[0]
+
+    assert "kubeadm reset" not in steps(answer(waits))
+    assert answer(f"{waits}The kubelet is not healthy after 4m0s").name == "kubelet-not-running"
+
+
+def test_a_wait_is_never_certain():
+    page = answer("Waiting for container runtime to become ready before joining etcd cluster\n")
+
+    assert (page.name, page.confidence) == ("k3s-waits-for-runtime", "likely")
+
+
+@pytest.mark.parametrize(
+    ("failure", "success"),
+    [
+        (REFUSED, SERVING),
+        (f"message changed from {THREE} to {TWO}", f"message changed from {TWO} to {THREE}"),
+        (
+            "2026-01-02 03:04:05,000 ERROR: Failed to get list of machines from http://a:2379/v3",
+            "2026-01-02 03:04:05,000 INFO: no action. I am (db-1), the leader with the lock",
+        ),
+    ],
+    ids=["API server", "OpenShift", "Patroni"],
+)
+def test_success_ends_only_an_earlier_failure(failure, success):
+    assert answer(f"{failure}\n{success}").object()["over"] is True
+    assert answer(f"{success}\n{failure}").object()["over"] is False
+    assert answer(f"{failure}\n{success}\n{failure}").object()["over"] is False
+
+
+def test_a_serving_api_server_says_nothing_about_a_member_on_another_host():
+    assert not answer(f"{REFUSED.replace('127.0.0.1', '10.0.0.2')}\n{SERVING}").over
+
+
+@pytest.mark.parametrize(("failed", "over"), [(0, True), (1, False)])
+def test_a_playbook_must_succeed_on_every_host(failed, over):
+    page = answer(
+        "FAILED - RETRYING: Configure | Wait for etcd cluster to be healthy (4 retries left).\n"
+        f"node1 : ok=5 changed=1 unreachable=0 failed={failed}\n"
+        "node2 : ok=5 changed=1 unreachable=0 failed=0"
+    )
+
+    assert page.over == over
+
+
+@pytest.mark.parametrize(
+    ("fault", "minutes", "over"),
+    [
+        pytest.param({"msg": "slow fdatasync", "took": "3s"}, [5], True, id="long ago"),
+        pytest.param({"msg": "slow fdatasync", "took": "3s"}, [50], False, id="recent"),
+        pytest.param({"msg": "slow fdatasync", "took": "3s"}, [1, 40], False, id="recurs"),
+        pytest.param({"msg": "alarm raised", "alarm": "NOSPACE"}, [5], False, id="an alarm stays"),
+    ],
+)
+def test_an_hour_of_log_shows_whether_a_fault_goes_on(fault, minutes, over):
+    routine = {"level": "info", "caller": "mvcc/hash.go:1", "msg": "storing new hash"}
+    lines = (
+        routine
+        | {"ts": f"2026-01-02T03:{minute:02}:00.000Z"}
+        | ({"level": "warn", **fault} if minute in minutes else {})
+        for minute in range(60)
+    )
+
+    page = answer("\n".join(json.dumps(line, separators=(",", ":")) for line in lines))
+
+    assert (page.over, page.confidence) == (over, "likely" if over else "certain")
+
+
+@pytest.mark.parametrize(
+    ("text", "name"),
+    [
+        (STATEFULSET, "not-a-log"),
+        ("#!/bin/sh\netcdctl alarm list | grep NOSPACE\n", "not-a-log"),
+        (f"{STATEFULSET}Error: etcdserver: mvcc: database space exceeded", "quota-reached"),
+        (f"{STATEFULSET}    - --force-new-cluster\n", "force-flag-configured"),
+        (
+            f"{STATEFULSET}status:\n  message: 2 of 3 members\n    are available",
+            "some-members-available",
+        ),
+    ],
+)
+def test_a_definition_reports_nothing_but_its_status_and_its_output_do(text, name):
+    assert answer(text).name == name
+
+
+@pytest.mark.parametrize("command", ["explain", "logs"])
+@pytest.mark.parametrize(
+    ("head", "advice"),
+    [
+        (bytes(16) + bytes.fromhex("edda0ced"), "etcdscope backup verify"),
+        (bytes.fromhex("040000000000008408041000"), "etcdscope inspect"),
+    ],
+    ids=["snapshot", "WAL"],
+)
+def test_a_data_file_leads_to_its_command(command, head, advice, tmp_path, capsys):
+    (path := tmp_path / "file.gz").write_bytes(gzip.compress(head + b"etcdserver: no leader"))
+
+    assert main([command, str(path)]) != 0
+    assert advice in capsys.readouterr().err
