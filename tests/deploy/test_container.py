@@ -52,7 +52,7 @@ def test_image_holds_no_pip_and_no_source_tree(built: Build) -> None:
 
     assert not (packages / "pip").exists()
     assert not (packages / "etcdscope_lab").exists()
-    assert (packages / "etcdscope" / "engine.py").is_file()
+    assert (packages / "etcdscope" / "api.py").is_file()
     assert (packages / "yaml").is_dir()
     assert not built.image.at("/build").exists()
 
