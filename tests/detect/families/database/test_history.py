@@ -11,6 +11,8 @@ from etcdscope.model.signal import (
     CURRENT_REVISION_LONG,
     KEYS,
 )
+from etcdscope.model.signal_kubernetes import KUBE_PODS, KUBERNETES
+from etcdscope.model.values.kubernetes import APISERVER, StaticPod
 
 
 def compacting(every: int, *, stopped: int = 0, rate: float = 20.0, begin: int = 60) -> Signals:
@@ -39,6 +41,8 @@ def compacting(every: int, *, stopped: int = 0, rate: float = 20.0, begin: int =
         pytest.param(compacting(5, stopped=20), [("cluster", "warning")], id="it has stopped"),
         pytest.param(compacting(5, stopped=20, rate=0.2), [], id="idle: hardly any history"),
         pytest.param(compacting(20, stopped=30), [], id="a slow rhythm, not yet late"),
+        pytest.param(compacting(5, stopped=50, rate=100.0), [("cluster", "info")], id="only two"),
+        pytest.param(compacting(60, rate=100.0, begin=110), [], id="one of an hourly compactor"),
         pytest.param(compacting(0, rate=10.0), [], id="none seen, little history"),
         pytest.param(compacting(0, rate=100.0), [("cluster", "info")], id="none seen in an hour"),
         pytest.param(
@@ -58,3 +62,17 @@ def test_cluster_that_was_just_met_is_not_reported_never_to_compact() -> None:
     reported = compacting(0, rate=400.0, begin=10)
 
     assert found(compaction_stalled, window({"m1": reported})) == []
+
+
+@pytest.mark.parametrize("seen", [0, 1, 2])
+@pytest.mark.parametrize(
+    ("minutes", "flag", "warns"),
+    [(16, "", True), (14, "", False), (16, "0", False), (16, "1h", False)],
+)
+def test_api_servers_compact_every_five_minutes_by_default(seen, minutes, flag, warns):
+    revisions = compacting(5, stopped=minutes, begin=minutes + 5 * seen)
+    pod = StaticPod(APISERVER, "api", "cp", flags=(("etcd-compaction-interval", flag),))
+
+    finds = found(compaction_stalled, window({"m1": revisions, KUBERNETES: {KUBE_PODS: (pod,)}}))
+
+    assert finds == [("cluster", "warning")] * warns

@@ -7,6 +7,7 @@ from statistics import median
 
 from etcdscope.detect.causality import UNLIMITED_SECONDS, on_any_subject
 from etcdscope.detect.detector import detector, without_none
+from etcdscope.detect.facts.nodes import apiservers, pods
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity
 from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Procedure, remedy
@@ -22,15 +23,19 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.text.formatting import elapsed
 from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import APISERVER
 
 # Estimating the compaction interval takes at least two intervals, and so three compactions.
 MIN_COMPACTIONS = 3
+# Until then, the default of the API servers' --etcd-compaction-interval applies.
+KUBERNETES_INTERVAL_SECONDS = 300.0
+_DEFAULT_FLAGS = frozenset({"", "5m", "5m0s"})
 # A compaction is overdue this many intervals after the previous one.
 OVERDUE_INTERVALS = 3.0
 # A compactor retains a fixed period or a fixed number of revisions. Neither mode explains twice as
 # many revisions as it has ever retained.
 RETAINED_REVISIONS_FACTOR = 2.0
-# If no compaction was ever observed, a finding requires this much observation time and this many
+# Without a known interval, a finding requires this much observation time and this many
 # revisions per live key.
 MIN_OBSERVED_SECONDS = 1800.0
 MIN_REVISIONS_PER_KEY = 10.0
@@ -66,7 +71,8 @@ def compaction_stalled(window: Window, limits: Limits) -> Iterator[Finding]:
 
     Signal:  the usual interval between compactions, and twice as many new revisions as were ever
              kept; or many revisions for each live key and no compaction in half an hour. The latter
-             is info, since some clusters never compact by design.
+             is info, since some clusters never compact by design. Under Kubernetes, the interval is
+             five minutes until it has been measured.
     Source:  etcd_debugging_mvcc_{current_revision,compact_revision,keys_total}.
     Means:   The API server's compactor fails, or automatic compaction is off.
     Not:     an idle cluster, which has no new revisions; a long retention, which has its own
@@ -81,28 +87,37 @@ def compaction_stalled(window: Window, limits: Limits) -> Iterator[Finding]:
         return
     retained = revision - max(compacted, 0.0)
     compactions = _observed_compactions(window, member)
-    gaps = [b[0] - a[0] for a, b in pairwise(compactions)]
-    if len(compactions) >= MIN_COMPACTIONS:
-        usual_peak = max(peak for _, peak in compactions)
-        age = window.now - compactions[-1][0]
-        interval = max(median(gaps), max(gaps) / 2)
+    first = window.points(member, CURRENT_REVISION_LONG)[:1]
+    # Without any compaction, this is the time since the observation began.
+    since = compactions[-1][0] if compactions else first[0].at if first else window.now
+    age = window.now - since
+    if interval := _expected_interval(window, compactions):
+        usual_peak = max((peak for _, peak in compactions), default=0.0)
         if age > limits["late_by"] * interval and retained > max(
             limits["times_usual"] * usual_peak, limits["least"]
         ):
             yield _stalled_finding(window, member, (age, interval), (retained, usual_peak))
         return
     keys = window.number(member, KEYS)
-    first = window.points(member, CURRENT_REVISION_LONG)[:1]
-    observed_seconds = window.now - (first[0].at if first else window.now)
-    if (
-        compactions
-        or observed_seconds < MIN_OBSERVED_SECONDS
-        or keys is None
-        or retained < limits["never"]
-    ):
+    if age < MIN_OBSERVED_SECONDS or keys is None or retained < limits["never"]:
+        return
+    # A compactor with a long interval has retained as much before.
+    if any(retained <= limits["times_usual"] * peak for _, peak in compactions):
         return
     if retained > MIN_REVISIONS_PER_KEY * max(keys, 1.0):
-        yield _never_compacted_finding(window, member, retained, keys, observed_seconds)
+        yield _never_compacted_finding(window, member, retained, keys, age)
+
+
+def _expected_interval(window: Window, compactions: list[tuple[float, float]]) -> float:
+    """Return the seconds between two compactions, or 0 if they are not known."""
+    gaps = [b[0] - a[0] for a, b in pairwise(compactions)]
+    if len(compactions) >= MIN_COMPACTIONS:
+        return max(median(gaps), max(gaps) / 2)
+    flags = {pod.flag("etcd-compaction-interval") for pod in pods(window, APISERVER)}
+    # Unless their flags show the default, the API servers may have been told not to compact.
+    if flags - _DEFAULT_FLAGS or not (flags or (compactions and apiservers(window))):
+        return 0.0
+    return max([KUBERNETES_INTERVAL_SECONDS, *gaps])
 
 
 def _observed_compactions(window: Window, member: str) -> list[tuple[float, float]]:
@@ -131,7 +146,7 @@ def _stalled_finding(
         CLUSTER,
         Severity.WARNING,
         f"No compaction for {elapsed(age)}, usually every {elapsed(interval)}: {retained:.0f}"
-        f" revisions of history, at most {usual_peak:.0f} before",
+        " revisions of history" + (f", at most {usual_peak:.0f} before" if usual_peak else ""),
         (
             window.evidence(
                 member,
@@ -145,7 +160,7 @@ def _stalled_finding(
                 member,
                 CURRENT_REVISION,
                 retained,
-                limit=RETAINED_REVISIONS_FACTOR * usual_peak,
+                limit=RETAINED_REVISIONS_FACTOR * usual_peak or None,
                 name="revisions_kept",
             ),
         ),
