@@ -22,6 +22,10 @@ CAUSES = {
     Kind.NOSPACE: {"quota-exhausted"},
     Kind.REQUESTS_FAIL: {"errors-rising"},
     Kind.UNOBSERVED: {"cluster-unobserved", "cluster-unreachable"},
+    Kind.APISERVER_DOWN: {"apiserver-unready"},
+    Kind.APISERVER_CUT: {"apiserver-unready"},
+    Kind.UNDECRYPTABLE: {"apiserver-decryption-failing"},
+    Kind.KUBELET_STOPPED: {"node-not-ready"},
 }
 
 ABSENT = (Kind.CRASHED, Kind.STOPPED, Kind.FROZEN, Kind.HOST_LOST)
@@ -61,6 +65,7 @@ BAD_THROUGH = {
     "quorum": _MEMBER_LOST,
     "voters": _MEMBER_LOST,
     "writes": (*_MEMBER_LOST, Kind.NOSPACE, Kind.REQUESTS_FAIL),
+    "apiservers": (*_MEMBER_LOST, Kind.APISERVER_DOWN, Kind.APISERVER_CUT, Kind.UNDECRYPTABLE),
     "space": (Kind.NEARLY_FULL, Kind.NOSPACE),
 }
 

@@ -74,7 +74,7 @@ def _truth_of(scenario: Scenario) -> Truth:
             world.truth.agent_pauses(event.at, event.amount("for", event.settings.get("down", "0")))
         else:
             world.cluster.advance(event.at)
-            happen(world.cluster, event)
+            happen(world.cluster, event, world.kubernetes)
             world.truth.observe()
     world.cluster.advance(scenario.end)
     return world.truth

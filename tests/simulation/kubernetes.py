@@ -143,6 +143,11 @@ class SimKubernetes:
         member = self.cluster.members.get(self.seats.get(node, ""))
         return member if member and member.listed else None
 
+    def is_lost(self, node: str) -> bool:
+        """Return whether the host of a member is lost, and with it the kubelet and API server."""
+        member = self.member_on(node)
+        return member is not None and member.host_lost
+
     # --- advancing time ------------------------------------------------------------------------
 
     def advance(self, now: float, passed: float) -> None:
@@ -150,7 +155,7 @@ class SimKubernetes:
         writes = any(self.writes_through(s) for s in self.servers.values())
         for node in self.nodes.values():
             due = int((now + node.index) / RENEWS) != int((now + node.index - passed) / RENEWS)
-            if due and writes and not node.silent:
+            if due and writes and not node.silent and not self.is_lost(node.name):
                 node.renewed = now
                 if node.ready == "Unknown":
                     node.ready, node.ready_since, node.reason = "True", now, "KubeletReady"

@@ -75,7 +75,7 @@ class KubernetesResponses:
 
     def of_api(self, endpoint: str, at: float) -> Reading:
         sim = self._kubernetes
-        if not any(s.running for s in sim.servers.values()):
+        if not any(s.running and not sim.is_lost(s.node) for s in sim.servers.values()):
             why = "https://10.0.0.100:6443 refuses connections."
             return Reading.failed(SourceName.KUBERNETES, endpoint, at, Failure.REFUSED, why, 0.01)
         if self._watched is None:
@@ -132,6 +132,9 @@ class KubernetesResponses:
 
     def of_apiserver(self, endpoint: str, at: float) -> Reading:
         server = self._servers[endpoint]
+        if self._kubernetes.is_lost(server.node):
+            why = f"https://{server.node}:6443 does not answer."
+            return Reading.failed(SourceName.APISERVER, endpoint, at, Failure.TIMEOUT, why, 5.0)
         if not server.running:
             why = f"https://{server.node}:6443 refuses connections."
             return Reading.failed(SourceName.APISERVER, endpoint, at, Failure.REFUSED, why, 0.01)

@@ -19,6 +19,7 @@ WAIT_SECONDS = {
     Kind.NOSPACE: 0.0,
     Kind.NO_QUORUM: 10.0,
     Kind.REQUESTS_FAIL: 10.0,
+    Kind.UNDECRYPTABLE: 10.0,
     Kind.NEVER_STARTED: 0.0,
     Kind.UNOBSERVED: 0.0,
 }

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from math import inf
 
-from tests.simulation.truth import Fault, Kind, Truth
+from tests.simulation.truth import OF_NODES, Fault, Kind, Truth
 
 from etcdscope.model.finding import SELF
 from etcdscope.model.incident import EventKind, Incident
@@ -18,6 +18,7 @@ SHUTDOWN_GRACE_SECONDS, START_GRACE_SECONDS = 300.0, 60.0
 RESTART_LOOP_STOPS = 3
 # Planned work may page if another fault is this near, since that ends its grace.
 NEAR_SECONDS = 30.0
+APISERVER_RESTART_SECONDS = 45.0
 SPACE = (Kind.NEARLY_FULL, Kind.NOSPACE)
 
 
@@ -95,6 +96,9 @@ class Problem:
         fault = self.episodes[0]
         if not any(episode.overlaps(start, end) for episode in self.episodes):
             return False
+        if fault.kind in OF_NODES:
+            is_about_it = incident.subject.name in ("", *fault.members)
+            return is_about_it and incident.cause.startswith(("apiserver-", "node-"))
         if incident.cause == "quorum-lost":
             return fault.kind is Kind.NO_QUORUM
         if fault.kind in SPACE or incident.cause.startswith("quota-"):
@@ -124,6 +128,8 @@ def is_planned(fault: Fault, truth: Truth) -> bool:
     duration = min(fault.end, truth.now) - fault.start
     if fault.kind is Kind.NEVER_STARTED:
         return duration < START_GRACE_SECONDS
+    if fault.kind is Kind.APISERVER_DOWN:
+        return duration < APISERVER_RESTART_SECONDS
     stops = truth.of(Kind.STOPPED)
     if fault.kind is Kind.NO_QUORUM:  # the restart of a single member
         during = [stop for stop in stops if stop.overlaps(fault.start, fault.start)]

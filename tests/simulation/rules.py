@@ -24,9 +24,10 @@ from tests.simulation.pages import (
 )
 from tests.simulation.report import line
 from tests.simulation.run import Run
-from tests.simulation.truth import Fault, Kind, Lack
+from tests.simulation.truth import OF_NODES, Fault, Kind, Lack
 
 from etcdscope.model.incident import Level
+from etcdscope.model.records import replace
 
 # Polls show these within seconds. The others need several scrapes.
 HARD = (Kind.CRASHED, Kind.FROZEN, Kind.HOST_LOST, Kind.ISOLATED, Kind.HIDDEN, Kind.NO_QUORUM)
@@ -41,12 +42,24 @@ NEVER_HEALTHY = (
     Kind.NEVER_STARTED,
     Kind.REQUESTS_FAIL,
     Kind.UNOBSERVED,
+    Kind.APISERVER_DOWN,
+    Kind.APISERVER_CUT,
+    Kind.UNDECRYPTABLE,
 )
 # Seconds in which the agent can observe a fault, until its page and until a verdict that shows it.
 HARD_PAGE_SECONDS, SOFT_PAGE_SECONDS, VERDICT_SECONDS = 15.0, 30.0, 8.0
 # Prometheus' scrape timeout, and the agent's longest pause between two queries.
 PROMETHEUS_DELAY_SECONDS = 20.0
 CLOSE_SECONDS = 60.0
+# The grace of each fault of a node, or the time that Kubernetes takes to show it, and a poll.
+NODE_PAGE_SECONDS = {
+    Kind.APISERVER_DOWN: 140.0,
+    Kind.APISERVER_CUT: 50.0,
+    Kind.UNDECRYPTABLE: 40.0,
+    Kind.KUBELET_STOPPED: 65.0,
+}
+# For so long after a fault, the API servers' counters and the nodes may still show it.
+KUBERNETES_LAG_SECONDS = 60.0
 FALSE_HEALTHY = "false-healthy"
 CLAIMS_WRITES = re.compile(r"not affected|have a quorum|other members still work")
 
@@ -260,6 +273,7 @@ def incidents_close(run: Run) -> Iterator[tuple[str, str]]:
     ]
     quiet_from = max((fault.end for fault in run.truth.faults), default=0.0)
     due = quiet_from + CLOSE_SECONDS + 3 * _scrape_seconds(run) + 2 * max(periods, default=0.0)
+    due += KUBERNETES_LAG_SECONDS * ("kubernetes" in run.scenario.flags)
     for thread in threads_of(run.notifications):
         # Without the source that showed a fault, its end may stay unknown.
         lost_source = any(lack.start > thread.updates[0][0] for lack in run.truth.lacks)
@@ -333,6 +347,8 @@ def _scrape_seconds(run: Run) -> float:
 
 
 def _page_seconds(run: Run, fault: Fault) -> float:
+    if fault.kind in OF_NODES:
+        return NODE_PAGE_SECONDS[fault.kind]
     grace = START_GRACE_SECONDS if fault.kind in (Kind.NEVER_STARTED, Kind.UNOBSERVED) else 0.0
     if fault.kind is Kind.STOPPED:
         grace = SHUTDOWN_GRACE_SECONDS
@@ -382,6 +398,9 @@ def _due(run: Run, fault: Fault, seconds: float, lacks: Sequence[Fault] = ()) ->
     masks = [other for other in run.truth.of(*hiding) if other.kind is not fault.kind]
     if fault.kind is Kind.NO_QUORUM:  # a hidden majority might be working
         masks += run.truth.of(Kind.HIDDEN)
+    elif fault.kind in OF_NODES:  # it counts as an effect of any fault of etcd
+        of_etcd = run.truth.of(*set(Kind) - {*OF_NODES, Kind.AGENT_PAUSED, Kind.NEARLY_FULL})
+        masks += [replace(one, end=one.end + KUBERNETES_LAG_SECONDS) for one in of_etcd]
     elif fault.kind not in HARD:
         absent = run.truth.of(*HARD, Kind.STOPPED)
         masks += [one for one in absent if one.members & fault.members and one is not fault]

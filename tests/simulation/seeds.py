@@ -3,6 +3,7 @@
 import random
 from collections.abc import Callable
 
+from tests.simulation.kubernetes_seeds import with_kubernetes
 from tests.simulation.pages import SHUTDOWN_GRACE_SECONDS
 from tests.simulation.scenario import Scenario, parse
 from tests.simulation.world import LOOPBACK_URL
@@ -259,6 +260,10 @@ LACKS = (
 
 
 def scenario_of(seed: int) -> Scenario:
+    return with_kubernetes(etcd_scenario_of(seed), seed)
+
+
+def etcd_scenario_of(seed: int) -> Scenario:
     dice = random.Random(seed)
     members = [f"m{number + 1}" for number in range(dice.choices((1, 3, 5), (1, 7, 2))[0])]
     settings, scrape_seconds = _draw_settings(dice, members)

@@ -6,6 +6,7 @@ from enum import StrEnum
 from math import inf
 
 from tests.simulation.cluster import Process, SimCluster, SimMember, quorum
+from tests.simulation.kubernetes import SimKubernetes, SimServer
 from tests.simulation.rights import User
 from tests.simulation.scenario import Scenario
 
@@ -55,10 +56,16 @@ class Kind(StrEnum):
     NOSPACE = "nospace"
     REQUESTS_FAIL = "requests-fail"
     UNOBSERVED = "unobserved"
+    # Of one control-plane node.
+    APISERVER_DOWN = "apiserver-down"
+    APISERVER_CUT = "apiserver-cut"
+    UNDECRYPTABLE = "undecryptable"
+    KUBELET_STOPPED = "kubelet-stopped"
     # Of the agent.
     AGENT_PAUSED = "agent-paused"
 
 
+OF_NODES = (Kind.APISERVER_DOWN, Kind.APISERVER_CUT, Kind.UNDECRYPTABLE, Kind.KUBELET_STOPPED)
 _SILENCING = frozenset({Kind.CRASHED, Kind.FROZEN, Kind.HOST_LOST, Kind.HIDDEN})
 
 
@@ -75,7 +82,7 @@ class Lack(StrEnum):
 
 @dataclass
 class Fault:
-    """One episode, in seconds of the scenario. ``members`` has their ids."""
+    """One episode, in seconds of the scenario. ``members`` has their ids, or the name of a node."""
 
     kind: Kind | Lack
     members: frozenset[str]
@@ -93,7 +100,10 @@ class Fault:
 class Truth:
     """Reads the faults from the simulated cluster, so that any scenario can be judged."""
 
-    def __init__(self, cluster: SimCluster, beside: str = "") -> None:
+    def __init__(
+        self, cluster: SimCluster, beside: str = "", kubernetes: SimKubernetes | None = None
+    ) -> None:
+        self._kubernetes = kubernetes
         self._local = cluster.members.get(beside)  # if set, the agent reaches no other member
         self.faults: list[Fault] = []
         self.lacks: list[Fault] = []
@@ -115,7 +125,7 @@ class Truth:
         for key in present:
             if key not in self._active:
                 names = tuple(m.name for m in self._cluster.members.values() if m.id in key[1])
-                self._active[key] = Fault(*key, now, member_names=names)
+                self._active[key] = Fault(*key, now, member_names=names or tuple(key[1]))
                 (self.lacks if isinstance(key[0], Lack) else self.faults).append(self._active[key])
 
     def agent_pauses(self, at: float, seconds: float) -> None:
@@ -131,6 +141,9 @@ class Truth:
         yield from ((Kind.CUT_LINK, link) for link in sorted(cluster.cut, key=sorted))
         yield from ((kind, frozenset()) for kind in self._cluster_faults())
         yield from ((lack, frozenset()) for m in cluster.listed for lack in _lacks_of(m))
+        for name, server in self._kubernetes.servers.items() if self._kubernetes else ():
+            silent = name in self._kubernetes.nodes and self._kubernetes.nodes[name].silent
+            yield from ((kind, frozenset({name})) for kind in _faults_on(server, silent=silent))
 
     def _cluster_faults(self) -> Iterator[Kind]:
         cluster, voters = self._cluster, self._cluster.voters
@@ -147,6 +160,16 @@ class Truth:
             yield Kind.UNOBSERVED
         if self._local and _SILENCING.intersection(_faults_of(self._local)):
             yield Kind.UNOBSERVED
+
+
+def _faults_on(server: SimServer, *, silent: bool) -> list[Kind]:
+    present = {
+        Kind.APISERVER_DOWN: not server.running,
+        Kind.APISERVER_CUT: server.cut,
+        Kind.UNDECRYPTABLE: server.undecryptable > 0,
+        Kind.KUBELET_STOPPED: silent and server.running and not server.cut,
+    }
+    return [kind for kind, holds in present.items() if holds]
 
 
 def _lacks_of(m: SimMember) -> list[Lack]:

@@ -42,7 +42,7 @@ class World:
             self.kubernetes = SimKubernetes(self.cluster, managed=managed)
         if interval := scenario.amount("scraped"):
             self.prometheus = SimPrometheus(self.cluster, interval)
-        self.truth = Truth(self.cluster, scenario.settings.get("beside", ""))
+        self.truth = Truth(self.cluster, scenario.settings.get("beside", ""), self.kubernetes)
         self.agent_stops: asyncio.Queue[ScenarioEvent] = asyncio.Queue()
         self.polls: list[tuple[float, str, str]] = []
         self._events = deque(scenario.events)
