@@ -12,8 +12,12 @@ from etcdscope.diagnose.tracks import Track
 from etcdscope.model.commands.changes import CHANGES_ENDPOINT
 from etcdscope.model.finding import Severity
 from etcdscope.model.reading import Failure, TargetHealth
-from etcdscope.model.signal import CHANGES, DELETED_SCOPES, LOG_EVENT
-from etcdscope.model.signal_kubernetes import APISERVER_FLOW_SECONDS, APISERVER_LISTED_OBJECTS
+from etcdscope.model.signal import CHANGES, DELETED_SCOPES, GRPC_STARTED, LOG_EVENT
+from etcdscope.model.signal_kubernetes import (
+    APISERVER_ETCD_REQUESTS,
+    APISERVER_FLOW_SECONDS,
+    APISERVER_LISTED_OBJECTS,
+)
 from etcdscope.model.source import SourceName
 from etcdscope.model.values.deletion import SCOPES_ENDPOINT, DeletedScope, DeletedScopes
 from etcdscope.model.values.logs import REQUEST_SLOW, LogEvent
@@ -72,7 +76,11 @@ def test_a_summary_can_be_stored():
     assert made(plain(summary)) == summary
 
 
-def test_heavy_reads_name_the_client_the_resource_and_the_flow_schema():
+@pytest.mark.parametrize(
+    ("by_apiservers", "at_etcd", "note"),
+    [(0, 0, ""), (10, 10, "Some"), (90, 90, "Most"), (0, 900, "Most")],
+)
+def test_heavy_reads_name_the_client_the_resource_and_the_flow_schema(by_apiservers, at_etcd, note):
     def counter(increase):
         return ago((30, 100.0), (15, 100.0 + increase / 2), (0, 100.0 + increase))
 
@@ -85,6 +93,14 @@ def test_heavy_reads_name_the_client_the_resource_and_the_flow_schema():
             APISERVER_FLOW_SECONDS: {"service-accounts": counter(30), "exempt": counter(10)},
         },
     }
+    signals[server][APISERVER_ETCD_REQUESTS] = {
+        "list": counter(50),
+        "listStream": counter(by_apiservers),
+    }
+    signals["m1"][GRPC_STARTED] = {
+        "etcdserverpb.KV/Range": counter(500),
+        "etcdserverpb.KV/RangeStream": counter(at_etcd),
+    }
     targets = [
         TargetHealth(SourceName.APISERVER, server, "", NOW, NOW),
         TargetHealth(SourceName.LOGS, "log:m1", "m1", NOW, NOW),
@@ -92,7 +108,8 @@ def test_heavy_reads_name_the_client_the_resource_and_the_flow_schema():
 
     (found,) = with_load(window(signals, targets=targets), {}, [finding("list-storm", "m1")])
 
-    assert "Client 10.0.0.7 reads /registry/pods/: 100 %" in found.summary
+    assert ("Client 10.0.0.7 reads /registry/pods/: 100 %" in found.summary) == (note != "Most")
+    assert (f"{note} lists use RangeStream" in found.summary) == bool(note)
     assert "The resource pods has 90 %" in found.summary
     assert "The flow schema service-accounts takes 75 %" in found.summary
 

@@ -1,6 +1,7 @@
 """Reading the health and the metrics of one API server."""
 
 import pytest
+from tests.kubernetes import recorded
 from tests.kubernetes.server import TOKEN, FakeKubernetes, Trouble, serving
 from tests.sources.fakes import value, values
 
@@ -10,6 +11,7 @@ from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.signal_kubernetes import (
     APISERVER_CACHE_REVISION,
     APISERVER_HEALTH,
+    APISERVER_LISTED_OBJECTS,
     APISERVER_NODE,
     APISERVER_OBJECTS,
 )
@@ -103,3 +105,24 @@ async def test_during_a_long_incident_only_the_health_is_read_more_often() -> No
 
     assert all(value(one, APISERVER_HEALTH) for one in read)
     assert [one.at for one in read if values(one, APISERVER_OBJECTS)] == [0, 5, 10, 15, 20, 35, 50]
+
+
+async def test_objects_are_counted_alike_under_the_old_and_the_new_metric():
+    async def without(metric):
+        body = recorded.slim("metrics.txt").replace(metric, b"hidden")
+        reading, _ = await read(FakeKubernetes(metrics=body))
+        return values(reading, APISERVER_OBJECTS)
+
+    counts = await without(b"apiserver_storage_objects")
+
+    assert {"pods", "deployments.apps"} <= counts.keys()
+    assert counts == await without(b"apiserver_resource_objects")
+
+
+async def test_lists_from_the_watch_cache_are_no_load_on_etcd():
+    line = b'apiserver_storage_list_fetched_objects_total{group="",resource="%s",storage="%s"} %d\n'
+    body = line % (b"pods", b"watchcache", 90_000) + line % (b"secrets", b"etcd", 5_000)
+
+    reading, _ = await read(FakeKubernetes(metrics=body))
+
+    assert values(reading, APISERVER_LISTED_OBJECTS) == {"/secrets": 5_000}

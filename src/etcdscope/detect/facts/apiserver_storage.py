@@ -16,6 +16,7 @@ from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.leader import leader_reported_by
 from etcdscope.detect.facts.liveness import is_up
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, binding_of, members_used_by
+from etcdscope.detect.facts.sources import DENIED
 from etcdscope.model.signal import LINEARIZABLE_OK, PROCESS_START
 from etcdscope.model.signal_kubernetes import (
     APISERVER_DECRYPT_FAILURES,
@@ -23,19 +24,21 @@ from etcdscope.model.signal_kubernetes import (
     APISERVER_HEALTH,
     APISERVER_START,
 )
+from etcdscope.model.source import SourceName
 from etcdscope.model.text.addresses import host_of, is_loopback
 from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import Health
 from etcdscope.model.values.logs import CONNECTION_REJECTED, LogEvent
 
-# /readyz waits this long for etcd, and a member may be polled only as often.
-_READYZ_SECONDS = 2.0
+# Within this time a member has answered again, or has an incident of its own.
+_CONFIRM_SECONDS = 4.0
 # After a fault of its member, an API server must reconnect, and be polled again.
 _RECONNECT_SECONDS = 20.0
 # gRPC waits for up to 120 s and a jitter of 20 % before it connects again.
 _BACKOFF_SECONDS = 150.0
 
 
-class Rejection(Struct, frozen=True):
+class RejectedCertificate(Struct, frozen=True):
     """A line in the log of ``writer`` about a client certificate that it did not accept."""
 
     writer: str
@@ -48,7 +51,38 @@ def lacks_etcd(window: Window, endpoint: str) -> bool:
 
 
 def healthy_members_out_of_use(window: Window, endpoint: str) -> tuple[str, ...]:
-    """Return the members of an API server that fails its etcd check, if all of them serve.
+    """Return the members of an API server that fails its etcd check, if all have served since."""
+    members = _members_without_fault(window, endpoint)
+    proven = all(_served_at(window, m) >= _failing_since(window, endpoint) for m in members)
+    return members if proven else ()
+
+
+def awaits_members(window: Window, endpoint: str) -> bool:
+    """Return whether the API server may just be the first to notice a fault of its members."""
+    return (
+        bool(_members_without_fault(window, endpoint))
+        and window.now - _failing_since(window, endpoint) < _CONFIRM_SECONDS
+        and not healthy_members_out_of_use(window, endpoint)
+    )
+
+
+def _failing_since(window: Window, endpoint: str) -> float:
+    since = window.now
+    for at, report in reversed(window.columns(endpoint, APISERVER_HEALTH)):
+        if not (isinstance(report, Health) and fails_etcd_check(report)):
+            break
+        since = at
+    return since
+
+
+def _served_at(window: Window, member: str) -> float:
+    """Return the time of the last linearizable read. Through a pod, any response must do."""
+    read = window.last(member, LINEARIZABLE_OK, within=_RECONNECT_SECONDS)
+    return read.at if read else window.last_response_at(member) or 0.0
+
+
+def _members_without_fault(window: Window, endpoint: str) -> tuple[str, ...]:
+    """Return the members of an API server that fails its etcd check, unless one shows a fault.
 
     Where its --etcd-servers are unknown or lead to a proxy, these are all voters.
     """
@@ -56,22 +90,22 @@ def healthy_members_out_of_use(window: Window, endpoint: str) -> tuple[str, ...]
         return ()
     pod = apiserver_pod(window, endpoint)
     members = (pod and members_used_by(window, pod)) or tuple(m.id for m in window.voters)
-    asked_at = window.columns(endpoint, APISERVER_HEALTH).newest.at - 2 * _READYZ_SECONDS
-    return members if all(_serves(window, member, asked_at) for member in members) else ()
+    return members if all(_serves(window, member) for member in members) else ()
 
 
-def _serves(window: Window, member: str, since: float) -> bool:
+def _serves(window: Window, member: str) -> bool:
+    status = window.targets_of(member).get(SourceName.STATUS)
     return (
         is_up(window, member)
+        and (status is None or status.failure in (None, *DENIED))
         and any(voter.id == member for voter in window.voters)
-        and (window.last_response_at(member) or 0.0) >= since
         and leader_reported_by(window, member) != ""
         and all(window.numbers(member, LINEARIZABLE_OK, over=_RECONNECT_SECONDS))
         and (window.number(member, PROCESS_START) or 0.0) < window.now - _RECONNECT_SECONDS
     )
 
 
-def certificate_rejections(window: Window, endpoint: str) -> Iterator[Rejection]:
+def certificate_rejections(window: Window, endpoint: str) -> Iterator[RejectedCertificate]:
     """Yield the rejections of connections from the host of an API server that lacks etcd."""
     if not lacks_etcd(window, endpoint):
         return
@@ -84,7 +118,7 @@ def certificate_rejections(window: Window, endpoint: str) -> Iterator[Rejection]
             client = event.client.strip("[]")
             from_there = client in addresses or (same_host and is_loopback(client))
             if from_there and _is_about_a_client_certificate(event):
-                yield Rejection(writer, event)
+                yield RejectedCertificate(writer, event)
 
 
 def _is_about_a_client_certificate(event: LogEvent) -> bool:

@@ -1,11 +1,16 @@
 """Detects problems of the client certificate with which an API server connects to etcd."""
 
 from collections.abc import Iterator
+from math import inf
 
 from etcdscope.detect.causality import KUBERNETES, UNLIMITED_SECONDS, on_any_subject
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts import logs
-from etcdscope.detect.facts.apiserver_storage import Rejection, certificate_rejections, lacks_etcd
+from etcdscope.detect.facts.apiserver_storage import (
+    RejectedCertificate,
+    certificate_rejections,
+    lacks_etcd,
+)
 from etcdscope.detect.facts.apiservers import any_apiserver_ready, apiserver_subject
 from etcdscope.detect.facts.nodes import apiservers, nodes
 from etcdscope.model.cluster import Certificate
@@ -34,7 +39,6 @@ _RUNBOOK = (
 
 @detector(
     "apiserver-certificate-expiring",
-    depends_on=(SourceName.APISERVER_CERTIFICATE,),
     # The same notice as for the certificates of the members.
     limits={"warning_days": 30.0, "critical_days": 3.0},
     closes_after=1.0,
@@ -110,7 +114,7 @@ def apiserver_certificate_invalid(window: Window, limits: Limits) -> Iterator[Fi
     yield from findings.values()
 
 
-def _rejected(window: Window, subject: Subject, rejection: Rejection) -> Finding:
+def _rejected(window: Window, subject: Subject, rejection: RejectedCertificate) -> Finding:
     reason = "expired or not yet valid" if "expired" in rejection.event.error else "untrusted"
     return Finding(
         subject,
@@ -136,7 +140,7 @@ def _polls(window: Window) -> Iterator[tuple[Subject, TargetHealth]]:
 def _certificates(window: Window) -> Iterator[tuple[Subject, str, Certificate]]:
     for subject, poll in _polls(window):
         for file in window.keys(poll.endpoint, APISERVER_CERTIFICATE):
-            point = window.last(poll.endpoint, APISERVER_CERTIFICATE, file)
+            point = window.last(poll.endpoint, APISERVER_CERTIFICATE, file, within=inf)
             if point and isinstance(point.value, Certificate):
                 yield subject, file, point.value
 

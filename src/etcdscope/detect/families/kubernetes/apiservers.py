@@ -8,7 +8,7 @@ from functools import partial
 
 from etcdscope.detect.causality import on_any_subject, on_contained_subject
 from etcdscope.detect.detector import detector, without_none
-from etcdscope.detect.facts.apiserver_storage import healthy_members_out_of_use
+from etcdscope.detect.facts.apiserver_storage import awaits_members, healthy_members_out_of_use
 from etcdscope.detect.facts.apiservers import (
     APISERVER_LOOKBACK_SECONDS,
     MIN_APISERVER_REQUESTS,
@@ -197,7 +197,7 @@ def _unready_status(window: Window, endpoint: str) -> tuple[float, str, bool] | 
         # A single timeout is enough, because it already takes many seconds.
         certain = target.failures > 1 or target.failure is Failure.TIMEOUT
         return (target.since, f"does not answer: {reason}", False) if certain else None
-    if state is None or state.ready:
+    if state is None or state.ready or awaits_members(window, endpoint):
         return None
     since, etcd_failed = target.at, fails_etcd_check(state)
     for at, past_state in reversed(window.points(endpoint, APISERVER_HEALTH)):
