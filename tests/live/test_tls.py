@@ -38,4 +38,4 @@ async def test_check_over_tls_is_fine(exact) -> None:
     assert [member.reachable for member in checked.verdict.members] == [True] * 3
     if exact:
         assert (checked.verdict.level, checked.verdict.margin) == (Level.OK, 1)
-        assert not checked.blind_spots
+        assert [spot.source for spot in checked.blind_spots] == ["history"]

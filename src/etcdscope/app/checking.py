@@ -8,9 +8,14 @@ from msgspec import Struct
 
 from etcdscope.app.auxiliary import read_logs
 from etcdscope.app.settings import Settings
+from etcdscope.app.short_check import missing_history, symptom_timeout, unconfirmed_findings
 from etcdscope.app.watching import open_engine
 from etcdscope.detect.facts.apiserver_storage import decryption_in_doubt
-from etcdscope.detect.facts.apiservers import all_apiservers_lost_etcd, any_apiserver_ready
+from etcdscope.detect.facts.apiservers import (
+    all_apiservers_lost_etcd,
+    any_apiserver_ready,
+    kubernetes_only_reasons,
+)
 from etcdscope.detect.facts.disk import has_fsync_samples
 from etcdscope.detect.facts.hashes import (
     difference_unconfirmed,
@@ -26,7 +31,6 @@ from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.detect.facts.streams import rate_span
 from etcdscope.detect.facts.unreadable import missing_from_etcd
-from etcdscope.detect.families.agent.unseen import vital_sign_unknown
 from etcdscope.detect.families.consensus.quorum import (
     UNREACHABLE_AFTER_SECONDS,
     cluster_unreachable,
@@ -115,10 +119,11 @@ async def check(
         state = engine.state
         incidents = _incidents(state, observe)
         verdict = await _final_verdict(engine, incidents, clock.now())
+        history = () if verdict.level is Level.UNKNOWN else missing_history(state, observe)
         return Checked(
             verdict,
             incidents,
-            (*state.judged.blind_spots, *_unfinished_polls(engine)),
+            (*state.judged.blind_spots, *_unfinished_polls(engine), *history),
             (*engine.notices, *_other_ways(settings, state.window)),
             clock.now(),
             clock.now() - began,
@@ -244,7 +249,7 @@ def _sure(engine: Engine, elapsed: float, observe: float) -> bool:
     window = state.window
     if (
         nodes(window)
-        and not window.members
+        and kubernetes_only_reasons(window) is not None
         and all_apiservers_lost_etcd(window)
         and elapsed > observe
     ):
@@ -258,13 +263,7 @@ def _sure(engine: Engine, elapsed: float, observe: float) -> bool:
     polled_through_pods = (m.id for m in window.members if window.through_pod(m.id))
     if not all(has_fsync_samples(window, member) for member in polled_through_pods):
         return False
-    opened = {(i.cause, i.subject) for i in state.incidents}
-    explained = {effect for i in state.incidents for effect in i.effects}
-    pending = any(
-        f.severity > Severity.INFO and f.key not in opened and f.detector not in explained
-        for f in state.judged.findings
-        if f.detector != vital_sign_unknown.id
-    )
+    pending = unconfirmed_findings(state)
     named = {i.subject.name for i in state.incidents}
     lone = any(
         target.failure is not None
@@ -275,7 +274,9 @@ def _sure(engine: Engine, elapsed: float, observe: float) -> bool:
         for target in state.window.targets.values()
     )
     # Where members disagree about the leader, a detector needs seconds to say why.
-    doubt = (not opened and in_doubt(state.window, state.incidents)) or _unexplained_signs(state)
+    doubt = (not state.incidents and in_doubt(state.window, state.incidents)) or _unexplained_signs(
+        state
+    )
     unproven = window.unknown_since is not None and bool(missing_evidence(window))
     answers = any(is_up(window, m.id) for m in window.members)
     return not (pending or lone or doubt or (unproven and answers))
@@ -303,7 +304,7 @@ def _longer_timeout(state: State) -> float | None:
         return DECRYPTION_TIMEOUT
     if "apiservers" in _unexplained_signs(state):
         return KUBERNETES_TIMEOUT  # a refused connection is tried once more
-    return WRITE_TIMEOUT if _awaits_a_write(state) else None
+    return WRITE_TIMEOUT if _awaits_a_write(state) else symptom_timeout(state)
 
 
 def _awaits_peers(state: State) -> bool:

@@ -35,6 +35,7 @@ from etcdscope.model.knowledge.version import Version
 from etcdscope.model.records import replace
 from etcdscope.model.signal import HASHED, PROC_PID
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_BACKUP_JOBS
+from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.kubernetes import ETCD, BackupJob, BackupSnapshot
 from etcdscope.reference import places, step
@@ -87,7 +88,7 @@ async def upgrade(
         checked.verdict,
         checked.at,
         checked.incidents,
-        blind_spots=checked.blind_spots,
+        blind_spots=tuple(s for s in checked.blind_spots if s.source != SourceName.HISTORY),
         exact=exact,
     )
     facts = await _of_members(settings, _of_window(facts, window))

@@ -44,7 +44,7 @@ SLOW_CACHE_WAIT_SECONDS = 2.0
 _MIN_READS = 10.0
 
 
-def _cached_revision(window: Window, endpoint: str, scrapes_ago: int = 0) -> Point | None:
+def cached_revision(window: Window, endpoint: str, scrapes_ago: int = 0) -> Point | None:
     """Return the highest revision in the API server's watch caches, by default the latest value.
 
     Resources in a separate etcd (--etcd-servers-overrides) are skipped, because their revisions are
@@ -191,7 +191,7 @@ def _failed_counts_finding(window: Window, endpoint: str) -> Finding | None:
 
 def _revisions_if_cache_ahead(window: Window, endpoint: str) -> tuple[float, float] | None:
     """Return (cached revision, etcd's revision) if a quorum later reported a lower revision."""
-    cached = _cached_revision(window, endpoint)
+    cached = cached_revision(window, endpoint)
     if cached is None:
         return None
     later_revisions = [
@@ -232,8 +232,8 @@ def _object_shortfalls(window: Window, endpoint: str) -> list[tuple[str, float, 
 
 def _revision_diverges(window: Window, endpoint: str, others: Sequence[str]) -> bool:
     """Return whether the cached revision is far from those of the other API servers and etcd."""
-    cached = _cached_revision(window, endpoint)
-    other_revisions = [_numeric_value(p) for e in others if (p := _cached_revision(window, e))]
+    cached = cached_revision(window, endpoint)
+    other_revisions = [_numeric_value(p) for e in others if (p := cached_revision(window, e))]
     other_revisions += [n for m in window.voters if (n := window.number(m.id, REVISION))]
     if cached is None or not other_revisions:
         return False
@@ -390,7 +390,7 @@ def _cache_lag_seconds(window: Window, endpoint: str) -> float | None:
     ages = [
         _revision_age_seconds(window, point)
         for scrapes_ago in (0, 1)
-        if (point := _cached_revision(window, endpoint, scrapes_ago))
+        if (point := cached_revision(window, endpoint, scrapes_ago))
     ]
     known_ages = [age for age in ages if age is not None]
     return min(known_ages) if len(known_ages) == 2 else None

@@ -203,6 +203,8 @@ def _is_rollout_finished(window: Window) -> bool:
         on_any_subject("quorum-lost", "quorum-margin-zero", before=UNLIMITED_SECONDS, within=60),
         on_any_subject("watch-cache-lagging", before=UNLIMITED_SECONDS, within=60),
         on_same_subject("member-down", "member-restarting", before=UNLIMITED_SECONDS, within=60),
+        # To somebody who has not seen it start, a member that loads its data looks frozen.
+        on_same_subject("member-frozen", within=60),
     ),
     kubernetes="one API server",
     impact="etcd never gets the minutes that it needs to restore a quorum or to load a large"

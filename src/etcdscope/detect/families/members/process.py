@@ -30,6 +30,7 @@ from etcdscope.detect.facts.cpu import (
     latency_outlier,
     response_times,
 )
+from etcdscope.detect.facts.disk import has_fsync_samples
 from etcdscope.detect.facts.distance import connect_times, latency
 from etcdscope.detect.facts.host import cpu_evidence, throttled_ratio
 from etcdscope.detect.facts.leader import leader
@@ -275,7 +276,13 @@ def _starved_finding(
     host_evidence = cpu_evidence(window, member)
     host_confirms = any(e.signal in {"cpu_throttled", "cpu_stolen"} for e in host_evidence)
     role = " (leader)" if leader(window) == member else ""
-    harmless = is_mild(window, member, timing) and not _reads_are_slow(window, member)
+    # Until the first scrapes have measured the disk, slow reads may be its fault.
+    too_early = window.now - window.began < EVIDENCE_SECONDS and not has_fsync_samples(
+        window, member
+    )
+    harmless = is_mild(window, member, timing) and (
+        too_early or not _reads_are_slow(window, member)
+    )
     return Finding(
         Subject.member(member),
         Severity.INFO if harmless else Severity.WARNING,

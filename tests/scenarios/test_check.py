@@ -1,0 +1,127 @@
+"""A `check` that starts during a fault names the agent's cause, or says what it cannot know.
+
+The agent does not run: its causes and their times come from the stored output of each scenario.
+"""
+
+import re
+from collections.abc import Iterator
+from math import inf
+
+import pytest
+from tests.simulation.checking import check_at
+from tests.simulation.scenario import SCENARIOS, Scenario, named, read
+
+from etcdscope.app.short_check import KUBERNETES_NEED_SECONDS, NEED_SECONDS
+from etcdscope.detect.catalog import DETECTORS
+from etcdscope.model.incident import Level, warnings_and_critical
+
+PAGE = re.compile(r" *([\d.]+)s (?:opened|changed) (\S+) (\S+) (?:warning|critical):")
+# A check has not seen how these began, and may name the state that they leave.
+LEFT_BEHIND = {
+    "forced-single-voter": "node-without-member",
+    "member-restarting": "member-down",
+    "memory-exhausted": "member-down",
+}
+NEEDED = {
+    cause: seconds
+    for table in (NEED_SECONDS, KUBERNETES_NEED_SECONDS)
+    for seconds, causes in table.items()
+    for cause in causes
+}
+
+
+def last_page(scenario: Scenario) -> tuple[float, str] | None:
+    """Return the agent's last cause about the cluster, and a moment just after its first report."""
+    pages = [page for line in scenario.expected if (page := PAGE.match(line))]
+    pages = [page for page in pages if not page[2].startswith("monitor-")]
+    return next(((float(p[1]) + 0.1, p[2]) for p in pages if p[2] == pages[-1][2]), None)
+
+
+def faults() -> Iterator[tuple[str, str]]:
+    """Yield scenario and cause. Through a Prometheus, `check` has that server's history."""
+    for path in sorted(SCENARIOS.glob("*.txt")):
+        scenario = read(path)
+        if "scraped" not in scenario.settings and (page := last_page(scenario)):
+            yield path.stem, page[1]
+
+
+FAULTS = dict(faults())
+# CI runs these, and `make test-live` the others.
+SAMPLE = ("apiserver-", "kube", "node-", "leader-", "membership-", "liveness-", "slow-")
+NIGHTLY = (pytest.mark.system, pytest.mark.live)
+CASES = [
+    pytest.param(name, marks=pytest.mark.replay if name.startswith(SAMPLE) else NIGHTLY)
+    for name in FAULTS
+]
+
+
+def causes_of(checked) -> set[str]:
+    return {incident.cause for incident in warnings_and_critical(checked.incidents)}
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_a_check_names_the_cause_or_what_it_cannot_know(name):
+    at, cause = last_page(scenario := named(name))
+
+    checked = check_at(scenario, at)
+
+    said = checked.verdict.sentence
+    of_the_agent = {*re.findall(r"[\w-]+", " ".join(scenario.expected)), LEFT_BEHIND.get(cause)}
+    assert causes_of(checked) <= of_the_agent, said
+    hidden = {one for spot in checked.blind_spots for one in spot.hides}
+    assert cause in causes_of(checked) | hidden or checked.verdict.level is Level.UNKNOWN, said
+
+
+@pytest.mark.replay
+@pytest.mark.parametrize(
+    "name", ["apiserver-decryption-failing", "disk-hung-follower", "wal-fsync-slow-leader"]
+)
+def test_a_check_that_sees_a_symptom_waits_for_its_cause(name):
+    at, cause = last_page(scenario := named(name))
+
+    assert causes_of(check_at(scenario, at)) == {cause}
+
+
+@pytest.mark.replay
+@pytest.mark.parametrize(
+    ("name", "summary", "command"),
+    [
+        (
+            "apiserver-cut-off",
+            "API server cp-2 cannot reach its member at 10.0.0.2:2379, which is healthy",
+            "kubectl --server https://10.0.0.2:6443 get --raw '/readyz?verbose'",
+        ),
+        ("kubelet-stopped", "although its API server is ready", "systemctl status kubelet"),
+    ],
+)
+def test_a_check_separates_an_api_server_from_its_kubelet(name, summary, command):
+    (incident,) = warnings_and_critical(check_at(named(name), 55.0).incidents)
+
+    assert summary in incident.summary
+    assert incident.runbook[0].run == command
+
+
+def test_a_check_of_a_healthy_cluster_does_not_wait():
+    checked = check_at(named("kubernetes-healthy"), 5.0)
+
+    assert checked.verdict.sentence.startswith("Healthy")
+    assert checked.seconds < 1.0  # of the virtual clock
+
+
+def test_the_causes_that_need_a_history_exist():
+    assert NEEDED.keys() <= {detector.id for detector in DETECTORS}
+
+
+@pytest.mark.system
+@pytest.mark.live
+@pytest.mark.parametrize("cause", [cause for cause, seconds in NEEDED.items() if seconds < inf])
+def test_the_advised_time_is_enough(cause):
+    scenario = named(
+        min(
+            (name for name in FAULTS if FAULTS[name] == cause),
+            key=lambda name: (not name.startswith(cause), len(name)),
+        )
+    )
+    at, _ = last_page(scenario)
+
+    assert cause in causes_of(check_at(scenario, at, observe=NEEDED[cause]))
