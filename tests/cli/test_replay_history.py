@@ -1,8 +1,10 @@
 """`replay --data-dir` on the histories of simulated agents."""
 
+import gzip
 import json
 
 import pytest
+from tests.masking.test_same_causes import RECORDINGS
 from tests.simulation.run import history_of
 from tests.simulation.scenario import named, parse
 from tests.virtual_time import T0
@@ -47,6 +49,14 @@ def test_a_whole_history_gives_the_events_of_its_agent(name, replay, tmp_path):
     live = history_of(named(name), tmp_path / "data")
 
     assert replay("--data-dir", tmp_path / "data") == [json.loads(line(one)) for one in live]
+
+
+def test_a_cluster_of_a_busy_fleet_replays_at_the_times_of_its_agent(replay, tmp_path):
+    script = f"{CLUSTER} fleet=30 failing=29\n15s m2 frozen\n30s end"
+    live = [json.loads(line(one)) for one in history_of(parse(script), tmp_path / "data")]
+
+    assert causes(live)
+    assert replay("--data-dir", tmp_path / "data", "--cluster", "simulated") == live
 
 
 @pytest.mark.parametrize(
@@ -114,3 +124,12 @@ def test_what_the_history_lacks_is_named_and_not_exported(
     assert not replay("--data-dir", slow_disk, *words, "--export", tmp_path / "bug", code=code)
     assert message in replay.notices
     assert not (tmp_path / "bug").exists()
+
+
+def test_a_recording_is_exported_to_a_compressed_file_or_a_pipe(tmp_path, capsysbinary):
+    recording, file = str(RECORDINGS / "certificates-end-together.recording"), tmp_path / "bug.gz"
+
+    assert main(["replay", recording, "--export", str(file)]) == 0
+    assert b"host-" in capsysbinary.readouterr().out
+    assert main(["replay", recording, "--export", "-"]) == 0
+    assert capsysbinary.readouterr().out == gzip.decompress(file.read_bytes())

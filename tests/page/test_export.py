@@ -10,6 +10,7 @@ from tests.e2e.history import until_stored
 from tests.e2e.test_workers import levels
 from tests.masking.contents import unpacked
 
+from etcdscope.store.recording import open_recording
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = [pytest.mark.etcd, pytest.mark.browser, pytest.mark.asyncio(loop_scope="session")]
@@ -69,3 +70,5 @@ async def test_an_exported_incident_replays_in_an_empty_directory(pages, tmp_pat
         assert diagnoses(lines, opened) == diagnoses(live, opened)
         for real in ("acme", "etcdscope-lab", opened["cluster"], opened["subject"]["member_id"]):
             assert real.encode() not in unpacked(file.read_bytes())
+        thresholds = next(iter(open_recording(file))).criteria.limits
+        assert thresholds["wal-fsync-slow"]["warning"] == pytest.approx(0.077)

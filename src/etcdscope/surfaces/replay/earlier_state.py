@@ -119,7 +119,8 @@ async def _with_membership(
         ids = {url: one.id for one in members for url in one.client_urls}  # failures have no id
         polls = (replace(r, member=r.member or ids.get(r.endpoint, "")) for r in readings)
         return [*polls, Reading(SourceName.SELF, "", at, observations=(member_list,))]
-    interval = latest.get(SCRAPE_INTERVAL) or await _scrape_interval(stored, at)
+    if (interval := latest.get(SCRAPE_INTERVAL)) is None:
+        interval = await _scrape_interval(stored, at)
     observations = member_list, Observation(SCRAPE_INTERVAL, interval)
     return [*readings, Reading(SourceName.PROMETHEUS, "", at, observations=observations)]
 
