@@ -61,7 +61,7 @@ CHAPTERS = (
     ),
     Chapter(
         "Data",
-        ("data", "deletions", "files", "identity", "backups"),
+        ("data", "deletions", "deleted_file", "files", "identity", "backups"),
         "diverged members, corrupt files, lost or rewound data",
     ),
     Chapter(

@@ -66,8 +66,10 @@ def test_a_real_fault_keeps_its_causes(path):
 
 @pytest.mark.parametrize("path", cases(SCENARIOS.glob("*.txt")))
 def test_a_scenario_keeps_its_causes(path, tmp_path):
-    live = history_of(read(path), tmp_path / "data")
+    expected = history_of(read(path), tmp_path / "data")
 
     evaluations = asyncio.run(stored(tmp_path / "data"))
+    if "agent killed" in path.read_text():  # its last evaluations were not stored
+        expected = replayed(evaluations)
 
-    assert diagnoses(replayed(masked(evaluations))) == diagnoses(live)
+    assert diagnoses(replayed(masked(evaluations))) == diagnoses(expected)
