@@ -96,8 +96,11 @@ async def test_a_search_follows_a_deletion_that_began_before_its_period(reader):
     assert [one.began for one in history.deletions if one.key == STUCK] == [2]
 
 
-async def test_every_replaced_value_is_found(reader):
-    assert len([start async for start in old_values(reader, PODS)]) == WRITES
+@pytest.mark.parametrize(
+    ("prefix", "values"), [(PODS, WRITES), (PODS + b"shop/1", WRITES // 5), (STUCK, 1), (b"/x", 0)]
+)
+async def test_every_replaced_value_is_found(reader, prefix, values):
+    assert len([start async for start in old_values(reader, prefix)]) == values
 
 
 @pytest.mark.parametrize("step", [1, 3, 9])

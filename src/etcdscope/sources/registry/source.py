@@ -27,6 +27,7 @@ from etcdscope.sources.registry import recount
 from etcdscope.sources.registry.live import Scan
 from etcdscope.sources.registry.reader.member import PageReader
 from etcdscope.sources.registry.reader.pace import ReadLimits
+from etcdscope.sources.registry.tally import DEFINITIONS
 
 SCAN_INTERVAL_SECONDS = 3600.0
 # The delay lets the members' latencies be measured first, and keeps a crash-looping agent from
@@ -176,6 +177,7 @@ class RegistrySource:
             if not found.complete:
                 break
             measured = recount.with_resource(measured, found).bounded(MAX_NEWEST_CELLS)
+        measured = await _without_adopted_orphans(client, measured)
         self._measured, now, sized_at = measured, self._clock.now(), last.sized_at or last.at
         note = (
             "The keys of each resource are current. Sizes are estimated, and namespaces and single"
@@ -214,6 +216,17 @@ class RegistrySource:
             stop=lambda: scan.bytes_read > max_bytes,
         )
         return scan
+
+
+async def _without_adopted_orphans(client: PageReader, count: KeyspaceCount) -> KeyspaceCount:
+    """Leave out the orphans whose definition has been created since their values were read."""
+    orphans = []
+    for orphan in count.orphans or ():
+        group, _, plural = orphan.resource.partition("/")
+        key = f"/registry/{DEFINITIONS}/{plural}.{group}".encode()
+        if not (await client.page(key, key + b"\0", limit=1, count_only=True)).total:
+            orphans.append(orphan)
+    return replace(count, orphans=count.orphans and tuple(orphans))
 
 
 async def _has_kubernetes_keys(client: PageReader) -> bool:

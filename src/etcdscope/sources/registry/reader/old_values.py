@@ -1,7 +1,7 @@
 """Finds the values under a prefix that were overwritten or deleted, but can still be read."""
 
 from collections.abc import AsyncIterator
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.mvcc import VALUE_PREFIX_BYTES
@@ -15,6 +15,10 @@ from etcdscope.sources.registry.reader.events import (
     next_batch,
 )
 from etcdscope.sources.registry.reader.member import MemberReader
+
+_GROWTH_FACTOR: Final = 8
+# A batch that overflows costs another scan, so the estimate leaves room.
+_FILL_RATIO: Final = 0.7
 
 
 class _Event(NamedTuple):
@@ -47,27 +51,49 @@ async def old_values(reader: MemberReader, prefix: bytes) -> AsyncIterator[bytes
 
 
 async def _events(reader: MemberReader, prefix: bytes, after: int, last: int) -> list[_Event]:
-    """A watch of the prefix transfers less than one of all keys, but needs a scan per batch."""
+    """Watch only the prefix where possible: that transfers less, and needs fewer permissions."""
     status = await reader.caller.unary("Maintenance", "Status")
-    by_prefix, may_watch_all = _reports_progress(status.version), True
-    events: list[_Event] = []
+    if not _reports_progress(status.version):
+        return await _among_all_keys(reader, prefix, after, last)
+    # Go back until there is an event. Those that are found show how dense the older ones are.
+    first, step, newer = last, BATCH_REVISIONS, list[_Event]()
+    while first > after and not newer:
+        first, last = max(first - step, after), first
+        newer = await _without_later_event(reader, prefix, first, last)
+        step *= _GROWTH_FACTOR
+    expected = int(_FILL_RATIO * BATCH_REVISIONS * (last - first) / max(len(newer), 1))
+    stride = max(expected, BATCH_REVISIONS)
+    older = EventScan(reader, after, first, _event_of, prefix=prefix, stride=stride)
+    return await older.read() + newer
+
+
+async def _without_later_event(
+    reader: MemberReader, prefix: bytes, after: int, last: int
+) -> list[_Event]:
+    """Watches of the prefix might stay silent here, so those of all keys read a long rest."""
+    events, may_watch_all = list[_Event](), True
     while after < last:
-        if by_prefix:
-            batch, after = await next_batch(
-                reader, after, last, _event_of, prefix=prefix, fragment=True
-            )
-            events += batch
-            if len(batch) < BATCH_REVISIONS:
-                break
+        batch, after = await next_batch(
+            reader, after, last, _event_of, prefix=prefix, fragment=True
+        )
+        events += batch
+        if len(batch) < BATCH_REVISIONS:
+            break
         if may_watch_all:
             try:
-                rest = await EventScan(reader, after, last, _event_of).read()
-                return events + [event for event in rest if event.key.startswith(prefix)]
+                return events + await _among_all_keys(reader, prefix, after, last)
             except EtcdError as error:
-                if error.failure is not Failure.PERMISSION_DENIED or not by_prefix:
+                if error.failure is not Failure.PERMISSION_DENIED:
                     raise
                 may_watch_all = False
     return events
+
+
+async def _among_all_keys(
+    reader: MemberReader, prefix: bytes, after: int, last: int
+) -> list[_Event]:
+    events = await EventScan(reader, after, last, _event_of).read()
+    return [event for event in events if event.key.startswith(prefix)]
 
 
 def _event_of(event: Message) -> _Event:
