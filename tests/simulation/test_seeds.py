@@ -26,6 +26,11 @@ SEEDS = (
 )  # fmt: skip
 # `make test` runs these, and `make test-slow` the others.
 SAMPLE = (55, 359, 450)
+# A lost node, an API server without a path to etcd, and a stopped kubelet.
+KUBERNETES_SEEDS = (
+    pytest.param(1586, marks=pytest.mark.replay),
+    *(pytest.param(seed, marks=(pytest.mark.system, pytest.mark.live)) for seed in (1943, 1400)),
+)
 EVENTS_OF_A_SEED = """
 from tests.simulation.simulate import simulate
 run = simulate(450)
@@ -40,6 +45,14 @@ def test_a_seed_breaks_no_rule(seed):
     kinds = {one.kind for one in violations(simulate(seed))}
 
     assert not kinds, f"To repeat it: {command_to_repeat(seed)}"
+
+
+@pytest.mark.parametrize("seed", KUBERNETES_SEEDS)
+def test_a_seed_under_kubernetes_breaks_no_rule(seed):
+    run = simulate(seed, review=False)
+
+    assert "kubernetes" in run.scenario.flags
+    assert not violations(run), f"To repeat it: {command_to_repeat(seed)}"
 
 
 @pytest.mark.exhaustive
