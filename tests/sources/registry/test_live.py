@@ -235,3 +235,13 @@ async def test_a_database_without_kubernetes_has_few_stretches() -> None:
 
     counts = await scan(etcd).counts()
     assert counts.of_resource(OTHER).keys == 1000 - MAX_OTHER_RANGES
+
+
+async def test_the_kinds_of_an_api_group_are_counted_without_walking_later_resources() -> None:
+    kinds = [stored(f"/registry/p.example.org/kind{n}s/a/one") for n in range(50)]
+    etcd = Etcd([*kinds, *PODS])
+
+    counts = await scan(etcd).counts()
+
+    assert [row.keys for row in counts.by_resource()] == [900, *[1] * 50]
+    assert etcd.walked < 5 * len(etcd.keys)

@@ -8,7 +8,13 @@ from itertools import pairwise
 from etcdscope.etcd.mvcc import prefix_end
 from etcdscope.model.records import replace
 from etcdscope.model.values.keyspace import OTHER
-from etcdscope.sources.registry.places import ROOTS, KeyLocation, is_kubernetes_key, locate_key
+from etcdscope.sources.registry.places import (
+    ROOTS,
+    KeyLocation,
+    group_and_plural,
+    is_kubernetes_key,
+    locate_key,
+)
 from etcdscope.sources.registry.reader.cursor import ZERO_KEY
 from etcdscope.sources.registry.reader.member import FIRST_PAGE_KEYS, MemberReader, concurrently
 
@@ -83,6 +89,13 @@ async def _ranges_in_partition(
             return [*ranges, KeyRange(_OVERFLOW_LOCATION, range_begin, end, remaining)]
         if remaining == 1:
             return [*ranges, KeyRange(location, range_begin, range_end, 1)]
+        group_end = prefix_end(location.prefix.rpartition(b"/")[0] + b"/")
+        if group_and_plural(location.resource) and group_end < end:
+            # Otherwise etcd would walk the later resources again for each kind of this API group.
+            ranges += await _ranges_in_partition(reader, revision, range_begin, group_end)
+            begin = group_end
+            page = await reader.page(begin, end, revision, keys_only=True)
+            continue
         begin = range_end
         page = await reader.page(begin, end, revision, keys_only=True)
         ranges.append(KeyRange(location, range_begin, range_end, remaining - page.total))
