@@ -90,8 +90,15 @@ def test_a_wait_is_never_certain():
             "2026-01-02 03:04:05,000 ERROR: Failed to get list of machines from http://a:2379/v3",
             "2026-01-02 03:04:05,000 INFO: no action. I am (db-1), the leader with the lock",
         ),
+        (
+            (
+                "[talos] service[kubelet](Running): Health check failed:"
+                ' Get "http://127.0.0.1:10248/healthz": context deadline exceeded'
+            ),
+            "[talos] service[kubelet](Running): Health check successful",
+        ),
     ],
-    ids=["API server", "OpenShift", "Patroni"],
+    ids=["API server", "OpenShift", "Patroni", "Talos"],
 )
 def test_success_ends_only_an_earlier_failure(failure, success):
     assert answer(f"{failure}\n{success}").object()["over"] is True
@@ -141,6 +148,8 @@ def test_an_hour_of_log_shows_whether_a_fault_goes_on(fault, minutes, over):
     ("text", "name"),
     [
         (STATEFULSET, "not-a-log"),
+        (f"```yaml\n{STATEFULSET}```", "not-a-log"),
+        (STATEFULSET.replace("kind: ", "kind:\xa0"), "not-a-log"),
         ("#!/bin/sh\netcdctl alarm list | grep NOSPACE\n", "not-a-log"),
         (f"{STATEFULSET}Error: etcdserver: mvcc: database space exceeded", "quota-reached"),
         (f"{STATEFULSET}    - --force-new-cluster\n", "force-flag-configured"),

@@ -408,8 +408,13 @@ def _confidence(
 ) -> Literal["certain", "likely", "possible"]:
     confidence = problem.entry.sure if isinstance(problem.entry, SituationEntry) else "likely"
     # Certainty needs the failure's own text.
+    entry = problem.entry
+    has_other_proof = isinstance(entry, SituationEntry) and (
+        entry.also or entry.check or not entry.lines
+    )
     inferred = problem.lines and all(
-        one.ending_was_guessed or only_waits(one) for one in problem.lines
+        line.ending_was_guessed or (only_waits(line) and not has_other_proof)
+        for line in problem.lines
     )
     return "likely" if (inferred or is_quiet) and confidence == "certain" else confidence
 

@@ -15,7 +15,7 @@ DocumentKind = Literal["manifest", "rules", "script", "unit", "configuration"]
 
 # What an unindented line of YAML, of a Helm template or of formatted JSON can be.
 _TOP_LEVEL: Final = regex(
-    r"#.*|---.*|- .*|\{\{.*|[\[\]{},]++|(?:name|description): .*"
+    r"#.*|```\w*+|---.*|- .*|\{\{.*|[\[\]{},]++|(?:name|description): .*"
     r"""|(?!error|panic|fatal)[a-z][\w.\-/]*+:(?: ++(?:["'\[{#].*|\S++(?: ++#.*)?))?"""
 )
 _UNIT_LINE: Final = regex(r"#|\[\w++\]$|[A-Z]\w++=|--")
@@ -24,6 +24,7 @@ _KINDS_BY_KEYS: Final[dict[tuple[str, ...], DocumentKind]] = {
     ("expr", "alert"): "rules",
     ("expr", "record"): "rules",
     ("apiVersion", "kind"): "manifest",
+    ("apiVersion", "spec"): "manifest",
     ("services", "image"): "configuration",  # Compose
     ("image", "repository"): "configuration",  # the values of a chart
     ("panels", "targets"): "configuration",  # a dashboard
@@ -56,7 +57,7 @@ def document_in(paste: PastedText) -> Document | None:
         line.parsed.level and line.parsed.stamp and _is_unindented(line.raw) for line in paste.lines
     ):
         return None
-    lines = paste.head.decode("utf-8-sig", errors="replace").splitlines()
+    lines = paste.head.decode("utf-8-sig", errors="replace").replace("\xa0", " ").splitlines()
     if len(paste.head) >= HEAD_BYTES:
         lines.pop()  # it is incomplete
     beyond_head = [line.raw for line in paste.lines if line.number > len(lines)]

@@ -37,9 +37,10 @@ _MENTIONS_ETCD: Final = regex(
 )
 # A controller's exit, which newer releases log as a mere error, and gRPC to any TCP port.
 _MAY_CONCERN_ETCD: Final = regex(r'[Ll]eaderelection lost|failed to connect to \{Addr: "[^/"]++"')
-# The log formats of Kubernetes, the k3s supervisor and their HTTP servers, which etcd does not use.
+# The log formats of Kubernetes, containerd, Talos, k3s and their HTTP servers; not those of etcd.
 _OTHER_FORMAT: Final = regex(
-    r'(?:^|\s|"log":")(?:[IWE]\d{4} \d\d:|time="\d{4}-|http: |\{"ts":\d)|,"time":"[^"]{20,40}"\}$'
+    r'(?:^|\s|"log":")(?:[IWE]\d{4} \d\d:|time="\d{4}-|http: |\{"ts":\d|\[talos\] )'
+    r'|,"time":"[^"]{20,40}"\}$'
 )
 # Messages about Kubernetes managing its pods, which can appear in any log.
 _POD_MESSAGES: Final = (

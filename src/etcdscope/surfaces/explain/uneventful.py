@@ -133,7 +133,7 @@ def no_reason(evidence: PastedText) -> ManualPage | None:
     """Return how to go on from a text in which nothing is known; None for a few words."""
     text = evidence.head.decode(errors="replace")
     fails = len(text.split()) >= _A_SENTENCE and mentions_failure(_OF_METRICS.sub("", text))
-    if is_whole_log(evidence) and any(line.parsed.level for line in evidence.lines):
+    if is_whole_log(evidence) and any(not line.is_prose for line in evidence.lines):
         fails = any(map(_may_report_fault, evidence.lines))
     if fails and not evidence.concerns_etcd:
         return not_about_etcd(evidence)
@@ -150,7 +150,8 @@ def no_reason(evidence: PastedText) -> ManualPage | None:
 
 def _may_report_fault(line: SeenLine) -> bool:
     is_routine = line.parsed.level in ("info", "debug") or is_about_other_work(line)
-    return not is_routine and mentions_failure(line.full_text)
+    is_of_interest = bool(line.parsed.level) or "etcd" in line.raw.lower()
+    return is_of_interest and not is_routine and mentions_failure(line.full_text)
 
 
 def _ends_while_starting(evidence: PastedText) -> bool:
