@@ -18,7 +18,7 @@ from tests.store.weeks import DAY, HOUR, write_history
 
 from etcdscope.model.records import replace
 from etcdscope.store import summaries
-from etcdscope.store.database import FILE, open_for_writing, transaction
+from etcdscope.store.database import FILE, open_for_writing, rows, transaction
 from etcdscope.surfaces.view.chart_data import usual_step
 from etcdscope.surfaces.web.history import DEFAULT_POINTS
 
@@ -62,7 +62,7 @@ def _write_old_history(directory: Path, days: int) -> None:
     evaluations = (cluster.evaluation() for _ in range(4 * (HOUR - 1)))
     write_history(directory, "c", (replace(r, at=e.now) for e in evaluations for r in e.readings))
     with closing(open_for_writing(directory / FILE)) as file, transaction(file):
-        hour = file.execute("SELECT series, chunk, data FROM sample").fetchall()
+        hour = rows(file, "SELECT series, chunk, data FROM sample")
         copies = ((s, chunk - age, data) for s, chunk, data in hour for age in range(1, days * 24))
         file.executemany("INSERT INTO sample VALUES (?, ?, ?)", copies)
         file.execute("DROP TABLE summary; DROP TABLE summary_due; PRAGMA user_version = 4")

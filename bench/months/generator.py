@@ -33,9 +33,9 @@ class Month:
 def draw(seed: int) -> Month:
     """Odd seeds have a leak, which takes 7 to 25 days."""
     random = np.random.default_rng(seed)
-    clock = MINUTES + random.integers(WEEK)  # minutes since the start of a Monday
+    clock = (MINUTES + random.integers(WEEK)).astype(np.float64)  # since the start of a Monday
     patterns = (_working_hours, _batches, _weekly_clean_up, _loads_and_deletions, _history, _drift)
-    in_use = random.uniform(0.1, 0.5) + sum(pattern(random, clock) for pattern in patterns)
+    in_use = random.uniform(0.1, 0.5) + np.sum([pattern(random, clock) for pattern in patterns], 0)
     in_use = np.maximum(in_use * min(HIGHEST_HARMLESS / np.max(in_use), 1.0), 0.01)
     begins = full = None
     if seed % 2:
@@ -61,7 +61,8 @@ def _activity(clock: Floats) -> Floats:
 
 
 def _daily_factor(random: Generator, clock: Floats, spread: float) -> Floats:
-    return random.lognormal(0, spread, (END + WEEK) // DAY + 1)[(clock // DAY).astype(int)]
+    factors = random.lognormal(0, spread, (END + WEEK) // DAY + 1)
+    return np.asarray(factors[(clock // DAY).astype(int)])
 
 
 def _working_hours(random: Generator, clock: Floats) -> Floats:

@@ -1,7 +1,9 @@
 """Weeks of a cluster's sizes and fsyncs, for a history or for a Prometheus."""
 
+from collections.abc import Iterable
 from contextlib import closing
 from math import inf
+from pathlib import Path
 
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Histogram, Observation, Reading
@@ -33,7 +35,7 @@ def past(end, members, *, days=8, size=GIB, a_day=0, quota=2 * GIB, slowed=(), e
             yield Reading(SourceName.METRICS, member, end - age, 0.0, member, observations)
 
 
-def write_history(directory, cluster, readings):
+def write_history(directory: Path, cluster: str, readings: Iterable[Reading]) -> None:
     """Store the samples of the readings, as an agent would have."""
     directory.mkdir(exist_ok=True)
     sampler, names = Sampler(), samples.NameTable()
@@ -43,5 +45,5 @@ def write_history(directory, cluster, readings):
             row = ledger.cluster_id(connection, cluster)
             for slot in filter(None, slots):
                 samples.keep(connection, names, row, slot)
-        while [*samples.compact(connection, row, bool)]:
+        while [*samples.compact(connection, row, lambda: None)]:
             pass
