@@ -33,7 +33,7 @@ _LOOPBACK: Final = regex(
     r"(?:127\.0\.0\.1|localhost)(?=:\d++(?: is (?:un)?healthy| ++[|│] ++(?:true|false) ))"
 )
 _PLACEHOLDER_ENDPOINT: Final = regex(
-    r'(?m)(?<=\[)(?:\{"endpoint":"unixs?://[^"]++(?<=:0)"[^{}]*+\},)++'
+    r'(?m)(?<=\[)(?:\{"endpoint":"unixs?://[^"]++(?<=:0)"[^{}]*+\},){1,9}'
     r'|,\{"endpoint":"unixs?://[^"]++(?<=:0)"[^{}]*+\}'
     r"|^(?:[|│] ++|Failed to get the status of endpoint )?unixs?://\S++(?<=:0) .*\n"
 )

@@ -53,7 +53,7 @@ _SUCCESSES: Final = {
     # One member is enough for the API server, so its start says nothing about those on other hosts.
     "kube-apiserver": _Success(
         regex(r"^Serving securely on \S+:[68]?44[34]\b"),
-        regex(r"(?:127\.0\.0\.1|localhost|\[::1\]):2379.*connection refused"),
+        regex(r"(?:127\.0\.0\.1|localhost|\[::1\]):2379.{0,400}connection refused"),
     ),
     "kubelet": _Success(regex(r"Successfully registered node"), _TO_APISERVER),
     "informers": _Success(regex(r"Caches (?:are synced|populated)"), _TO_APISERVER),
@@ -67,7 +67,7 @@ _SUCCESSES: Final = {
     "OpenShift's operator": _Success(
         regex(
             r'(?:^| to ")(?:(?! to ").){0,400}'
-            r'EtcdMembersAvailable: \d members are available(?!.* to ")'
+            r'EtcdMembersAvailable: \d members are available(?!.{0,2000} to ")'
         ),
         regex(r"members are available|not fault tolerant|unhealthy"),
     ),
