@@ -3,9 +3,15 @@
 import pytest
 from tests.sources.fakes import values
 
-from etcdscope.etcd.call_counts import CallCounts
+from etcdscope.etcd.call_counts import CallCounts, counts_of
 from etcdscope.model.reading import Observation
-from etcdscope.model.signal import CLIENT_SENT_BYTES, GRPC_ERRORS, GRPC_STARTED
+from etcdscope.model.signal import (
+    CLIENT_SENT_BYTES,
+    GRPC_ERRORS,
+    GRPC_HANDLED,
+    GRPC_STARTED,
+    SLOW_WATCHERS,
+)
 from etcdscope.sources.own_calls import OwnCallFilter
 
 RANGE = "etcdserverpb.KV/Range"
@@ -21,13 +27,17 @@ RANGE = "etcdserverpb.KV/Range"
         pytest.param([900, 955, 12], [0, 5, 10], [0, 50, 7], id="etcd restarts"),
     ],
 )
-@pytest.mark.parametrize(("signal", "key"), [(GRPC_STARTED, RANGE), (CLIENT_SENT_BYTES, "")])
+@pytest.mark.parametrize(
+    ("signal", "key"),
+    [(GRPC_STARTED, RANGE), (CLIENT_SENT_BYTES, ""), (GRPC_HANDLED, "OutOfRange")],
+)
 def test_own_calls_and_their_bytes_are_subtracted(signal, key, scraped, own, clients):
     counts = CallCounts()
     calls, totals = OwnCallFilter(counts), []
 
     for total, ours in zip(scraped, own, strict=True):
         counts.started[f"/{RANGE}"] = counts.received_bytes[f"/{RANGE}"] = ours
+        counts.out_of_range[f"/{RANGE}"] = ours
         totals.append(calls.apply([Observation(signal, total, key)])[0].value)
 
     assert totals == clients
@@ -43,3 +53,22 @@ def test_the_errors_of_clients_remain_beside_our_denied_reads():
     errors = calls.apply(Observation(GRPC_ERRORS, count, key) for key, count in scrape.items())
 
     assert values(errors, GRPC_ERRORS) == scrape | {f"{RANGE}/PermissionDenied": 0.0}
+
+
+def test_our_watches_of_the_history_are_not_slow_watchers():
+    counts = CallCounts()
+    calls, slow = OwnCallFilter(counts), []
+
+    for change, scraped in (({"opened": 40}, 42), ({"closed": 40}, 42), ({}, 2)):
+        counts.history_watches.update(change)
+        slow.append(calls.apply([Observation(SLOW_WATCHERS, scraped)])[0].value)
+
+    assert slow == [2, 2, 2]
+
+
+def test_all_connections_to_an_endpoint_share_its_counts():
+    assert (
+        counts_of("http://m1:2379")
+        is counts_of("http://m1:2379")
+        is not counts_of("http://m2:2379")
+    )

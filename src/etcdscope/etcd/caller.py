@@ -335,8 +335,10 @@ class Caller:
         self.counts.started[rpc.path] += 1
         try:
             response = await self._send_by_transport(rpc, request, deadline)
-        except EtcdError:
+        except EtcdError as error:
             self.counts.failed[rpc.path] += 1
+            if "mvcc: required revision" in error.code:
+                self.counts.out_of_range[rpc.path] += 1
             raise
         size = len(response) if isinstance(response, bytes) else response.ByteSize()
         self.counts.received_bytes[rpc.path] += size

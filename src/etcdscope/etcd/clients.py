@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from etcdscope.etcd.call_counts import CallCounts
+from etcdscope.etcd.call_counts import CallCounts, counts_of
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.channel import MAX_RESPONSE_BYTES
 from etcdscope.etcd.client import EtcdClient, MemberProfile, RpcTransport
@@ -46,7 +46,7 @@ class Clients:
 
     def counts(self, endpoint: str) -> CallCounts:
         """Return the running count of all calls to an endpoint."""
-        return self._counts.setdefault(endpoint, CallCounts())
+        return self._counts.setdefault(endpoint, counts_of(endpoint))
 
     def __call__(self, endpoint: str) -> EtcdClient:
         """Return the endpoint's client. Errors: SettingsError, for an invalid endpoint."""

@@ -5,7 +5,14 @@ from collections.abc import Iterable, Mapping
 
 from etcdscope.etcd.call_counts import CallCounts
 from etcdscope.model.reading import Observation
-from etcdscope.model.signal import CLIENT_SENT_BYTES, GRPC_ERRORS, GRPC_STARTED, Signal
+from etcdscope.model.signal import (
+    CLIENT_SENT_BYTES,
+    GRPC_ERRORS,
+    GRPC_HANDLED,
+    GRPC_STARTED,
+    SLOW_WATCHERS,
+    Signal,
+)
 
 
 class _ClientCounter:
@@ -42,10 +49,11 @@ class _ClientCounter:
         return self._totals
 
 
-class _ClientBytes:
-    """The bytes that a member has sent since the first scrape, without its responses to us."""
+class _ClientTotal:
+    """One series of a counter since the first scrape, without our share. Its others stay."""
 
-    def __init__(self, own: Counter[str]) -> None:
+    def __init__(self, own: Counter[str], key: str = "") -> None:
+        self._key = key
         self._own = own
         self._own_before = 0
         self._in_flight = 0.0  # ours, but not yet in the last scrape
@@ -55,7 +63,7 @@ class _ClientBytes:
     def advance(self, scraped: Mapping[str, float]) -> Mapping[str, float]:
         if not scraped:
             return {}
-        sent, own = sum(scraped.values()), self._own.total()
+        sent, own = scraped.get(self._key, 0.0), self._own.total()
         before = sent if self._scraped is None else self._scraped
         if sent < before:  # etcd restarted
             before, self._total = 0.0, 0.0
@@ -64,17 +72,30 @@ class _ClientBytes:
         self._total += max(of_clients, 0.0)
         self._in_flight = min(max(-of_clients, 0.0), new)
         self._scraped, self._own_before = sent, own
-        return dict.fromkeys(scraped, self._total)
+        return {**scraped, self._key: self._total}
+
+
+class _ClientWatchers:
+    """The slow watchers, without those that we have had open since the last scrape."""
+
+    def __init__(self, own: Counter[str]) -> None:
+        self._own, self._closed_before = own, 0
+
+    def advance(self, scraped: Mapping[str, float]) -> Mapping[str, float]:
+        ours, self._closed_before = self._own["opened"] - self._closed_before, self._own["closed"]
+        return {key: max(value - ours, 0.0) for key, value in scraped.items()}
 
 
 class OwnCallFilter:
     """Corrects the successive scrapes of one endpoint."""
 
     def __init__(self, own: CallCounts) -> None:
-        self._counters: dict[Signal, _ClientCounter | _ClientBytes] = {
+        self._counters: dict[Signal, _ClientCounter | _ClientTotal | _ClientWatchers] = {
             GRPC_STARTED: _ClientCounter(own.started),
             GRPC_ERRORS: _ClientCounter(own.failed),
-            CLIENT_SENT_BYTES: _ClientBytes(own.received_bytes),
+            CLIENT_SENT_BYTES: _ClientTotal(own.received_bytes),
+            GRPC_HANDLED: _ClientTotal(own.out_of_range, "OutOfRange"),
+            SLOW_WATCHERS: _ClientWatchers(own.history_watches),
         }
 
     def apply(self, observations: Iterable[Observation]) -> tuple[Observation, ...]:

@@ -103,7 +103,7 @@ class EventScan(Generic[_T]):
         ]
         sent_at = await pace.wait()
         # Opening the stream takes a round trip, during which a real watch might start a scan.
-        async with _watching(self._reader, _NO_EVENTS) as stream:
+        async with _watching(self._reader, _NO_EVENTS, lagging=len(ids)) as stream:
             await _next_response(stream)
             stream.send_all({"create_request": request} for request in requests)
             confirmed = 0
@@ -205,10 +205,17 @@ def _up_to(events: Sequence[Message], last: int) -> Iterator[Message]:
 
 
 @asynccontextmanager
-async def _watching(reader: MemberReader, request: object) -> AsyncIterator[MessageStream]:
-    async with reader.caller.stream("Watch", "Watch", create_request=request) as stream:
-        stream.idle_seconds = _IDLE_SECONDS
-        yield stream
+async def _watching(
+    reader: MemberReader, request: object, lagging: int = 0
+) -> AsyncIterator[MessageStream]:
+    watches = reader.caller.counts.history_watches
+    watches["opened"] += lagging
+    try:
+        async with reader.caller.stream("Watch", "Watch", create_request=request) as stream:
+            stream.idle_seconds = _IDLE_SECONDS
+            yield stream
+    finally:
+        watches["closed"] += lagging
 
 
 async def _next_response(stream: MessageStream) -> Message:
