@@ -48,6 +48,7 @@ class MemberEvent(Enum):
     REFUSED = auto()  # its connection was closed or refused, as when its process has ended
     PORT_CHANGED = auto()
     TRIAGE_ENDED = auto()  # an incident names the member, or TRIAGE_SECONDS have passed
+    TRIAGE_RESUMED = auto()  # within that time, the incident no longer names it
 
 
 # Any other event changes nothing.
@@ -71,6 +72,7 @@ TRANSITIONS: Final[Mapping[MemberPace, Mapping[MemberEvent, MemberPace]]] = {
     MemberPace.UNRESPONSIVE: {
         MemberEvent.RESPONDED: MemberPace.RESPONDING,
         MemberEvent.PORT_CHANGED: MemberPace.IN_TRIAGE,
+        MemberEvent.TRIAGE_RESUMED: MemberPace.IN_TRIAGE,
     },
 }
 
@@ -130,7 +132,7 @@ class ClusterSchedule(Struct, frozen=True):
         new = replace(self, members={**self.members, endpoint: after})
         if before is MemberPace.COVERED:
             new = replace(new, uncovered_at=now, single_delay=self._is_single_delay(event, now))
-        if after is MemberPace.IN_TRIAGE:
+        if after is MemberPace.IN_TRIAGE and event is not MemberEvent.TRIAGE_RESUMED:
             new = replace(new, missing={**new.missing, endpoint: now}, availability_changed_at=now)
         if event is MemberEvent.REFUSED:
             new = replace(new, refused_at=now)
@@ -159,8 +161,9 @@ class ClusterSchedule(Struct, frozen=True):
             needs_metrics=activity.unexplained and not self.missing,
         )
         for endpoint in self.missing:
-            if new._triage_is_over(endpoint, now):
-                new = new.after_event(endpoint, MemberEvent.TRIAGE_ENDED, now)
+            is_over = new._triage_is_over(endpoint, now)
+            event = MemberEvent.TRIAGE_ENDED if is_over else MemberEvent.TRIAGE_RESUMED
+            new = new.after_event(endpoint, event, now)
         return new
 
     def without(self, endpoint: str) -> "ClusterSchedule":
