@@ -24,7 +24,6 @@ EARLY_POLL_SECONDS: Final = 1.0
 FAULT_INTERVAL_SECONDS: Final = 5.0
 OVERLOAD_REVIEW_SECONDS: Final = 1.0
 RETRY_SECONDS: Final = 3.0
-FALSE_ALARM_SECONDS: Final = 2.0
 MISSING_PORTS_SECONDS: Final = 1.0
 MISSING_RAFT_STATUS_SECONDS: Final = 4.0
 MISSING_STATUS_SECONDS: Final = 10.0
@@ -46,7 +45,10 @@ class LastPoll(Struct, frozen=True):
 
 
 class Review(Enum):
-    """What makes the rules be asked again before a poll is due."""
+    """What makes the rules be asked again before a poll is due.
+
+    They are also asked again if the cluster is rationed when a time of the FULL_RULES has come.
+    """
 
     NEVER = auto()
     ON_FAST_PACE = auto()
@@ -70,15 +72,6 @@ def next_poll(schedule: ClusterSchedule, last: LastPoll, now: float) -> NextPoll
     covered = schedule.member(last.endpoint) is MemberPace.COVERED
     if covered or schedule.pace is ClusterPace.RATIONED:
         at, rule = _first(SPARING_RULES, schedule, last, now)
-        if rule in ON_GRID:
-            for delay in DELAYS:
-                if (later := delay(schedule, last, at)) is not None:
-                    if later != at:
-                        at, rule = later, delay
-                    break
-        for advance in ADVANCES:
-            if (earlier := advance(schedule, last, now)) is not None and earlier < at:
-                at, rule = earlier, advance
         return NextPoll(at, rule.__name__, Review.ON_CHANGE)
     at, rule = _first(FULL_RULES, schedule, last, now)
     if rule is overloaded:
@@ -137,12 +130,6 @@ def overloaded(schedule: ClusterSchedule, last: LastPoll, now: float) -> float |
             interval = min(_usual(schedule, last), FAULT_INTERVAL_SECONDS)
     at = last.started + schedule.overload.slowdown * interval
     return at if at - now >= APPLY_SECONDS else None
-
-
-def already_due(schedule: ClusterSchedule, last: LastPoll, now: float) -> float | None:
-    """A poll that took longer than its usual interval is repeated at once."""
-    at = usual_interval(schedule, last, now)
-    return at if at <= now else None
 
 
 def after_failure(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
@@ -219,6 +206,23 @@ def after_refusal(schedule: ClusterSchedule, last: LastPoll, _now: float) -> flo
     return None
 
 
+def after_return(schedule: ClusterSchedule, last: LastPoll, now: float) -> float | None:
+    """A poll that failed with its member is repeated within RETRY_SECONDS of its return."""
+    returned_at = schedule.availability_changed_at
+    if last.failed and last.started < returned_at and not schedule.missing:
+        return min(returned_at + RETRY_SECONDS, usual_interval(schedule, last, now))
+    return None
+
+
+def slowed_down(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+    """An agent that lacks CPU multiplies all intervals but those of Status and the raft status."""
+    if schedule.overload.slowdown == 1.0 or last.source in FAST_POLL_SOURCES:
+        return None
+    covered = schedule.member(last.endpoint) is MemberPace.COVERED
+    interval = _covered(schedule, last) if covered else _usual(schedule, last)
+    return last.started + max(schedule.overload.slowdown * last.intervals.interval, interval)
+
+
 def unexplained_problem(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
     """Until a problem has a cause, metrics are read at least every FAULT_INTERVAL_SECONDS."""
     if last.source is not SourceName.METRICS or not schedule.needs_metrics:
@@ -241,61 +245,20 @@ def covered_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> fl
     return _on_grid(schedule, last, _covered(schedule, last))
 
 
-def beside_missing_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
-    """So are the peers of a missing member, except by the sources that show the quorum."""
-    if not schedule.missing or _shows_quorum(last.source):
-        return None
-    return _on_grid(schedule, last, _covered(schedule, last))
-
-
-def slowed_down(schedule: ClusterSchedule, last: LastPoll, _at: float) -> float | None:
-    """An agent that lacks CPU multiplies these intervals too."""
-    if schedule.overload.slowdown == 1.0 or last.source in FAST_POLL_SOURCES:
-        return None
-    slowed = schedule.overload.slowdown * last.intervals.interval
-    return last.started + max(slowed, _sparing(schedule, last))
-
-
-def behind_triage(schedule: ClusterSchedule, last: LastPoll, at: float) -> float | None:
-    """In a failed zone, polls that do not show the quorum wait for the end of the triage."""
-    if not schedule.has_member(MemberPace.IN_TRIAGE) or not _may_wait(last):
-        return None
-    ends_at = min(schedule.missing.values()) + TRIAGE_SECONDS
-    return max(at, min(ends_at, at + _sparing(schedule, last)))
-
-
-def behind_single_delay(schedule: ClusterSchedule, last: LastPoll, at: float) -> float | None:
-    """They wait FALSE_ALARM_SECONDS after one late heartbeat, which is mostly a false alarm."""
-    if not schedule.single_delay or not _may_wait(last):
-        return None
-    return max(at, schedule.uncovered_at + FALSE_ALARM_SECONDS)
-
-
-def after_return(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
-    """A poll that failed with its member is repeated within RETRY_SECONDS of its return."""
-    if last.failed and last.started < schedule.availability_changed_at and not schedule.missing:
-        return schedule.availability_changed_at + RETRY_SECONDS
-    return None
-
-
-FULL_RULES: Final = (overloaded, already_due, after_failure, fast_interval, usual_interval)
-ON_GRID: Final = (
-    unexplained_problem,
-    peer_status,
-    covered_member,
-    beside_missing_member,
-    usual_interval,
-)
+FULL_RULES: Final = (overloaded, after_failure, fast_interval, usual_interval)
 SPARING_RULES: Final = (
     ports_in_triage,
     status_in_triage,
     missing_member,
     peer_metrics,
     after_refusal,
-    *ON_GRID,
+    after_return,
+    slowed_down,
+    unexplained_problem,
+    peer_status,
+    covered_member,
+    usual_interval,
 )
-DELAYS: Final = (slowed_down, behind_triage, behind_single_delay)
-ADVANCES: Final = (after_return,)
 
 
 def _in_triage(schedule: ClusterSchedule, last: LastPoll) -> bool:
@@ -309,14 +272,6 @@ def _in_triage(schedule: ClusterSchedule, last: LastPoll) -> bool:
     return is_first or (ongoing and last.started < since + TRIAGE_SECONDS)
 
 
-def _shows_quorum(source: SourceName) -> bool:
-    return source in FAST_POLL_SOURCES or source is SourceName.PROBE or source.auxiliary
-
-
-def _may_wait(last: LastPoll) -> bool:
-    return last.intervals.interval > 0 and not _shows_quorum(last.source)
-
-
 def _usual(schedule: ClusterSchedule, last: LastPoll) -> float:
     if schedule.profile is FLEET and last.intervals.fleet_interval:
         return last.intervals.fleet_interval
@@ -328,15 +283,6 @@ def _covered(schedule: ClusterSchedule, last: LastPoll) -> float:
     if not usual or last.intervals.covered_interval == 0:
         return usual
     return max(usual, schedule.profile.round_interval, last.intervals.covered_interval or 0.0)
-
-
-def _sparing(schedule: ClusterSchedule, last: LastPoll) -> float:
-    if last.source is SourceName.METRICS and schedule.needs_metrics:
-        return min(_usual(schedule, last), FAULT_INTERVAL_SECONDS)
-    covered = schedule.member(last.endpoint) is MemberPace.COVERED
-    if covered or (schedule.missing and not _shows_quorum(last.source)):
-        return _covered(schedule, last)
-    return _usual(schedule, last)
 
 
 def _on_grid(schedule: ClusterSchedule, last: LastPoll, interval: float) -> float:
