@@ -178,6 +178,7 @@ format: $(VENV)/dev ## format the code with ruff
 docs: $(VENV)/dev ## generate the reference docs and the dashboards
 	$(BIN)/python tools/detectors_page.py
 	$(BIN)/python -m tools.rules_page
+	$(BIN)/python -m tools.scheduling_page
 	$(BIN)/python -m tools.platforms_page
 	$(BIN)/python -m tools.commands_page
 	$(BIN)/python -m tools.configuration_page

@@ -95,3 +95,9 @@ def test_silence_counts_while_peers_respond_to_the_same_late_agent(fault, cause)
 
     assert [page[:2] for page in pages(run)] == [("opened", cause)]
     assert pages(run)[0][2] - 20.2 < 10 + MAX_EXTENSION_SECONDS
+
+
+def test_a_member_that_exits_after_its_removal_is_known_as_removed_at_once():
+    run = rationed("32s m3 removed", "32s m3 killed", "35s end")
+
+    assert [e.incident.cause for e in run.events if e.incident] == ["membership-changing"]

@@ -1,1 +1,22 @@
-"""Decides when each target is polled and each cluster evaluated, within one CPU budget."""
+"""Decides when each target is polled and each cluster evaluated. ``monitoring`` does the waiting.
+
+Read in this order:
+
+- ``profile``: CHECK, SINGLE or FLEET, which ``app`` chooses.
+- ``state``: the states of a cluster and of a member, and their transitions.
+- ``urgency`` and ``process_budget``: whether a cluster with a fault is fast or rationed.
+- ``coverage``: which members get a heartbeat, one read a second, in place of frequent polls.
+- ``polls``, ``evaluations`` and ``depth``: the rules.
+
+Each source declares its own intervals. `make docs` copies them here, in seconds. "covered" is the
+interval under a heartbeat, but at least one round. Without the raft status, Status takes its rate.
+
+    source       usual        fleet        fast         covered      timeout
+    RAFTVARS     0.5          -            0.5          -            1.0
+    STATUS       2.0          -            0.5          -            1.0
+    PROBE        1.0          -            -            30.0         2.0
+    METRICS      5.0          10.0         1.0          -            4.0
+    MEMBERS      5.0          10.0         1.0          30.0         2.5
+    PORTS        5.0          15.0         0.5          100.0        1.0
+    CERTIFICATE  45.0         100.0        5.0          100.0        4.0
+"""

@@ -33,6 +33,10 @@ class Arrival(Struct, frozen=True):
     readings: Sequence[Reading]
     window: Window
 
+    @property
+    def is_rationed(self) -> bool:
+        return self.schedule.pace is ClusterPace.RATIONED
+
 
 def depth_of(arrival: Arrival) -> tuple[Depth, str]:
     """Return the depth, and the name of the rule that decided."""
@@ -53,18 +57,13 @@ def is_stable(schedule: ClusterSchedule, state: State, now: float) -> bool:
 
 def rationed_in_triage(arrival: Arrival) -> bool:
     """A member of a rationed cluster waits for its incident."""
-    return rationed(arrival) and arrival.schedule.awaits_incident(arrival.window.now)
+    return arrival.is_rationed and arrival.schedule.awaits_incident(arrival.window.now)
 
 
 def rationed_within_round(arrival: Arrival) -> bool:
     """All detectors of a rationed cluster have run within the last round."""
     elapsed = arrival.window.now - arrival.schedule.activity.all_detectors_ran_at
-    return rationed(arrival) and elapsed < arrival.schedule.profile.detector_interval
-
-
-def rationed(arrival: Arrival) -> bool:
-    """The cluster is rationed, so its evaluations are rare."""
-    return arrival.schedule.pace is ClusterPace.RATIONED
+    return arrival.is_rationed and elapsed < arrival.schedule.profile.detector_interval
 
 
 def state_change(arrival: Arrival) -> bool:
@@ -106,7 +105,6 @@ def otherwise(_arrival: Arrival) -> bool:
 DEPTH_RULES: Final = (
     (rationed_in_triage, Depth.AVAILABILITY),
     (rationed_within_round, Depth.AFFECTED),
-    (rationed, Depth.ALL),
     (state_change, Depth.ALL),
     (recent_verdict, Depth.READINGS),
     (nothing_new, Depth.VERDICT),

@@ -1,0 +1,176 @@
+"""Generates docs/scheduling.md from the rules, and the intervals in the package's docstring."""
+
+import inspect
+import re
+from collections.abc import Callable, Iterable, Sequence
+from pathlib import Path
+
+from etcdscope.model.records import replace
+from etcdscope.model.source import FLEET_SCRAPE_SECONDS, SourceName
+from etcdscope.scheduling import depth, evaluations, polls
+from etcdscope.scheduling.profile import CHECK, FEW_CLUSTERS, FLEET, SINGLE
+from etcdscope.scheduling.state import (
+    TRANSITIONS,
+    TRIAGE_SECONDS,
+    ClusterPace,
+    ClusterSchedule,
+    MemberEvent,
+    MemberPace,
+)
+from etcdscope.sources.certificates import CertificatesSource
+from etcdscope.sources.members import MembersSource
+from etcdscope.sources.metrics import MetricsSource
+from etcdscope.sources.ports import PortsSource
+from etcdscope.sources.probe import ProbeSource
+from etcdscope.sources.raft_status import RaftStatusSource
+from etcdscope.sources.status import WITH_RAFT_STATUS
+
+ROOT = Path(__file__).parent.parent
+PAGE = ROOT / "docs/scheduling.md"
+PACKAGE = ROOT / "src/etcdscope/scheduling/__init__.py"
+ENDPOINT = "member"
+INTERVALS = {
+    SourceName.RAFTVARS: RaftStatusSource.schedule,
+    SourceName.STATUS: WITH_RAFT_STATUS,
+    SourceName.PROBE: ProbeSource.schedule,
+    SourceName.METRICS: replace(MetricsSource.schedule, fleet_interval=FLEET_SCRAPE_SECONDS),
+    SourceName.MEMBERS: MembersSource.schedule,
+    SourceName.PORTS: PortsSource.schedule,
+    SourceName.CERTIFICATE: CertificatesSource.schedule,
+}
+_IN_TRIAGE = ClusterSchedule(lacks_slot=True).after_event(ENDPOINT, MemberEvent.TIMED_OUT, 0.0)
+SITUATIONS = {
+    "covered": ClusterSchedule(members={ENDPOINT: MemberPace.COVERED}),
+    "routine": ClusterSchedule(),
+    "fast": ClusterSchedule(suspects_fault=True),
+    "rationed, in triage": _IN_TRIAGE,
+    "rationed, unresponsive": _IN_TRIAGE.after_event(ENDPOINT, MemberEvent.TRIAGE_ENDED, 0.0),
+}
+
+TEXT = """\
+# When etcdscope polls and evaluates
+
+`make docs` generates this document from the rules in `src/etcdscope/scheduling/`.
+[internals.md](internals.md#the-heartbeat) explains the heartbeat and the process budget.
+
+## Seconds between two polls
+
+The second figure is that of a fleet, which is a process with more than {few} clusters.
+A covered member also gets its heartbeat every second.
+[The scrape interval](connecting.md#scrape-interval) can be changed.
+
+{intervals}
+
+## States
+
+{clusters}
+
+A member in triage or unresponsive is *missing*. A triage lasts at most {triage:g} s.
+
+{members}
+
+## The next poll
+
+The first rule that applies decides. For a covered member, and in a rationed cluster:
+
+{sparing}
+
+For all others:
+
+{full}
+
+## The next evaluation
+
+{profiles}
+
+A state change, such as a failed poll or a new leader, is evaluated within half a second.
+Otherwise the earliest deadline decides. A stable cluster that nobody views waits for a scrape.
+
+{deadlines}
+
+In a rationed cluster:
+
+{rationed}
+
+## What an evaluation renews
+
+The first rule that applies decides. The result is recorded, so [a replay](replay.md) does the same.
+`availability` runs the detectors of liveness, of quorum and of open findings, and `affected` also
+those with a new input. `verdict` and `readings` run none.
+
+{depths}
+"""
+
+
+def table(head: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
+    lines = (head, ("---",) * len(head), *rows)
+    return "\n".join(f"| {' | '.join(map(str, line))} |" for line in lines)
+
+
+def described(rule: Callable[..., object]) -> tuple[str, str]:
+    """Return a rule's name, and its docstring with the values of its constants."""
+    text, constants = " ".join((rule.__doc__ or "").split()), vars(inspect.getmodule(rule))
+    return f"`{rule.__name__}`", re.sub(r"\w+_SECONDS", lambda m: f"{constants[m[0]]:g} s", text)
+
+
+def rules(listed: Iterable[Callable[..., object]]) -> str:
+    return table(("rule", "meaning"), map(described, listed))
+
+
+def interval(schedule: ClusterSchedule, source: SourceName) -> str:
+    last = polls.LastPoll(source, ENDPOINT, INTERVALS[source], started=0.0)
+    due = (polls.next_poll(replace(schedule, profile=p), last, 0.0).at for p in (SINGLE, FLEET))
+    return "; ".join(dict.fromkeys(f"{seconds:g}" for seconds in due))
+
+
+def words(name: str) -> str:
+    return name.lower().replace("_", " ")
+
+
+def transitions(pace: MemberPace) -> str:
+    return "<br>".join(f"{words(e.name)} → {words(to.name)}" for e, to in TRANSITIONS[pace].items())
+
+
+def page() -> str:
+    return TEXT.format(
+        few=FEW_CLUSTERS,
+        triage=TRIAGE_SECONDS,
+        intervals=table(
+            ("source", *SITUATIONS),
+            ((s.reads, *(interval(one, s) for one in SITUATIONS.values())) for s in INTERVALS),
+        ),
+        clusters=table(("cluster", "meaning"), ((words(p.name), p.value) for p in ClusterPace)),
+        members=table(
+            ("member", "meaning", "transitions"),
+            ((words(pace.name), pace.value, transitions(pace)) for pace in MemberPace),
+        ),
+        sparing=rules(polls.SPARING_RULES),
+        full=rules(polls.FULL_RULES),
+        profiles=table(
+            ("profile", "tick, s", "between verdicts, s", "round, s"),
+            (
+                (p.name, p.tick, p.verdict_interval, p.round_interval)
+                for p in (CHECK, SINGLE, FLEET)
+            ),
+        ),
+        deadlines=rules(evaluations.DEADLINES),
+        rationed=rules(evaluations.RATIONED_DEADLINES),
+        depths=table(
+            ("rule", "meaning", "depth"),
+            ((*described(rule), f"`{result}`") for rule, result in depth.DEPTH_RULES),
+        ),
+    )
+
+
+def package_docstring() -> str:
+    rows: list[Sequence[object]] = [("source", "usual", "fleet", "fast", "covered", "timeout")]
+    for source, one in INTERVALS.items():
+        seconds = one.interval, one.fleet_interval, one.fast_interval, one.covered_interval
+        rows.append((source.name, *seconds, one.timeout))
+    lines = ("    " + "".join(f"{cell or '-':<13}" for cell in row).rstrip() for row in rows)
+    return PACKAGE.read_text().partition("    source")[0] + "\n".join(lines) + '\n"""\n'
+
+
+if __name__ == "__main__":
+    PAGE.write_text(page())
+    PACKAGE.write_text(package_docstring())
