@@ -19,7 +19,7 @@ _TOP_LEVEL: Final = regex(
     r"""|(?!error|panic|fatal)[a-z][\w.\-/]*+:(?: ++(?:["'\[{#].*|\S++(?: ++#.*)?))?"""
 )
 _UNIT_LINE: Final = regex(r"#|\[\w++\]$|[A-Z]\w++=|--")
-_KEY: Final = regex(r'([ \-]*+)"?([\w.\-/]++)"?:(?: |$)')
+_KEY: Final = regex(r'^([ \-]*+)"?([\w.\-/]++)"?:(?: |$)')
 _KINDS_BY_KEYS: Final[dict[tuple[str, ...], DocumentKind]] = {
     ("expr", "alert"): "rules",
     ("expr", "record"): "rules",
@@ -65,9 +65,9 @@ def document_in(paste: PastedText) -> Document | None:
     if unindented and unindented[0].startswith("#!"):
         was_run = any(_COMMAND_FAILED.match(line) or HOST_PROMPT.match(line) for line in unindented)
         return None if was_run else Document("script")
-    if "[Service]" in unindented and all(map(_UNIT_LINE.match, unindented)):
+    if "[Service]" in unindented and all(_UNIT_LINE.match(line) for line in unindented):
         return Document("unit", "\n".join(line for line in lines if not line.startswith("#")))
-    if not unindented or not all(map(_TOP_LEVEL.fullmatch, unindented)):
+    if not unindented or not all(_TOP_LEVEL.fullmatch(line) for line in unindented):
         return None
     keys = {key[2] for key in map(_KEY.match, lines) if key}
     kind = next((kind for own, kind in _KINDS_BY_KEYS.items() if keys.issuperset(own)), None)
@@ -76,7 +76,7 @@ def document_in(paste: PastedText) -> Document | None:
     # Only samples are left of the later lines, so the keys above them are unknown.
     later = [report for line in beyond_head for report in _reports([line])]
     is_history = bool(later or keys & {"involvedObject", "regarding"})
-    flags = filter(_RISKY_FLAG.match, lines)
+    flags = [line for line in lines if _RISKY_FLAG.match(line)]
     return Document(kind, "\n".join([*flags, *_reports(lines), *later]), is_history)
 
 
