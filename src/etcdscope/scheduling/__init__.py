@@ -6,7 +6,18 @@ Read in this order:
 - ``state``: the states of a cluster and of a member, and their transitions.
 - ``urgency`` and ``process_budget``: whether a cluster with a fault is fast or rationed.
 - ``coverage``: which members get a heartbeat, one read a second, in place of frequent polls.
-- ``polls``, ``evaluations`` and ``depth``: the rules.
+- ``polls``, ``evaluations`` and ``depth``: the rules. ``activity``, ``readings`` and ``overload``
+  are their inputs, and ``scheduled_step`` joins them to the diagnosis.
+
+When a member of a large fleet freezes:
+
+1. Its heartbeat is overdue. The engine reports TIMED_OUT and calls ``after_failure``, as it does
+   for the first failure of each target. The member is in triage.
+2. After that, and after each evaluation, the engine takes ``demand_of`` to the process budget and
+   stores the answer as ``lacks_slot``. A mere suspicion gets no slot yet, so the cluster is
+   rationed: ``ports_in_triage`` and ``status_in_triage`` apply.
+3. With the first finding, a lone fault gets the one slot of such a fleet: ``fast_interval``.
+4. If other clusters want it too, the member is left to ``missing_member`` once it has an incident.
 
 Each source declares its own intervals. `make docs` copies them here, in seconds. "covered" is the
 interval under a heartbeat, but at least one round. Without the raft status, Status takes its rate.

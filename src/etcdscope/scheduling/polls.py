@@ -2,7 +2,7 @@
 
 A covered member, and every member of a rationed cluster, is polled by the SPARING_RULES. All others
 are polled by the FULL_RULES. The first rule that returns a time decides. The rules' docstrings are
-the text of docs/scheduling.md.
+the text of docs/scheduling.md. FAST_POLL_SOURCES are Status and the raft status.
 """
 
 from collections.abc import Callable, Sequence
@@ -78,7 +78,9 @@ def next_poll(schedule: ClusterSchedule, last: LastPoll, now: float) -> NextPoll
         return NextPoll(at, rule.__name__, Review.ON_FAILURE)
     if rule is usual_interval and last.intervals.fast_interval is not None:
         return NextPoll(at, rule.__name__, Review.ON_FAST_PACE)
-    return NextPoll(at, rule.__name__, Review.NEVER, alone=rule in (after_failure, fast_interval))
+    return NextPoll(
+        at, rule.__name__, Review.NEVER, alone=rule in (sweep_after_failure, fast_interval)
+    )
 
 
 def reviews(before: ClusterSchedule, after: ClusterSchedule) -> list[Review]:
@@ -132,7 +134,7 @@ def overloaded(schedule: ClusterSchedule, last: LastPoll, now: float) -> float |
     return at if at - now >= APPLY_SECONDS else None
 
 
-def after_failure(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+def sweep_after_failure(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
     """APPLY_SECONDS after any poll fails, the sources with a fast interval show what else has."""
     fast = schedule.pace is ClusterPace.FAST and last.intervals.fast_interval is not None
     outdated = last.started < schedule.suspected_at
@@ -245,7 +247,7 @@ def covered_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> fl
     return _on_grid(schedule, last, _covered(schedule, last))
 
 
-FULL_RULES: Final = (overloaded, after_failure, fast_interval, usual_interval)
+FULL_RULES: Final = (overloaded, sweep_after_failure, fast_interval, usual_interval)
 SPARING_RULES: Final = (
     ports_in_triage,
     status_in_triage,
