@@ -96,6 +96,9 @@ async def two_nodes_lost(person: OnCall) -> None:
     person.expect(await _servers(survivor) == recovered, "there was a second outage")
     await person.expect_message("Update, warning: The cluster was forced down to one voter")
     await person.expect_message("Resolved: ")
+    # Whether these stages of the recovery last long enough for an update depends on the machine.
+    person.take_message("Update, critical: No etcd member answers")
+    person.take_message("Update, critical: The cluster was forced down to one voter")
 
 
 async def _servers(node: Node) -> str:

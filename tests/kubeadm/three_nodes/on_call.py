@@ -62,11 +62,16 @@ class OnCall:
             self.complaints.append(complaint)
             self.log(f"wrong: {complaint}")
 
+    def take_message(self, pattern: str) -> bool:
+        """Mark one message that matches as read, and return whether there was one."""
+        if found := next((one for one in self.unread if one.matches(pattern)), None):
+            self.unread.remove(found)
+        return found is not None
+
     async def expect_message(self, pattern: str) -> None:
         """Wait for one message that matches, and mark it as read."""
         for _ in range(MESSAGE_DEADLINE_S):
-            if found := next((one for one in self.unread if one.matches(pattern)), None):
-                self.unread.remove(found)
+            if found := self.take_message(pattern):
                 return
             await asyncio.sleep(1)
         self.expect(found, f"the chat got no message that matches {pattern!r}")
