@@ -4,6 +4,7 @@ import asyncio
 import re
 
 from bench.kubeadm.node import Node
+from tests.kubeadm.manual import blocks
 from tests.kubeadm.three_nodes.on_call import OnCall
 from tests.kubeadm.three_nodes.planned_work import join
 
@@ -54,12 +55,12 @@ async def nospace(person: OnCall) -> None:
     etcdctl = " ".join(("etcdctl", *person.cluster.certificate_flags))
     await person.at().run(f"while head -c 1M /dev/zero | {etcdctl} put /fill; do :; done | uniq")
 
-    await person.expect_message("critical: .*NOSPACE")
-    await person.expect_check("alarm-nospace", says="etcdscope fix")
+    await person.expect_message("critical: The cluster refuses writes")
+    await person.expect_check("quota-exhausted", says="etcdscope fix")
 
     person.log(await person.plugin("fix --yes 2>&1"))
     await person.at().run("kubectl create configmap written-after-the-fix")
-    await person.expect_message("Resolved: .*NOSPACE")
+    await person.expect_message("Resolved: The cluster refuses writes")
 
 
 async def node_lost(person: OnCall) -> None:
@@ -91,6 +92,9 @@ async def two_nodes_lost(person: OnCall) -> None:
     await person.at().run("kubectl get configmap written-before-the-loss")
     for node in lost:
         await join(person, printed, instead_of=node)
+    await person.until_ready()
+    await person.at().run(blocks("Install on kubeadm")[0], answer="y\n")  # for the lost agent
+    await person.until_agents_run()
 
     person.expect("force-new-cluster" not in recovered, "the forced etcd ran on")
     person.expect(await _servers(survivor) == recovered, "there was a second outage")

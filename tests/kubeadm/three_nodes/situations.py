@@ -21,6 +21,6 @@ SITUATIONS: dict[str, Callable[[OnCall], Awaitable[None]]] = {
         faults.nospace,
         faults.node_lost,
         planned_work.reset_and_joined,
-        faults.two_nodes_lost,  # last, because the volume of one agent is lost
+        faults.two_nodes_lost,
     )
 }
