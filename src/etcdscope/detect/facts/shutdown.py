@@ -18,7 +18,7 @@ from etcdscope.detect.facts.liveness import (
     silence_duration,
 )
 from etcdscope.detect.facts.place import detect_platform
-from etcdscope.model.knowledge.place import STATIC_POD_PLATFORMS
+from etcdscope.model.knowledge.place import KUBEADM, STATIC_POD_PLATFORMS
 from etcdscope.model.signal import DISCONNECT, LIVENESS, PORT_STATE, PROCESS_START
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window, cached_per_window
@@ -30,8 +30,9 @@ EXPECTED_RESTART_SECONDS = 60.0
 # server uses this very member, that times out: with kubeadm 1.34 etcd was away for 50 to 70 s.
 STATIC_POD_RESTART_SECONDS = 120.0
 # After SIGTERM etcd refuses new clients at once, and waits for open watches and requests: up to 5 s
-# and two election timeouts. It stays in raft meanwhile, and needs a second or two more to exit.
-DRAIN_SECONDS = 8.0
+# and two election timeouts for each client listener in turn (Close in embed/etcd.go). It stays in
+# raft meanwhile, and needs a second or two more to exit.
+DRAIN_SECONDS, EXIT_SECONDS = 5.0, 3.0
 # Clocks of two hosts may differ by this much.
 MAX_CLOCK_SKEW_SECONDS = 2.0
 # A response that was in flight at the shutdown arrives within this time.
@@ -48,8 +49,9 @@ REMEMBER_AFTER_SECONDS = PORT_STATE.keep - 60.0
 
 
 def max_shutdown_seconds(window: Window, member: str) -> float:
-    """Return how many seconds a graceful shutdown may take: 10 by default, 18 under k3s."""
-    return DRAIN_SECONDS + 2 * longest_election_timeout(window, member)
+    """Return how many seconds a graceful shutdown may take: 17 under kubeadm, 18 under k3s."""
+    listeners = 2 if detect_platform(window) == KUBEADM else 1  # loopback, and the node's address
+    return listeners * (DRAIN_SECONDS + 2 * longest_election_timeout(window, member)) + EXIT_SECONDS
 
 
 def graceful_shutdown_age(window: Window, member: str, within: float = 0.0) -> float | None:
