@@ -139,8 +139,9 @@ def _other_size(w: World) -> None:
 
 def _uncounted(w: World, looks: int = 6) -> None:
     first, second = w.bodies[:2]
-    name = "apiserver_storage_objects"
-    w.bodies = with_value(first, name, -1), *[with_value(second, name, -1)] * (looks - 1)
+    for name in ("apiserver_storage_objects", "apiserver_resource_objects"):
+        first, second = with_value(first, name, -1), with_value(second, name, -1)
+    w.bodies = first, *[second] * (looks - 1)
 
 
 _FALLBACK = (

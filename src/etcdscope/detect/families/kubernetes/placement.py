@@ -55,7 +55,8 @@ def _may_be_joining(window: Window, member: Member) -> bool:
 
     kubeadm's kubelet waits for its own API server, which waits until the member votes.
     """
-    if member.is_learner or seconds_listed(window, member.id) < NODE_JOIN_SECONDS:
+    just_added = is_new(window, member.id) and seconds_listed(window, member.id) < NODE_JOIN_SECONDS
+    if member.is_learner or just_added:
         return True
     # If it was added before the first poll, only the start of its process shows its age.
     started_at = window.number(member.id, PROCESS_START)
