@@ -98,6 +98,29 @@ def test_a_replay_from_the_middle_of_a_run_knows(
     assert causes(replay(*period, "--export", tmp_path / "bug"))[-1] == expected[-1]
 
 
+def test_an_exported_incident_keeps_its_id_when_the_agent_restarts(replay, tmp_path):
+    history_of(named("monitor-restarted"), tmp_path / "data")
+
+    lines = replay("--data-dir", tmp_path / "data", "--export", tmp_path / "bug")
+
+    opened = {one["incident"] for one in lines if one["event"] == "opened"}
+    assert opened
+    assert {one["incident"] for one in lines if one["event"] == "closed"} == opened
+
+
+@pytest.mark.parametrize(
+    ("text", "applied"),
+    [(LENIENT, "wal-fsync-slow"), (LENIENT.replace("[", "[clusters.other."), "no cause")],
+    ids=["of all clusters", "of another cluster"],
+)
+def test_the_thresholds_that_apply_are_named(text, applied, slow_disk, replay, tmp_path):
+    (config := tmp_path / "new.toml").write_text(text)
+
+    replay("--data-dir", slow_disk, "--config", config)
+
+    assert f"--config has thresholds of {applied}. Those that it leaves out" in replay.notices
+
+
 def test_other_thresholds_apply_and_travel_with_the_export(slow_disk, replay, tmp_path):
     (config := tmp_path / "lenient.toml").write_text(LENIENT)
     (defaults := tmp_path / "empty.toml").touch()

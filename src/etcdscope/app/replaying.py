@@ -1,6 +1,6 @@
 """A recording is judged again: `replay`."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from etcdscope.app.initial_state import initial_state
@@ -30,11 +30,12 @@ class Replayer:
 
     def evaluate(self, evaluation: Evaluation) -> list[Event]:
         readings, now, scope = evaluation.readings, evaluation.now, evaluation.scope
+        reported = self.state.incidents
         # Under Prometheus, a new run evaluates the last minutes again.
         if starts_a_run(evaluation) or now < self.state.window.now:
             self._restart(scope)
         self._configure(evaluation.criteria)
-        state = _resumed(self.state, evaluation)
+        state = _resumed(self.state, evaluation, reported)
         if scope and self._limits is None:
             self.state, events = step(state, readings, now, scope)
         else:  # other thresholds need detectors that the agent may have skipped
@@ -67,11 +68,19 @@ async def replay(path: Path, publish: Publish, limits: Mapping[str, Limits] | No
     return str(recording.loss)
 
 
-def _resumed(state: State, evaluation: Evaluation) -> State:
+def _resumed(state: State, evaluation: Evaluation, reported: Sequence[Incident]) -> State:
     """Return the state with the incidents that the agent had from its previous run, if any."""
     own = (reading for reading in evaluation.readings if reading.source is SourceName.SELF)
     for observation in (one for reading in own for one in reading.observations):
         match observation.value:
             case (float(now), tuple(incidents)) if observation.signal is RESUMED:
-                return state.resumed([one for one in incidents if isinstance(one, Incident)], now)
+                stored = (one for one in incidents if isinstance(one, Incident))
+                return state.resumed([_with_reported_id(one, reported) for one in stored], now)
     return state
+
+
+def _with_reported_id(stored: Incident, reported: Sequence[Incident]) -> Incident:
+    """Keep the id under which the replay opened an incident. In an export, its own is masked."""
+    identity = stored.cause, stored.subject, stored.opened_at
+    same = (one.id for one in reported if (one.cause, one.subject, one.opened_at) == identity)
+    return replace(stored, id=next(same, stored.id))

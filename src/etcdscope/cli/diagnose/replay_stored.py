@@ -18,7 +18,7 @@ from etcdscope.inputs.paths import expand_path
 from etcdscope.model.finding import Limits
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.protocols import Evaluation
-from etcdscope.model.text.formatting import moment, size, zone_name
+from etcdscope.model.text.formatting import join_with_and, moment, size, zone_name
 from etcdscope.monitoring.fleet import Publish
 from etcdscope.store.archive import Archive
 from etcdscope.store.cluster_evaluations import ClusterEvaluations
@@ -79,10 +79,16 @@ class StoredReplay:
         return _report_loss(data_dir, str(excerpt.tally))
 
     def _limits(self, cluster: str = "") -> Mapping[str, Limits] | None:
+        """Return the thresholds of the file, and tell the user which of them apply."""
         if self.configuration is None:
             return None
         names = [*self.configuration.tables]  # a recording does not know the name of its cluster
-        return limits_of(self.configuration, cluster or (names[0] if len(names) == 1 else ""))
+        limits = limits_of(self.configuration, cluster or (names[0] if len(names) == 1 else ""))
+        notice(
+            f"for this cluster, --config has thresholds of {join_with_and(limits) or 'no cause'}."
+            " Those that it leaves out have their defaults, not the recorded values."
+        )
+        return limits
 
     def _publish(self, events: Sequence[Event], state: State) -> None:
         self._causes.update(event.incident.cause for event in events if event.incident)
