@@ -5,9 +5,12 @@ import re
 import pytest
 from tests.runbooks.simulation import Simulation, cluster_of, member
 
+from etcdscope.detect.families.kubernetes.kubelets import node_not_ready
+from etcdscope.detect.families.kubernetes.placement import node_without_member
 from etcdscope.model.remedy import Procedure
 from etcdscope.reference import places
 from etcdscope.runbooks.catalog import plan_of
+from etcdscope.runbooks.incidents import cause_runbook
 from etcdscope.runbooks.render import render
 
 LOST = member(3, up=False)
@@ -62,3 +65,13 @@ def test_a_recovery_replaces_the_lost_nodes_without_a_placeholder():
     assert re.findall(r"delete node (\S+)", text) == ["m2", "cp-3"]
     assert in_order(text, "delete node", "--print-join-command")
     assert not re.findall(r"\b[A-Z_]{4,}\b", text)
+
+
+@pytest.mark.parametrize(
+    ("detector", "expected"),
+    [(node_not_ready, "If cp-4 is up"), (node_without_member, "kubectl delete node cp-4")],
+)
+def test_the_steps_for_a_silent_node_name_it(detector, expected):
+    (written,) = detector.runbook_variants.values()
+
+    assert expected in str(cause_runbook("kubeadm", ONE_LOST, written, {"node": "cp-4"}))

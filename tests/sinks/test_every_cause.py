@@ -97,6 +97,10 @@ def test_a_headline_ends_with_a_clause_whatever_the_member_is_called(name, headl
     ("summary", "headline"),
     [
         (
+            "API server cp-3 cannot reach its member at 127.0.0.1:2379, which is healthy",
+            "API server cp-3 cannot reach its member at 127.0.0.1:2379",
+        ),
+        (
             "41000 keys of acme.io/widgets (1.0 GiB) have no CustomResourceDefinition",
             "41000 keys of acme.io/widgets have no CustomResourceDefinition",
         ),

@@ -40,13 +40,18 @@ def cause_runbook(
     from etcdscope.runbooks.advice import advise  # noqa: PLC0415
 
     values = PlaceholderMap(blanks)
-    if not any("{node}" in one.run for one in steps):
+    if not any(map(_names_a_node, steps)):
         # A platform's commands mean the member's node. For a finding about the whole cluster,
         # {node} is one whose lease has ended, perhaps a worker.
         values["node"] = values["member_node"]
     member = cluster.member(blanks.get("member_id", "")) or MemberFacts()
     done = advise(steps, platform, cluster, member=member, filled=lambda s: fill_step(s, values))
     return _with_data_dir_explained(done)
+
+
+def _names_a_node(step: Step) -> bool:
+    argument = step.argument if isinstance(step, Remedy) else ""
+    return any("{node}" in text for text in (step.say, step.run, argument))
 
 
 def _with_data_dir_explained(steps: tuple[Step, ...]) -> tuple[Step, ...]:

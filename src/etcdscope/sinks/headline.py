@@ -12,7 +12,7 @@ from etcdscope.model.text.printable import one_line
 MAX_TITLE_CHARACTERS: Final = 88
 _MAX_SUMMARY_CHARACTERS: Final = 1_000
 # Where a summary can end and still be true. What follows ", but" is often the fault itself.
-_CLAUSE_END: Final = re.compile(r"[.;:] |, (?:although|so) |$")
+_CLAUSE_END: Final = re.compile(r"[.;:] |, (?:although|so|which) |$")
 _PARENTHESIS: Final = re.compile(r" \([^()]*\)")
 _HOST_NAME: Final = re.compile(r"([A-Za-z][\w-]*)(?:\.[\w-]+){2,}")
 

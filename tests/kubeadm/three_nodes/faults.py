@@ -44,8 +44,10 @@ async def apiserver_cut_off(person: OnCall) -> None:
     cause = f"API server {node.name} cannot reach"
     await person.at(node).run(f"iptables -I {OWN_MEMBER}")
 
-    await person.expect_message(f"warning: {cause}")
+    # After 80 s its liveness probe ends it, and a check sees only that it does not answer.
+    await node.until("! curl -fsk https://127.0.0.1:6443/readyz")
     await person.expect_check("apiserver-unready", says=f"{cause}.*--server")
+    await person.expect_message(f"warning: {cause}")
 
     await person.at(node).run(f"iptables -D {OWN_MEMBER}")
     await person.expect_message(f"Resolved: API server {node.name}")

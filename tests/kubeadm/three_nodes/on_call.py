@@ -56,6 +56,7 @@ class OnCall:
     def _receive_message(self, body: dict[str, Any]) -> None:
         self.unread.append(ChatMessage.from_slack(body))
         self.log(f"chat: {self.unread[-1]}")
+        self.expect(not self.unread[-1].matches(r"\b[A-Z]+_[A-Z]+\b"), "the chat got a placeholder")
 
     def expect(self, holds: object, complaint: str) -> None:
         if not holds:

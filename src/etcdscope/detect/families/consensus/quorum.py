@@ -437,7 +437,10 @@ _HAS_LEARNER = "has-learner"
         ),
     ),
     runbook_variants={
-        KUBEADM: (remedy(Procedure.ADD_NODE),),
+        KUBEADM: (
+            Step("Add a control plane node with `kubeadm join`."),
+            remedy(Procedure.ADD_NODE),
+        ),
         _HAS_LEARNER: (
             Step("If a node is joining, check again in two minutes: its installer promotes it."),
             remedy(Procedure.PROMOTE, "Otherwise promote the learner once it has caught up."),

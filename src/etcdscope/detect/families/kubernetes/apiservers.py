@@ -93,6 +93,8 @@ _CHECK_THE_PATH = (
         on_any_subject("node-leases-stale", within=60),
         # The other API servers take over the clients of the unready one, or wait for the same etcd.
         on_any_subject("apiserver-etcd-slow", before=60, within=60),
+        # etcd cannot deliver events to an API server that is cut off.
+        on_any_subject("watchers-slow", within=60),
         on_any_subject("node-not-ready", before=RESTART_GRACE_SECONDS, within=60),
         on_contained_subject("apiserver-writes-failing", "watch-cache-lagging", within=60),
     ),
