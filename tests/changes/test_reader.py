@@ -147,3 +147,33 @@ async def test_an_interrupted_summary_claims_nothing_about_what_it_has_not_read(
 
     assert (found.complete, found.from_revision) == (False, LAST - 2_000)
     assert change_headline(found) == "Not all changes of this period have been read"
+
+
+async def test_rewrites_that_keep_their_old_times_do_not_hide_what_came_before():
+    """A migration of the storage or the removal of finalizers puts no new time into objects."""
+    async with Lab.start(LabSpec(1, network="loopback")) as lab, caller_of(lab) as caller:
+
+        async def write_old_pods():
+            value = stored(ENDED_AT - 86_400)
+            puts = (caller.unary("KV", "Put", key=pod(n), value=value) for n in range(100))
+            await asyncio.gather(*puts)
+
+        await write_old_pods()
+        await caller.unary("KV", "Put", key=STUCK, value=stored(ENDED_AT))
+        await caller.once("KV", "DeleteRange", key=STUCK)
+        for _ in range(21):
+            await write_old_pods()
+        reader, since = MemberReader.of(caller, SystemClock()), ENDED_AT - 60
+        scan = HistoryScan(
+            reader=reader,
+            clock=SystemClock(),
+            query=ChangeQuery(since=since),
+            times=RevisionTimes(),
+            limit=5,
+        )
+
+        found = await scan.summary(lambda _, __: None)
+        history = await DeletionSearch(reader).since(since, STUCK.__eq__, lambda _: False)
+
+    assert (found.complete, found.writes, found.deletions) == (True, 2_101, 1)
+    assert [one.key for one in history.deletions] == [STUCK]

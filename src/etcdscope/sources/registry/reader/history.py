@@ -56,7 +56,9 @@ class HistoryTail:
 
     def reaches(self, since: float | None) -> bool:
         """Return whether the objects prove that the oldest changes are from before that time."""
-        return since is not None and 0 < self._oldest_time() < int(since)
+        if since is None or not 0 < self._oldest_time() < int(since):
+            return False
+        return 0 < self._first_new_time() < int(since)
 
     def next_step(self, floor: int, since: float | None = None) -> int:
         """Return the revision to extend to: where ``since`` is expected, or on the way there."""
@@ -138,6 +140,19 @@ class HistoryTail:
         """Return the latest time in the oldest batch, or 0. One object may have an old time."""
         batch = takewhile(lambda one: one.revision <= self.first + BATCH_REVISIONS, self._changes())
         return max((one.marks.not_before for one in batch), default=0.0)
+
+    def _first_new_time(self) -> float:
+        """Return the time of the oldest write that is known to have set its time, or 0.
+
+        Removing finalizers or migrating the storage rewrites many objects with their old times.
+        """
+        former_times: dict[bytes, float] = {}
+        for one in self._changes():
+            if at := one.marks.not_before:
+                if one.version == 1 or at > former_times.get(one.key, at):
+                    return at
+                former_times[one.key] = at
+        return 0.0
 
 
 def _needs_context(change: KeyChange) -> bool:
