@@ -3,6 +3,7 @@
 import asyncio
 import shlex
 import signal
+import socket
 import time
 
 import pytest
@@ -11,7 +12,7 @@ from bench.operations import caller_of, flags_of, security_of
 from tests.changes.running import agent, changes, counts, load_view
 from tests.deadline import HANG_S
 from tests.e2e.commands import run, running
-from tests.undelete.running import SECRET, compact, delete_prefix, revision_of, undelete
+from tests.undelete.running import PATIENT, SECRET, compact, delete_prefix, revision_of, undelete
 
 from etcdscope.app.changes import stored_revisions
 from etcdscope.etcd.caller import Caller
@@ -97,6 +98,20 @@ async def test_keys_that_end_with_their_lease_are_counted_but_are_no_burst(lab):
     found = await changes(f"--from-revision={before}", *reader)
 
     assert (found["deletions"], found["bursts"]) == (10, [])
+
+
+@pytest.mark.parametrize("command", [["registry"], ["registry", "changes"]])
+async def test_a_user_that_may_only_read_needs_only_one_endpoint_that_responds(lab, command):
+    await put(lab, [b"/readable/key"] * 2, VALUE * 100)
+    flags = [flag.replace("=root", "=reader") for flag in flags_of(lab)]
+    with socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        down = f"https://127.0.0.1:{refusing.getsockname()[1]}"
+
+        ran = await run(*command, "--json", f"--endpoints={down}", *flags, **PATIENT)
+
+    assert ran.code == 0, ran.told
+    assert "/readable/key" in ran.told
 
 
 async def test_a_snapshot_and_a_watch_of_a_long_history_agree(lab, monkeypatch):

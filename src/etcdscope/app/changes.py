@@ -39,15 +39,9 @@ async def _direct_clients(
 async def connect_to_follower(settings: Settings, stack: AsyncExitStack) -> tuple[Caller, str]:
     """Return a connection to the least busy follower, and its description. Errors: EtcdError."""
     clients, given = await _direct_clients(settings, stack)
-    try:
-        endpoint, role = await least_busy(given, clients)
-        of = f"{endpoint} ({role})"
-    except EtcdError as error:
-        if error.failure is not Failure.PERMISSION_DENIED:  # some releases show roles only to root
-            raise
-        endpoint = of = given[0]
+    endpoint, role = await least_busy(given, clients, needs_voter=True)
     deadline = max(settings.access.command_timeout, READ_SECONDS)
-    return stack.push_async_exit(clients.caller(endpoint, deadline)), of
+    return stack.push_async_exit(clients.caller(endpoint, deadline)), f"{endpoint} ({role})"
 
 
 async def member_callers(settings: Settings, stack: AsyncExitStack) -> Callable[[str], Caller]:

@@ -11,6 +11,7 @@ LEADER = MemberLoad("http://a", STATUS, 0.0001)
 QUICK = MemberLoad("http://b", replace(STATUS, member_id="b"), 0.001)
 SLOW = MemberLoad("http://c", replace(STATUS, member_id="c"), 0.02)
 LEARNER = MemberLoad("http://d", replace(STATUS, member_id="d", is_learner=True), 0.0001)
+CUT_OFF = MemberLoad("http://e", replace(STATUS, member_id="e", leader=""), 0.0001)
 
 
 @pytest.mark.parametrize(
@@ -18,6 +19,7 @@ LEARNER = MemberLoad("http://d", replace(STATUS, member_id="d", is_learner=True)
     [
         pytest.param([LEADER, QUICK, SLOW], QUICK, id="the follower that answers quickest"),
         pytest.param([LEADER, SLOW, LEARNER], SLOW, id="a learner is still catching up"),
+        pytest.param([LEADER, CUT_OFF], LEADER, id="a member without a leader has stale data"),
         pytest.param([LEADER], LEADER, id="a single member"),
         pytest.param([LEADER, LEARNER], LEARNER, id="rather a learner than the leader"),
         pytest.param(
@@ -30,3 +32,13 @@ LEARNER = MemberLoad("http://d", replace(STATUS, member_id="d", is_learner=True)
 def test_a_follower_with_little_to_do_is_asked(seen: list[MemberLoad], best: MemberLoad) -> None:
     assert choose_member(seen) is best
     assert choose_member(reversed(seen)) is best
+
+
+def test_history_is_not_read_from_a_learner() -> None:
+    assert choose_member([LEADER, LEARNER], needs_voter=True) is LEADER
+
+
+def test_only_a_member_that_follows_a_leader_is_called_a_follower() -> None:
+    roles = [load.role for load in (LEADER, QUICK, LEARNER, CUT_OFF)]
+
+    assert roles == ["leader", "follower", "learner", "no leader, so its data may be stale"]

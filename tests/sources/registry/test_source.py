@@ -24,6 +24,7 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import DAY_SECONDS, REGISTRY_ENDPOINT, CountHistory
+from etcdscope.sources.registry.changes.members import member_to_read
 from etcdscope.sources.registry.source import (
     FIRST_SCAN_DELAY_SECONDS,
     RETRY_SECONDS,
@@ -61,6 +62,19 @@ WELL = seen(m1=0.001, m2=0.004, m3=0.002)
 )
 def test_the_least_busy_follower_is_asked(looked: Window, best: str) -> None:
     assert least_busy(looked) == best
+
+
+@pytest.mark.parametrize(("seconds", "counted"), [(0.004, "http://m3:2379"), (0.5, "")])
+def test_a_follower_that_is_cut_off_is_not_read(seconds: float, counted: str) -> None:
+    looked = window(
+        {
+            "m1": member("m1", "m1", 0.001),
+            "m2": member("", "m2", 0.001),
+            "m3": member("m1", "m3", seconds),
+        }
+    )
+
+    assert (least_busy(looked), member_to_read(looked)) == (counted, "http://m3:2379")
 
 
 def test_a_single_member_is_asked_itself() -> None:

@@ -9,6 +9,7 @@ from statistics import median
 from etcdscope.etcd.answers import Status
 from etcdscope.etcd.client import EtcdClient
 from etcdscope.etcd.errors import EtcdError
+from etcdscope.model.reading import Failure
 from etcdscope.net.endpoint import is_endpoint
 
 # A single fast response means little on a busy machine.
@@ -25,6 +26,14 @@ class MemberLoad:
     status: Status
     seconds: float
 
+    @property
+    def role(self) -> str:
+        if not self.status.leader:
+            return "no leader, so its data may be stale"
+        if self.status.is_learner:
+            return "learner"
+        return "leader" if self.status.leader == self.status.member_id else "follower"
+
 
 async def all_endpoints(
     given: Sequence[str], client: Callable[[str], EtcdClient]
@@ -35,6 +44,8 @@ async def all_endpoints(
         try:
             members = (await client(endpoint).membership()).list
         except EtcdError as error:
+            if error.failure is Failure.PERMISSION_DENIED:
+                return tuple(given)
             first_error = first_error or error
             continue
         urls = [
@@ -47,17 +58,21 @@ async def all_endpoints(
     raise first_error
 
 
-async def least_busy(given: Sequence[str], client: Callable[[str], EtcdClient]) -> tuple[str, str]:
-    """Return the endpoint to use, and "follower" or "leader". Errors: EtcdError."""
-    results = await asyncio.gather(
-        *(_measure_load(item, client) for item in await all_endpoints(given, client))
-    )
+async def least_busy(
+    given: Sequence[str], client: Callable[[str], EtcdClient], *, needs_voter: bool = False
+) -> tuple[str, str]:
+    """Return the endpoint to use, and the role of its member. Errors: EtcdError."""
+    endpoints = await all_endpoints(given, client)
+    results = await asyncio.gather(*(_measure_load(item, client) for item in endpoints))
     loads = [item for item in results if isinstance(item, MemberLoad)]
     if not loads:
+        # Some releases show their status only to root, although other users may read keys.
+        for endpoint, result in zip(endpoints, results, strict=True):
+            if isinstance(result, EtcdError) and result.failure is Failure.PERMISSION_DENIED:
+                return endpoint, "role unknown"
         raise next(item for item in results if isinstance(item, EtcdError))
-    best = choose_member(loads)
-    is_leader = best.status.leader == best.status.member_id
-    return best.endpoint, "leader" if is_leader else "follower"
+    best = choose_member(loads, needs_voter=needs_voter)
+    return best.endpoint, best.role
 
 
 async def _measure_load(
@@ -74,13 +89,19 @@ async def _measure_load(
     return MemberLoad(endpoint, status, median(latencies))
 
 
-def choose_member(loads: Iterable[MemberLoad]) -> MemberLoad:
-    """Return the fastest member, preferring voting followers, then learners, then the leader."""
+def choose_member(loads: Iterable[MemberLoad], *, needs_voter: bool = False) -> MemberLoad:
+    """Return the fastest member, preferring voting followers, then learners, then the leader.
 
-    def rank(load: MemberLoad) -> tuple[bool, bool, int, str]:
+    A member without a leader comes last: it is fast because it is idle, and its data is stale.
+
+    ``needs_voter``: for watches and linearizable reads, which a learner refuses.
+    """
+
+    def rank(load: MemberLoad) -> tuple[bool, bool, bool, int, str]:
         status = load.status
         is_leader = status.leader == status.member_id
         return (
+            not status.leader or (needs_voter and status.is_learner),
             is_leader,
             status.is_learner,
             int(load.seconds / LATENCY_RESOLUTION_SECONDS),

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractAsyncContextManager
 from statistics import median
 
-from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.leader import leader, leader_reported_by
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.mvcc import prefix_end
 from etcdscope.model.protocols import Clock, Schedule
@@ -55,6 +55,8 @@ def least_busy(window: Window) -> str:
     leader_id = leader(window)
     latencies: dict[str, float] = {}
     for member in window.voters:
+        if leader_reported_by(window, member.id) == "":  # it is cut off, and its data is stale
+            continue
         samples = window.numbers(member.id, STATUS_SECONDS, over=60.0)
         if samples and window.reachable(member.id) and window.polled_url(member.id):
             latencies[member.id] = median(samples)
