@@ -44,6 +44,7 @@ POLLS = [
     (ROUTINE, "m1 metrics", 109.5, 120.0, "usual_interval"),
     (FAST, "m1 metrics", 100.0, 101.1, "sweep_after_failure"),
     (FAST, "m1 metrics", 101.1, 102.1, "fast_interval"),
+    (FAST, "m1 raftvars slow", 100.0, 100.5, "already_due"),
     (FAST, "m1 probe", 100.0, 101.0, "usual_interval"),
     (overloaded(ROUTINE), "m1 metrics", 100.0, 130.0, "overloaded"),
     (overloaded(ROUTINE), "m1 raftvars", 100.0, 100.5, "usual_interval"),
@@ -72,10 +73,10 @@ POLLS = [
 
 @pytest.mark.parametrize(("schedule", "poll", "started", "at", "rule"), POLLS)
 def test_the_next_poll(schedule, poll, started, at, rule):
-    member, source, *failed = poll.split()
-    last = LastPoll(SourceName(source), member, INTERVALS[source], started, failed=bool(failed))
+    member, source, *how = poll.split()
+    last = LastPoll(SourceName(source), member, INTERVALS[source], started, failed="failed" in how)
 
-    due = next_poll(schedule, last, started)
+    due = next_poll(schedule, last, started + (1.0 if "slow" in how else 0.0))
 
     assert (due.at, due.rule) == (pytest.approx(at), rule)
 

@@ -134,6 +134,12 @@ def overloaded(schedule: ClusterSchedule, last: LastPoll, now: float) -> float |
     return at if at - now >= APPLY_SECONDS else None
 
 
+def already_due(schedule: ClusterSchedule, last: LastPoll, now: float) -> float | None:
+    """A poll that outlasted its interval is repeated at once, so no slow member seems silent."""
+    at = usual_interval(schedule, last, now)
+    return at if at <= now else None
+
+
 def sweep_after_failure(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
     """APPLY_SECONDS after any poll fails, the sources with a fast interval show what else has."""
     fast = schedule.pace is ClusterPace.FAST and last.intervals.fast_interval is not None
@@ -247,7 +253,7 @@ def covered_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> fl
     return _on_grid(schedule, last, _covered(schedule, last))
 
 
-FULL_RULES: Final = (overloaded, sweep_after_failure, fast_interval, usual_interval)
+FULL_RULES: Final = (overloaded, already_due, sweep_after_failure, fast_interval, usual_interval)
 SPARING_RULES: Final = (
     ports_in_triage,
     status_in_triage,
