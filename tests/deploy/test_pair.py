@@ -75,6 +75,8 @@ def test_auto_runs_a_pair_where_two_nodes_fit(nodes, values, replicas, tmp_path)
         ({"extraArgs": ["--heartbeat-interval=1m"]}, True),
         ({"extraArgs": ["--heartbeat-file=/run/url"]}, False),
         ({"config": ONE["config"] | {"agent": {"heartbeat": ["https://a.example"]}}}, False),
+        ({"config": ONE["config"] | {"agent": {"heartbeat": []}}}, True),
+        ({"config": ONE["config"] | {"agent": {"heartbeat-file": ""}}}, True),
         ({"replicas": 2}, False),
     ],
 )
