@@ -43,7 +43,7 @@ class Uptime:
         self._queue = queue
         self._previous = queue.load_records(_RECORD, ObservedPeriod).get("")
         self._present: ObservedPeriod | None = None
-        self._saved_at = float("-inf")
+        self._saved_until = float("-inf")
         self._measured_at: float | None = None
         self._gap = AgentPresence()
 
@@ -51,24 +51,29 @@ class Uptime:
     def periods(self) -> tuple[ObservedPeriod, ...]:
         return tuple(filter(None, (self._previous, self._present)))
 
+    @property
+    def observing_since(self) -> float | None:
+        return self._present.since if self._present else None
+
     def evaluated(self) -> None:
         now = self._queue.clock.now()
         self._present = ObservedPeriod(self._present.since if self._present else now, now)
-        if now - self._saved_at >= SAVE_EVERY_SECONDS:
+        if now - self._saved_until >= SAVE_EVERY_SECONDS:
             self.save()
 
     def save(self) -> None:
         # A run that ends before it has measured the gap leaves that to the next one.
-        if self._measured_at is not None:
-            self._saved_at = self._queue.clock.now()
+        if self._present and self._measured_at is not None:
+            self._saved_until = self._present.until
             self._queue.save_record(_RECORD, "", self._present)
 
     def measure_gap(self, of_partner: Iterable[ObservedPeriod] = (), unasked: str = "") -> None:
-        """Measure the gap that this run has ended. A partner that ran earlier has ended its own."""
+        """Measure the gap that this run has ended. ``of_partner``: its runs that came first."""
         if self._present is None or self._measured_at is not None:
             return
         start, self._measured_at = self._present.since, self._queue.clock.now()
-        ends = [one.until for one in (*self.periods, *of_partner) if one.since < start]
+        ends = [one.until for one in self.periods if one.since < start]
+        ends += [one.until for one in of_partner]
         if ends and max(ends) < start:
             self._gap = AgentPresence(gap=start - max(ends), unasked=unasked)
         self.save()

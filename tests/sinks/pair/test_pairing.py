@@ -5,6 +5,7 @@ import random
 from contextlib import asynccontextmanager
 
 import pytest
+from tests.simulation.machine import virtual_machine
 from tests.sinks.fakes import changed, closed, incident, opened
 from tests.sinks.pair.network import OTHER, Network, SimPartner
 from tests.sinks.simulation import NAMES, Chat, parts, simulated
@@ -26,11 +27,11 @@ class Pair(Network):
         super().__init__()
         self.chat, self.tasks = Chat(), {}
 
-    async def start(self, name, *, chat=None, skew=0.0, partner="", **options):
+    async def start(self, name, *, chat=None, skew=0.0, partner="", path=None, **options):
         clock = VirtualClock()
         clock.jump = skew
         receiver = ReceiverQueue(chat or self.chat, **{"pages": True, "summarizes": True} | options)
-        outbox = self.outboxes[name] = Outbox([receiver], clock)
+        outbox = self.outboxes[name] = Outbox([receiver], clock, path)
         outbox.serve(SimPartner(self, partner or OTHER[name]))
         self.tasks[name] = asyncio.create_task(outbox.run())
         await asyncio.sleep(3)
@@ -59,12 +60,13 @@ class Pair(Network):
 
 @asynccontextmanager
 async def paired(a=(), b=(), **both):
-    pair = Pair()
-    await pair.start("a", **dict(a), **both)
-    await pair.start("b", **dict(b), **both)
-    yield pair
-    for name in [*pair.tasks]:
-        await pair.kill(name)
+    with virtual_machine(asyncio.get_running_loop()):
+        pair = Pair()
+        await pair.start("a", **dict(a), **both)
+        await pair.start("b", **dict(b), **both)
+        yield pair
+        for name in [*pair.tasks]:
+            await pair.kill(name)
 
 
 def silence(value="prod", operator="="):
@@ -130,6 +132,44 @@ async def test_an_agent_without_its_data_learns_what_it_has_sent():
         await pair.sees("ab", closed)
 
     assert pair.thread == ["opened a", "closed a"]
+
+
+@pytest.mark.parametrize("partner_returns", [True, False])
+@simulated
+async def test_a_message_from_before_a_restart_waits_for_the_first_contact(
+    partner_returns, tmp_path
+):
+    async with paired(b={"path": tmp_path / "b"}) as pair:
+        await pair.sees("ab", opened, then=0)
+        await pair.kill("b")
+        await asyncio.sleep(60)
+        pair.hidden = {"a"}
+        await pair.start("b", path=tmp_path / "b")
+        if partner_returns:
+            pair.hidden = set()
+        await asyncio.sleep(10)
+
+    assert pair.thread == (["opened a"] if partner_returns else ["opened a", "opened b"])
+
+
+@pytest.mark.parametrize("delay", [0, 0.005, 0.5, 2.5, 4, 20])
+@pytest.mark.parametrize("order", ["ab", "ba"])
+@simulated
+async def test_one_agent_reports_a_gap_however_close_their_starts_are(order, delay, tmp_path):
+    queues = {name: {"path": tmp_path / name} for name in order}
+    for _ in range(2):
+        await asyncio.sleep(100)
+        async with paired(**queues) as pair:
+            uptimes = [pair.outboxes[name].uptime for name in order]
+            uptimes[0].evaluated()
+            await asyncio.sleep(delay)
+            for _ in range(8):
+                for uptime in uptimes:
+                    uptime.evaluated()
+                await asyncio.sleep(1)
+            gaps = [uptime.presence().gap or 0 for uptime in uptimes]
+
+    assert sum(gap >= 100 for gap in gaps) == 1
 
 
 @pytest.mark.parametrize("mistake", [closed, changed])

@@ -72,6 +72,9 @@ class PairGate:
         partner, outgoing = self._partner, self._decoded[chat, entry.seq]
         if partner.is_away:
             return 0.0
+        if partner.status is None and entry.at < partner.started_at:
+            # The partner may have sent it while this agent was down, and may be starting too.
+            return partner.started_at - entry.at + SECOND_WAITS_SECONDS
         if outgoing and partner.is_about_to_send(chat):
             # The partner may be collecting a summary.
             is_critical = outgoing.content.level == LEVELS[Severity.CRITICAL]

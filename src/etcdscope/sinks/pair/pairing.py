@@ -24,6 +24,8 @@ POLL_SECONDS: Final = 2.0
 DISAGREEMENT_SECONDS: Final = 30.0
 # After a reboot, the pod network may come up this much later than the agent.
 FIRST_CONTACT_SECONDS: Final = 60.0
+# Of two agents that begin to observe within this time, the one that sends first reports the gap.
+SAME_START_SECONDS: Final = 3.0
 
 
 class Pairing:
@@ -100,9 +102,18 @@ class Pairing:
         observed_at = max((one.until for one in partner.observed), default=None)
         self._absence.update(observed_at, chain.from_iterable(incidents))
         if partner.status:
-            self._uptime.measure_gap(partner.observed)
+            self._measure_shared_gap()
         elif self._clock.now() - partner.started_at >= FIRST_CONTACT_SECONDS:
             self._uptime.measure_gap(unasked=partner.client.name)
+
+    def _measure_shared_gap(self) -> None:
+        """Leave the gap to a partner that has ended it. An older response may not show that yet."""
+        partner, start = self.partner, self._uptime.observing_since
+        if start is None:
+            return
+        cutoff = start + (SAME_START_SECONDS if partner.goes_first else -SAME_START_SECONDS)
+        if partner.heard_at >= cutoff or partner.is_away:
+            self._uptime.measure_gap(one for one in partner.observed if one.since < cutoff)
 
     def _review_threads(self) -> None:
         idle = [chat for chat in self._chats if not chat.entries]
