@@ -22,6 +22,7 @@ from tests.simulation.message_rules import (
     no_end_comes_during_the_fault,
 )
 from tests.simulation.pages import threads_of
+from tests.simulation.rules import NODE_PAGE_SECONDS
 from tests.simulation.run import Run
 from tests.simulation.scenario import parse
 from tests.simulation.wiring import connected_to
@@ -148,9 +149,13 @@ def draw(seed):
     return [*lines, f"{repaired + 110}s end"], events
 
 
+def _due(fault, wait):
+    return fault.start + wait + NODE_PAGE_SECONDS.get(fault.kind, LATE_SECONDS)
+
+
 def lost_messages(run):
     """Compare the chat with the injected faults, which are all repaired before the end."""
-    faults = Observable(run.truth.faults, lambda fault, wait: fault.start + wait + LATE_SECONDS)
+    faults = Observable(run.truth.faults, _due)
     return [
         *lasting_faults_are_sent_in_time(run, faults),
         *no_end_comes_during_the_fault(run, faults),
