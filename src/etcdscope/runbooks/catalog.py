@@ -6,7 +6,6 @@ from etcdscope.model.plan import (
     AddLearner,
     ClusterState,
     Compact,
-    Defragment,
     Disarm,
     MemberFacts,
     Plan,
@@ -28,7 +27,12 @@ from etcdscope.runbooks.replace import (
 )
 from etcdscope.runbooks.restore import plan_file_restore, plan_restore
 from etcdscope.runbooks.snapshot import plan_all_snapshots, plan_member_snapshot, plan_snapshot
-from etcdscope.runbooks.space import RECENT_REVISIONS, plan_defragmentation, plan_reclaim
+from etcdscope.runbooks.space import (
+    RECENT_REVISIONS,
+    plan_defragmentation,
+    plan_member_defragmentation,
+    plan_reclaim,
+)
 
 _Planners = Mapping[Procedure, Callable[[], Plan]]
 _NO_FREE_PAGES = Plan(notes=("No member has enough free pages for a defragmentation to help.",))
@@ -53,7 +57,7 @@ def plan_of(
         Procedure.SHRINK: lambda: _reclaim(replace(cluster, alarms=cluster.alarms or ())),
         Procedure.COMPACT: lambda: _compaction(cluster),
         Procedure.DEFRAGMENT: lambda: _unless_empty(plan_defragmentation(cluster)),
-        Procedure.DEFRAGMENT_MEMBER: lambda: Plan((Defragment(member=member),)),
+        Procedure.DEFRAGMENT_MEMBER: lambda: plan_member_defragmentation(cluster, member),
         Procedure.DISARM: lambda: with_refusal(Plan((Disarm(),)), cluster),
         Procedure.DISARM_CORRUPT: lambda: Plan((CLEAR_CORRUPT,)),
         Procedure.SAVE_SNAPSHOT: lambda: plan_snapshot(cluster, platform, argument, besides=member),

@@ -57,6 +57,11 @@ def plan_defragmentation(cluster: ClusterState, policy: SpacePolicy = _DEFAULT) 
     return with_refusal(plan, cluster, policy.waived)
 
 
+def plan_member_defragmentation(cluster: ClusterState, member: MemberFacts) -> Plan:
+    """Rewrite the database file of one member, even if it has no free pages."""
+    return with_refusal(_defragment(cluster, [member], sized=False), cluster)
+
+
 def plan_reclaim(cluster: ClusterState, policy: SpacePolicy = _DEFAULT) -> Plan:
     """Compact, defragment and disarm NOSPACE, as far as each is needed.
 
