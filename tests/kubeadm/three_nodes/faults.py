@@ -62,7 +62,9 @@ async def nospace(person: OnCall) -> None:
 
     person.log(await person.plugin("fix --yes 2>&1"))
     await person.at().run("kubectl create configmap written-after-the-fix")
-    await person.expect_message("Resolved: The cluster refuses writes")
+    await person.expect_message("Resolved: The cluster refuses writes.*/fill")
+    # The alarm is sent at once, which may be before the agent has found the writer.
+    person.take_message("Update, critical: .*rewrites /fill")
 
 
 async def node_lost(person: OnCall) -> None:
