@@ -102,11 +102,11 @@ async def two_nodes_lost(person: OnCall) -> None:
 
     person.expect("force-new-cluster" not in recovered, "the forced etcd ran on")
     person.expect(await _servers(survivor) == recovered, "there was a second outage")
-    await person.expect_message("Update, warning: The cluster was forced down to one voter")
     await person.expect_message("Resolved: ")
     # Whether these stages of the recovery last long enough for an update depends on the machine.
     person.take_message("Update, critical: No etcd member answers")
     person.take_message("Update, critical: The cluster was forced down to one voter")
+    person.take_message("Update, warning: The cluster was forced down to one voter")
 
 
 async def _servers(node: Node) -> str:

@@ -19,6 +19,7 @@ from etcdscope.detect.facts.nodes import (
     pods,
     pods_visible,
 )
+from etcdscope.detect.facts.voters import voters
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
@@ -60,7 +61,13 @@ def _may_be_joining(window: Window, member: Member) -> bool:
         return True
     # If it was added before the first poll, only the start of its process shows its age.
     started_at = window.number(member.id, PROCESS_START)
-    return started_at is not None and window.now - NODE_JOIN_SECONDS < started_at < window.began
+    return started_at is not None and window.now - min(started_at, window.began) < NODE_JOIN_SECONDS
+
+
+def _age_is_unknown(window: Window, member: Member) -> bool:
+    """Without a node it has no pod, so a check with only a kubeconfig cannot read its metrics."""
+    just_began = window.now - window.began < NODE_JOIN_SECONDS
+    return just_began and window.number(member.id, PROCESS_START) is None
 
 
 @detector(
@@ -94,7 +101,8 @@ def member_without_node(window: Window, limits: Limits) -> Iterator[Finding]:
     Signal:  a member whose addresses, pod and name match no node, while other members match theirs.
     Source:  Cluster.MemberList compared with nodes and static pods of the Kubernetes API.
     Means:   If the member is down: its node was deleted without `member remove`. If it is up: its
-             kubelet has not registered, or the Node object was deleted.
+             kubelet has not registered, or the Node object was deleted. That is info while the
+             age of the member is unknown.
     Not:     an etcd outside of Kubernetes, where no member matches a node; a member that is being
              removed, which may take two minutes; a learner, or a member of the last five minutes,
              whose node is joining; names that can be matched only through DNS.
@@ -110,16 +118,17 @@ def member_without_node(window: Window, limits: Limits) -> Iterator[Finding]:
             or _may_be_joining(window, placement.member)
         ):
             continue
-        reachable = window.reachable(placement.member.id)
+        is_down = placement.member.id in voters(window).unavailable
         addresses = ", ".join(sorted(peer_hosts)) or "no peer URL"
+        may_be_new = not is_down and _age_is_unknown(window, placement.member)
         yield Finding(
             Subject.member(placement.member.id),
-            Severity.WARNING,
+            Severity.INFO if may_be_new else Severity.WARNING,
             f"{placement.member.label} at {addresses} has no node: "
             + (
-                "etcd runs, but its kubelet is not registered"
-                if reachable
-                else "its node was deleted, but the member still counts for the quorum"
+                "its node was deleted, but the member still counts for the quorum"
+                if is_down
+                else "its kubelet is not registered"
             ),
             (
                 kubernetes_evidence(
@@ -131,7 +140,7 @@ def member_without_node(window: Window, limits: Limits) -> Iterator[Finding]:
             ),
             ruled_out=(_NOT_EXTERNAL_ETCD,),
             confidence=0.9,
-            variant=_MEMBER_RUNS if reachable else "",
+            variant="" if is_down else _MEMBER_RUNS,
         )
 
 
@@ -177,7 +186,7 @@ def node_without_member(window: Window, limits: Limits) -> Iterator[Finding]:
     known_nodes = nodes(window)
     if known_nodes is None or not is_stacked(window):
         return
-    voters = len(window.voters)
+    voter_count = len(window.voters)
     for node in _expected_etcd_nodes(known_nodes):
         if (
             binding_of(window, node.name)
@@ -190,8 +199,8 @@ def node_without_member(window: Window, limits: Limits) -> Iterator[Finding]:
             Severity.WARNING,
             f"Control-plane node {node.name} has no etcd member:"
             f" {len(_expected_etcd_nodes(known_nodes))} nodes,"
-            f" {voters} voters, tolerates"
-            f" {_describe_fault_tolerance(voters, len(_expected_etcd_nodes(known_nodes)))}",
+            f" {voter_count} voters, tolerates"
+            f" {_describe_fault_tolerance(voter_count, len(_expected_etcd_nodes(known_nodes)))}",
             (
                 kubernetes_evidence(
                     KUBE_NODES, ", ".join(node.addresses), "no member has any of its addresses"
