@@ -60,6 +60,7 @@ POLLS = [
     (FROZEN, "m1 metrics", 100.0, 130.0, "missing_member"),
     (FROZEN, "m2 raftvars", 100.0, 100.5, "peer_status"),
     (FROZEN, "m2 raftvars", 102.0, 110.0, "covered_member"),
+    (FROZEN, "m3 ports", 100.0, 200.0, "beside_missing_member"),
     (NAMED, "m1 raftvars", 102.0, 106.0, "missing_member"),
     (NAMED, "m1 status", 102.0, 112.0, "missing_member"),
     (KILLED, "m1 raftvars", 102.0, 106.0, "missing_member"),

@@ -253,6 +253,14 @@ def covered_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> fl
     return _on_grid(schedule, last, _covered(schedule, last))
 
 
+def beside_missing_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+    """So are the peers of a missing member, except by the sources that show the quorum."""
+    shows_quorum = last.source in (*FAST_POLL_SOURCES, SourceName.PROBE) or last.source.auxiliary
+    if shows_quorum or not schedule.missing:
+        return None
+    return _on_grid(schedule, last, _covered(schedule, last))
+
+
 FULL_RULES: Final = (overloaded, already_due, sweep_after_failure, fast_interval, usual_interval)
 SPARING_RULES: Final = (
     ports_in_triage,
@@ -265,6 +273,7 @@ SPARING_RULES: Final = (
     unexplained_problem,
     peer_status,
     covered_member,
+    beside_missing_member,
     usual_interval,
 )
 
