@@ -63,7 +63,8 @@ PAGES = {
     "peer-port-refused-before-the-return": ["member-down"],
     "pod-is-removed": [],
     "pod-is-shut-down": [],
-    "pods-of-a-frozen-leader": ["quorum-margin-zero member-frozen"],
+    # It begins with a node that has been unready for 50 s, for no reason that was recorded.
+    "pods-of-a-frozen-leader": ["node-not-ready", "quorum-margin-zero member-frozen"],
     "pods-of-a-node-without-power": ["member-down"],
     "pods-show-a-member-without-leader": ["member-isolated"],
     "pods-without-a-quorum": ["quorum-lost"],
