@@ -50,6 +50,18 @@ async def test_search_opens_a_result(look: OpenPage) -> None:
     assert look.page.url.endswith("#/catalogue/apply-lag")
 
 
+async def test_the_search_has_the_focus_before_the_next_key_can_arrive(look: OpenPage) -> None:
+    focused = await look.page.evaluate(
+        """async () => {
+          document.body.dispatchEvent(new KeyboardEvent("keydown", { key: "/", bubbles: true }));
+          await Promise.resolve();
+          return document.activeElement.role;
+        }"""
+    )
+
+    assert focused == "combobox"
+
+
 async def test_a_log_that_is_pasted_into_the_search_is_explained(look: OpenPage) -> None:
     log = Path(__file__).parents[1] / "recorded" / "cases" / "20-nospace-k3s-2026.log"
     await look.page.context.grant_permissions(["clipboard-read", "clipboard-write"])

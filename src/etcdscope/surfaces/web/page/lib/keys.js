@@ -1,11 +1,11 @@
 // Keyboard shortcuts.
-import { useEffect } from "./dom.js";
+import { useLayoutEffect } from "./dom.js";
 
 const layers = [];
 
 /** `bindings`: key → function. The newest binding of a key wins. */
 export function useKeys(bindings) {
-  useEffect(() => {
+  useLayoutEffect(() => {
     layers.push(bindings);
     return () => layers.splice(layers.indexOf(bindings), 1);
   });

@@ -1,9 +1,9 @@
 // A native modal dialog: it keeps the focus, and Escape closes it.
-import { html, useEffect, useRef } from "../lib/dom.js";
+import { html, useLayoutEffect, useRef } from "../lib/dom.js";
 
 export function Dialog({ label, kind, onClose, children }) {
   const ref = useRef(null);
-  useEffect(() => {
+  useLayoutEffect(() => {
     const box = ref.current;
     box.showModal();
     return () => box.close();
