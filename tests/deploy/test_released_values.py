@@ -55,10 +55,6 @@ def connect_the_pair(objects):
     policy["egress"].insert(-1, {"to": agents, "ports": ports})
 
 
-def upgraded(values, source):
-    return [one for one in chart(values, source=source).objects if not is_partner_service(one)]
-
-
 @pytest.mark.parametrize("values", VALUES.values(), ids=VALUES)
 @pytest.mark.parametrize("released", RELEASED, ids=lambda path: path.stem)
 def test_objects_are_unchanged(released, values, tmp_path):
@@ -72,13 +68,19 @@ def test_objects_are_unchanged(released, values, tmp_path):
     described = yaml.safe_load((CHART / "Chart.yaml").read_text()) | version
     (today / "Chart.yaml").write_text(yaml.safe_dump(described))
     expected = chart(values, source=released).objects
-    add_http_port_of_talos(expected)
-    move_temporary_files(expected)
-    if values.get("replicas") == 2:
-        connect_the_pair(expected)
+    predates_pairs = version["version"] in ("0.3.0", "0.4.0")
+    if predates_pairs:
+        add_http_port_of_talos(expected)
+        move_temporary_files(expected)
+        if values.get("replicas") == 2:
+            connect_the_pair(expected)
 
-    assert upgraded(values, today) == expected
+    def upgraded():
+        objects = chart(values, source=today).objects
+        return [one for one in objects if not (predates_pairs and is_partner_service(one))]
+
+    assert upgraded() == expected
 
     # `helm upgrade --reuse-values` also keeps the old defaults, and gets none of the new ones.
     (today / "values.yaml").write_bytes(old["values.yaml"])
-    assert upgraded(values, today) == expected
+    assert upgraded() == expected

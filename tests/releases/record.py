@@ -5,6 +5,7 @@ Usage: python -m tests.releases.record NAME
 
 import asyncio
 import json
+import shutil
 import sys
 import tarfile
 import time
@@ -14,7 +15,11 @@ from tempfile import TemporaryDirectory
 import msgspec
 from tests.e2e.agents import Receiver, configured
 from tests.releases.inventory import inventory
+from tests.releases.record_pair import observe_as_pair
 from tests.releases.specimens import specimens
+from tests.releases.test_stored_data import sql
+from tests.store.test_summaries import run_agent
+from tests.store.weeks import DAY
 
 from etcdscope.store.facts import plain
 from etcdscope.store.stored_types import STORED_TYPES
@@ -75,8 +80,15 @@ async def observe(prod, edge, work, **environ):
             await agent.run.end()
 
 
+def summarize(work):
+    """Copy the history of `single`, and age it until only its hourly summaries have values."""
+    aged = shutil.copytree(work / "single", work / "aged")
+    sql(aged, "DELETE FROM flight_fresh")  # a start would add samples from the last readings
+    run_agent(aged, time.time() + 40 * DAY)
+
+
 def pack(work, name):
-    with tarfile.open(RELEASES / f"{name}.tar.xz", "w:xz") as archive:
+    with tarfile.open(RELEASES / f"{name}.tar.xz", "x:xz") as archive:
         for path in sorted(work.rglob("*")):
             if path.is_file() and path.name != "lock":
                 archive.add(path, path.relative_to(work))
@@ -102,6 +114,8 @@ async def main(name):
         await add_pods(prod)
         with TemporaryDirectory() as work:
             await observe(prod, edge, Path(work))
+            await observe_as_pair(prod, Path(work) / "pair")
+            summarize(Path(work))
             describe(Path(work))
             pack(Path(work), name)
 

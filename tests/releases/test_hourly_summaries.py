@@ -1,4 +1,4 @@
-"""The samples that each release wrote become hourly summaries."""
+"""The samples that each release wrote become hourly summaries, and its own summaries are read."""
 
 from contextlib import closing
 
@@ -13,6 +13,7 @@ from etcdscope.store import charts
 from etcdscope.store.database import FILE, open_for_reading, rows
 from etcdscope.surfaces.view.charts import CHARTS
 
+FIRST_FORMAT_WITH_SUMMARIES = 5
 CHARTED = sorted({(signal.name, chart.how) for chart in CHARTS for signal in chart.signals})
 
 
@@ -42,6 +43,9 @@ def test_all_charts_keep_their_values_when_the_samples_expire(release, name, cap
     )
     from_samples = values(directory, last, other)
     assert values(directory, last, hours) == pytest.approx(from_samples)
+    if name == "single" and sql(directory, "PRAGMA user_version") >= FIRST_FORMAT_WITH_SUMMARIES:
+        assert not values(release / "aged", last, other)
+        assert values(release / "aged", last, hours) == pytest.approx(from_samples, rel=1e-3)
     sql(directory, "DELETE FROM flight_fresh")  # a start would add samples from the last readings
 
     run_agent(directory, last + 40 * DAY)

@@ -13,6 +13,7 @@ from etcdscope.model.signal import LOOP_LAG, STORE_FAILING
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
+from etcdscope.model.vitals import VitalSign
 from etcdscope.sinks.outbox import Outbox
 from etcdscope.store.codec import RETIRED_SIGNALS
 from etcdscope.surfaces.web.control import AgentControl, ReloadStatus
@@ -49,7 +50,9 @@ def test_metrics_and_their_labels_remain(release, accept, reader):
     released = parser.text_string_to_metric_families((release / "metrics.txt").read_text())
 
     control = AgentControl(outbox=Outbox([], FakeClock(AT)), reload=ReloadStatus(AT))
-    body, _ = exposition({"prod": replace(state(incident()), window=window)}, accept)
+    shown = state(incident())
+    verdict = replace(shown.verdict, vital_signs=(VitalSign("quorum", "good", "m1 leads"),))
+    body, _ = exposition({"prod": replace(shown, verdict=verdict, window=window)}, accept)
 
     exposed = labels_of(reader.text_string_to_metric_families(control.metrics() + body.decode()))
     assert labels_of(released) - exposed - SUPERSEDED_LABELS == set()
