@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from tests.audit.hardened import HardenedMember, free_address, issue
 from tests.deadline import HANG_S
 
-from etcdscope.audit import host
+from etcdscope.audit import encryption, host
 from etcdscope.audit.advisories import ADVISORIES
 from etcdscope.audit.rules import RULES
 from etcdscope.cli import main
@@ -280,8 +280,32 @@ def test_rewritten_secrets_pass_only_when_their_plaintext_is_gone(member, audit,
         assert saved() == (0, False)
 
 
-def test_a_long_history_is_unknown_and_an_encrypted_snapshot_decides(member, audit, monkeypatch):
-    monkeypatch.setattr(old_values, "MAX_REVISIONS", 1)
+@pytest.mark.parametrize("version", ["3.5", "3.4"])
+def test_a_long_history_is_counted_without_a_watch(member, audit, monkeypatch, version):
+    monkeypatch.setattr(old_values, "MAX_WATCHED_REVISIONS", 1)
+    monkeypatch.setattr(old_values, "_COUNTED_KEYS", 3)
+    monkeypatch.delattr(old_values, "_events")
+    snapshot = member.folder / "snapshot.db"
+    member.without("tls-min-version")
+    with member.running(version=version):
+        for _ in range(2):
+            puts = "".join(f"put {SECRET}{number} {PLAIN}\n" for number in range(10))
+            member.etcdctl("txn", text=f"\n{puts}\n\n")
+        member.etcdctl("compact", "--physical", "3")
+        for number in (0, 4, 9):
+            member.etcdctl("del", f"{SECRET}{number}")
+        for name, value in (("4", ENCRYPTED), ("5", PLAIN), ("5", ENCRYPTED), ("8-new", PLAIN)):
+            member.etcdctl("put", SECRET + name, value)
+        member.etcdctl("snapshot", "save", snapshot)
+        live = audit(*member.access)[1]["secrets"]
+    saved = audit(f"--snapshot={snapshot}")[1]["secrets"]
+
+    assert live["unencrypted_revisions"] == saved["unencrypted_revisions"] == 5
+    assert (live["history_partial"], saved["history_partial"]) == (True, False)
+
+
+def test_a_slow_history_is_unknown_and_an_encrypted_snapshot_decides(member, audit, monkeypatch):
+    monkeypatch.setattr(encryption, "HISTORY_SECONDS", 0)
     snapshot, key = member.folder / "snapshot.db", member.folder / "key.txt"
     with member.running():
         member.etcdctl("put", SECRET, PLAIN)

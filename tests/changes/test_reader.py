@@ -20,9 +20,9 @@ from etcdscope.sources.registry.changes.cluster import HistoryScan
 from etcdscope.sources.registry.changes.times import RevisionTimes
 from etcdscope.sources.registry.deleted_keys import KeyComparison
 from etcdscope.sources.registry.deletion_history import DeletionSearch
+from etcdscope.sources.registry.reader import old_values
 from etcdscope.sources.registry.reader.events import EventScan
 from etcdscope.sources.registry.reader.member import MemberReader
-from etcdscope.sources.registry.reader.old_values import old_values
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = [
@@ -99,8 +99,10 @@ async def test_a_search_follows_a_deletion_that_began_before_its_period(reader):
 @pytest.mark.parametrize(
     ("prefix", "values"), [(PODS, WRITES), (PODS + b"shop/1", WRITES // 5), (STUCK, 1), (b"/x", 0)]
 )
-async def test_every_replaced_value_is_found(reader, prefix, values):
-    assert len([start async for start in old_values(reader, prefix)]) == values
+async def test_every_replaced_value_is_found(reader, prefix, values, monkeypatch):
+    monkeypatch.setattr(old_values, "MAX_WATCHED_REVISIONS", LAST)
+
+    assert len([start async for start in old_values.OldValues(reader).under(prefix, [])]) == values
 
 
 @pytest.mark.parametrize("step", [1, 3, 9])

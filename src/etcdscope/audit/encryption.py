@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -11,12 +11,13 @@ from etcdscope.audit.report import Assessment, AuditCheck, SecretCount, check_of
 from etcdscope.etcd import mvcc
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.errors import EtcdError
+from etcdscope.etcd.mvcc import KeyMetadata
 from etcdscope.inputs.age import Identities
 from etcdscope.model.records import replace
 from etcdscope.model.values.kubernetes import StaticPod
 from etcdscope.sources.registry.offline import stored_key
 from etcdscope.sources.registry.reader.member import MemberReader
-from etcdscope.sources.registry.reader.old_values import old_values
+from etcdscope.sources.registry.reader.old_values import OldValues
 
 # The API server's --etcd-prefix: of Kubernetes, of OpenShift.
 PREFIXES: Final = ("/registry", "/kubernetes.io")
@@ -34,27 +35,30 @@ async def count_live(
     reader: MemberReader, prefixes: Sequence[str], progress: Progress
 ) -> SecretCount | None:
     """Count on one member; None if it stores nothing under the prefixes. Errors: EtcdError."""
-    providers, used = Counter[str](), list[bytes]()
+    providers, used = Counter[str](), dict[bytes, list[KeyMetadata]]()
     for prefix in prefixes:
         root, secrets = _under(prefix), _under(prefix, "secrets/")
         await reader.current_revision(secrets)  # a follower that lags would miss the latest ones
-        found = await _count_range(reader, secrets, progress)
+        found, keys = await _count_range(reader, secrets, progress)
         if found or await reader.count(root, mvcc.prefix_end(root)):
-            used.append(secrets)
+            used[secrets] = keys
             providers += found
     if not used:
         return None
-    old, history_error = await _count_history(reader, used)
-    return replace(_count(providers, old), history_error=history_error)
+    history = OldValues(reader)
+    old, error = await _count_history(history, used)
+    return replace(_count(providers, old), history_error=error, history_partial=history.partial)
 
 
-async def _count_history(reader: MemberReader, prefixes: Sequence[bytes]) -> tuple[int, str]:
+async def _count_history(
+    history: OldValues, keys_by_prefix: Mapping[bytes, Sequence[KeyMetadata]]
+) -> tuple[int, str]:
     """Return the number of unencrypted old revisions, and why there may be more."""
     old = 0
     try:
         async with asyncio.timeout(HISTORY_SECONDS):
-            for prefix in prefixes:
-                async for start in old_values(reader, prefix):
+            for prefix, keys in keys_by_prefix.items():
+                async for start in history.under(prefix, keys):
                     old += _provider(start) == _PLAIN
     except EtcdError as error:
         return old, str(error).rstrip(".")
@@ -63,12 +67,16 @@ async def _count_history(reader: MemberReader, prefixes: Sequence[bytes]) -> tup
     return old, ""
 
 
-async def _count_range(reader: MemberReader, start: bytes, progress: Progress) -> Counter[str]:
-    providers = Counter[str]()
+async def _count_range(
+    reader: MemberReader, start: bytes, progress: Progress
+) -> tuple[Counter[str], list[KeyMetadata]]:
+    providers, keys = Counter[str](), list[KeyMetadata]()
     async for page in reader.pages(start, mvcc.prefix_end(start)):
         progress(providers.total() + page.size, providers.total() + page.total)
-        providers.update(_provider(key.start) for key in page.keys)
-    return providers
+        for key in page.keys:
+            providers[_provider(key.start)] += 1
+            keys.append(key._replace(start=b""))
+    return providers, keys
 
 
 def count_file(
@@ -151,6 +159,11 @@ def assess_flags(apiservers: Sequence[StaticPod], unread: str) -> Assessment:
 
 def not_searched(count: SecretCount) -> str:
     """Return where plaintext may remain although the check passes."""
+    if count.history_partial:
+        return (
+            "Free pages may still hold old Secrets, and the history is too long to search for those"
+            " that were both written and deleted in it; only --snapshot finds them."
+        )
     if not count.free_pages_searched:
         return "Free pages may still hold old Secrets; only --snapshot searches them."
     return "In free pages, the rest of a Secret whose key was overwritten cannot be recognized."

@@ -38,6 +38,8 @@ class SecretCount(Struct, frozen=True, kw_only=True):
     ``unencrypted_revisions``: of overwritten or deleted Secrets, unless ``history_error`` says why
     they were not counted. ``unencrypted_in_free_pages``: compacted revisions that are still in the
     file; they are searched only in a snapshot.
+    ``history_partial``: the history was too long to watch, so Secrets that were both written and
+    deleted since the last compaction are not counted.
     ``complete``: false if some of the data could not be read.
     """
 
@@ -49,6 +51,7 @@ class SecretCount(Struct, frozen=True, kw_only=True):
     history_error: str = ""
     unencrypted_in_free_pages: int = 0
     free_pages_searched: bool = False
+    history_partial: bool = False
 
 
 class AuditReport(Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -46,8 +46,6 @@ class EventScan(Generic[_T]):
     """Reads the events of all keys after one revision and up to another.
 
     ``convert``: reduces an event to what is kept, since batches arrive in any order.
-    ``prefix``: only these keys. One of them must have an event after ``last``, so that every
-        watch gets a response. ``stride``: the revisions in which they are expected to fill a batch.
     """
 
     def __init__(
@@ -57,16 +55,12 @@ class EventScan(Generic[_T]):
         last: int,
         convert: Callable[[Message], _T],
         progress: Progress = no_progress,
-        *,
-        prefix: bytes = b"",
-        stride: int = BATCH_REVISIONS,
     ) -> None:
-        self._prefix = prefix
         self._cancel_after_seconds = _SCAN_BEGUN_SECONDS
         self._reader, self._convert, self._progress = reader, convert, progress
         self._total, self._done = last - after, 0
         # Both have the revision before a batch as their key. The first has its last revision.
-        self._missing = _spans(after, last, stride)
+        self._missing = _spans(after, last)
         self._batches: dict[int, list[_T]] = {}
 
     async def read(self) -> list[_T]:
@@ -82,12 +76,7 @@ class EventScan(Generic[_T]):
                     self._cancel_after_seconds = _IDLE_SECONDS
                     after = max(self._missing)
                     events, reached = await next_batch(
-                        self._reader,
-                        after,
-                        self._missing[after],
-                        self._convert,
-                        prefix=self._prefix,
-                        fragment=fragment,
+                        self._reader, after, self._missing[after], self._convert, fragment=fragment
                     )
                     self._keep(after, reached, events)
             except EtcdError as error:
@@ -98,9 +87,7 @@ class EventScan(Generic[_T]):
 
     async def _read_together(self, starts: Sequence[int]) -> None:
         pace, ids = self._reader.pace, range(1, len(starts) + 1)
-        requests = [
-            _request(self._prefix, after, watch_id=n) for n, after in zip(ids, starts, strict=True)
-        ]
+        requests = [_request(b"", after, watch_id=n) for n, after in zip(ids, starts, strict=True)]
         sent_at = await pace.wait()
         # Opening the stream takes a round trip, during which a real watch might start a scan.
         async with _watching(self._reader, _NO_EVENTS, lagging=len(ids)) as stream:
@@ -131,7 +118,7 @@ class EventScan(Generic[_T]):
 
     def _keep(self, after: int, reached: int, events: list[_T]) -> None:
         last = self._missing.pop(after)
-        self._missing |= _spans(reached, last, max(reached - after, BATCH_REVISIONS))
+        self._missing |= _spans(reached, last)
         self._batches[after] = events
         self._done += min(reached, last) - after
         self._progress(self._done, self._total)
@@ -191,8 +178,9 @@ def watch_error(response: Message | None) -> EtcdError:
     return EtcdError(Failure.REJECTED, reason or "the watch ended early; try again.")
 
 
-def _spans(after: int, last: int, stride: int) -> dict[int, int]:
-    return {start: min(start + stride, last) for start in range(after, last, stride)}
+def _spans(after: int, last: int) -> dict[int, int]:
+    starts = range(after, last, BATCH_REVISIONS)
+    return {start: min(start + BATCH_REVISIONS, last) for start in starts}
 
 
 def _request(prefix: bytes, after: int, **options: object) -> dict[str, object]:

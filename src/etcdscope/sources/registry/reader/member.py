@@ -24,7 +24,7 @@ NAMES_PAGE_KEYS: Final = 500
 _SHRINK_FACTOR: Final = 4  # after a response that was too large
 # Keys are read one by one if their range has this many times as many.
 _SCATTERED_FACTOR: Final = 4
-_PARALLEL_KEYS: Final = 16
+PARALLEL_KEYS: Final = 16
 _MAX_SINGLE_KEYS: Final = 1_024  # before a range is tried again
 
 _T = TypeVar("_T")
@@ -148,8 +148,8 @@ class MemberReader:
 
         Neighbours are read as one range, and scattered keys one by one.
         """
-        index, limit, singles = 0, _PARALLEL_KEYS, _PARALLEL_KEYS
-        while len(keys) - index > _PARALLEL_KEYS:
+        index, limit, singles = 0, PARALLEL_KEYS, PARALLEL_KEYS
+        while len(keys) - index > PARALLEL_KEYS:
             wanted = keys[index : index + limit]
             span = {"key": wanted[0], "range_end": wanted[-1] + b"\0", "keys_only": keys_only}
             try:
@@ -163,7 +163,7 @@ class MemberReader:
                     yield pair
             index += bisect_right(wanted, pairs[-1].key) if page.more else len(wanted)
             if page.count > _SCATTERED_FACTOR * len(wanted):
-                limit, singles = _PARALLEL_KEYS, min(2 * singles, _MAX_SINGLE_KEYS)
+                limit, singles = PARALLEL_KEYS, min(2 * singles, _MAX_SINGLE_KEYS)
                 scattered = keys[index : index + singles]
                 async for pair in self._one_by_one(scattered, revision, keys_only=keys_only):
                     yield pair
@@ -178,11 +178,11 @@ class MemberReader:
     async def _one_by_one(
         self, keys: Sequence[bytes], revision: int, *, keys_only: bool
     ) -> AsyncIterator[Message]:
-        for start in range(0, len(keys), _PARALLEL_KEYS):
+        for start in range(0, len(keys), PARALLEL_KEYS):
             sent_at = await self.pace.wait()
             responses = await concurrently(
                 self._unpaced_range(revision, key=key, keys_only=keys_only)
-                for key in keys[start : start + _PARALLEL_KEYS]
+                for key in keys[start : start + PARALLEL_KEYS]
             )
             self.pace.record(sent_at, sum(response.ByteSize() for response in responses))
             for response in responses:
