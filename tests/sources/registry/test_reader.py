@@ -6,7 +6,7 @@ import pytest
 from tests.sources.registry.fakes import Etcd, Time
 
 from etcdscope.etcd.mvcc import KeyMetadata
-from etcdscope.sources.registry.reader import cursor
+from etcdscope.sources.registry.reader import cursor, resources
 from etcdscope.sources.registry.reader.member import MemberReader
 from etcdscope.sources.registry.reader.pace import PAUSE_FACTOR, Pace, ReadLimits
 
@@ -37,6 +37,17 @@ async def test_etcd_walks_each_key_of_its_index_only_a_few_times(kind):
     assert await read_all(etcd) == etcd.names
     assert etcd.walked < 10 * keys  # with a fixed end, it would be 87 times
     assert len(etcd.asked) < 2 * etcd.sent_bytes / ReadLimits().page_bytes
+
+
+async def test_all_keys_are_counted_without_one_walk_over_all_of_them(monkeypatch):
+    monkeypatch.setattr(resources, "LONG_WALK_KEYS", 10)
+    kinds = (b"events", b"pods", b"secrets")
+    names = [b"/registry/%s/a/%d" % (kind, n) for kind in kinds for n in range(20)]
+    ranges = await resources.resource_ranges(MemberReader(etcd_with(names), Time()), 0)
+    later = etcd_with([*names, b"!first", b"/registry/jobs/a/new", b"last"])
+
+    assert await resources.count_all(MemberReader(later, Time()), ranges, 0) == 63
+    assert len(later.asked) == len(kinds) + 1
 
 
 async def test_no_guess_of_a_range_end_skips_or_repeats_a_key(monkeypatch):

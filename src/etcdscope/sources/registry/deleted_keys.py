@@ -17,7 +17,9 @@ from etcdscope.sources.registry.reader.cursor import ZERO_KEY
 from etcdscope.sources.registry.reader.member import MemberReader, concurrently
 from etcdscope.sources.registry.reader.resources import (
     DISCOVERY_CONCURRENCY,
+    LONG_WALK_KEYS,
     KeyRange,
+    count_all,
     resource_ranges,
 )
 
@@ -78,11 +80,12 @@ class KeyComparison:
 
     async def since(self, revision: int, *, exact: bool = False) -> KeyDeletion:
         """Unless ``exact``, compare with a later revision if one request deleted the keys."""
-        current = await self._reader.page(ZERO_KEY, ZERO_KEY, count_only=True)
+        current = await self._reader.page(ZERO_KEY, b"\0\0", count_only=True)
         self._old_revision, self._new_revision = revision, current.revision
         losses = await self._losses()
+        keys_now = await count_all(self._reader, losses, self._new_revision)
         if losses and not exact:
-            self._old_revision = await self._recovery_revision(losses, current.total)
+            self._old_revision = await self._recovery_revision(losses, keys_now)
             if self._old_revision != revision and self._elapsed() < _LAST_COUNT_SECONDS:
                 losses = await self._losses()
         await self._compare(losses)
@@ -97,7 +100,7 @@ class KeyComparison:
             revision=self._old_revision,
             lost=prefixes.total(),
             keys_before=sum(key_range.keys for key_range in losses),
-            keys_after=current.total,
+            keys_after=keys_now,
             groups=_largest(_counts_by_name(prefixes)),
             namespaces=_largest(self._namespaces),
             prefix=key_text(common[: common.rfind(b"/", 0, _MAX_NAME_LENGTH) + 1]),
@@ -120,12 +123,14 @@ class KeyComparison:
                 one.begin, one.end, self._new_revision
             )
 
-        for start in range(0, len(ranges), DISCOVERY_CONCURRENCY):
+        while ranges:
             is_late = self._elapsed() > _LAST_COUNT_SECONDS
-            if is_late and losses.total() > sum(one.keys for one in ranges[start:]):
+            if is_late and losses.total() > sum(one.keys for one in ranges):
                 self._estimated = True
                 break
-            await concurrently(map(count, ranges[start : start + DISCOVERY_CONCURRENCY]))
+            together = 1 if ranges[0].keys > LONG_WALK_KEYS else DISCOVERY_CONCURRENCY
+            await concurrently(map(count, ranges[:together]))
+            del ranges[:together]
         return dict(losses.most_common())
 
     async def _recovery_revision(self, losses: dict[KeyRange, int], keys_now: int) -> int:
@@ -143,7 +148,7 @@ class KeyComparison:
             else:
                 high = middle
         keys = sum(key_range.keys for key_range in losses)
-        lost_before = keys - await self._reader.count(ZERO_KEY, ZERO_KEY, low)
+        lost_before = keys - await count_all(self._reader, losses, low)
         single_request = lost_before <= min(_UNRELATED_KEYS, _UNRELATED_RATIO * (keys - keys_now))
         return low if single_request else self._old_revision
 

@@ -1,7 +1,7 @@
 """Finds the key range of each resource, such as /registry/pods/, and counts it in etcd's index."""
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
@@ -24,6 +24,7 @@ from etcdscope.sources.registry.reader.member import FIRST_PAGE_KEYS, MemberRead
 # top-level prefixes.
 MAX_KUBERNETES_RANGES, MAX_OTHER_RANGES = 2_000, 20
 DISCOVERY_CONCURRENCY = 4  # parallel requests while listing resources
+LONG_WALK_KEYS = 10_000  # writes wait for milliseconds while etcd counts this many
 _OVERFLOW_LOCATION = KeyLocation(OTHER.encode(), OTHER, "", shared=False)
 
 
@@ -50,6 +51,13 @@ async def resource_ranges(
 
     await concurrently(worker() for _ in range(DISCOVERY_CONCURRENCY))
     return sorted(ranges, key=lambda key_range: key_range.begin)
+
+
+async def count_all(reader: MemberReader, ranges: Iterable[KeyRange], revision: int) -> int:
+    """Count all keys, and let writes pass after each large range. Errors: EtcdError."""
+    ends = {one.end for one in ranges if one.keys > LONG_WALK_KEYS}
+    spans = pairwise([*sorted({ZERO_KEY, *ends}), ZERO_KEY])
+    return sum([await reader.count(begin, end, revision) for begin, end in spans])
 
 
 async def _partitions(reader: MemberReader, revision: int) -> list[tuple[bytes, bytes]]:
