@@ -144,6 +144,79 @@ def test_an_hour_of_log_shows_whether_a_fault_goes_on(fault, minutes, over):
     assert (page.over, page.confidence) == (over, "likely" if over else "certain")
 
 
+def ten_minutes_of_etcd(events):
+    """Return a log with a line every five seconds. ``events`` replaces lines by their second."""
+    lines = (
+        {"level": "info", "ts": f"2026-01-02T03:{second // 60:02}:{second % 60:02}.000Z"}
+        | {
+            "caller": "etcdserver/server.go:1",
+            "msg": "storing new hash",
+        }
+        | events.get(second, {})
+        | {"local-member-id": "a1" * 8}
+        for second in range(0, 600, 5)
+    )
+    return "\n".join(json.dumps(line, separators=(",", ":")) for line in lines)
+
+
+@pytest.mark.parametrize(
+    ("event", "seconds", "doubted"),
+    [
+        pytest.param({"msg": "failed hash kv request"}, [5], True, id="before it serves"),
+        pytest.param({"msg": "failed hash kv request"}, [5, 500], False, id="recurs"),
+        pytest.param({"msg": "slow fdatasync", "took": "1.2s"}, [30], True, id="early"),
+        pytest.param({"msg": "slow fdatasync", "took": "1.2s"}, [300], False, id="later"),
+        pytest.param({"msg": "alarm raised", "alarm": "NOSPACE"}, [30], False, id="alarm"),
+    ],
+)
+def test_what_only_the_start_of_etcd_shows_is_only_possible(event, seconds, doubted):
+    start = {
+        0: {"msg": "starting an etcd server"},
+        10: {"msg": "published local member to cluster through raft"},
+    }
+
+    page = answer(ten_minutes_of_etcd(start | dict.fromkeys(seconds, {"level": "warn"} | event)))
+
+    assert (page.confidence == "possible", "only the start" in page.says) == (doubted, doubted)
+
+
+@pytest.mark.parametrize(
+    ("first", "last", "confidence"),
+    [
+        pytest.param("Version: v1.34.0", SERVING, "possible", id="serves"),
+        pytest.param("Version: v1.34.0", REFUSED, "likely", id="still fails"),
+        pytest.param("Adding a group", SERVING, "likely", id="no start"),
+        pytest.param(
+            "Adding a group", "Done! kubectl is now configured", "possible", id="installs"
+        ),
+    ],
+)
+def test_an_api_server_may_start_before_its_etcd(first, last, confidence):
+    prefix = "I0102 03:04:00.000000       1 server.go:1] "
+    lines = [prefix + first, *[prefix + "Adding a group"] * 40, REFUSED, last]
+
+    assert answer("\n".join(lines)).confidence == confidence
+
+
+@pytest.mark.parametrize(
+    ("took", "every", "confidence"),
+    [("600ms", 15, "possible"), ("600ms", 5, "likely"), ("2s", 15, "likely")],
+)
+def test_delays_are_a_likely_fault_if_they_are_long_or_frequent(took, every, confidence):
+    slow = {
+        "level": "warn",
+        "msg": "apply request took too long",
+        "took": took,
+        "expected-duration": "100ms",
+        "prefix": "read-only range",
+        "response": "size:9",
+    }
+
+    page = answer(ten_minutes_of_etcd(dict.fromkeys(range(0, 600, every), slow)))
+
+    assert (page.name, page.confidence) == ("small-requests-slow", confidence)
+
+
 @pytest.mark.parametrize(
     ("text", "name"),
     [

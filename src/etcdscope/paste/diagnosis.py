@@ -217,7 +217,7 @@ def _adapt_to_input(
         diagnosis = _apply_reason(diagnosis, reason)
     else:
         check = None if diagnosis.harmless else _find_cross_check(main, paste, outputs)
-        if main.rank != RESOLVED_RANK and (doubt := doubt_about(main, paste)):
+        if doubt := doubt_about(main, paste):
             diagnosis = _apply_doubt(diagnosis, doubt, paste)
         if check:
             diagnosis = _apply_cross_check(diagnosis, check)
@@ -247,7 +247,8 @@ def _apply_doubt(diagnosis: Diagnosis, doubt: Doubt, paste: PastedText) -> Diagn
             harmless=False,
             is_tailored=True,
         )
-    says = diagnosis.says if diagnosis.harmless else f"{diagnosis.says} {doubt.sentence}"
+    never_mattered = diagnosis.harmless and not diagnosis.over
+    says = diagnosis.says if never_mattered else f"{diagnosis.says} {doubt.sentence}"
     return replace(diagnosis, says=says)
 
 

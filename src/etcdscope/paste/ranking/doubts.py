@@ -12,7 +12,8 @@ from etcdscope.etcd.logs.messages import recognise
 from etcdscope.model.text.regex import regex
 from etcdscope.model.values.logs import UNKNOWN
 from etcdscope.paste.ranking.candidates import OTHER_PROGRAM_FAILS
-from etcdscope.paste.ranking.ranks import ACTIONABLE_RANK, FREQUENT_LINES, RankedProblem
+from etcdscope.paste.ranking.ranks import ACTIONABLE_RANK, RESOLVED_RANK, RankedProblem
+from etcdscope.paste.ranking.successes import belongs_to_start
 from etcdscope.paste.reading.evidence import PastedText, SeenLine
 from etcdscope.paste.reading.unrelated_lines import (
     foreign_program,
@@ -34,6 +35,9 @@ _NO_CONNECTION: Final = regex(r"(?i)timed out|connection ?(?:refused|reset|error
 _WORD: Final = regex(r"(?<![^\s\"'=])[a-z]{2,}+(?![^\s\"',.:;]|[.:]\S)")  # no address, path or key
 # Fewer words only name the operation, as in "failed to list keys".
 _MIN_UNKNOWN_WORDS: Final = 6
+# One stall delays every request in flight, and etcd logs up to three lines for each.
+_LINES_OF_ONE_STALL: Final = 50
+_USUAL_DELAYS_PER_MINUTE: Final = 5
 
 
 class Doubt(NamedTuple):
@@ -45,7 +49,10 @@ class Doubt(NamedTuple):
 
 def doubt_about(problem: RankedProblem, paste: PastedText) -> Doubt | None:
     """Return why the problem is only a possible cause, or None if its lines support it."""
-    if not problem.lines:
+    is_resolved = problem.rank == RESOLVED_RANK
+    if (is_resolved or problem.rank >= ACTIONABLE_RANK) and belongs_to_start(problem, paste):
+        return Doubt("But only the start has these lines, and healthy starts can have them too.")
+    if is_resolved or not problem.lines:
         return None
     if fact := _contrary_fact(problem, paste):
         return Doubt(fact)
@@ -70,7 +77,8 @@ def _doubt_in_whole_log(problem: RankedProblem, paste: PastedText) -> Doubt | No
 def _is_brief_delay(problem: RankedProblem, paste: PastedText) -> bool:
     worst = problem.resolve_entry()[1].get("took", "")
     minutes = max(map(paste.age, problem.lines)) / 60
-    return worst.endswith(" ms") and problem.count_lines(paste) < max(FREQUENT_LINES, minutes)
+    usual = max(_LINES_OF_ONE_STALL, _USUAL_DELAYS_PER_MINUTE * minutes)
+    return worst.endswith(" ms") and problem.count_lines(paste) < usual
 
 
 def _doubt_about_ending(problem: RankedProblem) -> Doubt | None:

@@ -10,7 +10,12 @@ from typing import Final, NamedTuple
 
 from etcdscope.model.text.regex import regex
 from etcdscope.model.values.logs import FATAL_LEVELS
-from etcdscope.paste.ranking.ranks import ACTIONABLE_RANK, PERSISTENT_RANK, RankedProblem
+from etcdscope.paste.ranking.ranks import (
+    ACTIONABLE_RANK,
+    PERSISTENT_RANK,
+    RESOLVED_RANK,
+    RankedProblem,
+)
 from etcdscope.paste.reading.chronology import parse_timestamp, time_without_year, timestamp_format
 from etcdscope.paste.reading.evidence import PastedText, SeenLine
 from etcdscope.paste.reading.unrelated_lines import is_whole_log, journal_tag, writer_of
@@ -32,8 +37,15 @@ class _Success(NamedTuple):
         return [] if found and self.unless and paste.count_lines(self.unless) else found
 
 
+class _Span(NamedTuple):
+    """The seconds until a problem's last line, and from there to the end of the log."""
+
+    lasted: float
+    quiet: float
+
+
 _TO_APISERVER: Final = regex(r":(?:[68]?443|7445)\b")
-_SUCCESSES: Final = {
+_INSTALLERS: Final = {
     "kubeadm": _Success(
         regex(
             r"has initialized successfully!|^This node has joined the cluster"
@@ -47,6 +59,9 @@ _SUCCESSES: Final = {
     "Helm": _Success(regex(r"^STATUS: deployed"), unless=regex(r"CrashLoopBackOff|\b[Ee]rror\b")),
     "RKE": _Success(regex(r"Finished building Kubernetes cluster successfully")),
     "OpenShift's installer": _Success(regex(r"Install complete!")),
+}
+_SUCCESSES: Final = {
+    **_INSTALLERS,
     "k3s and RKE2": _Success(
         regex(r"^(?:k3s|rke2) is up and running"), regex(r":644[34]\b|^Waiting for ")
     ),
@@ -78,8 +93,16 @@ _SUCCESSES: Final = {
 }
 # Clients retry, and the kubelet restarts a container, at least every five minutes.
 _MIN_QUIET_SECONDS: Final = 900.0
+# What etcd, k3s, Kubernetes, Talos and Linux log only as they start.
+_STARTS: Final = regex(
+    r"^(?:starting an etcd server|etcd Version: |Starting (?:k3s|rke2) v|Version: v1\.|FLAG: --"
+    r'|"?Kubelet version|Generated self-signed cert)|\bcontroller starting|\bLinux version \d'
+)
+_MAX_START_SECONDS: Final = 180.0
+_MIN_SETTLED_SECONDS: Final = 120.0  # gRPC's longest pause between two attempts
 _ERROR: Final = regex(r"(?i)\b(?:error|fatal|panic|failed(?!=0)|refused|unable)\b")
 _KLOG_TIME: Final = regex(r"[IWEF](\d\d)(\d\d) (\d\d:\d\d:\d\d)")
+_TALOS_KERNEL_TIME: Final = regex(r"(?:\S++ )?\s*+\w++: ++\w++: \[\d{4}-(\d\d)-(\d\d)T([\d:]{8})")
 _KLOG_JSON_TIME: Final = regex(r'\{"ts":(\d{10})')
 
 
@@ -120,13 +143,48 @@ def quiet_seconds(problem: RankedProblem, paste: PastedText) -> float:
     if not (problem.lines and is_whole_log(paste) and _is_logged_each_time(problem)):
         return 0.0
     first = min(problem.lines, key=lambda line: line.number)
+    if not (span := _span_from(first, problem, paste)):
+        return 0.0
+    return span.quiet if span.quiet >= max(_MIN_QUIET_SECONDS, span.lasted) else 0.0
+
+
+def belongs_to_start(problem: RankedProblem, paste: PastedText) -> bool:
+    """Return whether a whole log has the problem only while its program starts or installs."""
+    if not (problem.lines and is_whole_log(paste)) or any(map(_is_fatal, problem.lines)):
+        return False
+    entry = problem.entry
+    is_serious = max(problem.rank, problem.former_rank) >= PERSISTENT_RANK
+    is_retried = entry.common and not any(writer_of(line) == "etcd" for line in problem.lines)
+    if (is_serious and not is_retried) or (isinstance(entry, SituationEntry) and entry.risk):
+        return False
+    is_resolved = problem.rank == RESOLVED_RANK
+    if is_resolved and _installed_later(problem, paste):
+        return True
+    first = min(line.number for line in problem.lines)
+    starts = [one for one in paste.lines if one.number < first and _STARTS.search(one.full_text)]
+    span = _span_from(starts[-1], problem, paste) if starts else None
+    if not (span and 0 <= span.lasted <= _MAX_START_SECONDS):
+        return False
+    would_recur = is_retried or _is_logged_each_time(problem)
+    return is_resolved or (would_recur and span.quiet >= _MIN_SETTLED_SECONDS)
+
+
+def _installed_later(problem: RankedProblem, paste: PastedText) -> bool:
+    return any(
+        paste.follows(later, problem.lines)
+        for success in _INSTALLERS.values()
+        for later in success.lines_in(paste)
+    )
+
+
+def _span_from(first: SeenLine, problem: RankedProblem, paste: PastedText) -> _Span | None:
+    """Return None if the timestamps are missing or cannot be compared."""
     began = _time(first.raw)
     ended = _time(paste.last_text(max(problem.lines, key=paste.last_number)))
     now = next(filter(None, (_time(line.raw) for line in reversed(paste.lines))), None)
     if not (began and ended and now) or len(set(map(timestamp_format, (began, ended, now)))) > 1:
-        return 0.0
-    quiet = (now - ended).total_seconds()
-    return quiet if quiet >= max(_MIN_QUIET_SECONDS, (ended - began).total_seconds()) else 0.0
+        return None
+    return _Span((ended - began).total_seconds(), (now - ended).total_seconds())
 
 
 def _outlives_its_lines(problem: RankedProblem) -> bool:
@@ -153,9 +211,9 @@ def _is_fatal(line: SeenLine) -> bool:
 
 
 def _time(line: str) -> datetime | None:
-    """Also read the timestamps of Kubernetes, which have no year or count from 1970."""
+    """Also read the timestamps of Kubernetes and of `talosctl dmesg`."""
     if unix := _KLOG_JSON_TIME.match(line):
         return datetime.fromtimestamp(int(unix[1]), UTC)
-    if klog := _KLOG_TIME.match(line):
-        return time_without_year(int(klog[1]), klog[2], klog[3])
+    if stamp := _KLOG_TIME.match(line) or _TALOS_KERNEL_TIME.match(line):
+        return time_without_year(int(stamp[1]), stamp[2], stamp[3])
     return parse_timestamp(line.encode())
