@@ -217,6 +217,19 @@ def test_delays_are_a_likely_fault_if_they_are_long_or_frequent(took, every, con
     assert (page.name, page.confidence) == ("small-requests-slow", confidence)
 
 
+def test_a_brief_delay_stays_only_possible_after_a_restart():
+    slow = {"level": "warn", "msg": "apply request took too long", "took": "600ms"}
+    events = {
+        100: slow | {"prefix": "read-only range", "response": "size:9"},
+        300: {"msg": "starting an etcd server"},
+        305: {"msg": "published local member to cluster through raft"},
+    }
+
+    page = answer(ten_minutes_of_etcd(events))
+
+    assert (page.name, page.over, page.confidence) == ("small-requests-slow", True, "possible")
+
+
 @pytest.mark.parametrize(
     ("text", "name"),
     [

@@ -52,8 +52,10 @@ def doubt_about(problem: RankedProblem, paste: PastedText) -> Doubt | None:
     is_resolved = problem.rank == RESOLVED_RANK
     if (is_resolved or problem.rank >= ACTIONABLE_RANK) and belongs_to_start(problem, paste):
         return Doubt("But only the start has these lines, and healthy starts can have them too.")
-    if is_resolved or not problem.lines:
+    if not problem.lines:
         return None
+    if is_resolved:
+        return _doubt_about_delay(problem, paste) if is_whole_log(paste) else None
     if fact := _contrary_fact(problem, paste):
         return Doubt(fact)
     if isinstance(problem.entry, MessageEntry) and all(map(foreign_program, problem.lines)):
@@ -69,16 +71,16 @@ def _doubt_in_whole_log(problem: RankedProblem, paste: PastedText) -> Doubt | No
         return None
     if all(map(is_about_other_work, problem.lines)):
         return Doubt("These lines do not mention etcd, and healthy systems log some of them too.")
-    if _is_brief_delay(problem, paste):
-        return Doubt("But these delays are few and below a second, as in many healthy clusters.")
-    return None
+    return _doubt_about_delay(problem, paste)
 
 
-def _is_brief_delay(problem: RankedProblem, paste: PastedText) -> bool:
+def _doubt_about_delay(problem: RankedProblem, paste: PastedText) -> Doubt | None:
     worst = problem.resolve_entry()[1].get("took", "")
     minutes = max(map(paste.age, problem.lines)) / 60
     usual = max(_LINES_OF_ONE_STALL, _USUAL_DELAYS_PER_MINUTE * minutes)
-    return worst.endswith(" ms") and problem.count_lines(paste) < usual
+    if worst.endswith(" ms") and problem.count_lines(paste) < usual:
+        return Doubt("But these delays are few and below a second, as in many healthy clusters.")
+    return None
 
 
 def _doubt_about_ending(problem: RankedProblem) -> Doubt | None:
