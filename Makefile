@@ -28,6 +28,8 @@ SYSTEM_LANES := -n 3 --dist loadfile --no-loadscope-reorder
 SEEDS ?=
 # Where `make install` puts the commands.
 PREFIX ?= /usr/local
+# The links need an absolute path, and zsh does not expand the tilde in PREFIX=~/.local.
+override PREFIX := $(abspath $(patsubst ~/%,$(HOME)/%,$(PREFIX)/))
 # Arguments of the `bench-` targets; see docs/benchmarks.md.
 BENCH ?=
 # How long `make soak` lasts.

@@ -1,5 +1,6 @@
 """`make uninstall` removes what `make install` has created, and nothing else."""
 
+import os
 import subprocess
 from pathlib import Path
 
@@ -27,6 +28,13 @@ def test_a_command_of_another_installer_stays(tmp_path):
 
     assert not home.exists()
     assert [path.name for path in commands.iterdir()] == ["etcdscope"]
+
+
+def test_the_prefix_becomes_absolute(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+
+    for prefix in ("~/tools", os.path.relpath(tmp_path / "tools", ROOT.resolve())):
+        assert f"into {tmp_path}/tools." in uninstall(prefix).stderr
 
 
 def test_a_directory_that_make_did_not_create_stays(tmp_path):
