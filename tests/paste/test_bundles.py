@@ -138,6 +138,48 @@ def test_the_folder_of_a_pod_has_rotated_logs(run):
     assert run("explain", "kube-system_etcd-cp-1_f7/etcd")["says"].startswith("In cp-1: ")
 
 
+@pytest.mark.parametrize(
+    ("path", "member"),
+    [
+        ("m2.err", "m2"),
+        ("m2.LOG", "m2"),
+        ("m2.json", "m2"),
+        ("etcd-m2", "etcd-m2"),
+        ("m2/var/log/etcd/etcd.log", "m2"),
+    ],
+)
+def test_a_quiet_log_does_not_hide_one_with_another_name(path, member, run):
+    quiet = 2 * logged("storing new hash")
+
+    found = run("explain", save({"m1.log": quiet, path: quiet + CRASH}))
+
+    assert found["says"].startswith(f"In {member}: ")
+
+
+def test_manifests_and_snapshots_that_quote_a_log_are_not_read(run):
+    line = logged("storing new hash")
+    pod = json.dumps({"message": (line + CRASH).decode()}).encode() + b"\n"
+    files = {"m1.log": line, "pod.json": pod, "etcd-snapshot": bytes(16) + 2 * line}
+
+    assert run("explain", save(files))["read"] == ["m1.log"]
+
+
+def test_logs_that_etcd_has_rotated_are_of_one_member(run):
+    old = logged("storing new hash") + CRASH
+
+    found = run("explain", save({"m-2026-01-02T03-04-06.000.log": old, "m.log": LOGS["cp-2"]}))
+
+    assert (found["facts"]["Members"], found["over"]) == ("m", True)
+
+
+@pytest.mark.parametrize(
+    ("content", "problem"), [(b"", "empty"), (b"<html>Sign in</html>\n", "not an archive")]
+)
+def test_a_failed_download_does_not_pass_for_a_quiet_log(content, problem, capsys):
+    assert main(["explain", save(content, "support.tar.gz")]) == 1
+    assert f"support.tar.gz: it is {problem}" in capsys.readouterr().err
+
+
 def test_what_is_left_out_is_named(run):
     other, broken = "pods/shop_etcd-0_f7/etcd/0.log", POD.format("cp-2") + ".gz"
     files = {other: CRASH, broken: gzip.compress(CRASH)[:-9], "old.zip": b"?"}

@@ -33,7 +33,7 @@ MAX_ENTRIES: Final = 200_000
 MAX_NESTING: Final = 3
 # tarfile reads an extended header into memory, and zipfile the list of all entries.
 _MAX_TAR_HEADER_BYTES, _MAX_ZIP_INDEX_BYTES = 2**20, 32 * 2**20
-_ARCHIVE_SUFFIXES: Final = (".zip", ".tar", ".tgz", ".tar.gz", ".tar.xz", ".tar.bz2", ".tar.zst")
+ARCHIVE_SUFFIXES: Final = (".zip", ".tar", ".tgz", ".tar.gz", ".tar.xz", ".tar.bz2", ".tar.zst")
 
 
 class LimitError(FileContentError):
@@ -69,7 +69,7 @@ class TreeWalk:
         try:
             paths = (file.path for file in self._archive() if not is_macos_metadata(file.path))
             first = next(paths, "")
-            return not first.endswith(_ARCHIVE_SUFFIXES) and next(paths, None) is None
+            return not first.endswith(ARCHIVE_SUFFIXES) and next(paths, None) is None
         except OSError:
             return False
 
@@ -83,7 +83,7 @@ class TreeWalk:
         for file in files:
             if is_macos_metadata(file.path):
                 continue
-            if not file.path.endswith(_ARCHIVE_SUFFIXES):
+            if not file.path.endswith(ARCHIVE_SUFFIXES):
                 yield file
                 continue
             if depth == MAX_NESTING:

@@ -87,7 +87,7 @@ def answer(found: ExplainArguments) -> int:
 
         text = " ".join(words)
         if len(text.split()) > _WORDS_OF_A_NAME or any(w == "-" or _is_file(w) for w in words):
-            report(_NOTHING)
+            report(next(filter(None, map(_failed_download, words)), _NOTHING))
             return NOT_UNDERSTOOD
         near = alike(text)
         meant = f"Did you mean {', '.join(near)}?" if near else "etcdscope explain lists causes."
@@ -101,6 +101,19 @@ def answer(found: ExplainArguments) -> int:
         render = page if found.verbose else short_page
         write_spans(lambda width: render(shown, width), found.colour)
     return NOT_UNDERSTOOD if shown.name == "not-understood" else EXPLAINED
+
+
+def _failed_download(word: str) -> str:
+    """Return a message if a file is an archive only by its name, such as a saved login page."""
+    from etcdscope.inputs.packed import is_archive
+    from etcdscope.inputs.trees import ARCHIVE_SUFFIXES
+
+    path = Path(word)
+    with suppress(OSError):
+        if word.endswith(ARCHIVE_SUFFIXES) and path.is_file() and not is_archive(path):
+            problem = "not an archive" if path.stat().st_size else "empty"
+            return f"{word}: it is {problem}. Download or collect it again."
+    return ""
 
 
 def _contents(found: ExplainArguments) -> int:

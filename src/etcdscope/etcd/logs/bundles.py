@@ -24,7 +24,14 @@ from etcdscope.model.text.regex import regex
 MAX_ETCD_BYTES: Final = 4 * 2**30
 MAX_ETCD_FILES: Final = 500
 _HEAD_BYTES: Final = 4096
-_LOG_SUFFIX: Final = regex(r"\.(?:log|txt|out)(?:[.\-][\w.\-]{1,40})?$")
+_LOG_SUFFIX: Final = regex(r"(?i)\.(?:log|txt|out|err|stdout|stderr)(?:[.\-][\w.\-]{1,40})?$")
+# Manifests and snapshots have such names too, and can quote a log in the status of a pod.
+_JSON_SUFFIX: Final = regex(r"(?i)\.(?:jsonl?|ndjson)(?:\.\w{1,4})?$")
+_BARE_NAME: Final = regex(r"(?:^|/)etcd[^/.]*+$")
+_JSON_LINES: Final = regex(rb'\{"[^\n]*+\n\{"')
+# etcd's --enable-log-rotation puts the time before the suffix.
+_ROTATION_TIME: Final = regex(r"-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}$")
+_USUAL_FOLDERS: Final = regex(r"(?:/var/log)?(?:/etcd){1,2}$")
 _SERVER_LINE: Final = regex(
     rb'(?:"caller\\?":\\?"| [A-Z] \| )(?:etcdserver|etcdmain|rafthttp|mvcc)'
 )
@@ -112,11 +119,11 @@ class Bundle:
 
     def _copy(self, file: TreeFile, location: Location | None, bundle: str) -> None:
         """Copy a file if its path, or else its first lines, show that it is etcd's."""
-        if not location and (self._has_known_layout() or not _LOG_SUFFIX.search(file.path)):
+        if not location and (self._has_known_layout() or not _may_be_log(file.path)):
             return
         chunks = as_utf8(decompressed_chunks(file.content, file.path))
         first = next(chunks, b"")
-        if not first or not (location or _is_server_log(first)):
+        if not first or not (location or _is_server_log(file.path, first)):
             return
         if len(self.files) == MAX_ETCD_FILES:
             raise LimitError(bundle, f"more than {MAX_ETCD_FILES} logs")
@@ -125,7 +132,7 @@ class Bundle:
             if self._copies.tell() + len(chunk) > MAX_ETCD_BYTES:
                 raise LimitError(bundle, f"more than {MAX_ETCD_BYTES >> 30} GiB of logs")
             write_temporary(self._copies, chunk)
-        named = location or Location(_LOG_SUFFIX.sub("", file.path).removesuffix("/etcd"))
+        named = location or Location(_member_of(file.path))
         extent = range(start, self._copies.tell())
         self.files.append(BundleFile(file.path, named, bool(location), first[:_HEAD_BYTES], extent))
 
@@ -156,7 +163,19 @@ def open_bundle(names: Sequence[str], progress: Progress) -> Iterator[Bundle]:
         yield bundle
 
 
-def _is_server_log(chunk: bytes) -> bool:
+def _may_be_log(path: str) -> bool:
+    return any(pattern.search(path) for pattern in (_LOG_SUFFIX, _JSON_SUFFIX, _BARE_NAME))
+
+
+def _member_of(path: str) -> str:
+    for ending in (_LOG_SUFFIX, _JSON_SUFFIX, _ROTATION_TIME, _USUAL_FOLDERS):
+        path = ending.sub("", path) or path
+    return path
+
+
+def _is_server_log(path: str, chunk: bytes) -> bool:
+    if not (_LOG_SUFFIX.search(path) or _JSON_LINES.match(chunk)):
+        return False
     may_be = any(word in chunk for word in (b"etcd", b"rafthttp", b"mvcc"))  # far faster
     return may_be and bool(_SERVER_LINE.search(chunk))
 
