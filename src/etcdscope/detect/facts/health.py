@@ -46,7 +46,7 @@ def _missing_from_members(window: Window) -> str:
         return "no member completes a linearizable read"
     reported = {member: _leader_seen_by(window, member) for member in up}
     # The leader confirms every linearizable read with a quorum, which etcdscope need not reach.
-    if any(reported[m] != "" and window.number(m, LINEARIZABLE_OK) == 1 for m in up):
+    if any(reported[m] != "" and last_read_succeeded(window, m) for m in up):
         return ""
     # Followers keep reporting a leader that has stepped down until their election timeout.
     votes = Counter(
@@ -63,6 +63,14 @@ def _missing_from_members(window: Window) -> str:
     if following >= window.quorum:
         return ""
     return f"{following} of {len(window.voters)} voters confirm a leader, which is not a quorum"
+
+
+def last_read_succeeded(window: Window, member: str) -> bool:
+    """Return whether a linearizable read succeeded as recently as the agent's pace allows."""
+    result = window.number(member, LINEARIZABLE_OK)
+    if result is None and is_overloaded(window):
+        result = window.number(member, LINEARIZABLE_OK, within=OVERLOADED_READ_MAX_AGE_SECONDS)
+    return result == 1
 
 
 def _leader_seen_by(window: Window, member: str) -> str | None:

@@ -9,7 +9,7 @@ from etcdscope.detect.facts.apiservers import (
     kubernetes_only_reasons,
     pod_readiness,
 )
-from etcdscope.detect.facts.health import is_overloaded, missing_evidence
+from etcdscope.detect.facts.health import is_overloaded, last_read_succeeded, missing_evidence
 from etcdscope.detect.facts.liveness import is_up
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, uses_kine
 from etcdscope.detect.facts.out_of_reach import awaits_keepalives, is_out_of_reach
@@ -29,7 +29,6 @@ from etcdscope.model.signal import (
     ALARMS,
     DB_BYTES,
     GRPC_HANDLED,
-    LINEARIZABLE_OK,
     QUOTA_BYTES,
     Signal,
 )
@@ -100,7 +99,7 @@ def _quorum(window: Window) -> VitalSign:
         too_few = total and total - len(states.unavailable) < window.quorum
         lost = too_few or seconds_without_leader(window) is not None
         return VitalSign("quorum", "bad" if lost else "unknown", missing)
-    if any(window.number(voter.id, LINEARIZABLE_OK) == 1 for voter in window.voters):
+    if any(last_read_succeeded(window, voter.id) for voter in window.voters):
         return VitalSign("quorum", "good", "linearizable reads succeed")
     return VitalSign("quorum", "good", "a majority of the voters has a leader")
 
