@@ -217,6 +217,17 @@ def test_delays_are_a_likely_fault_if_they_are_long_or_frequent(took, every, con
     assert (page.name, page.confidence) == ("small-requests-slow", confidence)
 
 
+@pytest.mark.parametrize(("third", "flaps"), [("20.010", False), ("40.000", True)])
+def test_losses_of_a_peer_in_one_moment_count_once(third, flaps):
+    peer, events = {"peer-id": "b2" * 8}, {}
+    for place, second in ((60, "00.000"), (80, "20.000"), (100, third)):
+        about = peer | {"ts": f"2026-01-02T03:01:{second}Z"}
+        lost = {"level": "warn", "msg": "peer became inactive (message send to peer failed)"}
+        events |= {place: about | lost, place + 5: about | {"msg": "peer became active"}}
+
+    assert (answer(ten_minutes_of_etcd(events)).name == "peer-comes-and-goes") == flaps
+
+
 def test_a_brief_delay_stays_only_possible_after_a_restart():
     slow = {"level": "warn", "msg": "apply request took too long", "took": "600ms"}
     events = {

@@ -70,6 +70,7 @@ _RECENT_SECONDS: Final = 600.0
 # (rafthttp/transport.go).
 _PEER_SHUTDOWN: Final = regex(r"peer (\w+) failed to find local node")
 _RESTART_SECONDS: Final = 10.0  # Bitnami's script starts etcd three times
+_RECONNECT_SECONDS: Final = 0.5  # a peer's state flips while its streams connect one by one
 _NEARBY_LINES: Final = 10
 _REPEAT_COUNT, _FLOOD_LINES = 3, 50
 
@@ -229,11 +230,15 @@ def _peers_flap(paste: PastedText) -> Mapping[str, str] | None:
         line for line in lost if not line.while_stopping and paste.age(line) < _RECENT_SECONDS
     )
     losses, stopped = Counter[str](), dict[str, float]()
+    counted = dict[str, float]()
     for line in recent:
         peer, age = "".join(_INACTIVE.findall(line.full_text)[0]), paste.age(line)
+        if 0 < counted.get(peer, 0) - age < _RECONNECT_SECONDS:
+            continue
         graceful = _PEER_SHUTDOWN.search(line.full_text)
         if graceful or not 0 < stopped.get(peer, 0) - age < _RESTART_SECONDS:
             losses[peer] += 1
+            counted[peer] = age
             stopped[peer] = age if graceful else 0
     removed = {peer for line in paste.lines for peer in _REMOVED.findall(line.full_text)}
     max_losses = max((losses[peer] for peer in losses.keys() - removed), default=0)
