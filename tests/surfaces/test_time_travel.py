@@ -115,6 +115,18 @@ async def test_rebuilt_state_equals_the_original(kept: Kept, after_the_evaluatio
     assert (shown.as_of, shown.rebuilt_from) == (at, "sweeps")
 
 
+@pytest.mark.parametrize("names", [(CLUSTER, "unnamed"), ("unnamed", CLUSTER)])
+async def test_a_run_is_read_under_all_its_names(tmp_path: Path, names) -> None:
+    async with History.open(tmp_path) as history:
+        for second, (_, evaluation, reported) in enumerate(lived()[:4]):
+            history.append("unnamed" if second < 2 else CLUSTER, evaluation, reported)
+
+    async with Archive.open(tmp_path) as archive:
+        recorded = await time_travel.recorded_before(archive, names, BEGAN + 3)
+
+    assert [one.now - BEGAN for one in recorded.evaluations] == [0, 1, 2, 3]
+
+
 @pytest.mark.parametrize(
     ("second", "summary"),
     [(59, None), (60.5, DOWN.summary), (75, SURE.summary), (89.5, SURE.summary), (95, None)],

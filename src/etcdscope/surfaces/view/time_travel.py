@@ -6,6 +6,7 @@ quantiles. Incidents are shown as they were reported at that time.
 """
 
 from collections.abc import Iterable, Sequence
+from heapq import merge
 from itertools import pairwise
 from math import isnan
 from statistics import median
@@ -73,15 +74,19 @@ async def recorded_before(
     ``interval`` is Prometheus' scrape interval, or 0.
     """
     lookback = max(LOOKBACK, LOOKBACK_SCRAPES * interval)
-    for name in stored_as:
-        found = [e async for e in archive.evaluations(name, at - lookback, at + 0.001)]
-        run = max(_runs(found), key=lambda run: run[-1].now, default=None)
-        if run is None or run[-1].now < at - GAP - interval:
-            continue
-        if starts_a_run(run[0]):
-            return Recorded(run)
-        return Recorded(run, await members_at(archive, name, run[0].now))
-    return None
+    # A run continues under another name once it knows the cluster's id.
+    by_name = {
+        name: [e async for e in archive.evaluations(name, at - lookback, at + 0.001)]
+        for name in stored_as
+    }
+    found = list(merge(*by_name.values(), key=lambda evaluation: evaluation.now))
+    run = max(_runs(found), key=lambda run: run[-1].now, default=None)
+    if run is None or run[-1].now < at - GAP - interval:
+        return None
+    if starts_a_run(run[0]):
+        return Recorded(run)
+    first_name = next(name for name, stored in by_name.items() if run[0] in stored)
+    return Recorded(run, await members_at(archive, first_name, run[0].now))
 
 
 def _runs(evaluations: Sequence[Evaluation]) -> list[list[Evaluation]]:
