@@ -22,6 +22,11 @@ LEFT_BEHIND = {
     "member-restarting": "member-down",
     "memory-exhausted": "member-down",
 }
+# In the scenarios that are named after these causes, the counters stop with the last event.
+LASTING = {
+    "disk-shared": "disk-shared-by-members",
+    "errors-rising": "most-requests-fail-metrics-only",
+}
 NEEDED = {
     cause: seconds
     for table in (NEED_SECONDS, KUBERNETES_NEED_SECONDS)
@@ -117,7 +122,8 @@ def test_the_causes_that_need_a_history_exist():
 @pytest.mark.parametrize("cause", [cause for cause, seconds in NEEDED.items() if seconds < inf])
 def test_the_advised_time_is_enough(cause):
     scenario = named(
-        min(
+        LASTING.get(cause)
+        or min(
             (name for name in FAULTS if FAULTS[name] == cause),
             key=lambda name: (not name.startswith(cause), len(name)),
         )

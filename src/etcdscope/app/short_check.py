@@ -33,7 +33,7 @@ from etcdscope.scheduling.readings import MAX_UNAPPLIED_ENTRIES
 # The causes that one look may miss, by the seconds of observation that show them.
 NEED_SECONDS: Final[Mapping[float, tuple[str, ...]]] = {
     30.0: (
-        *("wal-fsync-slow", "cpu-starved", "link-lossy", "link-slow"),
+        *("wal-fsync-slow", "cpu-starved", "link-lossy"),
         *("backend-commit-slow", "disk-hung", "disk-shared", "storage-stalled-together"),
         *("auth-diverged", "errors-rising", "member-unreachable", "proposals-piling"),
         *("read-index-slow", "request-too-large", "watchers-slow"),
@@ -44,7 +44,7 @@ NEED_SECONDS: Final[Mapping[float, tuple[str, ...]]] = {
         *("leader-flapping", "member-restarting", "quota-forecast", "compaction-stalled"),
         *("data-dir-empty", "forced-single-voter", "keys-deleted", "revision-rewound"),
         *("learner-stuck", "link-saturated", "memory-exhausted", "read-transaction-long"),
-        "snapshot-storm",
+        *("link-slow", "snapshot-storm"),
     ),
 }
 KUBERNETES_NEED_SECONDS: Final[Mapping[float, tuple[str, ...]]] = {
