@@ -11,8 +11,16 @@ from tests.releases.record_backups import BACKUPS, KEYS
 from etcdscope.cli import main
 from etcdscope.etcd.snapshot_marks import Mark, mark_of
 
-OPEN = ["0.2.0/plain", "0.3.0/plain", "0.3.0/compressed", "0.4.0/plain", "0.4.0/compressed"]
-ALL = [*OPEN, "0.3.0/encrypted", "0.4.0/encrypted"]
+OPEN = [
+    "0.2.0/plain",
+    "0.3.0/plain",
+    "0.3.0/compressed",
+    "0.4.0/plain",
+    "0.4.0/compressed",
+    "0.5.0/plain",
+    "0.5.0/compressed",
+]
+ALL = [*OPEN, "0.3.0/encrypted", "0.4.0/encrypted", "0.5.0/encrypted"]
 
 
 def site_of(recorded, directory):
