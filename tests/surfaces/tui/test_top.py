@@ -350,6 +350,18 @@ async def test_a_fleet_leads_into_a_cluster_and_back() -> None:
         assert "CLUSTER" in text(app)
 
 
+@pytest.mark.parametrize(("keys", "selected"), [((), "c"), (("j",), "b")])
+async def test_the_worst_cluster_is_selected_unless_another_was_chosen(keys, selected):
+    timelines = [run(states.healthy(), name=name) for name in "abc"]
+    async with opened(*timelines) as (app, pilot):
+        await pilot.press(*keys)
+        timelines[-1].trouble = "no data from the agent"
+        app.screen.draw()
+        await pilot.press("enter")
+
+        assert app.screen.timeline.name == selected
+
+
 @pytest.mark.parametrize("gone", ["refuses connections", "sends nothing new"])
 async def test_nothing_is_healthy_without_fresh_data(gone):
     timelines = [run(states.healthy(), name=name) for name in ("a", "b")]

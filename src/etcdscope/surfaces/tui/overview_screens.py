@@ -259,6 +259,7 @@ class FleetScreen(Filtered):
     def __init__(self, timelines: Mapping[str, Timeline]) -> None:
         super().__init__(next(iter(timelines.values())))
         self.timelines = timelines
+        self._worst = ""
 
     def compose(self) -> ComposeResult:
         yield Rows(id="head")
@@ -287,8 +288,17 @@ class FleetScreen(Filtered):
         watched = (t for t in self.timelines.values() if t.now and not t.trouble)
         self.timeline = next(watched, self.timeline)
         self.paint_head(fleet.head(self.cursor(), clusters, width))
-        self.query_one("#clusters", SelectableRows).show(fleet.rows(clusters, self.words, width))
+        self._show(fleet.rows(clusters, self.words, width))
         self.paint_foot(width)
+
+    def _show(self, rows: Sequence[Row]) -> None:
+        """Keep the worst cluster selected while states arrive, unless the user chose another."""
+        listed = self.query_one("#clusters", SelectableRows)
+        follows_worst = listed.key == self._worst
+        listed.show(rows)
+        self._worst = next((row.key for row in rows if row.key), "")
+        if follows_worst:
+            listed.pick(self._worst, follow=False)
 
     def on_selectable_rows_opened(self, event: SelectableRows.Opened) -> None:
         self.app.push_screen(ClusterScreen(self.timelines[event.key.removeprefix(fleet.CLUSTER)]))
