@@ -127,7 +127,7 @@ async def picture_top(page: Page, agent: Agent, folder: Path) -> None:
     command = ("env", "-u", "NO_COLOR", "LC_ALL=C.UTF-8", PROGRAM, "top", "--agent", agent.url)
     await tmux("new-session", "-d", "-x", "120", "-y", "24", *command)
     try:
-        await wait_for("staging")
+        await wait_for("is down")
         await tmux("send-keys", "Enter")  # the worst cluster is selected
         await wait_for("ROLE")
         await asyncio.sleep(DRAWING_SECONDS)

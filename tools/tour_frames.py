@@ -54,6 +54,7 @@ async def record(browser: Browser, served: "asyncio.Future[str]") -> None:
     page: Page = await browser.new_page(viewport=SIZE, reduced_motion="reduce")
     await page.goto(await served)
     await page.wait_for_selector(".tour")
+    await page.get_by_text("Voters").first.wait_for()  # the first frame is also the still picture
     began, taken = time.monotonic(), []
     try:
         while True:
