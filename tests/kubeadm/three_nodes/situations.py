@@ -18,10 +18,11 @@ SITUATIONS: dict[str, Callable[[OnCall], Awaitable[None]]] = {
         faults.each_node_dies,
         faults.kubelet_stopped,
         faults.apiserver_cut_off,
+        faults.nospace,
         faults.node_lost,
         planned_work.reset_and_joined,
         faults.two_nodes_lost,
-        # A member that joined later would replay these writes, and fill its own small quota.
-        faults.nospace,
     )
 }
+# A member that joined later would replay its writes, and fill its own small quota.
+LAST_ON_ITS_CLUSTER = "nospace"
