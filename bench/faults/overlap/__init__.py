@@ -1,0 +1,1 @@
+"""Overlapping faults that a seed draws, judged by a client that writes through each member."""
