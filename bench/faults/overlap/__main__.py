@@ -112,9 +112,9 @@ def report(run: Run, directory: Path, *, replayed: bool = False) -> Result:
 
 def conclude(results: Sequence[Result], options: argparse.Namespace) -> int:
     if results:
-        print(f"\n{counts(results)}")
         name = "replayed.json" if options.replay else "results.json"
         write_json(options.out / name, sorted(results, key=lambda result: result.seed))
+        print(f"\n{counts(results)}")
     if missing := len(options.seeds) - len(results):
         print(f"\n{missing} of {len(options.seeds)} seeds have no result.")
     return 0 if not missing and all(result.is_right for result in results) else 1
