@@ -9,6 +9,7 @@ import pytest
 from tests.sources.fakes import HEADER, value, values
 from tests.virtual_time import T0, VirtualClock, VirtualLoop
 
+from etcdscope.detect.facts.stored_hashes import HashState, LastCompaction
 from etcdscope.etcd.answers import HashKV
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.identity import MemberIdentity
@@ -330,3 +331,56 @@ def test_large_databases_are_hashed_on_schedule_and_while_they_differ(hashes, fa
     assert (sorted(set(hashed)) if hashes else hashed) == minutes
     assert cluster.most_at_once == 1
     assert "is next hashed on" in readings[0].detail
+
+
+def compacted(revision, state=HashState.STORED, **others):
+    """Return the targets of three voters whose last compaction was at that revision."""
+    last = dict.fromkeys((M1, M2, M3), LastCompaction(revision, state))
+    return HashTargets(50, compactions=last, voters=3, **others)
+
+
+def test_stored_hashes_that_agree_replace_the_rounds_until_compactions_stop():
+    cluster = Cluster(compacted(40))
+    looking(cluster, 700)
+
+    calls = [(round(at), revision) for at, endpoint, revision in cluster.calls if endpoint == M1]
+    assert calls == [(0, 40), (3, 50), (660, 50)]
+
+
+def test_a_large_database_is_compared_after_each_compaction_without_a_blind_spot():
+    sizes = dict.fromkeys((M1, M2, M3), 2.0**31)
+    cluster = Cluster(compacted(30, bytes=sizes))
+
+    def compact(cluster):
+        cluster.held = compacted(40, bytes=sizes)
+
+    readings = looking(cluster, 1800, meanwhile=compact)
+
+    assert [revision for _, endpoint, revision in cluster.calls if endpoint == M1] == [30, 40]
+    assert not any(reading.failure for reading in readings)
+
+
+@pytest.mark.parametrize("state", [HashState.COMPACTING, HashState.SEEN_ONCE, HashState.UNKNOWN])
+def test_a_member_that_may_lack_the_stored_hash_is_not_asked_for_it(state):
+    cluster = Cluster(compacted(40, state))
+    looking(cluster, 200)
+
+    assert {revision for _, _, revision in cluster.calls} == {50}
+
+
+def test_stored_hashes_that_differ_are_confirmed_once():
+    cluster = Cluster(compacted(40, bytes=dict.fromkeys((M1, M2, M3), 2.0**31)), hashes={M2: 8})
+    looking(cluster, 200)
+
+    assert sorted(endpoint for _, endpoint, _ in cluster.calls) == [M1, M1, M2, M2, M3, M3]
+
+
+def test_an_older_stored_hash_does_not_overrule_a_computed_difference():
+    cluster = Cluster(hashes={M2: 8})
+
+    def compact(cluster):
+        cluster.held = compacted(40)
+
+    looking(cluster, 200, meanwhile=compact)
+
+    assert {revision for _, _, revision in cluster.calls} == {50}

@@ -13,6 +13,7 @@ from etcdscope.sources.metrics import MetricsSource
 
 # What only appears after a first failure, loss, snapshot or transaction, or with a flag.
 RARE = {
+    s.COMPACTIONS_REQUESTED,
     s.DISCONNECTED_PEERS,
     s.PEER_SENT_FAILURES,
     s.SNAPSHOT_SEND_FAILURES,

@@ -239,7 +239,7 @@ def test_a_metric_that_is_gone_names_its_successor(gone: str, now: str) -> None:
 
 
 def test_every_metric_of_a_signal_has_a_page() -> None:
-    assert [name for name in BY_METRIC if name not in metrics()] == []
+    assert [name for name in BY_METRIC if name.removesuffix("_count") not in metrics()] == []
 
 
 @pytest.mark.parametrize(

@@ -29,6 +29,7 @@ from etcdscope.detect.facts.out_of_reach import awaits_keepalives, is_out_of_rea
 from etcdscope.detect.facts.place import detect_platform
 from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.facts.sources import DENIED
+from etcdscope.detect.facts.stored_hashes import stored_hashes_pending
 from etcdscope.detect.facts.streams import rate_span
 from etcdscope.detect.facts.unreadable import missing_from_etcd
 from etcdscope.detect.families.consensus.quorum import (
@@ -64,6 +65,8 @@ REQUESTS_TIMEOUT = 12.0
 DECRYPTION_TIMEOUT = 23.0
 # Two rounds of hashes show which member is damaged.
 HASHES_TIMEOUT = 20.0
+# A member's stored hash is read after its first scrape, or its second.
+STORED_HASHES_TIMEOUT = 8.0
 # A poll of a host that has timed out is repeated twice within this time.
 AWAITED_TIMEOUT = 15.0
 # On a machine that lacks CPU it may take so much longer.
@@ -304,7 +307,8 @@ def _longer_timeout(state: State) -> float | None:
         return DECRYPTION_TIMEOUT
     if "apiservers" in _unexplained_signs(state):
         return KUBERNETES_TIMEOUT  # a refused connection is tried once more
-    return WRITE_TIMEOUT if _awaits_a_write(state) else symptom_timeout(state)
+    timeout = WRITE_TIMEOUT if _awaits_a_write(state) else symptom_timeout(state)
+    return timeout or (STORED_HASHES_TIMEOUT if stored_hashes_pending(state.window) else None)
 
 
 def _awaits_peers(state: State) -> bool:

@@ -16,7 +16,6 @@ from etcdscope.app.auxiliary import (
 from etcdscope.app.initial_state import initial_state
 from etcdscope.app.settings import Settings
 from etcdscope.detect.facts.distance import fastest_response
-from etcdscope.detect.facts.hashes import under_corrupt_alarm
 from etcdscope.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS
 from etcdscope.detect.families.database.deletions import keys_deleted
 from etcdscope.detect.families.links.advertised import urls_to_probe
@@ -36,12 +35,13 @@ from etcdscope.monitoring.engine import Deliver, Engine
 from etcdscope.runbooks.connection import DirectConnection, DiscoveredConnection
 from etcdscope.runbooks.incidents import fit_to
 from etcdscope.scheduling.process_budget import ProcessBudget
-from etcdscope.scheduling.profile import FLEET, SINGLE, Profile
+from etcdscope.scheduling.profile import CHECK, FLEET, SINGLE, Profile
 from etcdscope.sources.alarms import AlarmsSource
 from etcdscope.sources.certificates import CertificatesSource
 from etcdscope.sources.deletions import DeletionSource
 from etcdscope.sources.hashes import (
     LARGE_HASH_TIMEOUT_SECONDS,
+    MAX_SLEEP_SECONDS,
     HashesSource,
     HashTargets,
     LargeHashes,
@@ -69,6 +69,8 @@ ROUND_TRIPS = 4
 _PHASES = count(0.0, (5**0.5 - 1) / 2)
 # A further shift by whole scrapes spreads rarer polls, such as the handshakes for certificates.
 _SHIFTS = cycle(range(9))
+# How often the source of hashes looks for work: `check` waits for it, and a fleet saves CPU.
+_HASH_LOOK_SECONDS = {CHECK: 0.1, FLEET: FLEET_SCRAPE_SECONDS}
 # Builds the source that counts the keys, on the cluster's clients.
 Counting = Callable[[Clients], Awaitable["RegistrySource"]]
 
@@ -95,7 +97,7 @@ async def open_engine(
     """Open clients and sources, and build the engine on them.
 
     ``locations``: where etcd was before, and ``members`` the ids of its members.
-    ``hashes``: if false, the members are hashed only under a CORRUPT alarm.
+    ``hashes``: if false, only stored hashes are read, unless there is a CORRUPT alarm.
     ``changes``: whether to name writers, and to watch for deleted namespaces.
     """
 
@@ -123,7 +125,7 @@ async def open_engine(
                 window,
                 phase,
                 always=hashes,
-                in_fleet=in_fleet,
+                profile=profile(),
                 large_at=settings.compare_data_at,
             ),
         )
@@ -292,11 +294,12 @@ def _hashes(
     phase: float,
     *,
     always: bool,
-    in_fleet: bool,
+    profile: Profile,
     large_at: RecurringTime | None,
 ) -> HashesSource:
     def targets() -> HashTargets:
-        return hash_targets(window()) if always or under_corrupt_alarm(window()) else HashTargets()
+        found = hash_targets(window())
+        return found if always or found.corrupt else replace(found, revision=0)
 
     security = route.access.security
     anonymous = not (
@@ -312,7 +315,8 @@ def _hashes(
         anonymous=anonymous,
         phase=phase,
         turn=turn,
-        in_fleet=in_fleet,
+        max_sleep=_HASH_LOOK_SECONDS.get(profile, MAX_SLEEP_SECONDS),
+        reads_keys=not route.through,
         large=large,
     )
 

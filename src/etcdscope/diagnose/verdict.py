@@ -14,6 +14,7 @@ from etcdscope.detect.facts.apiservers import (
     health,
     kubernetes_only_reasons,
 )
+from etcdscope.detect.facts.hashes import last_agreement
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.leader import leader, leader_reported_by
 from etcdscope.detect.facts.liveness import has_never_started, is_up, silence_duration
@@ -121,6 +122,7 @@ def verdict(
     if level is Level.OK and (delay := scrape_problem(window, DELAYED)):
         sentence += f" {delay.capitalize()}."
     versions = sorted({s.version for s in states if s.version})
+    agreed_at, agreed_revision = last_agreement(window)
     return Verdict(
         level=level,
         sentence=sentence,
@@ -133,6 +135,8 @@ def verdict(
         term=next((s.term for s in states if s.id == leader_id), None),
         members=states,
         vital_signs=signs,
+        data_agreed_at=agreed_at,
+        data_agreed_revision=agreed_revision,
     )
 
 

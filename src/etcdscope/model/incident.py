@@ -199,6 +199,7 @@ class Verdict(Struct, frozen=True):
 
     ``margin``: how many more voters can fail: voters that are reachable and caught up, minus the
     quorum. Negative without quorum, None if unknown.
+    ``data_agreed_at``: when all voters last had the same hash, up to ``data_agreed_revision``.
     """
 
     level: Level
@@ -212,6 +213,8 @@ class Verdict(Struct, frozen=True):
     term: int | None = None
     members: tuple[MemberState, ...] = ()
     vital_signs: tuple[VitalSign, ...] = ()
+    data_agreed_at: float | None = None
+    data_agreed_revision: int = 0
 
     def exit_code(self, *, strict: bool = False) -> int:
         """Return the exit code of ``check``. ``strict``: 0 needs all vital signs to be known."""

@@ -55,6 +55,7 @@ class Signal:
     ``fresh``: the seconds until a value is stale.
     ``scraped``: equivalent metrics, for members that are monitored only through Prometheus.
     ``fallbacks``: the sources that are used, in this order, where ``read_by`` lacks the value.
+    ``direct_only``: of no use without a connection to the member, so a Prometheus is not asked.
     """
 
     name: str
@@ -73,6 +74,7 @@ class Signal:
     fresh: float = 0.0
     scraped: tuple[str, ...] = ()
     fallbacks: tuple[SourceName, ...] = ()
+    direct_only: bool = False
 
     @property
     def sources(self) -> tuple[SourceName, ...]:
@@ -303,6 +305,23 @@ _hashes = partial(declare, SourceName.HASHES)
 HASHED = _hashes(FACT, "hashed", keep=7200.0)
 HASH_SECONDS = _hashes(SECONDS, "hash_seconds")
 AUTH_ON = _hashes(FLAG, "auth_on")
+# These show whether a member has kept the hash of its last compaction.
+_direct_counter = partial(_counter_15m, direct_only=True)
+COMPACTIONS_REQUESTED = _direct_counter(
+    "compactions_requested",
+    "etcd_server_apply_duration_seconds_count",
+    where=(("op", "Compaction"), ("success", "true")),
+    first=(3, 5, 0),
+)
+COMPACTIONS_BEGUN = _direct_counter(
+    "compactions_begun", "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds_count"
+)
+COMPACTIONS_FINISHED = _direct_counter(
+    "compactions_finished", "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count"
+)
+SNAPSHOTS_RECEIVED = _direct_counter(
+    "snapshots_received", "etcd_snap_db_save_total_duration_seconds_count"
+)
 AUTH_REVISION = _number("auth_revision", "etcd_debugging_auth_revision", keep=RETENTION_15M_SECONDS)
 CERTIFICATE = _certificate(FACT, "certificate", by="port", keep=7200.0)
 PROCESS_AT = _metric_15m(TIME, "process_at", by="endpoint")
@@ -438,7 +457,9 @@ def by_metric(
 BY_METRIC, SECONDARY_SIGNALS = by_metric(TABLE.values())
 
 # --- through Prometheus --------------------------------------------------------------------------
-SCRAPED, SECONDARY_SCRAPED_SIGNALS = by_metric(TABLE.values(), attrgetter("names"))
+SCRAPED, SECONDARY_SCRAPED_SIGNALS = by_metric(
+    (signal for signal in TABLE.values() if not signal.direct_only), attrgetter("names")
+)
 # ``up`` shows whether the scrape succeeded. The other two metrics carry their value in a label.
 UP = "up"
 SERVER_ID = "etcd_server_id"

@@ -1,13 +1,17 @@
-"""Reads HashKV of all members at one revision, to compare their data."""
+"""Reads HashKV of all members at one revision, to compare their data.
+
+The hashes that members keep from their compactions cost nothing, and are used wherever they exist
+(stored_hashes.py). Otherwise the members compute hashes in rounds, which this module schedules.
+"""
 
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager
 from datetime import UTC, datetime
-from typing import Protocol
 
 from msgspec import Struct, field
 
 from etcdscope.detect.facts.hashes import under_corrupt_alarm
+from etcdscope.detect.facts.stored_hashes import LastCompaction, last_compactions
 from etcdscope.etcd.answers import HashKV
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.identity import MemberIdentity
@@ -25,9 +29,10 @@ from etcdscope.model.signal import (
     PROCESS_START,
     REVISION,
 )
-from etcdscope.model.source import FLEET_SCRAPE_SECONDS, SourceName
+from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.sources.poll import Poll
+from etcdscope.sources.stored_hashes import HashReader, StoredHashes
 
 # While etcd computes a hash, it holds the lock of its read transaction and commits nothing
 # (HashByRev in mvcc/kvstore.go). Members are therefore hashed one at a time, and for at most this
@@ -46,18 +51,16 @@ MIN_SLEEP_SECONDS, MAX_SLEEP_SECONDS = 0.25, 2.0
 # put took 35 to 40 ms instead of 3 to 5. A larger database would block for more than half a second.
 MAX_DB_BYTES = 1 << 30
 LARGE_HASH_TIMEOUT_SECONDS = 120.0
+# Stored hashes that agree replace the scheduled rounds for two of Kubernetes' compactions.
+STORED_REPLACES_ROUNDS_SECONDS = 660.0
+# A large database has no blind spot while it is compacted at least every hour.
+STORED_COVERS_LARGE_SECONDS = 3900.0
 # etcd's errors if the revision is compacted or does not exist yet (mvcc/kvstore.go).
 REVISION_UNAVAILABLE_ERRORS = (
     "required revision has been compacted",
     "required revision is a future revision",
 )
 AUTH_FAILURES = frozenset({Failure.PERMISSION_DENIED, Failure.UNAUTHENTICATED})
-
-
-class HashReader(Protocol):
-    """The part of ``EtcdClient`` that is used here. Errors: EtcdError."""
-
-    async def hash_kv(self, revision: int = 0, of: MemberIdentity | None = None) -> HashKV: ...
 
 
 class LargeHashes(Struct, frozen=True):
@@ -70,11 +73,12 @@ class LargeHashes(Struct, frozen=True):
 class HashTargets(Struct, frozen=True):
     """The cluster state that is needed to plan a round of hashes.
 
-    ``revision``: the newest revision that all members have, or 0 if unknown.
+    ``revision``: the newest revision that all members have, or 0 if no hash may be computed.
     ``starts``: the start times of the etcd processes.
     ``bytes``: the database size in use, by endpoint.
     ``members``: the member that is expected to respond, by endpoint.
     ``corrupt``: whether a CORRUPT alarm is active.
+    ``compactions``: the last compaction of the voters that keep hashes, by endpoint.
     """
 
     revision: int = 0
@@ -82,6 +86,8 @@ class HashTargets(Struct, frozen=True):
     bytes: dict[str, float] = field(default_factory=dict)
     members: dict[str, MemberIdentity] = field(default_factory=dict)
     corrupt: bool = False
+    compactions: dict[str, LastCompaction] = field(default_factory=dict)
+    voters: int = 0
 
 
 def hash_targets(window: Window) -> HashTargets:
@@ -100,9 +106,14 @@ def hash_targets(window: Window) -> HashTargets:
         for m in window.members
         if (cluster_id := window.string(m.id, CLUSTER_ID))
     }
-    revision = int(min(known_revisions, default=0.0))
     return HashTargets(
-        revision, frozenset(s for s in starts if s), sizes, members, under_corrupt_alarm(window)
+        int(min(known_revisions, default=0.0)),
+        frozenset(s for s in starts if s),
+        sizes,
+        members,
+        under_corrupt_alarm(window),
+        {window.polled_url(member): last for member, last in last_compactions(window).items()},
+        len(window.voters),
     )
 
 
@@ -116,6 +127,7 @@ class _Round(Struct):
     delay_seconds: float  # extra delay before the next round
     corrupt: bool  # whether the round began during a CORRUPT alarm
     includes_large: bool
+    follows_difference: bool
     polled: set[str] = field(default_factory=set)
     hashes: set[tuple[int, int]] = field(default_factory=set)  # compact revision and hash
     slowest_seconds: float = 0.0
@@ -128,15 +140,17 @@ class _Round(Struct):
 
 
 class HashesSource:
-    """Reads the members' hashes one at a time, at a revision that all members have.
+    """Reads the members' stored hashes, or lets them compute one, one member at a time.
 
-    The polls of all endpoints share a round, and the first poll chooses the revision. A round runs
-    every minute, or less often if hashing takes more than 60 ms.
+    The polls of all endpoints share a round of computed hashes, and the first poll chooses the
+    revision. Unless stored hashes agree, a round runs every minute, or less often if hashing takes
+    more than 60 ms.
 
     ``anonymous``: whether etcdscope sends neither a user name nor a certificate.
     ``phase``: the offset of this cluster's polls, in seconds.
     ``turn``: the offset of all rounds after the first, as a fraction of a minute.
-    ``in_fleet``: whether to look for restarts and alarms only once for each scrape of a fleet.
+    ``max_sleep``: the seconds between two looks for compactions, restarts and alarms.
+    ``reads_keys``: whether the client can read a value at a revision.
 
     Returns: the hash with its revision and compact revision.
     Errors: never raised; the reading fails with PERMISSION_DENIED if authentication is enabled and
@@ -155,7 +169,8 @@ class HashesSource:
         anonymous: bool = False,
         phase: float = 0.0,
         turn: float = 0.0,
-        in_fleet: bool = False,
+        max_sleep: float = MAX_SLEEP_SECONDS,
+        reads_keys: bool = True,
         large: LargeHashes | None = None,
     ) -> None:
         self._client = client
@@ -165,7 +180,8 @@ class HashesSource:
         self._phase = phase
         self._large = large
         self._large_due = large.at.next_after(clock.now()) if large else float("inf")
-        self._max_sleep = FLEET_SCRAPE_SECONDS if in_fleet else MAX_SLEEP_SECONDS
+        self._max_sleep = max_sleep
+        self._stored = StoredHashes(client, reads_keys=reads_keys)
         self._delay_seconds = turn * ROUND_INTERVAL_SECONDS
         self._round: _Round | None = None
         self._due = clock.now() + FIRST_ROUND_DELAY_SECONDS
@@ -173,15 +189,19 @@ class HashesSource:
         self._revision_unavailable = False  # since the last regularly scheduled round
 
     async def read(self, endpoint: str, at: float) -> Reading:  # noqa: ARG002 - it waits first
-        """Wait for the next round, then read the hash."""
+        """Wait for the next compaction or round, then read the hash."""
         while True:
-            round_ = await self._wait_for_round(endpoint)
+            round_ = await self._wait_for_turn(endpoint)
+            if isinstance(round_, LastCompaction):
+                return await self._read_stored(endpoint, round_)
             started_at = self._clock.now()
             poll = Poll(self.name, endpoint, started_at)
             targets = self._targets()
             is_large = targets.bytes.get(endpoint, 0.0) > MAX_DB_BYTES
             if is_large and not round_.includes_large:
                 self._hashing_endpoint = ""
+                if started_at - self._stored.read_at(endpoint) < STORED_COVERS_LARGE_SECONDS:
+                    continue
                 return poll.failure(Failure.TOO_LARGE, f"{endpoint} {self._why_not_hashed()}")
             try:
                 # Before etcd 3.5.10 the compact revision itself cannot be requested.
@@ -212,36 +232,67 @@ class HashesSource:
                 self._schedule_retry(round_)
             return poll.result(self._parse(response, revision, seconds), response.header.member_id)
 
+    async def _read_stored(self, endpoint: str, last: LastCompaction) -> Reading:
+        now, member = self._clock.now(), self._targets().members.get(endpoint)
+        poll = Poll(self.name, endpoint, now)
+        try:
+            hashed = await self._stored.read(endpoint, last, member, now)
+        except EtcdError as error:
+            denied = error.failure in AUTH_FAILURES
+            return poll.failed(error, [Observation(AUTH_ON, 1.0)] if denied else ())
+        return poll.result(self._observations(hashed, poll.seconds) if hashed else ())
+
     def _parse(self, response: HashKV, revision: int, seconds: float) -> list[Observation]:
         revision = revision or response.header.revision
         hashed = Hashed(response.hash, revision, response.compact_revision)
+        return self._observations(hashed, seconds)
+
+    def _observations(self, hashed: Hashed, seconds: float) -> list[Observation]:
         observations = [Observation(HASHED, hashed), Observation(HASH_SECONDS, seconds)]
         return [*observations, Observation(AUTH_ON, 0.0)] if self._anonymous else observations
 
-    async def _wait_for_round(self, endpoint: str) -> _Round:
-        """Wait until a round needs this endpoint's hash and no other member is hashing."""
+    async def _wait_for_turn(self, endpoint: str) -> _Round | LastCompaction:
+        """Wait until a stored hash is due, or a round needs a hash and no other member computes."""
         while True:
-            round_ = self._current_round()
+            targets = self._targets()
+            if self._is_stored_due(endpoint, targets):
+                return targets.compactions[endpoint]
+            round_ = self._current_round(targets)
             if round_ and endpoint not in round_.polled and not self._hashing_endpoint:
                 round_.polled.add(endpoint)
                 self._hashing_endpoint = endpoint
                 return round_
-            previous = self._round
-            due = self._due if previous is None else min(self._due, previous.next_round_at)
-            now = self._clock.now()
+            due, now = self._scheduled_at(targets), self._clock.now()
             wait_seconds = MIN_SLEEP_SECONDS if self._hashing_endpoint else due - now
             # All endpoints wake at the same moments, so that none is late for a round.
             await self._clock.sleep(
                 max(
                     min(wait_seconds, self._max_sleep - (now - self._phase) % self._max_sleep),
-                    MIN_SLEEP_SECONDS,
+                    min(MIN_SLEEP_SECONDS, self._max_sleep),
                 )
             )
 
-    def _current_round(self) -> _Round | None:
+    def _is_stored_due(self, endpoint: str, targets: HashTargets) -> bool:
+        """A stored hash lacks the newest writes, so it must not overrule known damage."""
+        if targets.corrupt and targets.bytes.get(endpoint, 0.0) <= MAX_DB_BYTES:
+            return False
+        if round_ := self._round:
+            is_running = bool(self._hashing_endpoint) or len(round_.polled) < targets.voters
+            if len(round_.hashes) > 1 or (round_.follows_difference and is_running):
+                return False
+        return self._stored.is_due(endpoint, targets.compactions, self._clock.now())
+
+    def _scheduled_at(self, targets: HashTargets) -> float:
+        """Return the time of the next regular round or retry."""
+        if (previous := self._round) is None:
+            return self._due
+        agreed_at = 0.0 if len(previous.hashes) > 1 else self._stored.agreed_at(targets.voters)
+        replaced_until = agreed_at + STORED_REPLACES_ROUNDS_SECONDS if agreed_at else 0.0
+        return min(self._due, max(previous.next_round_at, replaced_until))
+
+    def _current_round(self, targets: HashTargets) -> _Round | None:
         """Return the current round, starting a new one if it is due."""
-        now, previous, targets = self._clock.now(), self._round, self._targets()
-        due = self._due if previous is None else min(self._due, previous.next_round_at)
+        now, previous, due = self._clock.now(), self._round, self._scheduled_at(targets)
         if previous and targets.starts - previous.starts:
             due = min(due, previous.started_at + RESTART_INTERVAL_SECONDS)
         if targets.corrupt and not (previous and previous.corrupt):
@@ -257,6 +308,7 @@ class HashesSource:
                 self._delay_seconds,
                 targets.corrupt,
                 self._includes_large(now),
+                previous is not None and len(previous.hashes) > 1,
             )
             self._due, self._delay_seconds = float("inf"), 0.0
             if self._large:
@@ -275,8 +327,10 @@ class HashesSource:
     def _why_not_hashed(self) -> str:
         reason = "with more than 1 GiB in use, hashing would block it for over half a second"
         if self._large is None:
-            advice = "choose a time with --compare-data-at, or run etcdscope backup save"
-            return f"is not hashed: {reason}; {advice}."
+            return (
+                f"is not hashed: {reason}. Since etcd 3.5.5, each compaction leaves a hash to"
+                " compare; without compactions, choose a time with --compare-data-at."
+            )
         due = datetime.fromtimestamp(self._large_due, UTC)
         return f"is next hashed on {due:%F at %H:%M} UTC: {reason}."
 

@@ -148,8 +148,9 @@ class Cluster:
     compare_data_at: Annotated[
         str | None,
         Parameter(
-            help="When to compare the members' data if it exceeds 1 GiB, in UTC: 03:00 or"
-            " 'Sun 03:00'. Each member pauses its writes meanwhile. Default: never."
+            help="When to compare the members' data if it exceeds 1 GiB, besides the free"
+            " comparison after each compaction. In UTC: 03:00 or 'Sun 03:00'. Each member pauses"
+            " its writes meanwhile. Default: never."
         ),
     ] = None
     labels: Annotated[dict[str, str] | None, Parameter(parse=False)] = None

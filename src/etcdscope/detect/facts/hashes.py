@@ -50,6 +50,24 @@ def latest_hash_comparison(window: Window) -> Comparison | None:
     return Comparison(next(iter(hashes.values())), groups, minority)
 
 
+def last_agreement(window: Window) -> tuple[float | None, int]:
+    """Return the time and revision of the last hash that all voters shared, or (None, 0)."""
+    series = [window.columns(voter.id, HASHED) for voter in window.voters]
+    if len(series) < 2:
+        return None, 0
+    # Usually the newest hashes agree, which saves a search through two hours.
+    if len({columns.newest.value for columns in series}) == 1:
+        times = [{columns.newest.value: columns.newest.at} for columns in series]
+    else:
+        times = [dict(zip(columns.values, columns.times, strict=True)) for columns in series]
+    agreements = (
+        (min(by_hash[hashed] for by_hash in times), hashed.revision)
+        for hashed in times[0]
+        if isinstance(hashed, Hashed) and all(hashed in by_hash for by_hash in times)
+    )
+    return max(agreements, default=(None, 0))
+
+
 def group_by_value(
     window: Window, values: Mapping[str, float]
 ) -> tuple[tuple[tuple[str, ...], ...], tuple[str, ...]]:

@@ -165,6 +165,13 @@ class MemberObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     seen_by_peers: bool = False
 
 
+class DataAgreedObject(Struct, frozen=True, kw_only=True):
+    """When all voters last returned the same hash, and up to which revision it covers the data."""
+
+    at: Moment
+    revision: int
+
+
 class VerdictLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The state of the whole cluster. ``leader`` is omitted if there is no known leader."""
 
@@ -183,6 +190,7 @@ class VerdictLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     version: str | None = None
     members: tuple[MemberObject, ...]
     vital_signs: tuple[VitalSign, ...] = ()
+    data_agreed: DataAgreedObject | None = None
 
 
 class ClusterObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -196,6 +204,7 @@ class ClusterObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     leader: str | None = None
     leader_id: str | None = None
     term: int | None = None
+    data_agreed: DataAgreedObject | None = None
 
 
 class CheckObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -266,6 +275,7 @@ def check_object(
                 id=verdict.cluster or None,
                 leader=_label(verdict.leader, names),
                 leader_id=verdict.leader or None,
+                data_agreed=data_agreed(verdict),
             ),
             members=tuple(map(_member, verdict.members)),
             incidents=tuple(_incident_line(i, EventKind.OPENED, at, names) for i in incidents),
@@ -329,6 +339,15 @@ def _verdict_line(verdict: Verdict, at: float, cluster: str) -> VerdictLine:
         leader=_label(verdict.leader, verdict.names),
         leader_id=verdict.leader or None,
         members=tuple(map(_member, verdict.members)),
+        data_agreed=data_agreed(verdict),
+    )
+
+
+def data_agreed(verdict: Verdict | None) -> DataAgreedObject | None:
+    if verdict is None or verdict.data_agreed_at is None:
+        return None
+    return DataAgreedObject(
+        at=moment(verdict.data_agreed_at), revision=verdict.data_agreed_revision
     )
 
 

@@ -8,12 +8,15 @@ from etcdscope.model.public.reshaping import parse_iso_time, reshape
 
 
 def verdict(data: CheckObject) -> Verdict:
+    agreed = data.cluster.data_agreed
     return reshape(
         Verdict,
         data.cluster,
         level=Level(data.verdict),
         sentence=data.summary,
         vital_signs=data.vital_signs,
+        data_agreed_at=parse_iso_time(agreed.at) if agreed else None,
+        data_agreed_revision=agreed.revision if agreed else 0,
         cluster=data.cluster.id or "",
         leader=data.cluster.leader_id or "",
         members=tuple(

@@ -14,6 +14,7 @@ from etcdscope.model.public.contract import (
     BlindSpotLine,
     IncidentLine,
     blind_spot_line,
+    data_agreed,
     latest_line,
 )
 from etcdscope.model.public.reshaping import reshape
@@ -110,6 +111,7 @@ class ClusterPresenter:
             links=links(state),
             traffic=self.traffic() if as_of is None else traffic(state),
             vital_signs=self._vital_signs(state, past=as_of is not None),
+            data_agreed=data_agreed(state.verdict),
             counts=counts(state.incidents),
             incidents=incident_lines(i for i in state.incidents if i.cause not in PLANNED),
             planned=incident_lines(i for i in state.incidents if i.cause in PLANNED),

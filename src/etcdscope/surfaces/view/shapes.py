@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from etcdscope.model.public.contract import (
     BlindSpotLine,
+    DataAgreedObject,
     EvidenceObject,
     IncidentLine,
     RoleWord,
@@ -226,6 +227,7 @@ class ClusterView(ClusterFields, frozen=True, kw_only=True):
     quorum_say: str
     traffic: TrafficObject = TrafficObject()
     vital_signs: tuple[VitalSign, ...] = ()
+    data_agreed: DataAgreedObject | None = None
     as_of: float | None = None
     rebuilt_from: Rebuilt | None = None
 

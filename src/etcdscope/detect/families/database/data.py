@@ -83,12 +83,13 @@ def data_diverged(window: Window, limits: Limits) -> Iterator[Finding | BlindSpo
 
     Signal:  the hash of all keys at one revision and one compact revision, twice in a row; or the
              revision at the same applied index while nobody writes.
-    Source:  Maintenance.HashKV, one member after the other; Maintenance.Status.
+    Source:  Maintenance.HashKV; Maintenance.Status. Since etcd 3.5.5, members keep a hash from each
+             compaction, which is compared at any size. Otherwise they have to compute one.
     Means:   A bug in etcd (3.5.0 to 3.5.2 lose writes in a crash), a flipped bit, or a file that
              was edited or copied. etcd itself detects it only with corruption checks switched on.
     Not:     a member that lags, whose hash at the same revision is the same. etcd commits nothing
-             on a member while it hashes (35 to 40 ms for 100,000 keys), so etcdscope asks one
-             member at a time, and above 1 GiB only at the time of --compare-data-at.
+             on a member while it computes a hash (35 to 40 ms for 100,000 keys), so etcdscope asks
+             one member at a time, and above 1 GiB only at the time of --compare-data-at.
     """
     comparison = latest_hash_comparison(window)
     hash_findings = list(_check_hashes(window, comparison)) if comparison else []

@@ -1,6 +1,7 @@
 // The vital signs, each with its evidence or the reason why it is unknown.
-/** @import { VitalSign } from "etcdscope/api" */
+/** @import { DataAgreedObject, VitalSign } from "etcdscope/api" */
 import { html, memo } from "../lib/dom.js";
+import { when } from "../lib/format.js";
 import { prose } from "./prose.js";
 import { Level } from "./sign.js";
 
@@ -22,3 +23,8 @@ function SignList({ signs, level }) {
 }
 
 export const VitalSigns = memo(SignList);
+
+/** @param {{ agreed?: DataAgreedObject | null }} props */
+export function DataAgreed({ agreed }) {
+  return agreed ? html`<p class="data-agreed">The members' data last agreed at ${when(agreed.at)}, up to revision ${agreed.revision}.</p>` : null;
+}

@@ -21,7 +21,7 @@ import { Failed, Loading } from "../parts/states.js";
 import { Timebar } from "../parts/timebar.js";
 import { Traffic } from "../parts/traffic.js";
 import { Validation } from "../parts/validation.js";
-import { VitalSigns } from "../parts/vitals.js";
+import { DataAgreed, VitalSigns } from "../parts/vitals.js";
 
 // Seconds between two requests for the roles; events bring the changes in between.
 const LANES_SECONDS = 10;
@@ -63,7 +63,7 @@ export function View({ params, query }) {
     ${at && lanes && html`<${Near} cluster=${key} marks=${lanes.marks} at=${at} />`}
     <section class="raft" aria-label="Raft now">
       <div class="raft-ring"><${Ring} cluster=${cluster} time=${time} /></div>
-      <div class="raft-rows"><${Members} cluster=${cluster} time=${time} /><${VitalSigns} signs=${cluster.vital_signs} level=${cluster.level} /></div>
+      <div class="raft-rows"><${Members} cluster=${cluster} time=${time} /><${VitalSigns} signs=${cluster.vital_signs} level=${cluster.level} /><${DataAgreed} agreed=${cluster.data_agreed} /></div>
     </section>
     ${charts(true)}
     <section class="when" aria-labelledby="h-roles"><div class="family-head"><h2 id="h-roles">Roles</h2><${LanesLegend} at=${shown.to} /></div>
