@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from tests.simulation.cluster import DEFAULT_QUOTA_BYTES, Counted, SimCluster, SimMember
 from tests.virtual_time import T0
 
+from etcdscope.detect.catalog import DETECTORS
 from etcdscope.etcd.answers import ResponseHeader
 from etcdscope.model import signal
 from etcdscope.model.cluster import Member, Role
@@ -14,27 +15,14 @@ from etcdscope.model.source import SourceName
 CLUSTER_ID = "c1a5c1a5"
 # Elections and membership changes add log entries, but no revisions.
 ENTRIES_WITHOUT_REVISION = 10
-# Every member has these series. They change only if a scenario sets them.
-CONSTANT = dict.fromkeys(
-    (
-        signal.AUTH_REVISION,
-        signal.CLIENT_RECEIVED_BYTES,
-        signal.CLIENT_SENT_BYTES,
-        signal.COMPACT_REVISION,
-        signal.CURRENT_REVISION,
-        signal.DEFRAG_INFLIGHT,
-        signal.FDS_USED,
-        signal.GRPC_HANDLED,
-        signal.KEYS,
-        signal.LEASES_EXPIRED,
-        signal.LEASES_GRANTED,
-        signal.LEASES_REVOKED,
-        signal.OPEN_READS,
-        signal.PUTS,
-        signal.SLOW_WATCHERS,
-    ),
-    0.0,
-) | {signal.FDS_LIMIT: 65_536.0, signal.COMPACTION_MS: Counted().histogram()}
+# Every member has the unlabelled series that a detector needs, so that a new one causes no blind
+# spot in other scenarios. They are 0 unless the simulation or a scenario sets them.
+DEFAULTS = {
+    needed: Counted().histogram() if needed.kind is signal.Kind.HISTOGRAM else 0.0
+    for detector in DETECTORS
+    for needed in detector.needs
+    if needed.read_by is SourceName.METRICS and not needed.by
+} | {signal.FDS_LIMIT: 65_536.0, signal.GRPC_HANDLED: 0.0}
 
 
 def header(m: SimMember) -> ResponseHeader:
@@ -127,9 +115,17 @@ def raft_status(cluster: SimCluster, m: SimMember) -> Iterator[Observation]:
 
 
 def metrics(cluster: SimCluster, m: SimMember) -> Iterator[Observation]:
+    simulated = [*_simulated_metrics(cluster, m)]
+    known = {(one.signal, one.key) for one in simulated}
+    yield from (
+        Observation(one, value) for one, value in DEFAULTS.items() if (one, "") not in known
+    )
+    yield from simulated
+
+
+def _simulated_metrics(cluster: SimCluster, m: SimMember) -> Iterator[Observation]:
     counters = m.counters
     pending = min(cluster.writes, 3 if m.disk_hangs else 0 if m.lead else 100)
-    yield from (Observation(name, value) for name, value in CONSTANT.items())
     yield Observation(signal.HAS_LEADER, float(bool(m.lead)))
     yield Observation(signal.LEADER_CHANGES, _whole(counters.leader_changes))
     yield Observation(signal.HEARTBEAT_SEND_FAILURES, _whole(counters.late_heartbeats))
