@@ -34,6 +34,7 @@ async def test_tenant_user_and_password_are_sent(url: str) -> None:
     access = PrometheusAccess(url, security=Security(user="jo", password="p@ss"), tenant="blue")
     async with PrometheusClient(access) as client:
         assert await sent(client, "X-Scope-OrgID") == "blue"
+        assert await sent(client, "THANOS-TENANT") == "blue"
         assert await sent(client, "Authorization") == "Basic am86cEBzcw=="
 
 

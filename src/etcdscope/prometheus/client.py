@@ -35,6 +35,9 @@ MAX_BYTES = 256 << 20
 IDLE_SECONDS = 90.0
 _NONE = Security()
 T = TypeVar("T", bound="_Envelope")
+# Each store ignores the parameters of the others. VictoriaMetrics hides the last 30 s by default.
+# Thanos merges replicas series by series, which tears scrapes apart; etcdscope merges whole ones.
+_STORE_PARAMETERS = {"latency_offset": "1s", "dedup": "false"}
 # Seconds; by default Prometheus itself gives a query up after 120.
 LONGEST_QUERY = 130.0
 CONFIG_TIMEOUT_SECONDS, MAX_CONFIG_BYTES = 10.0, 32 << 20
@@ -165,8 +168,7 @@ class PrometheusClient:
         self, path: str, values: Mapping[str, str], kind: type[T], most_bytes: int = MAX_BYTES
     ) -> T:
         url = f"{self._access.url.rstrip('/')}/api/v1/{path}"
-        # VictoriaMetrics hides the last 30 s by default; the others ignore the parameter.
-        sent = urlencode({**values, "latency_offset": "1s"}).encode()
+        sent = urlencode({**values, **_STORE_PARAMETERS}).encode()
         headers, most_bytes = self._headers(), min(most_bytes, MAX_BYTES)
         try:
             async with asyncio.timeout(LONGEST_QUERY):
@@ -213,7 +215,7 @@ class PrometheusClient:
         headers = {"Content-Type": "application/x-www-form-urlencoded"}
         access = self._access
         if access.tenant:
-            headers["X-Scope-OrgID"] = access.tenant
+            headers["X-Scope-OrgID"] = headers["THANOS-TENANT"] = access.tenant
         if access.token_file:
             headers["Authorization"] = f"Bearer {self._current_token(access.token_file)}"
         elif access.security.user:

@@ -61,7 +61,7 @@ class Prometheus:
     copy_labels: Annotated[
         str, Parameter(help="Labels of the series to use for routing, such as 'team,env'.")
     ] = ""
-    tenant: Annotated[str, Parameter(help="Tenant of Mimir or Thanos (X-Scope-OrgID).")] = ""
+    tenant: Annotated[str, Parameter(help="Tenant of Mimir, Cortex or Thanos.")] = ""
     prometheus_token_file: Annotated[
         Path | None, Parameter(help="File with a bearer token for the Prometheus.")
     ] = None

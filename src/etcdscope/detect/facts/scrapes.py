@@ -258,6 +258,13 @@ def _ignores_entries(window: Window, member: str) -> bool:
     )
 
 
+def claims_leadership(window: Window, member: str) -> bool:
+    """Return whether its last two scrapes say that it leads. A scrape that is silent ends that."""
+    claimed_at = window.columns(member, IS_LEADER).newest.at
+    is_current = claimed_at >= max(Measurements(window, member).scrape_times, default=0.0)
+    return is_current and window.held_seconds(member, IS_LEADER, 1.0) > 0
+
+
 def _ignores_proposals(window: Window, member: str) -> bool:
     """Return whether the member is leader, but neither saves nor commits its pending proposals.
 
@@ -265,7 +272,7 @@ def _ignores_proposals(window: Window, member: str) -> bool:
     """
     over = window.now - window.columns(member, WAL_FSYNC).newest.at + REQUEST_TIMEOUT_SECONDS
     fsyncs = Measurements(window, member).histogram(WAL_FSYNC, over=over)
-    if not fsyncs or fsyncs.count or not window.held_seconds(member, IS_LEADER, 1.0):
+    if not fsyncs or fsyncs.count or not claims_leadership(window, member):
         return False
     pending = [p.value for p in window.samples(member, PROPOSALS_PENDING)[-2:]]
     commits = Measurements(window, member).growth(COMMITTED_INDEX, over=over)

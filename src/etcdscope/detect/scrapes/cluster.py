@@ -10,6 +10,7 @@ from etcdscope.detect.facts.scrapes import (
     PARTIAL,
     QUERY,
     RESTART_GRACE_SECONDS,
+    claims_leadership,
     failing_target,
     has_no_leader,
     is_cluster_leaderless,
@@ -72,9 +73,7 @@ ESSENTIAL_METRICS = (SERVER_ID, *(signal.names[0] for signal in _ESSENTIAL))
 def split_brain(window: Window, limits: Limits) -> Iterator[Finding]:
     """Detect a leader without peer traffic. It would step down unless it were its own cluster."""
     up = (m.id for m in window.members if window.reachable(m.id))
-    leading = [
-        m for m in up if window.held_seconds(m, IS_LEADER, 1.0) > 0 and not raft_blocked(window, m)
-    ]
+    leading = [m for m in up if claims_leadership(window, m) and not raft_blocked(window, m)]
     alone = [m for m in leading if not receives_from_any_peer(window, m)]
     for member in alone if len(alone) < len(leading) else ():
         yield Finding(

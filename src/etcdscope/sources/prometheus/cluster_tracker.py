@@ -176,6 +176,10 @@ class ClusterTracker:
     def _roles(self, reading: Reading) -> Iterator[Observation]:
         is_leader, has_leader = _number(reading, IS_LEADER), _number(reading, HAS_LEADER)
         if is_leader is None or has_leader is None:
+            if (
+                reading.failure is None and self._leader == reading.member
+            ):  # it may have stepped down
+                self._leader, self._leader_index = "", 0.0
             return
         yield Observation(RAFT_STATE, "leader" if is_leader else "follower")
         index, was_leader = _number(reading, COMMITTED_INDEX) or 0.0, self._leader == reading.member
