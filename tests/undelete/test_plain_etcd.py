@@ -1,9 +1,11 @@
 """undelete against real etcd."""
 
 import asyncio
+import json
 import os
 import signal
 import subprocess
+from datetime import UTC, datetime, timedelta
 from hashlib import sha256
 from pathlib import Path
 
@@ -463,3 +465,27 @@ async def test_the_run_outlasts_the_loss_of_the_leader():
 
         assert result.operation.status == "done", result.operation.summary
         assert await stored(lab, b"/") == values
+
+
+@pytest.mark.slow
+async def test_since_is_not_sure_if_the_clocks_of_the_api_servers_are_behind():
+    def stamped():
+        an_hour_ago = datetime.now(UTC) - timedelta(hours=1)
+        return json.dumps({"metadata": {"creationTimestamp": an_hour_ago.isoformat()}}).encode()
+
+    async with Lab.start(spec()) as lab:
+        await put(lab, {b"/registry/leases/a": stamped()})
+        values = await put(lab, numbered(b"/skew/", 20))
+        before = await delete_prefix(lab, b"/skew/")
+        await asyncio.sleep(1.0)  # objects have whole seconds
+        await put(lab, {b"/registry/leases/b": stamped()})
+        flags = ("--prefix=/skew/", "--yes", *flags_of(lab))
+
+        unsure = await undelete("--since=10m", *flags, code=3)
+        await undelete(f"--from-revision={before}", *flags)
+        afterwards = await undelete("--since=10m", *flags)
+
+        assert "clocks" in unsure["summary"]
+        assert f"--from-revision {before}" in unsure["summary"]
+        assert await stored(lab, b"/skew/") == values
+        assert afterwards["status"] == "nothing-to-do"

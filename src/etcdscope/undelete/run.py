@@ -23,7 +23,6 @@ from etcdscope.operations.executor import GRACE_SECONDS, ExecutionListener
 from etcdscope.undelete.errors import KeyRejectedError, UndeleteError, UnknownStateError
 from etcdscope.undelete.export import prepare_directory, write_file
 from etcdscope.undelete.guard import ClusterGuard, stored_bytes
-from etcdscope.undelete.history import USE_SNAPSHOT
 from etcdscope.undelete.next_steps import next_steps
 from etcdscope.undelete.old_keys import OldKeys, Progress
 from etcdscope.undelete.source import KeySource
@@ -71,6 +70,7 @@ class UndeleteRun:
             target=self.target,
             ledger=self.ledger,
             progress=self.dialog.progress,
+            now=self.clock.now(),
         )
 
     async def run(self) -> UndeleteResult:
@@ -119,7 +119,7 @@ class UndeleteRun:
         if self._is_unfinished():
             raise UndeleteError(f"No key can be created: {self._totals()}.")
         if self._source.blind:
-            raise UnknownStateError(f"{self._source.blind} {USE_SNAPSHOT}")
+            raise UnknownStateError(self._source.blind)
         summary = (
             f"No selected key of revision {old.revision} is missing. If you expected some, check"
             " the selection, or try an earlier revision."

@@ -10,7 +10,7 @@ from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.proto import Message
 from etcdscope.model.commands.undelete import DeletionCandidate, KeyState, UndeleteRequest
-from etcdscope.model.text.formatting import clock, count, day
+from etcdscope.model.text.formatting import clock, count, day, elapsed
 from etcdscope.runtime.threads import in_thread
 from etcdscope.sources.registry.bursts import last_large
 from etcdscope.sources.registry.deletion_history import (
@@ -23,7 +23,7 @@ from etcdscope.sources.registry.reader.member import MemberReader
 from etcdscope.undelete.accident import Accident, suggestion
 from etcdscope.undelete.errors import UndeleteError, UnknownStateError
 from etcdscope.undelete.guard import NO_CONNECTION, ClusterGuard
-from etcdscope.undelete.history import read_history
+from etcdscope.undelete.history import USE_SNAPSHOT, read_history
 from etcdscope.undelete.old_keys import KeyFilter, OldKey, OldKeys, Progress, old_key
 from etcdscope.undelete.origin import is_same_cluster
 from etcdscope.undelete.snapshot import read_snapshot, read_versions, require_intact
@@ -32,6 +32,8 @@ from etcdscope.undelete.target import Ledger, UndeleteTarget
 
 # The start of a burst is certain only with this many revisions before it, and as many as it lasts.
 _QUIET_REVISIONS: Final = 5_000
+# Kubernetes renews its leases every ten seconds, so the newest time is normally younger.
+_USUAL_CLOCK_LAG_SECONDS: Final = 60.0
 _NO_TIMES: Final = (
     "The history has no times, since only Kubernetes objects record them. All of it was searched,"
     " so the deletion may be older than --since."
@@ -43,7 +45,7 @@ _IS_LATER_VALUE: Final = "This is the value that it had when it was deleted, aft
 
 @dataclass(kw_only=True)
 class KeySource:
-    """``blind``: if --since found no deletion, why there may have been one.
+    """``blind``: if --since found no deletion, why there may have been one, and what to do.
 
     ``outside_revision``: the last revision that had the keys in the ledger's ``outside``.
     """
@@ -54,6 +56,7 @@ class KeySource:
     target: UndeleteTarget
     ledger: Ledger
     progress: Callable[[str, str], AbstractContextManager[Progress]]
+    now: float
     notes: list[str] = field(default_factory=list, init=False)
     candidates: tuple[DeletionCandidate, ...] = field(default=(), init=False)
     blind: str = field(default="", init=False)
@@ -98,6 +101,9 @@ class KeySource:
         if self.request.since is not None:
             history = await self._live_history_since(self.request.since)
             accident, revision = self._search(history, self.request.since)
+            if lag := self._clock_lag(history, self.now, accident):
+                history = await self._live_history_since(self.request.since - lag)
+                self._doubt_the_clocks(history, self.request.since, lag)
         wanted = await self.target.key_filter()
         with self.progress("reading", "keys") as progress:
             old = await read_history(reader, revision, wanted, spool, progress)
@@ -111,6 +117,8 @@ class KeySource:
         if self.request.since is not None:
             _, history = await self._read_file(file, None, KeyFilter(()))
             accident, revision = self._search(history, self.request.since)
+            if lag := self._clock_lag(history, min(file.path.stat().st_mtime, self.now), accident):
+                self._doubt_the_clocks(history, self.request.since, lag)
         old, history = await self._read_file(file, revision, await self.target.key_filter())
         is_ours = await is_same_cluster(file, old, self.target, self.guard)
         if not is_ours:
@@ -197,11 +205,40 @@ class KeySource:
             return accident, max(chosen.before, history.first)
         self.notes.append("The history has no deletion of a selected key in that time.")
         if start is None and history.first > 1:
-            self.blind = f"The history that was searched begins at {reach}."
+            self.blind = f"The history that was searched begins at {reach}. {USE_SNAPSHOT}"
         if oldest_time is None:
             self.notes.append("For the value of a key that was overwritten, use --from-revision.")
             return accident, history.last
         return accident, start or history.first
+
+    def _clock_lag(self, history: DeletionHistory, ends_at: float, accident: Accident) -> float:
+        """Return how far the API servers' clocks may be behind, if that may hide the deletion.
+
+        The newest time in an object was written before the history ends, which limits the lag.
+        """
+        lag = max(ends_at - (history.time_of(history.last) or ends_at), 0.0)
+        if lag > _USUAL_CLOCK_LAG_SECONDS:
+            self.ledger.warnings.append(
+                f"{_clocks_may_lag(lag)} --since may then miss what happened in the first"
+                f" {elapsed(lag)} of its period."
+            )
+        return 0.0 if accident.chosen else lag
+
+    def _doubt_the_clocks(self, history: DeletionHistory, since: float, lag: float) -> None:
+        """Look for a deletion that is within --since only if the clocks are behind."""
+        start = history.revision_before(since - lag)
+        accident = Accident.find(history, self.target.is_loss, start or 0)
+        if accident.chosen and accident.chosen.remaining:
+            self.candidates = accident.candidates(accident.chosen)
+            self.blind = (
+                f"A deletion may or may not be within --since. {_clocks_may_lag(lag)}"
+                f" {suggestion(accident.chosen)}"
+            )
+        elif start is None and history.first > 1 and not self.blind:
+            self.blind = (
+                f"The history that was searched may not reach back to --since."
+                f" {_clocks_may_lag(lag)} {USE_SNAPSHOT}"
+            )
 
     def _suggest(self, accident: Accident, revision: int) -> None:
         """Point to the accident if the revision is not the one before it."""
@@ -279,6 +316,13 @@ class KeySource:
                 del missing[pair.key]
         self.ledger.outside += missing
         self.outside_revision = min(missing.values()) - 1 if missing else None
+
+
+def _clocks_may_lag(lag: float) -> str:
+    return (
+        f"The newest time in a Kubernetes object is {elapsed(lag)} before the end of the history,"
+        " so the API servers' clocks may be that far behind."
+    )
 
 
 def _misses(before: int, revision: int, accident: Accident) -> bool:
