@@ -12,9 +12,12 @@ from etcdscope.detect.families.database.space import (
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.signal import (
     ALARMS,
+    COMPACT_REVISION,
+    CURRENT_REVISION,
     DB_BYTES,
     DB_IN_USE_BYTES,
     DEFRAG_INFLIGHT,
+    KEYS,
     OPEN_READS,
     PROCESS_START,
     QUOTA_BYTES,
@@ -211,3 +214,25 @@ def test_exhausted_quota_names_a_read_transaction_that_pins_old_pages() -> None:
 )
 def test_sizes_are_printed_as_people_read_them(size: float, expected: str) -> None:
     assert mib(size) == expected
+
+
+@pytest.mark.parametrize("detector", [quota_near, quota_exhausted], ids=lambda one: one.id)
+@pytest.mark.parametrize(
+    ("compacted", "keys", "says"),
+    [
+        (0.0, 3.0, "6000 uncompacted revisions of 3 keys, and nothing was ever compacted"),
+        (1000.0, 3.0, "5000 uncompacted revisions of 3 keys"),
+        (0.0, 5000.0, ""),
+        (5990.0, 3.0, ""),
+    ],
+)
+def test_a_quota_full_of_old_revisions_needs_compaction(detector, compacted, keys, says):
+    history = {CURRENT_REVISION: 6000.0, COMPACT_REVISION: compacted, KEYS: keys}
+
+    (finding,) = detector(
+        window({"m1": {STATUS_ERRORS: ("alarm:NOSPACE",)} | db(900, 890) | history})
+    )
+
+    steps = detector.runbook_variants.get(finding.variant, detector.runbook)
+    assert finding.summary.partition("mostly history, ")[2] == says
+    assert any("--auto-compaction-retention" in step.say for step in steps) == bool(says)

@@ -5,7 +5,14 @@ from datetime import UTC
 
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.baseline import baseline
-from etcdscope.detect.facts.database import forecast_by_days, forecast_by_hours, merge_findings
+from etcdscope.detect.facts.database import (
+    MOSTLY_HISTORY,
+    TURN_ON_COMPACTION,
+    describe_history,
+    forecast_by_days,
+    forecast_by_hours,
+    merge_findings,
+)
 from etcdscope.detect.facts.keyspace import keyspace_digest, top_resource_evidence
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import (
@@ -22,11 +29,8 @@ from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     BASELINE,
-    COMPACT_REVISION,
-    CURRENT_REVISION,
     DB_BYTES,
     DB_IN_USE_BYTES,
-    KEYS,
     QUOTA_BYTES,
 )
 from etcdscope.model.text.formatting import mib, moment, rough_duration
@@ -37,8 +41,6 @@ from etcdscope.model.timeseries.window import Window
 # A resource is named if it accounts for this share of the growth. Pages are rarely full, so the
 # database grows faster than its keys and values.
 MAIN_GROWER_RATIO = 0.4
-# Above this many revisions per live key, the database consists mostly of history.
-MOSTLY_HISTORY_REVISIONS_PER_KEY = 5.0
 
 
 @detector(
@@ -73,6 +75,7 @@ MOSTLY_HISTORY_REVISIONS_PER_KEY = 5.0
         remedy(Procedure.SHRINK),
         Step("Raise the quota on all members, to 8 GiB at most: --quota-backend-bytes."),
     ),
+    runbook_variants={MOSTLY_HISTORY: (remedy(Procedure.SHRINK), TURN_ON_COMPACTION)},
 )
 def quota_forecast(window: Window, limits: Limits) -> Iterator[Finding | BlindSpot]:
     """At its present growth the database will soon reach its quota.
@@ -123,6 +126,7 @@ def _slow_growth_finding(window: Window, limits: Limits) -> Iterator[Finding]:
             *top_resource_evidence(window),
         ),
         confidence=0.8,
+        variant=MOSTLY_HISTORY if describe_history(window, member) else "",
     )
 
 
@@ -168,20 +172,12 @@ def _forecast_finding(window: Window, member: str, limits: Limits) -> Finding | 
         if in_use is not None and in_use > 0.5 * size
         else (),
         confidence=0.85 if forecast.latest < 3 * forecast.soonest else 0.7,
+        variant=MOSTLY_HISTORY if describe_history(window, member) else "",
     )
 
 
 def _history_suffix(window: Window, member: str) -> str:
-    """Return a summary suffix if uncompacted history makes up most of the database."""
-    revision = window.number(member, CURRENT_REVISION)
-    compacted = window.number(member, COMPACT_REVISION)
-    keys = window.number(member, KEYS)
-    if revision is None or compacted is None or not keys:
-        return ""
-    retained = revision - max(compacted, 0.0)
-    if retained > MOSTLY_HISTORY_REVISIONS_PER_KEY * keys:
-        return f"; mostly history, {retained:.0f} uncompacted revisions of {keys:.0f} keys"
-    return ""
+    return f"; {history}" if (history := describe_history(window, member)) else ""
 
 
 def _format_time_left(forecast: QuotaForecast) -> str:

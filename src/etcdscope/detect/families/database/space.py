@@ -10,7 +10,13 @@ from etcdscope.detect.causality import (
     on_same_subject,
 )
 from etcdscope.detect.detector import detector, without_none
-from etcdscope.detect.facts.database import member_quota_forecast, merge_findings
+from etcdscope.detect.facts.database import (
+    MOSTLY_HISTORY,
+    TURN_ON_COMPACTION,
+    describe_history,
+    member_quota_forecast,
+    merge_findings,
+)
 from etcdscope.detect.facts.keyspace import top_resource_evidence
 from etcdscope.detect.traits import Trait
 from etcdscope.model.cluster import Alarm
@@ -36,6 +42,14 @@ _WRITES_REFUSED = "The whole cluster refuses writes; only reads and deletes work
 # A large write raises NOSPACE somewhat below the quota. A database below this fraction has been
 # defragmented since, or has got a larger quota.
 SHRUNK_QUOTA_RATIO = 0.6
+_RECLAIM = offer_fix(Procedure.RECLAIM_SPACE), remedy(Procedure.RECLAIM_SPACE)
+_DELETE_OR_RAISE = Step(
+    "Delete what filled the database, through its own API, or raise the quota on all members, to"
+    " 8 GiB at most."
+)
+_IF_TOO_LITTLE = Step(
+    "If that frees too little, delete data that nobody needs, or raise --quota-backend-bytes."
+)
 
 
 @detector(
@@ -61,14 +75,8 @@ SHRUNK_QUOTA_RATIO = 0.6
     kubernetes="writes stop",
     etcd_impact=_WRITES_REFUSED,
     impact=f"{_WRITES_REFUSED} In Kubernetes, nothing can be deployed and node leases expire.",
-    runbook=(
-        offer_fix(Procedure.RECLAIM_SPACE),
-        remedy(Procedure.RECLAIM_SPACE),
-        Step(
-            "Delete what filled the database, through its own API, or raise the quota on all"
-            " members, to 8 GiB at most."
-        ),
-    ),
+    runbook=(*_RECLAIM, _DELETE_OR_RAISE),
+    runbook_variants={MOSTLY_HISTORY: (*_RECLAIM, _IF_TOO_LITTLE, TURN_ON_COMPACTION)},
 )
 def quota_exhausted(window: Window, limits: Limits) -> Iterator[Finding]:
     """A member's database has reached its quota: the cluster refuses writes (alarm NOSPACE).
@@ -106,6 +114,7 @@ def quota_exhausted(window: Window, limits: Limits) -> Iterator[Finding]:
             *top_resource_evidence(window),
         ),
         confidence=0.98,
+        variant=MOSTLY_HISTORY if describe_history(window, full_member) else "",
     )
 
 
@@ -124,11 +133,13 @@ def _nospace_reason(window: Window, member: str, size: float | None, used: float
 
 def _usage_suffix(window: Window, member: str, size: float, used: float) -> str:
     """Return a summary suffix that says whether free pages or data fill the database."""
+    history = describe_history(window, member)
     usage = (
         f". Its file now has {mib(size)}, of which {mib(size - used)} are free pages, so"
         " defragmenting helps"
         if used < size / 2
         else f". Its file now has {mib(size)}, of which {used / size:.0%} is live data and history"
+        + (f": {history}" if history else "")
     )
     return (_pinned_pages_suffix(window, member, used) or usage) + _other_members_suffix(
         window, member
@@ -205,14 +216,10 @@ def _alarms(window: Window, member: str) -> tuple[Alarm, ...]:
     explains=(on_any_subject("quota-forecast", before=UNLIMITED_SECONDS),),
     kubernetes="quota fills up",
     impact="Writes still work. When the quota is full, the cluster refuses every write.",
-    runbook=(
-        offer_fix(Procedure.DEFRAGMENT),
-        remedy(Procedure.SHRINK),
-        Step(
-            "If that frees too little, delete data that nobody needs, or raise"
-            " --quota-backend-bytes."
-        ),
-    ),
+    runbook=(offer_fix(Procedure.DEFRAGMENT), remedy(Procedure.SHRINK), _IF_TOO_LITTLE),
+    runbook_variants={
+        MOSTLY_HISTORY: (remedy(Procedure.SHRINK), _IF_TOO_LITTLE, TURN_ON_COMPACTION)
+    },
 )
 def quota_near(window: Window, limits: Limits) -> Iterator[Finding]:
     """A member's database file is close to its quota.
@@ -221,7 +228,8 @@ def quota_near(window: Window, limits: Limits) -> Iterator[Finding]:
              itself.
     Source:  Maintenance.Status, etcd_server_quota_backend_bytes.
     Means:   At 100 % the whole cluster becomes read-only.
-    Next:    The size in use shows whether a defragmentation helps.
+    Next:    The size in use shows whether a defragmentation helps. With more than five revisions
+             for each key, old revisions fill the database, and it needs regular compaction.
     """
     yield from merge_findings(window, list(_check_quota_usage(window, limits)))
 
@@ -232,9 +240,11 @@ def _check_quota_usage(window: Window, limits: Limits) -> Iterator[Finding]:
         used = window.number(member, DB_IN_USE_BYTES)
         if not size or not quota or not (severity := limits.severity_for(size / quota)):
             continue
-        suffix = ""
+        suffix = history = ""
         if used is not None and used < size / 2:
             suffix = f"; {mib(size - used)} of it are free pages"
+        elif history := describe_history(window, member):
+            suffix = f"; {history}"
         elif used is not None and used > 0.8 * size:
             suffix = "; nearly all of it is in use"
         if forecast := member_quota_forecast(window, member):
@@ -250,6 +260,7 @@ def _check_quota_usage(window: Window, limits: Limits) -> Iterator[Finding]:
                 *top_resource_evidence(window),
             ),
             confidence=0.98,
+            variant=MOSTLY_HISTORY if history else "",
         )
 
 
