@@ -86,6 +86,12 @@ APISERVER_REFUSED_WATCHES = _by_resource(
     "apiserver_request_total",
     where=(("code", "429"), ("verb", "WATCH")),
 )
+APISERVER_DECODE_ERRORS = _by_resource(
+    "apiserver_decode_errors", "apiserver_storage_decode_errors_total"
+)
+APISERVER_CACHE_FILL_ERRORS = _by_resource(
+    "apiserver_cache_fill_errors", "apiserver_watch_cache_initialization_errors_total"
+)
 APISERVER_DECRYPT_FAILURES = _by_resource(
     "apiserver_decrypt_failures",
     "apiserver_storage_transformation_operations_total",

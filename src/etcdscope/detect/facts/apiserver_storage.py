@@ -19,9 +19,12 @@ from etcdscope.detect.facts.nodes import apiserver_name, apiservers, binding_of,
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.model.signal import LINEARIZABLE_OK, PROCESS_START
 from etcdscope.model.signal_kubernetes import (
+    APISERVER_CACHE_FILL_ERRORS,
+    APISERVER_DECODE_ERRORS,
     APISERVER_DECRYPT_FAILURES,
     APISERVER_FAILED_LISTS,
     APISERVER_HEALTH,
+    APISERVER_REFUSED_WATCHES,
     APISERVER_START,
 )
 from etcdscope.model.source import SourceName
@@ -128,11 +131,19 @@ def _is_about_a_client_certificate(event: LogEvent) -> bool:
     return "client" in event.text or "expired" in event.error
 
 
+_UNREADABLE_OBJECTS = (
+    APISERVER_DECRYPT_FAILURES,
+    APISERVER_DECODE_ERRORS,
+    APISERVER_CACHE_FILL_ERRORS,
+)
+_FAILED_READS = APISERVER_FAILED_LISTS, APISERVER_REFUSED_WATCHES
+
+
 def decryption_in_doubt(window: Window) -> bool:
     """Return whether a first scrape shows failures, and only the next shows if they go on."""
     return any(
         len(window.points(endpoint, APISERVER_START)) == 1
-        and window.keys(endpoint, APISERVER_DECRYPT_FAILURES)
-        and window.keys(endpoint, APISERVER_FAILED_LISTS)
+        and any(window.keys(endpoint, signal) for signal in _UNREADABLE_OBJECTS)
+        and any(window.keys(endpoint, signal) for signal in _FAILED_READS)
         for endpoint in apiservers(window)
     )

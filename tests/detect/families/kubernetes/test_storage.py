@@ -13,6 +13,8 @@ from etcdscope.detect.families.kubernetes.stored_objects import (
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.signal import LINEARIZABLE_OK, LOG_EVENT, PROCESS_START, RAFT_LEAD
 from etcdscope.model.signal_kubernetes import (
+    APISERVER_CACHE_FILL_ERRORS,
+    APISERVER_DECODE_ERRORS,
     APISERVER_DECRYPT_FAILURES,
     APISERVER_ETCD_ERRORS,
     APISERVER_FAILED_LISTS,
@@ -125,6 +127,24 @@ def test_failed_lists_mean_a_bad_object_only_if_etcd_answers(watches, at_etcd, b
     }
 
     assert bool(apiserver_lists_failing(control_plane(server))) == blamed
+
+
+@pytest.mark.parametrize(
+    ("errors", "ending"),
+    [
+        ({APISERVER_DECODE_ERRORS: {"pods": GROWS}}, "pods: it cannot decode an object"),
+        ({APISERVER_CACHE_FILL_ERRORS: {"pods": GROWS}}, "decode or convert an object"),
+        pytest.param({APISERVER_DECODE_ERRORS: {"pods": LONG_AGO}}, "", id="repaired"),
+        pytest.param({APISERVER_DECODE_ERRORS: {"jobs.batch": GROWS}}, "", id="another resource"),
+        pytest.param({}, "", id="overload"),
+    ],
+)
+def test_refused_watches_without_a_list_need_a_second_sign(errors, ending):
+    server = {APISERVER_START: LONG_AGO, APISERVER_REFUSED_WATCHES: {"pods": GROWS}} | errors
+
+    findings = apiserver_lists_failing(control_plane(server))
+
+    assert [one.summary.endswith(ending) for one in findings] == [True] * bool(ending)
 
 
 @pytest.mark.parametrize(("uptime", "blamed"), [(30.0, True), (9000.0, False)])

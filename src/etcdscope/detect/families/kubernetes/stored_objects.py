@@ -19,6 +19,8 @@ from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severit
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import Signal
 from etcdscope.model.signal_kubernetes import (
+    APISERVER_CACHE_FILL_ERRORS,
+    APISERVER_DECODE_ERRORS,
     APISERVER_DECRYPT_FAILURES,
     APISERVER_ETCD_ERRORS,
     APISERVER_FAILED_LISTS,
@@ -33,6 +35,7 @@ from etcdscope.model.values.kubernetes import UNREADABLE_RESOURCE
 # Caches and informers try again within a minute, which shows in the scrape after that.
 RETRY_SECONDS = 75.0
 _MAX_NAMED = 3
+_UNDECODABLE = "undecodable"
 _CACHE_EFFECTS = on_same_subject(
     "apiserver-view-differs", "watch-cache-lagging", before=60, within=150
 )
@@ -48,6 +51,7 @@ _COMPARE_KEYS = Step(
     "For an object that it cannot transform, compare the files in --encryption-provider-config of"
     " all API servers. Put a missing key back before you restart any. Delete nothing in etcd."
 )
+_CHECK_CONVERSION = Step("For a custom resource, check the conversion webhook of its definition.")
 
 
 @detector(
@@ -119,14 +123,26 @@ def _undecryptable(window: Window, endpoint: str) -> set[str]:
     runbook=(
         _ASK,
         _COMPARE_KEYS,
-        Step("For a custom resource, check the conversion webhook of its definition."),
+        _CHECK_CONVERSION,
     ),
+    runbook_variants={
+        _UNDECODABLE: (
+            _ASK,
+            _CHECK_CONVERSION,
+            _COMPARE_KEYS,
+            Step(
+                "If the object is damaged, see how to find and remove it.",
+                "etcdscope explain 'unable to transform key'",
+            ),
+        )
+    },
 )
 def apiserver_lists_failing(window: Window, limits: Limits) -> Iterator[Finding]:
     """An API server cannot list a resource, although etcd answers it.
 
-    Signal:  lists of the resource keep ending with 500, and its watches with 429, while no list
-             fails at etcd.
+    Signal:  watches of the resource keep ending with 429, while its objects keep failing to decode.
+             Or, while no list fails at etcd: its lists keep ending with 500, or its watch cache
+             keeps failing to fill (since 1.37). Today's informers send no lists, only watches.
     Source:  API server /metrics.
     Means:   An object is damaged, a conversion webhook fails, or the resource is encrypted and
              missing from this API server's encryption configuration. No metric shows the latter.
@@ -134,23 +150,29 @@ def apiserver_lists_failing(window: Window, limits: Limits) -> Iterator[Finding]
     affected = {e: names for e in apiservers(window) if (names := _unlistable(window, e))}
     for endpoint, resources in affected.items():
         subject = apiserver_subject(window, endpoint)
+        is_proven = resources <= _keeps_growing(window, endpoint, APISERVER_DECODE_ERRORS)
+        why = "cannot decode" if is_proven else "probably cannot decrypt, decode or convert"
         yield Finding(
             subject,
             Severity.WARNING,
             f"API server {subject.name} cannot list {_listed(resources)}"
-            f"{describe_other_affected(window, endpoint, affected)}: it probably cannot decrypt,"
-            " decode or convert an object",
+            f"{describe_other_affected(window, endpoint, affected)}: it {why} an object",
             _evidence(resources, "its lists and watches fail"),
             ruled_out=(RuledOut("etcd", "it answers the lists of this API server"),),
-            confidence=0.8,
+            confidence=0.95 if is_proven else 0.8,
+            variant=_UNDECODABLE if is_proven else "",
         )
 
 
 def _unlistable(window: Window, endpoint: str) -> set[str]:
-    failing = _keeps_growing(window, endpoint, APISERVER_FAILED_LISTS)
-    if not failing or not _etcd_answers_lists(window, endpoint):
+    """A watch is also refused under overload, and while a new cache fills, so it proves nothing."""
+    if not (refused := _keeps_growing(window, endpoint, APISERVER_REFUSED_WATCHES)):
         return set()
-    return failing & _keeps_growing(window, endpoint, APISERVER_REFUSED_WATCHES)
+    failing = _keeps_growing(window, endpoint, APISERVER_DECODE_ERRORS)
+    if _etcd_answers_lists(window, endpoint):
+        failing |= _keeps_growing(window, endpoint, APISERVER_FAILED_LISTS)
+        failing |= _keeps_growing(window, endpoint, APISERVER_CACHE_FILL_ERRORS)
+    return refused & failing
 
 
 def _keeps_growing(window: Window, endpoint: str, signal: Signal) -> set[str]:
