@@ -41,7 +41,7 @@ CHAPTERS = (
     ),
     Chapter(
         "Raft and requests",
-        ("raft", "clients", "writes", "reads", "leases", "requests"),
+        ("raft", "clients", "writes", "reads", "watchers", "leases", "requests"),
         "writes and reads that wait or fail, and the clients that cause it",
     ),
     Chapter(
@@ -61,7 +61,7 @@ CHAPTERS = (
     ),
     Chapter(
         "Data",
-        ("data", "deletions", "deleted_file", "files", "identity", "backups"),
+        ("data", "deletions", "deleted_file", "files", "identity", "copies", "backups"),
         "diverged members, corrupt files, lost or rewound data",
     ),
     Chapter(

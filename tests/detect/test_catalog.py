@@ -13,6 +13,7 @@ BLANKS = frozenset(
         "apiserver_url", "client_host", "client_port", "endpoint", "endpoints",
         "leader_url", "member", "member_id", "namespace", "node",
         "peer_host", "peer_port", "peer_scheme", "peer_url", "prefix", "resource", "revision",
+        "same_id_urls",
     }
 )  # fmt: skip
 

@@ -13,6 +13,7 @@ WITHOUT_A_SCENARIO = {
     "certificate-mismatched": "certificates are looked at, not simulated",
     "identity-changed": "the same",
     "member-id-duplicate": "two processes with one id are not simulated",
+    "clusters-separate": "the same",
     "password-withheld": "scenarios have no users",
     "tls-off": "a note after a quarter of an hour: too long for a scenario",
     "auth-off": "a note after a quarter of an hour: too long for a scenario",

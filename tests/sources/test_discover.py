@@ -137,7 +137,7 @@ def test_dropping_a_given_endpoint_is_reported() -> None:
     choice = choose_endpoints(["http://a:2379", U1], [M1], {"http://a:2379": "1", U1: "1"}, {})
 
     assert choice.notices == (
-        "http://10.0.0.1:2379 is ignored: it is the same member as http://a:2379.",
+        "http://10.0.0.1:2379 is polled only once a minute: it has the member id of http://a:2379.",
     )
 
 

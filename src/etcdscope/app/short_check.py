@@ -44,7 +44,7 @@ NEED_SECONDS: Final[Mapping[float, tuple[str, ...]]] = {
         *("leader-flapping", "member-restarting", "quota-forecast", "compaction-stalled"),
         *("data-dir-empty", "forced-single-voter", "keys-deleted", "revision-rewound"),
         *("learner-stuck", "link-saturated", "memory-exhausted", "read-transaction-long"),
-        *("link-slow", "snapshot-storm"),
+        *("link-slow", "snapshot-storm", "watchers-leaking"),
     ),
 }
 KUBERNETES_NEED_SECONDS: Final[Mapping[float, tuple[str, ...]]] = {

@@ -26,7 +26,7 @@ from etcdscope.detect.families.members import (
     restarts,
     versions,
 )
-from etcdscope.detect.families.workload import clients, leases, reads, requests, writes
+from etcdscope.detect.families.workload import clients, leases, reads, requests, watchers, writes
 from etcdscope.detect.scrapes import cluster, members, storage
 from etcdscope.detect.unknown_inputs import missing_series, needed_by
 from etcdscope.model import signal as signals
@@ -96,6 +96,7 @@ _UNCHANGED: Final = (
     upkeep.read_transaction_long,
     versions.version_known_bad,
     versions.version_skew,
+    watchers.watchers_leaking,
     writes.transaction_huge,
     writes.txn_conflicts,
     writes.write_hotspot,

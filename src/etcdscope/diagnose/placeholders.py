@@ -6,7 +6,7 @@ from etcdscope.detect.facts.apiservers import apiserver_url
 from etcdscope.detect.facts.deletions import last_deletion
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, bindings, kubernetes_fact
-from etcdscope.model.cluster import Member
+from etcdscope.model.cluster import SAME_ID_AT, Member
 from etcdscope.model.finding import Evidence, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.signal_kubernetes import KUBE_LEASES
@@ -124,9 +124,13 @@ def subject_values(subject: Subject, known: Mapping[str, Mapping[str, str]]) -> 
 
 def evidence_values(evidence: Iterable[Evidence]) -> Values:
     """Return the values that belong to one finding."""
-    first = {item.signal: str(item.value) for item in reversed([*evidence])}
+    items = [*evidence]
+    first = {item.signal: str(item.value) for item in reversed(items)}
+    urls = (shell_word(str(item.value), "URL") for item in items if item.signal == SAME_ID_AT)
     return _non_empty(
-        revision=first.get(LAST_REVISION, ""), resource=first.get(UNREADABLE_RESOURCE, "")
+        revision=first.get(LAST_REVISION, ""),
+        resource=first.get(UNREADABLE_RESOURCE, ""),
+        same_id_urls=_ShellText(" ".join(urls)),
     )
 
 

@@ -87,6 +87,7 @@ VALUE_RULES: Final[Mapping[signal.Signal, Rule | None]] = {
     signal.LEADER: identifier,
     signal.LIVENESS: word,
     signal.LOG_EVENT: None,
+    signal.LONE_MEMBER_AT: None,
     signal.MEMBER_LIST: None,
     signal.PASSWORD_WITHHELD: prose,
     signal.PERSISTED: None,

@@ -84,6 +84,9 @@ class Certificate(Struct, frozen=True):
     not_before: float = 0.0
 
 
+# The name of the evidence for each URL at which one of several processes with one id answers.
+SAME_ID_AT = "same_id_at"
+
 # Through a Prometheus that drops etcd's ids, a member is identified by its scrape target.
 # Because of the space, such an id is never inserted into a command.
 UNKNOWN_ID_PREFIX = "target "

@@ -173,6 +173,7 @@ RAFT_STATUS_SECONDS = _raftvars(SECONDS, "raftvars_seconds")
 
 # --- members, alarms -------------------------------------------------------------------------
 MEMBER_LIST = declare(SourceName.MEMBERS, FACT, "member_list", keep=RETENTION_15M_SECONDS)
+LONE_MEMBER_AT = declare(SourceName.MEMBERS, FACT, "lone_member_at", by="endpoint")
 ALARMS = _status_or_alarms(FACT, "alarms")
 
 # --- probe and liveness --------------------------------------------------------------------------
@@ -361,6 +362,7 @@ DB_BYTES_LONG = _declare_long_term(DB_BYTES)
 DB_IN_USE_BYTES_LONG = _declare_long_term(DB_IN_USE_BYTES)
 COMPACT_REVISION_LONG = _declare_long_term(COMPACT_REVISION)
 CURRENT_REVISION_LONG = _declare_long_term(CURRENT_REVISION)
+WATCHERS_LONG = _declare_long_term(WATCHERS)
 BASELINE = declare(SourceName.HISTORY, FACT, "baseline")
 
 

@@ -144,7 +144,9 @@ def _choose_configured(
             None,
         )
         if duplicate_of:
-            notices.append(f"{url} is ignored: it is the same member as {duplicate_of}.")
+            notices.append(
+                f"{url} is polled only once a minute: it has the member id of {duplicate_of}."
+            )
             continue
         chosen[url] = member
         if ids and url in id_by_url and member not in ids:

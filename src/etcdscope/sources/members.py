@@ -13,7 +13,7 @@ from etcdscope.model.cluster import MemberList
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
-from etcdscope.model.signal import IS_LEARNER, MEMBER_LIST, VERSION
+from etcdscope.model.signal import IS_LEARNER, LONE_MEMBER_AT, MEMBER_LIST, VERSION
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.sources.backoff import Backoff
@@ -79,7 +79,10 @@ class MembersSource:
             )
             failures[endpoint] = 0 if confirmed else failures[endpoint] + 1
             members = confirmed or members
-        return poll.result([Observation(MEMBER_LIST, members)], response.header.member_id)
+        observations = [Observation(MEMBER_LIST, members)]
+        if len(members.members) == 1:  # other endpoints may be clusters of one with the same id
+            observations.append(Observation(LONE_MEMBER_AT, members.members[0], endpoint))
+        return poll.result(observations, response.header.member_id)
 
     def leave(self, endpoint: str) -> None:
         """Forget an endpoint, so that another one confirms the list."""

@@ -1,5 +1,6 @@
 """Recent restores, as the persisted state records them."""
 
+from etcdscope.detect.facts.copies import had_copies_at
 from etcdscope.model.persisted import IdentityChange
 from etcdscope.model.timeseries.window import Window
 
@@ -13,7 +14,8 @@ def recent_change(window: Window, what: str) -> IdentityChange | None:
     """Return the latest change of this kind that is still reported."""
     for change in reversed(window.persisted.changes):
         if change.what == what and 0 <= window.now - change.at < RESTORE_REPORTED_SECONDS:
-            return change
+            # The lower revision or index may be that of another process with the same id.
+            return None if had_copies_at(window, change.at) else change
     return None
 
 

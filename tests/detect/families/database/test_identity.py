@@ -7,12 +7,11 @@ from etcdscope.detect.facts.restores import RESTORE_REPORTED_SECONDS
 from etcdscope.detect.families.database.identity import (
     data_dir_empty,
     identity_changed,
-    member_id_duplicate,
     revision_rewound,
 )
 from etcdscope.model.persisted import HighWaterMark, IdentityChange, KnownMember, PersistedState
 from etcdscope.model.records import replace
-from etcdscope.model.signal import CLUSTER_ID, COMMITTED_INDEX, PROCESS_AT
+from etcdscope.model.signal import CLUSTER_ID, COMMITTED_INDEX
 from etcdscope.model.timeseries.window import Window
 
 
@@ -139,33 +138,3 @@ def test_change_of_identity_is_info(change: IdentityChange, summary: str) -> Non
 
     assert (finding.summary, str(finding.severity)) == (summary, "info")
     assert not identity_changed(remembering(replace(change, at=NOW - 61)))
-
-
-# --- who is who ----------------------------------------------------------------------------------
-
-
-def processes(*seen: tuple[str, float, float]) -> Signals:
-    """Return processes by endpoint: when each started and was last heard, in seconds ago."""
-    return {PROCESS_AT: {url: ago((heard, NOW - started)) for url, started, heard in seen}}
-
-
-@pytest.mark.parametrize(
-    ("told", "expected"),
-    [
-        pytest.param(processes(("a", 900, 1)), [], id="one"),
-        pytest.param(
-            processes(("a", 900, 1), ("b", 900, 2)), [], id="two addresses of one process"
-        ),
-        pytest.param(
-            processes(("a", 900, 5), ("b", 60, 5)), [("m1", "critical")], id="two processes at once"
-        ),
-        pytest.param(processes(("a", 900, 70), ("b", 60, 1)), [], id="it moved to another address"),
-        pytest.param(
-            processes(("a", 900, 61), ("b", 60, 1)), [], id="within what clocks may be apart"
-        ),
-    ],
-)
-def test_two_processes_with_one_id_are_not_one_process_with_two_addresses(
-    told: Signals, expected: list[tuple[str, str]]
-) -> None:
-    assert found(member_id_duplicate, window({"m1": told})) == expected

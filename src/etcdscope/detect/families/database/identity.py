@@ -1,7 +1,6 @@
 """Detects restores, lost data directories, and changed or conflicting cluster and member ids."""
 
 from collections.abc import Iterator
-from itertools import permutations
 
 from etcdscope.detect.causality import (
     KUBERNETES,
@@ -23,7 +22,6 @@ from etcdscope.model.signal import (
     CLUSTER_ID,
     COMMITTED_INDEX,
     MEMBER_LIST,
-    PROCESS_AT,
     PROCESS_START,
     REVISION,
     Unit,
@@ -35,10 +33,6 @@ from etcdscope.model.values.logs import CLUSTER_ID_MISMATCH, SERVER_READY, SERVE
 REPORT_CHANGE_SECONDS = 60.0
 # A member that returns with an empty database shows less than this share of its former raft index.
 EMPTY_INDEX_RATIO = 0.5
-# The clocks of two hosts may differ by this much. clock-skewed reports larger offsets.
-CLOCK_TOLERANCE_SECONDS = 2.0
-# The second endpoint of a member is polled once a minute.
-DUPLICATE_MAX_AGE_SECONDS = 150.0
 # Peers reconnect every few seconds, and both sides log each cluster id mismatch.
 MISMATCH_MAX_AGE_SECONDS = 60.0
 
@@ -266,60 +260,6 @@ def identity_changed(window: Window, limits: Limits) -> Iterator[Finding]:
             ),
             confidence=1.0,
         )
-
-
-@detector(
-    "member-id-duplicate",
-    closes_after=1.0,
-    kubernetes="data differ",
-    impact="Both processes vote as the same member: acknowledged writes may be lost.",
-    runbook=(
-        Step(
-            "Find the original: it runs at the peer URL in the member list.",
-            "etcdctl --endpoints {endpoints} member list -w table",
-        ),
-        Step("Stop the copy at once, and wipe its data directory."),
-    ),
-)
-def member_id_duplicate(window: Window, limits: Limits) -> Iterator[Finding]:
-    """Two processes run with the same member id, from copies of one data directory.
-
-    Signal:  two endpoints answer with one member id, and each process was already running when the
-             other one answered.
-    Source:  Maintenance.Status, /metrics (process start) of both endpoints.
-    Means:   Somebody cloned a virtual machine or a volume, or started a backup beside the original.
-    Not:     one member with two addresses, which is one process; a member that moved, whose
-             processes ran one after the other.
-    """
-    for member in window.members:
-        start_times = {
-            url: point
-            for url in window.keys(member.id, PROCESS_AT)
-            if (point := window.last(member.id, PROCESS_AT, url, within=DUPLICATE_MAX_AGE_SECONDS))
-        }
-        for (first_url, first), (second_url, second) in permutations(start_times.items(), 2):
-            if not isinstance(first.value, float) or not isinstance(second.value, float):
-                continue
-            # The processes overlap if the second started before the first last responded.
-            if (
-                first.value + CLOCK_TOLERANCE_SECONDS
-                < second.value
-                < first.at - CLOCK_TOLERANCE_SECONDS
-            ):
-                yield Finding(
-                    Subject.member(member.id),
-                    Severity.CRITICAL,
-                    f"Two processes run as {member.label} ({member.id}): at {first_url}"
-                    f" and {second_url}",
-                    (
-                        window.evidence(member.id, PROCESS_AT, first.value, says=f"at {first_url}"),
-                        window.evidence(
-                            member.id, PROCESS_AT, second.value, says=f"at {second_url}"
-                        ),
-                    ),
-                    confidence=0.93,
-                )
-                return
 
 
 @detector(
