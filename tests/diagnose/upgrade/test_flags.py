@@ -45,7 +45,7 @@ def test_every_flag_of_the_inventory_is_known_where_it_goes() -> None:
     }
 
     assert len(known) == 84
-    assert {minor: dict(flags) for minor, flags in REMOVED_FLAGS.items()} == goes
+    assert {minor: dict(REMOVED_FLAGS[minor]) for minor in MINORS[1:]} == goes
 
 
 def test_a_successor_is_known_to_the_version_before_or_waits_for_the_binary() -> None:

@@ -73,6 +73,7 @@ REMOVED_FLAGS: Mapping[Minor, Mapping[str, str]] = {
             )
         },
     },
+    (3, 8): {"max-snapshots": "", "v2-deprecation": ""},  # from the help of its alpha
 }
 # The version before does not support the new name: change it together with the binary.
 NEEDS_NEW_BINARY = frozenset({"--backend-bbolt-freelist-type"})
