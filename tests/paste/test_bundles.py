@@ -3,6 +3,7 @@
 import gzip
 import io
 import json
+import lzma
 import tarfile
 import zipfile
 from pathlib import Path
@@ -186,7 +187,8 @@ def test_what_is_left_out_is_named(run):
 
     found = run("explain", save({POD.format("cp-1"): logged("storing new hash"), **files}))
 
-    assert (found["family"], set(found["skipped"])) == ("harmless", set(files))
+    assert (found["family"], set(found["skipped"])) == ("unknown", set(files))
+    assert found["says"].startswith("3 files were not read")
 
 
 @pytest.mark.parametrize("layout", [OPENSHIFT, "{0}/current.log"])
@@ -278,6 +280,96 @@ def test_a_term_stays_a_term_beside_a_folder_of_that_name(run):
     assert run("explain", "quorum")["kind"] == "word"
 
 
+QUIET = 2 * logged("storing new hash")
+SLOW = logged("slow fdatasync", "warn").replace(b"}", b',"took":"3s"}')
+ALARM = b"memberID:10276657743932975437 alarm:NOSPACE\n"
+
+
+def in_syslog(program, text):
+    return b"".join(
+        b"Jan  2 03:04:05 cp-1 %s[7]: %s" % (program, line) for line in text.splitlines(True)
+    )
+
+
+def link(name, target):
+    entry = tarfile.TarInfo(name)
+    entry.type, entry.linkname = tarfile.SYMTYPE, target
+    return entry.tobuf()
+
+
+@pytest.mark.parametrize(
+    ("path", "content", "name"),
+    [
+        ("cp-1/rke2/podlogs/kube-system-etcd-cp-1", SLOW, "disk-slow"),
+        ("cp-1/etcd/alarmlist", ALARM, "quota-reached"),
+        (
+            "cp-1/etcd/health",
+            b"10.0.0.1:2379 is unhealthy: failed to commit proposal: context deadline exceeded\n",
+            "no-endpoint-answers",
+        ),
+        ("cp-1/scrape", b"# TYPE a gauge\netcd_server_has_leader 0\n", "metrics-show-no-leader"),
+        ("sos_commands/logs/journalctl_--no-pager", in_syslog(b"etcd", SLOW), "disk-slow"),
+        (
+            "var/log/messages",
+            in_syslog(b"cron", b"x" * 1000 + b"\n") * 900 + in_syslog(b"k3s", SLOW),
+            "disk-slow",
+        ),
+        ("n2.txz", lzma.compress(tarred({"a": SLOW})), "disk-slow"),
+        ("n2.ZIP", zipped({"a": SLOW}), "disk-slow"),
+        ("n2.tar (1).gz", gzip.compress(gzip.compress(tarred({"a": SLOW}))), "disk-slow"),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_a_file_is_recognized_by_its_content(path, content, name, run):
+    found = run("explain", save(zipped({POD.format("cp-2"): QUIET, path: content})))
+
+    assert (found["name"], "skipped" in found) == (name, False)
+
+
+def test_the_settings_in_a_bundle_are_compared_with_its_member_list(run):
+    files = {
+        "a/members": b"8e9e05c52164694d, started, a, http://localhost:2380, http://a:2379, false\n",
+        "a/etc/default/etcd": b"# NOSPACE\nETCD_INITIAL_CLUSTER=a=http://a:2380,b=http://b:2380\n",
+    }
+
+    assert run("explain", save(files))["name"] == "alone-with-default-identity"
+
+
+@pytest.mark.parametrize("command", ["explain", "logs"])
+@pytest.mark.parametrize(
+    ("entry", "reason"),
+    [
+        (tarred({"n2": b"7z\xbc\xaf\x27\x1c"})[:1024], "`7z x`"),
+        (tarred({"n2": b"age-encryption.org/v1\n"})[:1024], "--no-encryption"),
+        (tarred({"n2": b"LPKSHHRH"})[:1024], "journalctl --file"),
+        (link("n2", "/var/log/pods/0.log"), "`tar -h`"),
+        (tarred({"etcd-2.log": CRASH})[:1024], "name the file"),
+        (tarred({POD.format("cp-2"): b""})[:512], "it is empty"),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_what_was_not_read_prevents_the_all_clear(command, entry, reason, run):
+    found = run(command, save(entry + tarred({"n1.log": QUIET})))
+
+    (why,) = found["skipped"].values()
+    assert reason in why
+    assert found.get("troubles", [found])[0]["says"].startswith("1 file was not read")
+
+
+def test_links_that_hide_nothing_of_etcd_are_not_listed(run):
+    links = link("latest", "n1.log") + link("sys/class/eth0", "../x")
+    links += link(CONTAINER.format("cp-1").replace("_etcd-", "_dns-"), "/var/log/pods/0.log")
+
+    assert run("explain", save(links + tarred({"n1.log": QUIET})))["name"] == "nothing-wrong"
+
+
+def test_a_link_to_a_folder_is_listed(run, tmp_path):
+    save({"n1.log": QUIET})
+    Path("bundle/n2").symlink_to(tmp_path / save({"etcd.log": SLOW}, "elsewhere"))
+
+    assert list(run("explain", "bundle")["skipped"]) == ["n2"]
+
+
 def header(size, kind=tarfile.REGTYPE):
     entry = tarfile.TarInfo("large")
     entry.size, entry.type = size, kind
@@ -286,12 +378,16 @@ def header(size, kind=tarfile.REGTYPE):
 
 REFUSALS = {
     "more than 32 GiB unpacked": header(2**40),
-    "nested more than 3 deep": tarred({"a.zip": zipped({"b.tar": tarred({"c.tar": b""})})}),
+    "nested more than 3 deep": tarred(
+        {"a.zip": zipped({"b.tar": tarred({"c": tarred({"d": b""})})})}
+    ),
     "more than 10 entries": zipped(dict.fromkeys("abcdefghijk", b"")),
     "GiB of logs": zipped({POD.format("cp-1"): CRASH * 100, "a": b""}),
     "tar data is truncated": tarred({POD.format("cp-1"): CRASH, "a": b"", "b": b""})[:1536],
     "or damaged": header(2**40, tarfile.GNUTYPE_LONGNAME),
     "no log of etcd": {"kubelet.log": NOISE},
+    "no log of etcd was found in it. Collect": zipped({}),
+    "`tar -h`": link(CONTAINER.format("cp-1"), "/var/log/pods/0.log") + bytes(1024),
     "etcdscope inspect": tarred({"m1/member/snap/db": b"", "m1/member/wal/0.wal": b""}),
 }
 

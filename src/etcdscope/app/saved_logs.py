@@ -8,7 +8,7 @@ from pathlib import Path
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.etcd.logs.bundles import open_bundle
 from etcdscope.etcd.logs.files import is_bundle
-from etcdscope.etcd.logs.layouts import location_of
+from etcdscope.etcd.logs.layouts import container_at
 from etcdscope.inputs.errors import reason_of
 from etcdscope.inputs.trees import Progress
 from etcdscope.paste.reading.evidence import PastedText
@@ -80,7 +80,7 @@ def _read(digest: LogDigest, chunks: Iterator[bytes]) -> tuple[PastedText, list[
 
 def _member_name(path: str, text: PastedText, *, ambiguous: bool) -> str:
     """Return the member of a file whose own name, such as current.log, does not show it."""
-    if location := location_of(str(Path(path).absolute())):
+    if (location := container_at(str(Path(path).absolute()))) and location.is_etcd:
         return location.member
     return min(text.names) if (ambiguous or text.sections) and len(text.names) == 1 else ""
 

@@ -23,6 +23,8 @@ ArchiveFile: TypeAlias = tuple[str, Iterator[bytes]]  # its path in the archive,
 
 CHUNK_BYTES: Final = 2**18  # fits the cache of a CPU
 HEAD_BYTES: Final = 512  # one tar header
+ARCHIVES: Final = ("zip", "tar")
+_MAX_COMPRESSIONS: Final = 3
 # zstandard cannot limit the output of a call. This much input unpacks to at most 32 MiB.
 _ZSTD_INPUT_BYTES: Final = 1024
 _MAGIC: Final = {
@@ -44,7 +46,8 @@ _UNSUPPORTED: Final = {
     "lz4": "it is packed with lz4; unpack it with `lz4 -d`",
     "7z": "it is a 7z archive; unpack it with `7z x`",
     "rar": "it is a rar archive; unpack it with `unrar x`",
-    "age": "it is encrypted; decrypt it with `age -d`",
+    "age": "it is encrypted; decrypt it with `age -d`. A bundle of Talos is encrypted for its"
+    " vendor: collect it with `talosctl support --no-encryption`",
     "gpg": "it is encrypted; decrypt it with `gpg -d`",
     "openssl": "it is encrypted; decrypt it with `openssl enc -d`",
 }
@@ -96,7 +99,7 @@ def unpacked_path(path: Path, select: Selector) -> Iterator[Path]:
             yield path
             return
         with closing(unpacked_chunks(file, fspath(path), select)) as chunks:
-            head, content = _peek(chunks)
+            head, content = peek(chunks)
             with temporary_copy(content if select(head) else ()) as copy:
                 yield copy
 
@@ -133,7 +136,7 @@ def unpacked_chunks(
     Of an archive, this reads the first file that ``select`` accepts, or else its only file.
     Errors: OSError; FileContentError if the packing is damaged or not supported.
     """
-    head, content = _peek(_chunks(file))
+    head, content = peek(_chunks(file))
     packing = packing_of(head)
     if not packing:
         yield from content
@@ -146,7 +149,7 @@ def unpacked_chunks(
                 yield from _chosen(files, name, select)
             return
         if packing != "tar":
-            head, content = _peek(_chunks(_decompressed(chunk_reader(content), packing)))
+            head, content = peek(_chunks(_decompressed(chunk_reader(content), packing)))
         if packing_of(head) != "tar":
             yield from content
             return
@@ -159,7 +162,7 @@ def archive_files(file: IO[bytes], name: str) -> Generator[ArchiveFile, None, No
 
     Read each content before taking the next file. Errors: as ``unpacked_chunks``.
     """
-    head, content = _peek(_chunks(file))
+    head, content = peek(_chunks(file))
     packing = packing_of(head)
     if packing in _UNSUPPORTED:
         raise UnsupportedPackingError(name, _UNSUPPORTED[packing])
@@ -170,30 +173,39 @@ def archive_files(file: IO[bytes], name: str) -> Generator[ArchiveFile, None, No
 
     with reporting_damage(name, packing):
         if packing not in ("", "zip", "tar"):
-            head, content = _peek(_chunks(_decompressed(chunk_reader(content), packing)))
+            head, content = peek(_chunks(_decompressed(chunk_reader(content), packing)))
         if packing == "zip" or packing_of(head) == "tar":
             with _zip_files(file, name) if packing == "zip" else _tar_files(content) as files:
                 yield from ((path, checked(chunks)) for path, chunks in files)
 
 
 def decompressed_chunks(chunks: Iterator[bytes], name: str) -> Iterator[bytes]:
-    """Undo a compression, if any, but leave an archive as it is. Errors: as ``unpacked_chunks``."""
-    head, content = _peek(chunks)
-    packing = packing_of(head)
-    if packing in _UNSUPPORTED:
-        raise UnsupportedPackingError(name, _UNSUPPORTED[packing])
-    if packing in ("", "zip", "tar"):
-        yield from content
-        return
+    """Undo each layer of compression, but leave an archive as it is.
+
+    Errors: as ``unpacked_chunks``.
+    """
+    for _ in range(_MAX_COMPRESSIONS + 1):
+        head, chunks = peek(chunks)
+        packing = packing_of(head)
+        if packing in _UNSUPPORTED:
+            raise UnsupportedPackingError(name, _UNSUPPORTED[packing])
+        if packing in ("", *ARCHIVES):
+            yield from chunks
+            return
+        chunks = _without_layer(chunks, name, packing)
+    raise UnsupportedPackingError(name, f"it is compressed more than {_MAX_COMPRESSIONS} times")
+
+
+def _without_layer(chunks: Iterator[bytes], name: str, packing: str) -> Iterator[bytes]:
     with reporting_damage(name, packing):
-        yield from _chunks(_decompressed(chunk_reader(content), packing))
+        yield from _chunks(_decompressed(chunk_reader(chunks), packing))
 
 
 def is_archive(path: Path) -> bool:
     """Return whether a regular file is a zip or a tar, compressed or not. Errors: OSError."""
     with path.open("rb") as file:
         head = next(decompressed_chunks(_chunks(file), fspath(path)), b"")
-    return packing_of(head) in ("zip", "tar")
+    return packing_of(head) in ARCHIVES
 
 
 def chunk_reader(chunks: Iterable[bytes]) -> BufferedReader:
@@ -221,7 +233,7 @@ def _chunks(file: IO[bytes] | BufferedIOBase) -> Iterator[bytes]:
     return iter(partial(file.read, CHUNK_BYTES), b"")
 
 
-def _peek(chunks: Iterator[bytes]) -> tuple[bytes, Iterator[bytes]]:
+def peek(chunks: Iterator[bytes]) -> tuple[bytes, Iterator[bytes]]:
     """Return the first chunk, and all chunks including the first."""
     first = next(chunks, b"")
     return first, chain([first] if first else [], chunks)
@@ -354,7 +366,7 @@ def is_macos_metadata(name: str) -> bool:
 
 def _chosen(members: Iterator[ArchiveFile], name: str, select: Selector | None) -> Iterator[bytes]:
     """Yield the content of one file of an archive; nothing if ``select`` accepts none."""
-    for head, content in (_peek(chunks) for _, chunks in members):
+    for head, content in (peek(chunks) for _, chunks in members):
         if select is None or select(head):
             yield from content
             break

@@ -130,7 +130,8 @@ def _contents(found: ExplainArguments) -> int:
 def _write_json(found: object) -> None:
     import json
 
-    sys.stdout.write(json_text(json.dumps(found, ensure_ascii=False)) + "\n")
+    is_utf8 = (sys.stdout.encoding or "").lower() == "utf-8"
+    sys.stdout.write(json_text(json.dumps(found, ensure_ascii=not is_utf8)) + "\n")
 
 
 def has_input() -> bool:
@@ -207,10 +208,9 @@ def _answer_bundles(names: Sequence[str], beside: "PastedText", runs_in: str) ->
 
 def _platform_of(files: Sequence[str]) -> str:
     """Return the platform that the paths show, if the files were picked from a bundle."""
-    from etcdscope.etcd.logs.layouts import location_of
+    from etcdscope.etcd.logs.layouts import platform_at
 
-    locations = (location_of(str(Path(file).absolute())) for file in files)
-    return max((found.platform for found in locations if found), default="")
+    return max((platform_at(str(Path(file).absolute())) for file in files), default="")
 
 
 def _oldest_first(files: list[str]) -> list[str]:

@@ -5,50 +5,45 @@ copied into one temporary file, which has no name.
 """
 
 import os
+import posixpath
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import chain
 from tempfile import TemporaryFile
 from typing import IO, Final, NamedTuple
 
-from etcdscope.etcd.logs.files import first_timestamp
-from etcdscope.etcd.logs.layouts import Location, location_of
+from etcdscope.etcd.logs.contents import ContentKind, EtcdContent, etcd_content
+from etcdscope.etcd.logs.layouts import (
+    Location,
+    container_at,
+    is_named_like_etcd_log,
+    may_be_of_etcd,
+    member_of,
+    platform_at,
+)
 from etcdscope.inputs.errors import FileContentError, TemporarySpaceError, reason_of
-from etcdscope.inputs.packed import CHUNK_BYTES, decompressed_chunks, write_temporary
+from etcdscope.inputs.packed import CHUNK_BYTES, peek, write_temporary
 from etcdscope.inputs.paths import expand_path
-from etcdscope.inputs.text import as_utf8
 from etcdscope.inputs.trees import LimitError, Progress, TreeFile, TreeWalk
-from etcdscope.model.text.regex import regex
 
 MAX_ETCD_BYTES: Final = 4 * 2**30
 MAX_ETCD_FILES: Final = 500
 _HEAD_BYTES: Final = 4096
-_LOG_SUFFIX: Final = regex(r"(?i)\.(?:log|txt|out|err|stdout|stderr)(?:[.\-][\w.\-]{1,40})?$")
-# Manifests and snapshots have such names too, and can quote a log in the status of a pod.
-_JSON_SUFFIX: Final = regex(r"(?i)\.(?:jsonl?|ndjson)(?:\.\w{1,4})?$")
-_BARE_NAME: Final = regex(r"(?:^|/)etcd[^/.]*+$")
-_JSON_LINES: Final = regex(rb'\{"[^\n]*+\n\{"')
-# etcd's --enable-log-rotation puts the time before the suffix.
-_ROTATION_TIME: Final = regex(r"-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}$")
-_USUAL_FOLDERS: Final = regex(r"(?:/var/log)?(?:/etcd){1,2}$")
-_SERVER_LINE: Final = regex(
-    rb'(?:"caller\\?":\\?"| [A-Z] \| )(?:etcdserver|etcdmain|rafthttp|mvcc)'
-)
 _DATA_FILE: Final = "member/snap/db"
-_NO_LOG: Final = (
-    "no log of etcd was found in it. Collect the bundle from a control-plane node, or name the"
-    " log file itself"
-)
+_NO_LOG: Final = "no log of etcd was found in it. "
+_COLLECT_AGAIN: Final = "Collect the bundle from a control-plane node, or name the log file itself"
 _IS_DATA: Final = "it has etcd's data, but no log; check the data with `etcdscope inspect`"
+_NO_LINE: Final = "no line in it looks like etcd's; name the file to have it read"
 
 
 class BundleFile(NamedTuple):
     """One of etcd's files. ``extent`` is its place in the temporary file."""
 
     path: str
+    kind: ContentKind
     location: Location
-    by_layout: bool
+    began: str
     head: bytes
     extent: range
 
@@ -60,25 +55,35 @@ class Bundle:
         self._copies = copies
         self.files: list[BundleFile] = []
         self.skipped: dict[str, str] = {}
+        self.platform = ""
         self._has_data = False
-
-    @property
-    def platform(self) -> str:
-        return max(file.location.platform for file in self.files)
+        # The files that only their path shows to be etcd's logs: their member, and what they hold.
+        self._blank: dict[str, tuple[str, str]] = {}
 
     def logs(self) -> dict[str, Iterator[bytes]]:
         """Return each member's log files as one text, oldest first."""
-        return self._texts([file for file in self.files if not file.location.is_status])
+        return self._texts((file.location.member, file) for file in self._of_kind("log"))
 
     def statuses(self) -> dict[str, Iterator[bytes]]:
-        """Return the outputs of the commands that ran when the bundle was collected."""
-        return self._texts([file for file in self.files if file.location.is_status])
+        """Return the metrics by file, and the outputs of etcdctl by folder.
 
-    def _texts(self, files: list[BundleFile]) -> dict[str, Iterator[bytes]]:
-        by_member = defaultdict[str, list[Iterator[bytes]]](list)
-        for file in files:
-            by_member[file.location.member].append(self._text(file.extent))
-        return {member: chain(*texts) for member, texts in by_member.items()}
+        Settings join the nearest outputs, so that they are compared with the member list.
+        """
+        outputs = [(_folder_of(file.path), file) for file in self._of_kind("output")]
+        settings = [
+            (_nearest(file.path, outputs) or file.path, file) for file in self._of_kind("settings")
+        ]
+        metrics = [(file.path, file) for file in self._of_kind("metrics")]
+        return self._texts(outputs + settings + metrics)
+
+    def _of_kind(self, kind: ContentKind) -> list[BundleFile]:
+        return [file for file in self.files if file.kind == kind]
+
+    def _texts(self, files: Iterable[tuple[str, BundleFile]]) -> dict[str, Iterator[bytes]]:
+        by_name = defaultdict[str, list[Iterator[bytes]]](list)
+        for name, file in files:
+            by_name[name].append(self._text(file.extent))
+        return {name: chain(*texts) for name, texts in by_name.items()}
 
     def _text(self, extent: range) -> Iterator[bytes]:
         chunk = b""
@@ -93,59 +98,69 @@ class Bundle:
         for name in names:
             self._search_one(name, f"{name.rstrip('/')}/" if len(names) > 1 else "", progress)
         self._copies.flush()
-        if not self.files:
-            unread = "".join(f" ({path}: {why})" for path, why in list(self.skipped.items())[:1])
-            raise FileContentError(names[0], _IS_DATA if self._has_data else _NO_LOG + unread)
         self.files = sorted(
             _without_copies(self._of_one_cluster()),
-            key=lambda file: (file.location, first_timestamp(file.head) or "~", file.path),
+            key=lambda file: (file.kind, file.location.member, file.began or "~", file.path),
         )
+        members = {file.location.member for file in self._of_kind("log")}
+        blank = {path: why for path, (member, why) in self._blank.items() if member not in members}
+        self.skipped = dict(sorted((self.skipped | blank).items()))
+        if self.files == self._of_kind("settings"):
+            unread = (f"{path} was not read: {why}" for path, why in self.skipped.items())
+            reason = _IS_DATA if self._has_data else _NO_LOG + next(unread, _COLLECT_AGAIN)
+            raise FileContentError(names[0], reason)
 
     def _search_one(self, name: str, prefix: str, progress: Progress) -> None:
         root = expand_path(name)
         walk, absolute = TreeWalk(root, progress), root.resolve()
         for file in walk.files():
-            path = file.path.encode(errors="replace").decode()  # a name need not be UTF-8
+            path = _printable(file.path)
             self._has_data |= path.endswith(_DATA_FILE)
             try:
-                self._copy(
-                    file._replace(path=prefix + path), location_of(f"{absolute}/{path}"), name
-                )
+                self._examine(file._replace(path=prefix + path), f"{absolute}/{path}", name)
             except (LimitError, TemporarySpaceError):
                 raise
             except OSError as error:
-                self.skipped[prefix + path] = reason_of(error)
-        self.skipped |= {prefix + path: why for path, why in walk.unreadable.items()}
+                walk.unreadable[path] = reason_of(error)
+        self.skipped |= {
+            prefix + _printable(path): why
+            for path, why in walk.unreadable.items()
+            if may_be_of_etcd(path)
+        }
 
-    def _copy(self, file: TreeFile, location: Location | None, bundle: str) -> None:
-        """Copy a file if its path, or else its first lines, show that it is etcd's."""
-        if not location and (self._has_known_layout() or not _may_be_log(file.path)):
-            return
-        chunks = as_utf8(decompressed_chunks(file.content, file.path))
-        first = next(chunks, b"")
-        if not first or not (location or _is_server_log(file.path, first)):
-            return
+    def _examine(self, file: TreeFile, absolute_path: str, bundle: str) -> None:
+        """Copy a file if it is etcd's."""
+        location = container_at(absolute_path) or Location(member_of(file.path))
+        head, chunks = peek(file.content)
+        if content := etcd_content(chunks, file.path, is_log=location.is_etcd):
+            self._copy(file.path, location, content, bundle)
+            self.platform = max(self.platform, platform_at(absolute_path))
+        elif location.is_etcd or (not location.container and is_named_like_etcd_log(file.path)):
+            self._blank[file.path] = location.member, _NO_LINE if head else "it is empty"
+
+    def _copy(self, path: str, location: Location, content: EtcdContent, bundle: str) -> None:
         if len(self.files) == MAX_ETCD_FILES:
             raise LimitError(bundle, f"more than {MAX_ETCD_FILES} logs")
         start = self._copies.tell()
-        for chunk in chain([first], chunks):
+        first, chunks = peek(content.text)
+        for chunk in chunks:
             if self._copies.tell() + len(chunk) > MAX_ETCD_BYTES:
                 raise LimitError(bundle, f"more than {MAX_ETCD_BYTES >> 30} GiB of logs")
             write_temporary(self._copies, chunk)
-        named = location or Location(_member_of(file.path))
-        extent = range(start, self._copies.tell())
-        self.files.append(BundleFile(file.path, named, bool(location), first[:_HEAD_BYTES], extent))
-
-    def _has_known_layout(self) -> bool:
-        return any(file.by_layout and not file.location.is_status for file in self.files)
+        extent, head = range(start, self._copies.tell()), first[:_HEAD_BYTES]
+        self.files.append(BundleFile(path, content.kind, location, content.began, head, extent))
 
     def _of_one_cluster(self) -> Iterator[BundleFile]:
-        """Prefer the control plane's etcd to that of an application, and known paths to guesses."""
-        is_known = self._has_known_layout()
-        files = [file for file in self.files if file.by_layout or not is_known]
-        namespace = min(file.location.namespace for file in files)
-        for file in files:
-            if file.location.namespace == namespace:
+        """Prefer the control plane's etcd to that of an application, and etcd to its sidecars."""
+        logs = [file.location for file in self._of_kind("log")]
+        pods = {(log.namespace, log.member) for log in logs if log.is_etcd}
+        namespace = min((log.namespace for log in logs if log.container), default="")
+        for file in self.files:
+            at = file.location
+            is_other_container = at.container and not at.is_etcd
+            if is_other_container and (file.kind != "log" or (at.namespace, at.member) in pods):
+                continue
+            if not at.container or at.namespace == namespace:
                 yield file
             else:
                 self.skipped[file.path] = "it belongs to another etcd cluster"
@@ -163,21 +178,18 @@ def open_bundle(names: Sequence[str], progress: Progress) -> Iterator[Bundle]:
         yield bundle
 
 
-def _may_be_log(path: str) -> bool:
-    return any(pattern.search(path) for pattern in (_LOG_SUFFIX, _JSON_SUFFIX, _BARE_NAME))
+def _printable(path: str) -> str:
+    return path.encode(errors="replace").decode()  # a name need not be UTF-8
 
 
-def _member_of(path: str) -> str:
-    for ending in (_LOG_SUFFIX, _JSON_SUFFIX, _ROTATION_TIME, _USUAL_FOLDERS):
-        path = ending.sub("", path) or path
-    return path
+def _folder_of(path: str) -> str:
+    return posixpath.dirname(path) or "the top folder"
 
 
-def _is_server_log(path: str, chunk: bytes) -> bool:
-    if not (_LOG_SUFFIX.search(path) or _JSON_LINES.match(chunk)):
-        return False
-    may_be = any(word in chunk for word in (b"etcd", b"rafthttp", b"mvcc"))  # far faster
-    return may_be and bool(_SERVER_LINE.search(chunk))
+def _nearest(path: str, files: Sequence[tuple[str, BundleFile]]) -> str:
+    """Return the name of the file whose path begins most like this one, or "" if there is none."""
+    shared = {name: len(posixpath.commonprefix([path, file.path])) for name, file in files}
+    return max(shared, key=shared.__getitem__, default="")
 
 
 def _without_copies(files: Iterator[BundleFile]) -> list[BundleFile]:

@@ -4,13 +4,20 @@ import fcntl
 import os
 import sys
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from io import BufferedReader
-from itertools import chain
 from typing import Final
 
 from etcdscope.inputs.errors import FileContentError
-from etcdscope.inputs.packed import CHUNK_BYTES, is_archive, unpacked_chunks
+from etcdscope.inputs.packed import (
+    CHUNK_BYTES,
+    decompressed_chunks,
+    is_archive,
+    packing_of,
+    peek,
+    temporary_copy,
+    unpacked_chunks,
+)
 from etcdscope.inputs.paths import expand_path
 from etcdscope.inputs.text import as_utf8
 
@@ -27,18 +34,28 @@ def chunks(path: str) -> Iterator[bytes]:
     try:
         # Open it only once: a pipe such as <(kubectl logs …) cannot be read a second time.
         source = os.dup(sys.stdin.fileno()) if path == "-" else expand_path(path)
-        with open(source, "rb") as file:  # noqa: PTH123
+        with open(source, "rb") as file, ExitStack() as stack:  # noqa: PTH123
             _enlarge_pipe_buffer(file)
-            if file.peek(len(_JOURNAL_MAGIC)).startswith(_JOURNAL_MAGIC):
-                raise FileContentError(path, "it is a binary journal; pipe `journalctl --file`")
-            content = unpacked_chunks(file, path)
-            head = next(content, b"")
+            head, content = peek(decompressed_chunks(unpacked_chunks(file, path), path))
+            if packing_of(head):  # an archive that was compressed again
+                copy = stack.enter_context(temporary_copy(content))
+                inner = unpacked_chunks(stack.enter_context(copy.open("rb")), path)
+                head, content = peek(decompressed_chunks(inner, path))
+            if packing_of(head):
+                raise FileContentError(path, "it holds another archive; unpack it first")
+            refuse_binary_journal(head, path)
             _refuse_data(head, path)
-            yield from as_utf8(chain([head], content))
+            yield from as_utf8(content)
     except FileContentError:
         raise
     except OSError as error:
         raise OSError(error.errno, error.strerror or str(error), path) from None
+
+
+def refuse_binary_journal(head: bytes, path: str) -> None:
+    """Raise FileContentError if a file begins like those in /var/log/journal."""
+    if head.startswith(_JOURNAL_MAGIC):
+        raise FileContentError(path, "it is a binary journal; pipe `journalctl --file`")
 
 
 def _refuse_data(head: bytes, path: str) -> None:
