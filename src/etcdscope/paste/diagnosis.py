@@ -38,6 +38,7 @@ from etcdscope.paste.platform import relocate_paths, resolve_platform
 from etcdscope.paste.ranking.causality import cause_first
 from etcdscope.paste.ranking.context import Reason, reason_in_context
 from etcdscope.paste.ranking.doubts import Doubt, doubt_about
+from etcdscope.paste.ranking.elections import exit_during_election
 from etcdscope.paste.ranking.ranks import (
     ACTIONABLE_RANK,
     NOTABLE_RANK,
@@ -47,6 +48,7 @@ from etcdscope.paste.ranking.ranks import (
     RankedProblem,
 )
 from etcdscope.paste.ranking.readings import best_reading
+from etcdscope.paste.ranking.repairs import repair_after
 from etcdscope.paste.ranking.successes import quiet_seconds
 from etcdscope.paste.reading.evidence import HEAD_BYTES, PastedText, SeenLine
 from etcdscope.paste.reading.failures import only_waits
@@ -61,7 +63,6 @@ from etcdscope.paste.reading.unrelated_lines import (
     is_about_other_work,
     is_whole_log,
 )
-from etcdscope.paste.repairs import repair_after
 from etcdscope.reference import brief, places, situations, steps
 from etcdscope.reference.entries import (
     Entry,
@@ -216,7 +217,7 @@ def _adapt_to_input(
     if reason:
         diagnosis = _apply_reason(diagnosis, reason)
     else:
-        check = None if diagnosis.harmless else _find_cross_check(main, paste, outputs)
+        check = _find_cross_check(main, paste, outputs)
         if doubt := doubt_about(main, paste):
             diagnosis = _apply_doubt(diagnosis, doubt, paste)
         if check:
@@ -256,7 +257,9 @@ def _find_cross_check(
     main: RankedProblem, paste: PastedText, outputs: Sequence[EtcdctlOutput]
 ) -> CrossCheck | None:
     if not outputs:
-        return repair_after(main, paste)
+        return repair_after(main, paste) or exit_during_election(main, paste)
+    if main.rank < ACTIONABLE_RANK:
+        return None
     name, text = main.match.name, paste.head.decode(errors="replace")
     if name == "quota-reached" and (uneven := uneven_quotas(text, outputs)):
         return uneven
@@ -268,7 +271,10 @@ def _apply_cross_check(diagnosis: Diagnosis, check: CrossCheck) -> Diagnosis:
     usual = tuple(step for step in diagnosis.steps if step not in first)
     if not check.contradicts:
         return replace(diagnosis, says=f"{diagnosis.says} {check.summary}", steps=first + usual)
-    runbook = (*first, Step("Only if the error persists:", branch="last-resort"), *usual)
+    persists = (
+        () if diagnosis.over else (Step("Only if the error persists:", branch="last-resort"),)
+    )
+    runbook = (*first, *persists, *usual)
     return replace(
         diagnosis,
         says=check.summary,

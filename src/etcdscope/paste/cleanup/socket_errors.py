@@ -12,6 +12,7 @@ _DIAL: Final = r"dial tcp \g<host>:\g<port>: "
 _REFUSED, _NO_ROUTE = "connect: connection refused", "connect: no route to host"
 _TIMED_OUT, _RESET = "i/o timeout", "connection reset by peer"
 _CURL: Final = rf"Failed (?:to )?connect to {_ADDRESS}(?: port |:)(?P<port>\d++)[^:;]{{0,20}}+[:;] "
+_POOL: Final = rf"ConnectionPool\(host='{_ADDRESS}', port=(?P<port>\d++)\).{{0,400}}?\] "
 _NAME_MISMATCH: Final = r"x509: certificate is valid for other names, not \g<host> "
 _UNKNOWN_CA: Final = "x509: certificate signed by unknown authority"
 # Each item has a substring used as a prefilter, a pattern, and Go's equivalent. The Windows
@@ -27,6 +28,12 @@ _REWRITES: Final = (
         rf"Connection refused: (?:no further information: )?[\w.\-]*+/{_ADDRESS}:(?P<port>\d+)",
         _DIAL + _REFUSED,
     ),
+    (  # Python's urllib3
+        "ConnectionPool(",
+        rf"{_POOL}(?:No route to host|Network is unreachable)",
+        rf"\g<0> {_DIAL}{_NO_ROUTE}",
+    ),
+    ("ConnectionPool(", rf"{_POOL}Connection refused", rf"\g<0> {_DIAL}{_REFUSED}"),
     ("connect to ", rf"{_CURL}Connection refused", _DIAL + _REFUSED),
     (  # curl 8 gives no reason, but only a refused connection fails this fast
         "connect to server",

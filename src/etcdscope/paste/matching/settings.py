@@ -22,7 +22,7 @@ Values = Mapping[str, str] | None
 
 _SETTING: Final = regex(
     r"(?:(?<![\w\-])--?|\bETCD_|^\s*+)"
-    r"(?P<name>initial.cluster|(?:initial.advertise|advertise|listen).(?:peer|client).urls)"
+    r"(?P<name>initial.cluster(?:.state)?|(?:initial.advertise|advertise|listen).(?:peer|client).urls)"
     r"""(?:=|:? ++)["']?(?P<value>[^\s"'\\]++)""",
     re.IGNORECASE,
 )
@@ -58,6 +58,13 @@ def _initial_cluster(settings: Settings) -> dict[str, str]:
     """Return the member's name for each URL of --initial-cluster."""
     names = (item.rpartition("=")[0] for item in settings.get("initial-cluster", "").split(","))
     return dict(zip(_urls(settings, "initial-cluster"), names, strict=False))
+
+
+def founding_members(paste: PastedText) -> Iterator[set[str]]:
+    """Yield the names in each --initial-cluster that founds a cluster instead of joining one."""
+    for settings in _settings_by_member(paste):
+        if settings.get("initial-cluster-state", "new") == "new":
+            yield set(_initial_cluster(settings).values())
 
 
 def _mistyped_addresses(settings: Settings) -> Iterator[Mapping[str, str]]:

@@ -1,4 +1,4 @@
-"""Compares etcdctl outputs from different times, hosts or commands that each look healthy."""
+"""Compares etcdctl outputs that each look healthy with each other, and with etcd's settings."""
 
 from collections.abc import Iterator, Sequence
 from itertools import combinations
@@ -7,9 +7,11 @@ from typing import Final
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.text.numbers import parse_uint
 from etcdscope.model.text.regex import regex
+from etcdscope.paste.matching.settings import founding_members
 from etcdscope.paste.outputs.rows import EtcdctlOutput, Kind
 from etcdscope.paste.outputs.transcripts import outputs_in, split_by_host
 from etcdscope.paste.outputs.verdicts import OutputFinding
+from etcdscope.paste.reading.evidence import PastedText
 
 # After such a command, two outputs differ for a good reason.
 _CLUSTER_CHANGE: Final = regex(
@@ -17,6 +19,7 @@ _CLUSTER_CHANGE: Final = regex(
     r"|move-leader|systemctl (?:(?:re)?start|enable)|snapshot restore|etcd leave|--cluster-reset"
     r"|\| (?:\S++ ){0,6}?sh -|--server |k0s (?:start|install)"
 )
+_DEFAULT_PEER_URL: Final = "http://localhost:2380"
 
 
 def contradictions(outputs: Sequence[EtcdctlOutput], text: str) -> Iterator[OutputFinding]:
@@ -31,6 +34,23 @@ def contradictions(outputs: Sequence[EtcdctlOutput], text: str) -> Iterator[Outp
         )
         yield from _disjoint_member_lists(_complete_outputs(recent_outputs, "members"))
         yield from _hosts_disagree(text_since_change)
+
+
+def ignored_settings(
+    outputs: Sequence[EtcdctlOutput], paste: PastedText
+) -> Iterator[OutputFinding]:
+    """Report a member that lists only itself, although its settings found a cluster of several."""
+    lists = _complete_outputs(outputs, "members")
+    founders = max(founding_members(paste), key=len, default=set[str]())
+    was_changed = _CLUSTER_CHANGE.search(paste.head.decode(errors="replace"))
+    if len(founders) < 2 or not lists or any(len(output.rows) > 1 for output in lists):
+        return
+    (member,) = lists[-1].rows
+    if member["peer_addrs"] == _DEFAULT_PEER_URL:
+        yield OutputFinding("alone-with-default-identity")
+    elif not was_changed:
+        values = {"who": member["name"], "count": str(len(founders))}
+        yield OutputFinding("alone-despite-settings", values)
 
 
 def _complete_outputs(outputs: Sequence[EtcdctlOutput], kind: Kind) -> list[EtcdctlOutput]:

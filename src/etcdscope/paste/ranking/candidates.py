@@ -33,13 +33,14 @@ from etcdscope.paste.ranking.ranks import (
     ACTIONABLE_RANK,
     FREQUENT_LINES,
     RESOLVED_RANK,
-    SYMPTOM_RANK,
     RankedProblem,
 )
 from etcdscope.paste.ranking.recency import rerank_by_recency
+from etcdscope.paste.ranking.specificity import demote_brief_errors, promote_specific_cause
+from etcdscope.paste.reading.addresses import addresses_apiserver, other_service
 from etcdscope.paste.reading.evidence import PastedText, SeenLine
 from etcdscope.paste.reading.unrelated_lines import OtherProgram, find_other_programs
-from etcdscope.reference import situations
+from etcdscope.reference import errors, situations
 from etcdscope.reference.entries import (
     ErrorEntry,
     MessageEntry,
@@ -55,10 +56,9 @@ _SHORT_TEXT_WORDS: Final = 12
 _BARE_ERROR: Final = regex(rb"(?:tls|x509|remote error): [^\n]*|curl: \(\d+\) (?s:.*)")
 _START_ENDED: Final = "start-ended"  # "failed to start etcd", which systemd writes too
 _GENERIC_TIMEOUT: Final = "context deadline exceeded"  # the least specific, so it loses ties
-_APISERVER_PORT: Final = regex(r":(?:644[34]|9345)\b")  # the API server, and the supervisor of RKE2
-# The journal of k3s, or of a whole node, also has the failed connections of everything else.
-_OTHER_PORT: Final = regex(r":(?:644[34]|7445|9345|1025\d|50000)\b|containerd\.sock")
-_ETCD: Final = regex(r"/etcd\b|:23(?:79|80)\b")  # its image, its ports
+_REQUESTS_SLOW: Final = "requests-slow"
+# A plain timeout only repeats that the request was slow.
+_REQUEST_ERROR: Final = regex(r'\berror[=:](etcdserver: (?!request timed out(?![,\w ]))[^"]++)')
 # etcd 3.4 logs no levels to the journal, so the line just before this one is taken as fatal.
 _PROCESS_EXITED, _BEFORE_EXIT_RANK = "ain process exited, code=exited, status=", 50
 
@@ -102,7 +102,8 @@ def find_problems(paste: PastedText) -> tuple[list[RankedProblem], list[SeenLine
     if other_programs := find_other_programs(paste):
         problems = [_attribute_to_program(problem, other_programs) for problem in problems]
     problems = [_reclassify_access_error(problem, paste) for problem in problems]
-    problems = promote_specific_cause(_demote_other_services(rerank_by_recency(problems, paste)))
+    problems = _demote_other_services(rerank_by_recency(problems, paste))
+    problems = demote_brief_errors(promote_specific_cause(problems), paste)
     problems.sort(
         key=lambda problem: (
             -problem.weight,
@@ -174,8 +175,16 @@ def _demote_other_services(problems: list[RankedProblem]) -> list[RankedProblem]
     )
     return [
         *etcd_problems,
-        *(problem for problem in foreign if not _signatures([problem]) <= covered),
+        *(_of_other_service(one) for one in foreign if not _signatures([one]) <= covered),
     ]
+
+
+def _of_other_service(problem: RankedProblem) -> RankedProblem:
+    """Do not blame etcd for a service that works without it. The API server is no such service."""
+    services = [other_service(line.full_text) for line in problem.lines]
+    if not all(services) or problem.rank < ACTIONABLE_RANK:
+        return problem
+    return _as_situation(OTHER_PROGRAM_FAILS, problem, program=f"a client of {services[0]}")
 
 
 def _concerns_other_service(problem: RankedProblem) -> bool:
@@ -186,37 +195,7 @@ def _concerns_other_service(problem: RankedProblem) -> bool:
     """
     from_os = isinstance(match := problem.match, EntryMatch) and is_os_error(match)
     texts = [line.full_text for line in problem.lines]
-    return from_os and all(_OTHER_PORT.search(text) and not _ETCD.search(text) for text in texts)
-
-
-def promote_specific_cause(problems: list[RankedProblem]) -> list[RankedProblem]:
-    """Rank the best specific cause above vague symptoms, such as a crashing pod.
-
-    Static ranks cannot do this: a symptom is often fatal, while its cause is only a warning.
-    """
-    vague = max((problem.rank for problem in problems if problem.is_vague), default=0)
-    cause = max(
-        filter(_is_specific_cause, problems), key=lambda problem: problem.rank, default=None
-    )
-    return [
-        problem._replace(rank=max(problem.rank, vague + 1)) if problem is cause else problem
-        for problem in problems
-    ]
-
-
-def _is_specific_cause(problem: RankedProblem) -> bool:
-    if problem.is_vague:
-        return False
-    if isinstance(match := problem.match, Match) or match.table == "messages":
-        return problem.rank > SYMPTOM_RANK
-    # "passes" marks an error that can occur whenever a connection opens or closes.
-    if problem.entry.course == "passes" and not is_connection_cause(match):
-        return False
-    if is_os_error(match):  # clients that wait for the API server are refused as well
-        return problem.rank > ACTIONABLE_RANK and not all(
-            _APISERVER_PORT.search(line.full_text) for line in problem.lines
-        )
-    return problem.rank > ACTIONABLE_RANK
+    return from_os and all(addresses_apiserver(text) or other_service(text) for text in texts)
 
 
 def _match_situations(paste: PastedText) -> tuple[list[RankedProblem], list[RankedProblem]]:
@@ -229,11 +208,20 @@ def _match_situations(paste: PastedText) -> tuple[list[RankedProblem], list[Rank
         entry = situations()[match.name]
         if entry.elsewhere and paste.concerns_etcd:
             continue
+        if entry.cause == _REQUESTS_SLOW and all(map(_names_its_error, match.lines)):
+            continue
         problem = RankedProblem(
             RESOLVED_RANK if match.resolved else entry.rank, match, list(match.lines)
         )
         (fallback_situations if entry.general else specific_situations).append(problem)
     return specific_situations, fallback_situations
+
+
+def _names_its_error(line: SeenLine) -> bool:
+    """Return whether a slow request failed with an error that says more than its duration."""
+    error = _REQUEST_ERROR.search(line.full_text)
+    entry = errors().get(error[1].rstrip()) if error else None
+    return bool(entry and not entry.normal)
 
 
 def _match_entries(

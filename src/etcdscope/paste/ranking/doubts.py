@@ -14,6 +14,7 @@ from etcdscope.model.values.logs import UNKNOWN
 from etcdscope.paste.ranking.candidates import OTHER_PROGRAM_FAILS
 from etcdscope.paste.ranking.ranks import ACTIONABLE_RANK, RESOLVED_RANK, RankedProblem
 from etcdscope.paste.ranking.successes import belongs_to_start
+from etcdscope.paste.reading.addresses import addresses_etcd
 from etcdscope.paste.reading.evidence import PastedText, SeenLine
 from etcdscope.paste.reading.unrelated_lines import (
     foreign_program,
@@ -30,7 +31,6 @@ _WRAPPING: Final = regex(
     r"rpc error: code = \w+ desc = |connection error: desc = |(?:transport: )?error while dialing"
     r"|(?:dial|read|write) tcp \S++ (?:connect: |read: )?"
 )
-_DIALS_ETCD: Final = regex(r"dial tcp \S{1,255}:23(?:79|80): ")
 _NO_CONNECTION: Final = regex(r"(?i)timed out|connection ?(?:refused|reset|error)|unreachable")
 _WORD: Final = regex(r"(?<![^\s\"'=])[a-z]{2,}+(?![^\s\"',.:;]|[.:]\S)")  # no address, path or key
 # Fewer words only name the operation, as in "failed to list keys".
@@ -143,7 +143,7 @@ def _generic_ending(problem: RankedProblem, line: SeenLine) -> str:
 
 def _is_mostly_unknown(line: SeenLine) -> bool:
     is_of_etcd = recognise(line.parsed.text, line.parsed.fields)[0] != UNKNOWN
-    if is_of_etcd or _DIALS_ETCD.search(line.full_text):
+    if is_of_etcd or addresses_etcd(line.full_text):
         return False
     rest = _WRAPPING.sub(" ", _endings().sub(" ", line.full_text.lower()))
     return len(_WORD.findall(rest)) >= _MIN_UNKNOWN_WORDS

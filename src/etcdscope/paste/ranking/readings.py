@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from etcdscope.paste.ranking.candidates import find_problems
-from etcdscope.paste.ranking.ranks import ACTIONABLE_RANK, RankedProblem
+from etcdscope.paste.ranking.ranks import ACTIONABLE_RANK, RESOLVED_RANK, RankedProblem
 from etcdscope.paste.reading.evidence import PastedText, SeenLine
 
 
@@ -19,8 +19,15 @@ class TextReading(NamedTuple):
 def best_reading(texts: Iterable[PastedText]) -> TextReading:
     """Return the reading with the worst problem, unless that was found in a part of a line."""
     readings = [TextReading(text, *find_problems(text)) for text in texts]
+    readings = [one for one in readings if not _hides_recovery(one, readings[0])] or readings
     whole = [one for one in readings if not any(_completes(other, one) for other in readings)]
     return max(whole or readings, key=lambda one: one.problems[0].rank if one.problems else 0)
+
+
+def _hides_recovery(joined: TextReading, original: TextReading) -> bool:
+    """Return whether joining has merged the line that ends a problem into the line before it."""
+    resolved = {one.match.name for one in original.problems if one.rank == RESOLVED_RANK}
+    return any(one.match.name in resolved and one.rank > RESOLVED_RANK for one in joined.problems)
 
 
 def _completes(joined: TextReading, wrapped: TextReading) -> bool:

@@ -43,6 +43,7 @@ from etcdscope.paste.ranking.ranks import (
     SYMPTOM_RANK,
     RankedProblem,
 )
+from etcdscope.paste.ranking.repairs import refusals_have_ended
 from etcdscope.paste.ranking.successes import succeeded_later
 from etcdscope.paste.reading.evidence import PastedText
 from etcdscope.paste.reading.failures import only_waits
@@ -95,7 +96,7 @@ def rerank_by_recency(problems: list[RankedProblem], paste: PastedText) -> list[
 
 def _is_resolved(problem: RankedProblem, paste: PastedText) -> bool:
     """Return whether the problem blocked etcd or a peer connection that has since recovered."""
-    if succeeded_later(problem, paste):
+    if succeeded_later(problem, paste) or refusals_have_ended(problem, paste):
         return True
     entry = problem.entry
     # ``match_situations`` has already checked the recovery patterns of a situation.

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from etcdscope.model.text.regex import regex
 from etcdscope.model.values.logs import FATAL_LEVELS
+from etcdscope.paste.cleanup.prompts import HOST_PROMPT
 from etcdscope.paste.ranking.ranks import (
     ACTIONABLE_RANK,
     PERSISTENT_RANK,
@@ -25,12 +26,18 @@ from etcdscope.reference.entries import ErrorEntry, SituationEntry
 class _Success(NamedTuple):
     """A program's line of success, and the earlier lines that it ``ends``; by default all.
 
-    It does not count if any line of the text matches ``unless``.
+    It does not count if any line of the text matches ``unless``. ``format`` is that of the
+    program's own lines, if it has one: its success says nothing about those of another program.
     """
 
     line: re.Pattern[str]
     ends: re.Pattern[str] | None = None
     unless: re.Pattern[str] | None = None
+    format: re.Pattern[str] | None = None
+
+    def contradicts(self, line: SeenLine) -> bool:
+        is_own = not self.format or self.format.search(line.raw)
+        return bool(is_own and (not self.ends or self.ends.search(line.full_text)))
 
     def lines_in(self, paste: PastedText) -> list[SeenLine]:
         found = [line for line in paste.lines if self.line.search(line.full_text)]
@@ -45,6 +52,18 @@ class _Span(NamedTuple):
 
 
 _TO_APISERVER: Final = regex(r":(?:[68]?443|7445)\b")
+# A line of Python's logging, or of a traceback.
+_PYTHON: Final = regex(
+    r"\b(?:INFO|WARNING|ERROR)\b|(?i:patroni)|\.py\b|[a-z0-9](?:Error|Exception)\b|etcd\.Etcd"
+)
+# A check that passed, as in "waiting for etcd to be healthy: OK". The group is its subject.
+_PASSED: Final = regex(
+    r"^(\S++(?: \S++){2,12}?)(?<=:) (?:OK|ok|[Dd]one|[Pp]assed|[Ss]uccess(?:ful)?)$"
+)
+_ITEM: Final = regex(r"\s|[*\-] |$")
+_TYPED: Final = regex(
+    rf"(?:{HOST_PROMPT.pattern.removeprefix('(?m)')}|\$ )(?:sudo )?(?P<program>\S++)"
+)
 _INSTALLERS: Final = {
     "kubeadm": _Success(
         regex(
@@ -86,7 +105,7 @@ _SUCCESSES: Final = {
         ),
         regex(r"members are available|not fault tolerant|unhealthy"),
     ),
-    "Patroni": _Success(regex(r"no action\. +[Ii] am ")),
+    "Patroni": _Success(regex(r"no action\. +[Ii] am "), format=_PYTHON),
     "Talos": _Success(
         regex(r"service\[etcd\]\(Running\): Health check successful"), regex(r"service\[etcd\]")
     ),
@@ -113,12 +132,38 @@ def succeeded_later(problem: RankedProblem, paste: PastedText) -> bool:
     if any(writer_of(line) == "etcd" for line in problem.lines):
         return False
     tags = set(map(journal_tag, problem.lines))
-    return any(
-        tags == {journal_tag(later)} and paste.follows(later, problem.lines)
+    last = max(map(paste.last_number, problem.lines))
+    return _check_passed_later(problem, paste) or any(
+        tags == {journal_tag(later)}
+        and paste.follows(later, problem.lines)
+        and _typed_program(last, paste) in ("", _typed_program(paste.last_number(later), paste))
         for success in _SUCCESSES.values()
-        if not success.ends or all(success.ends.search(line.full_text) for line in problem.lines)
+        if all(map(success.contradicts, problem.lines))
         for later in success.lines_in(paste)
     )
+
+
+def _typed_program(number: int, paste: PastedText) -> str:
+    """Return the program after the last shell prompt before a line, or "" if there is none."""
+    earlier = (line.raw for line in reversed(paste.lines) if line.number < number)
+    return next((typed["program"] for raw in earlier if (typed := _TYPED.match(raw))), "")
+
+
+def _check_passed_later(problem: RankedProblem, paste: PastedText) -> bool:
+    """Return whether each line is a result of a check that later passed under the same name."""
+    for passed in paste.newest(_PASSED):
+        subject = passed.full_text.rpartition(": ")[0] + ": "
+        if paste.follows(passed, problem.lines) and all(
+            _heading_of(line, paste).startswith(subject) for line in problem.lines
+        ):
+            return True
+    return False
+
+
+def _heading_of(line: SeenLine, paste: PastedText) -> str:
+    """Return the line itself, or for an item of a list of errors the line that begins the list."""
+    earlier = (one for one in reversed(paste.lines) if one.number <= line.number)
+    return next((one.full_text for one in earlier if not _ITEM.match(one.raw)), "")
 
 
 def final_success(paste: PastedText) -> str:

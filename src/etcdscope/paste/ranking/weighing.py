@@ -10,11 +10,11 @@ from typing import Final
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.text.regex import regex
 from etcdscope.paste.matching.situations import Match
-from etcdscope.paste.outputs.comparisons import contradictions
+from etcdscope.paste.outputs.comparisons import contradictions, ignored_settings
 from etcdscope.paste.outputs.rows import EtcdctlOutput
 from etcdscope.paste.outputs.transcripts import latest_outputs
 from etcdscope.paste.outputs.verdicts import evaluate_output
-from etcdscope.paste.ranking.candidates import find_problems, promote_specific_cause
+from etcdscope.paste.ranking.candidates import find_problems
 from etcdscope.paste.ranking.ranks import (
     ACTIONABLE_RANK,
     NOTABLE_RANK,
@@ -22,6 +22,7 @@ from etcdscope.paste.ranking.ranks import (
     STARTUP_RANK,
     RankedProblem,
 )
+from etcdscope.paste.ranking.specificity import promote_specific_cause
 from etcdscope.paste.reading.evidence import PastedText
 from etcdscope.reference import situations
 from etcdscope.reference.entries import Entry, ErrorEntry, SituationEntry
@@ -42,6 +43,7 @@ def rank_with_outputs(
     current = latest_outputs(outputs)
     active = dict(map(evaluate_output, current))
     active.update(contradictions(outputs, text.head.decode(errors="replace")))
+    active.update(ignored_settings(current, text))
     values_by_finding = dict(map(evaluate_output, outputs)) | active
     if "term-rises" in active:
         values_by_finding.pop("term-high", None)

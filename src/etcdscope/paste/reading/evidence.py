@@ -187,6 +187,7 @@ class PastedText:
     _tail: deque[_UnparsedLine] = field(default_factory=lambda: deque(maxlen=_TAIL_LINES))
     _peaks: DurationPeaks = field(default_factory=DurationPeaks)
     _slowest_by_message: dict[bytes, _UnparsedLine] = field(default_factory=dict)
+    _end_times: dict[tuple[bool, bool], datetime | None] = field(default_factory=dict)
     _startup_end: int = 0
     _stopping: bool = False
     _skipped: bool = False
@@ -358,18 +359,19 @@ class PastedText:
         return self._seconds_before_end(line.raw.encode())
 
     def _seconds_before_end(self, line: bytes) -> float:
-        last, end = parse_timestamp(line), self._end_time
-        if last and end and timestamp_format(last) == timestamp_format(end):
-            return max((end - last).total_seconds(), 0.0)
-        return 0.0
+        last = parse_timestamp(line)
+        end = last and self._end_time(timestamp_format(last))
+        return max((end - last).total_seconds(), 0.0) if last and end else 0.0
 
-    @cached_property
-    def _end_time(self) -> datetime | None:
-        times = (
-            parse_timestamp(line)
-            for _, line in sorted(self._last_by_signature.values(), reverse=True)
-        )
-        return next(filter(None, times), None)
+    def _end_time(self, time_format: tuple[bool, bool]) -> datetime | None:
+        """Return the last time in this format. Another program's lines may follow in another."""
+        if time_format not in self._end_times:
+            newest_first = sorted(self._last_by_signature.values(), reverse=True)
+            times = filter(None, (parse_timestamp(line) for _, line in newest_first))
+            self._end_times[time_format] = next(
+                (time for time in times if timestamp_format(time) == time_format), None
+            )
+        return self._end_times[time_format]
 
     def count(self, line: SeenLine) -> int:
         """Return the number of lines with the same signature."""
