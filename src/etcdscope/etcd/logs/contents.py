@@ -32,7 +32,7 @@ _OUTPUT: Final = regex(
     |[0-9a-f]{8,16},\ (?:un)?started,                               # member list
     |\S++(?<=\d,)\ [0-9a-f]{8,16},\ \d\.\d                          # endpoint status
     |Failed\ to\ get\ the\ status\ of\ endpoint
-    |\{.*retrying\ of\ unary\ invoker.*\nError:                     # any command that failed
+    |\{(?>.*?retrying\ of\ unary\ invoker).*+\nError:               # any command that failed
     |\[\s*+\{\s*+"[Ee]ndpoint":\s*+"[^"]++",\s*+"(?:health|Status|HashKV)"
     |\{\s*+(?:"header":\s*+\{[^{}]*+\},\s*+)?"(?:members|alarms)":\s*+\[\s*+\{\s*+"(?:member)?ID"
     |ID\ ++etcd\r?\nSTATE\                                          # talosctl service etcd

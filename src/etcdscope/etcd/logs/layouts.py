@@ -29,7 +29,7 @@ _PLATFORMS: Final = {
 }
 # These are removed from the end of a path, in this order, to name the member.
 _ENDINGS: Final = (
-    regex(r"(?i)(?:\.(?:gz|xz|bz2|zst))++$"),
+    regex(r"(?i)\.(?:gz|xz|bz2|zst)$"),
     regex(r"(?i)\.(?:log|txt|out|err|stdout|stderr|jsonl?|ndjson)(?:[.\-][\w.\-]{1,40})?$"),
     # logrotate, Rancher's collector, and etcd's --enable-log-rotation
     regex(r"(?:(?<=[a-z])\.\d{1,3}|-\d{8}|[.\-_]previous|-\d{4}-\d\d-\d\dT[\d\-]{8}\.\d{3})$"),
@@ -38,7 +38,9 @@ _ENDINGS: Final = (
 _NAMED_AFTER_ETCD: Final = regex(
     r"(?i)(?:^|[/\-_])etcd(?![a-z])(?!.*(?:operator|guard|backup|snapshot|defrag))[^/]*+$"
 )
-_LOG_PATH: Final = regex(r"(?i)\.(?:log|out|err)(?:[.\-][\w.\-]++)?$|(?:logs?|journald?)/[^/.]++$")
+_LOG_PATH: Final = regex(
+    r"(?i)\.(?:log|out|err)(?:[.\-][\w.\-]{1,40})?$|(?:logs?|journald?)/[^/.]++$"
+)
 _SYSTEM_FOLDER: Final = regex(r"(?:^|/)(?:proc|sys|dev|etc|usr|s?bin|lib|lib64|boot|run)(?:/|$)")
 
 
