@@ -50,6 +50,20 @@ async def test_the_first_screen_has_the_vital_signs_and_a_whole_chart(pages):
         assert (await look.text()).lower().count("tolerates") == 1
 
 
+class Compared(fake_data.Cluster):
+    def whole(self):
+        return super().whole() | {"data_agreed": {"at": "2026-11-22T06:46:40.000Z", "revision": 77}}
+
+
+async def test_the_overview_says_when_the_data_last_agreed(pages):
+    fake = FakeAgent({"a": Compared("a", time.time())})
+    async with fake.open() as url, pages.at(url, "#/c/a", size=LAPTOP) as look:
+        line = await look.page.locator(".data-agreed").inner_text()
+
+    assert line.startswith("The members' data last agreed at 2026-11-2")
+    assert line.endswith("up to revision 77.")
+
+
 async def test_an_unknown_sign_shows_its_fix_and_a_member_that_peers_see_is_not_lost(pages):
     cluster = PartlySeen("a", time.time())
     async with FakeAgent({"a": cluster}).open() as url, pages.at(url, "#/c/a") as look:

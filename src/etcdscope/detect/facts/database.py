@@ -4,16 +4,12 @@ from collections.abc import Iterator, Sequence
 
 from etcdscope.detect.facts.baseline import baseline
 from etcdscope.model.finding import CLUSTER, Finding
-from etcdscope.model.incident import Step
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
-    COMPACT_REVISION,
-    CURRENT_REVISION,
     DB_BYTES,
     DB_BYTES_LONG,
     DB_IN_USE_BYTES,
     DB_IN_USE_BYTES_LONG,
-    KEYS,
     QUOTA_BYTES,
     Signal,
 )
@@ -31,30 +27,6 @@ from etcdscope.model.timeseries.window import Sample, Window, cached_per_window
 FORECAST_STEP_SECONDS = 3.0
 # A trend this short is discarded once a compaction frees most of the file.
 BURST_SECONDS = 60.0
-# Above this many revisions per live key, the database consists mostly of history.
-MOSTLY_HISTORY_REVISIONS_PER_KEY = 5.0
-# The variant of a runbook for such a database, and the step that it adds.
-MOSTLY_HISTORY = "mostly history"
-TURN_ON_COMPACTION = Step(
-    "Turn on compaction, or old revisions fill the database again: restart one member at a time"
-    " with --auto-compaction-mode=periodic and --auto-compaction-retention=1h. If it is on already,"
-    " shorten the retention. Under Kubernetes the API servers compact instead, unless their"
-    " --etcd-compaction-interval is 0."
-)
-
-
-def describe_history(window: Window, member: str) -> str:
-    """Return a phrase for a summary if old revisions make up most of the database, or else ""."""
-    revision = window.number(member, CURRENT_REVISION)
-    compacted = window.number(member, COMPACT_REVISION)
-    keys = window.number(member, KEYS)
-    if revision is None or compacted is None or keys is None:
-        return ""
-    retained = revision - max(compacted, 0.0)
-    if retained <= MOSTLY_HISTORY_REVISIONS_PER_KEY * max(keys, 1.0):
-        return ""
-    never = ", and nothing was ever compacted" if compacted <= 0 else ""
-    return f"mostly history, {retained:.0f} uncompacted revisions of {keys:.0f} keys{never}"
 
 
 def merge_findings(window: Window, findings: Sequence[Finding]) -> Iterator[Finding]:

@@ -218,21 +218,25 @@ def test_sizes_are_printed_as_people_read_them(size: float, expected: str) -> No
 
 @pytest.mark.parametrize("detector", [quota_near, quota_exhausted], ids=lambda one: one.id)
 @pytest.mark.parametrize(
-    ("compacted", "keys", "says"),
+    ("compacted", "keys", "says", "needs_compaction"),
     [
-        (0.0, 3.0, "6000 uncompacted revisions of 3 keys, and nothing was ever compacted"),
-        (1000.0, 3.0, "5000 uncompacted revisions of 3 keys"),
-        (0.0, 5000.0, ""),
-        (5990.0, 3.0, ""),
+        (0, 3, " mostly history, 6000 uncompacted revisions of 3 keys, and nothing was ever", True),
+        (1000, 900, "probably mostly history, 5000 uncompacted revisions of 900 keys", True),
+        pytest.param(0, 5000, "", True, id="few old revisions, which may be large"),
+        pytest.param(0, 5999, "", False, id="no key was ever rewritten"),
+        pytest.param(5990, 3, "", False, id="just compacted"),
     ],
 )
-def test_a_quota_full_of_old_revisions_needs_compaction(detector, compacted, keys, says):
-    history = {CURRENT_REVISION: 6000.0, COMPACT_REVISION: compacted, KEYS: keys}
+def test_a_quota_full_of_old_revisions_needs_compaction(
+    detector, compacted, keys, says, needs_compaction
+):
+    history = {CURRENT_REVISION: 6000.0, COMPACT_REVISION: float(compacted), KEYS: float(keys)}
+    seen = {STATUS_ERRORS: ("alarm:NOSPACE",)} | db(900, 890) | history
 
-    (finding,) = detector(
-        window({"m1": {STATUS_ERRORS: ("alarm:NOSPACE",)} | db(900, 890) | history})
-    )
+    (finding,) = detector(window({"m1": seen}))
 
     steps = detector.runbook_variants.get(finding.variant, detector.runbook)
-    assert finding.summary.partition("mostly history, ")[2] == says
-    assert any("--auto-compaction-retention" in step.say for step in steps) == bool(says)
+    assert says in finding.summary
+    assert ("mostly history" in finding.summary) == bool(says)
+    assert ("probably" in finding.summary) == ("probably" in says)
+    assert any("--auto-compaction-retention" in step.say for step in steps) == needs_compaction

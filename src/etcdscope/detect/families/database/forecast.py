@@ -5,15 +5,14 @@ from datetime import UTC
 
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.baseline import baseline
-from etcdscope.detect.facts.database import (
-    MOSTLY_HISTORY,
-    TURN_ON_COMPACTION,
-    describe_history,
-    forecast_by_days,
-    forecast_by_hours,
-    merge_findings,
-)
+from etcdscope.detect.facts.database import forecast_by_days, forecast_by_hours, merge_findings
 from etcdscope.detect.facts.keyspace import keyspace_digest, top_resource_evidence
+from etcdscope.detect.facts.old_revisions import (
+    TURN_ON_COMPACTION,
+    UNCOMPACTED,
+    describe_history,
+    runbook_variant,
+)
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import (
     CLUSTER,
@@ -41,6 +40,19 @@ from etcdscope.model.timeseries.window import Window
 # A resource is named if it accounts for this share of the growth. Pages are rarely full, so the
 # database grows faster than its keys and values.
 MAIN_GROWER_RATIO = 0.4
+_RUNBOOK = (
+    Step(
+        "Find out what grows: count the keys of a prefix without reading them.",
+        "etcdctl --endpoints {endpoint} get PREFIX --prefix --count-only -w fields",
+    ),
+    Step(
+        "In Kubernetes, the API server counts its objects.",
+        "kubectl get --raw /metrics | grep -E '^apiserver_(storage|resource)_objects' | sort"
+        " -gk2 | tail",
+    ),
+    remedy(Procedure.SHRINK),
+    Step("Raise the quota on all members, to 8 GiB at most: --quota-backend-bytes."),
+)
 
 
 @detector(
@@ -62,20 +74,8 @@ MAIN_GROWER_RATIO = 0.4
     one_incident_per_cluster=True,
     kubernetes="quota fills up",
     impact="Writes still work. When the quota is full, the cluster refuses every write.",
-    runbook=(
-        Step(
-            "Find out what grows: count the keys of a prefix without reading them.",
-            "etcdctl --endpoints {endpoint} get PREFIX --prefix --count-only -w fields",
-        ),
-        Step(
-            "In Kubernetes, the API server counts its objects.",
-            "kubectl get --raw /metrics | grep -E '^apiserver_(storage|resource)_objects' | sort"
-            " -gk2 | tail",
-        ),
-        remedy(Procedure.SHRINK),
-        Step("Raise the quota on all members, to 8 GiB at most: --quota-backend-bytes."),
-    ),
-    runbook_variants={MOSTLY_HISTORY: (remedy(Procedure.SHRINK), TURN_ON_COMPACTION)},
+    runbook=_RUNBOOK,
+    runbook_variants={UNCOMPACTED: (*_RUNBOOK, TURN_ON_COMPACTION)},
 )
 def quota_forecast(window: Window, limits: Limits) -> Iterator[Finding | BlindSpot]:
     """At its present growth the database will soon reach its quota.
@@ -126,7 +126,7 @@ def _slow_growth_finding(window: Window, limits: Limits) -> Iterator[Finding]:
             *top_resource_evidence(window),
         ),
         confidence=0.8,
-        variant=MOSTLY_HISTORY if describe_history(window, member) else "",
+        variant=runbook_variant(window, member),
     )
 
 
@@ -172,7 +172,7 @@ def _forecast_finding(window: Window, member: str, limits: Limits) -> Finding | 
         if in_use is not None and in_use > 0.5 * size
         else (),
         confidence=0.85 if forecast.latest < 3 * forecast.soonest else 0.7,
-        variant=MOSTLY_HISTORY if describe_history(window, member) else "",
+        variant=runbook_variant(window, member),
     )
 
 

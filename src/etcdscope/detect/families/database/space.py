@@ -10,14 +10,15 @@ from etcdscope.detect.causality import (
     on_same_subject,
 )
 from etcdscope.detect.detector import detector, without_none
-from etcdscope.detect.facts.database import (
-    MOSTLY_HISTORY,
-    TURN_ON_COMPACTION,
-    describe_history,
-    member_quota_forecast,
-    merge_findings,
-)
+from etcdscope.detect.facts.database import member_quota_forecast, merge_findings
 from etcdscope.detect.facts.keyspace import top_resource_evidence
+from etcdscope.detect.facts.old_revisions import (
+    TURN_ON_COMPACTION,
+    UNCOMPACTED,
+    describe_history,
+    is_never_compacted,
+    runbook_variant,
+)
 from etcdscope.detect.traits import Trait
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
@@ -50,6 +51,7 @@ _DELETE_OR_RAISE = Step(
 _IF_TOO_LITTLE = Step(
     "If that frees too little, delete data that nobody needs, or raise --quota-backend-bytes."
 )
+_SHRINK = offer_fix(Procedure.DEFRAGMENT), remedy(Procedure.SHRINK), _IF_TOO_LITTLE
 
 
 @detector(
@@ -76,7 +78,7 @@ _IF_TOO_LITTLE = Step(
     etcd_impact=_WRITES_REFUSED,
     impact=f"{_WRITES_REFUSED} In Kubernetes, nothing can be deployed and node leases expire.",
     runbook=(*_RECLAIM, _DELETE_OR_RAISE),
-    runbook_variants={MOSTLY_HISTORY: (*_RECLAIM, _IF_TOO_LITTLE, TURN_ON_COMPACTION)},
+    runbook_variants={UNCOMPACTED: (*_RECLAIM, _IF_TOO_LITTLE, TURN_ON_COMPACTION)},
 )
 def quota_exhausted(window: Window, limits: Limits) -> Iterator[Finding]:
     """A member's database has reached its quota: the cluster refuses writes (alarm NOSPACE).
@@ -114,7 +116,7 @@ def quota_exhausted(window: Window, limits: Limits) -> Iterator[Finding]:
             *top_resource_evidence(window),
         ),
         confidence=0.98,
-        variant=MOSTLY_HISTORY if describe_history(window, full_member) else "",
+        variant=runbook_variant(window, full_member),
     )
 
 
@@ -216,10 +218,8 @@ def _alarms(window: Window, member: str) -> tuple[Alarm, ...]:
     explains=(on_any_subject("quota-forecast", before=UNLIMITED_SECONDS),),
     kubernetes="quota fills up",
     impact="Writes still work. When the quota is full, the cluster refuses every write.",
-    runbook=(offer_fix(Procedure.DEFRAGMENT), remedy(Procedure.SHRINK), _IF_TOO_LITTLE),
-    runbook_variants={
-        MOSTLY_HISTORY: (remedy(Procedure.SHRINK), _IF_TOO_LITTLE, TURN_ON_COMPACTION)
-    },
+    runbook=_SHRINK,
+    runbook_variants={UNCOMPACTED: (*_SHRINK, TURN_ON_COMPACTION)},
 )
 def quota_near(window: Window, limits: Limits) -> Iterator[Finding]:
     """A member's database file is close to its quota.
@@ -240,13 +240,17 @@ def _check_quota_usage(window: Window, limits: Limits) -> Iterator[Finding]:
         used = window.number(member, DB_IN_USE_BYTES)
         if not size or not quota or not (severity := limits.severity_for(size / quota)):
             continue
-        suffix = history = ""
+        suffix = ""
         if used is not None and used < size / 2:
             suffix = f"; {mib(size - used)} of it are free pages"
         elif history := describe_history(window, member):
             suffix = f"; {history}"
         elif used is not None and used > 0.8 * size:
-            suffix = "; nearly all of it is in use"
+            suffix = (
+                "; nearly all of it is live data and history, and nothing was ever compacted"
+                if is_never_compacted(window, member)
+                else "; nearly all of it is in use"
+            )
         if forecast := member_quota_forecast(window, member):
             suffix = f" and will be full in about {rough_duration(forecast.likely)}{suffix}"
         yield Finding(
@@ -260,7 +264,7 @@ def _check_quota_usage(window: Window, limits: Limits) -> Iterator[Finding]:
                 *top_resource_evidence(window),
             ),
             confidence=0.98,
-            variant=MOSTLY_HISTORY if history else "",
+            variant=runbook_variant(window, member),
         )
 
 
