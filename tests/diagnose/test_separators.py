@@ -10,8 +10,8 @@ from functools import cache
 import pytest
 from tests.detect.families.consensus.test_membership import THREE, lists, publisher
 from tests.detect.families.consensus.test_raft import feeds, reads
+from tests.detect.families.database.test_copies import processes
 from tests.detect.families.database.test_history import compacting
-from tests.detect.families.database.test_identity import processes
 from tests.detect.families.links.test_latency import FAR, TRAILS_150, cluster, leads, rtt
 from tests.detect.windows import Signals, found, window
 from tests.simulation.run import events_of
@@ -19,8 +19,8 @@ from tests.simulation.scenario import parse
 
 from etcdscope.detect.families.consensus.membership import member_list_stale, membership_diverged
 from etcdscope.detect.families.consensus.raft import read_index_slow, snapshot_storm
+from etcdscope.detect.families.database.copies import member_id_duplicate
 from etcdscope.detect.families.database.history import compaction_stalled
-from etcdscope.detect.families.database.identity import member_id_duplicate
 from etcdscope.detect.families.links.latency import link_slow, rtt_metric_misleading
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import EventKind
