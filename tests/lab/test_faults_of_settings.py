@@ -8,6 +8,8 @@ import time
 import pytest
 from tests.lab.looks import eventually
 
+from etcdscope.etcd.certificates import presented_certificate
+from etcdscope.etcd.settings import Security
 from etcdscope_lab.cluster import Lab, LabError, LabMember, LabSpec
 from etcdscope_lab.queries import status
 
@@ -46,6 +48,24 @@ async def test_leftover_file_is_large_and_old_until_it_is_healed_away() -> None:
         assert left.stat().st_mtime < time.time() - 3_000
         await lab.heal()
         assert not list(folder.glob("db.tmp.*"))
+
+
+@pytest.mark.asyncio
+async def test_peer_certificate_is_flawed_without_a_restart_and_the_wal_is_gone() -> None:
+    async with Lab.start(LabSpec(members=1, network="loopback", tls=True)) as lab:
+        (member,) = lab.members
+
+        async def lacks():
+            return (await presented_certificate(member.address, 2380, Security())).lacks
+
+        await lab.fault("peer-certificate", "all", flaw="no-client-auth")
+        assert await lacks() == ("clientAuth",)
+        await lab.heal()
+        assert await lacks() == ()
+
+        await lab.fault("files-deleted", "all", files="wal")
+        assert member.running
+        assert not list(member.data_dir.rglob("*.wal"))
 
 
 @pytest.mark.asyncio

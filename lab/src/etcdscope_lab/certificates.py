@@ -12,6 +12,10 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+_USAGES: Final = {
+    "serverAuth": ExtendedKeyUsageOID.SERVER_AUTH,
+    "clientAuth": ExtendedKeyUsageOID.CLIENT_AUTH,
+}
 _SIGNS: Final = x509.KeyUsage(
     key_cert_sign=True,
     crl_sign=True,
@@ -53,7 +57,13 @@ class Authority:
         )
 
     def issue(
-        self, name: str, addresses: Sequence[str], lasts: timedelta, *, common_name: bool = True
+        self,
+        name: str,
+        addresses: Sequence[str],
+        lasts: timedelta,
+        *,
+        common_name: bool = True,
+        usages: Sequence[str] = ("serverAuth", "clientAuth"),
     ) -> Certificates:
         """Sign a certificate for servers and clients: etcd's gateway is a client of its member.
 
@@ -64,7 +74,7 @@ class Authority:
         key = ec.generate_private_key(ec.SECP256R1())
         names: list[x509.GeneralName] = [x509.DNSName("localhost"), x509.DNSName(name)]
         names += [x509.IPAddress(ipaddress.ip_address(address)) for address in addresses]
-        sides = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
+        sides = [_USAGES[usage] for usage in usages]
         template = (
             _template(subject, self._name, key.public_key(), self._key, lasts)
             .add_extension(x509.SubjectAlternativeName(names), critical=False)

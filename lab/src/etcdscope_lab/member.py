@@ -5,6 +5,7 @@ import os
 import signal
 from asyncio.subprocess import Process
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -182,7 +183,8 @@ class LabMember:
 
     def signal(self, what: signal.Signals) -> None:
         if self.pid:
-            os.kill(self.pid, what)
+            with suppress(ProcessLookupError):  # it has just exited
+                os.kill(self.pid, what)
 
     def with_quota(self, quota_bytes: int | None) -> None:
         """Takes effect at the next start."""

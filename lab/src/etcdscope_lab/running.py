@@ -145,6 +145,12 @@ class LabCluster:
         self._authority.issue(name, addresses, lasts or self._lasting)
 
     @property
+    def authority(self) -> "Authority":
+        if self._authority is None:
+            raise LabError("this lab has no certificates: start it with --tls")
+        return self._authority
+
+    @property
     def _lasting(self) -> timedelta:
         return timedelta(days=self.spec.certificate_days)
 

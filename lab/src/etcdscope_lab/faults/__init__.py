@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from etcdscope_lab.faults import (
+    certificates,
     clients,
     crash_loop,
     data,
@@ -29,6 +30,7 @@ FAMILIES: Final = (
     membership,
     files,
     identity,
+    certificates,
     clients,
     data,
     host,

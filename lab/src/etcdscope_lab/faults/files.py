@@ -77,6 +77,22 @@ async def leftovers(on: Injection) -> None:
     on.begins()
 
 
+@fault("files-deleted", target="follower", files="wal")
+async def files_deleted(on: Injection) -> None:
+    """Delete the WAL (files=wal) or the database (db) of a running member, which does not notice.
+
+    Heal replaces it by a new member.
+    """
+    patterns = {"wal": "member/wal/*.wal", "db": "member/snap/db"}
+    if on.text("files") not in patterns:
+        raise LabError(f"files-deleted: files={on.text('files')}: write {', '.join(patterns)}")
+    (member,) = on.targets
+    on.undo.push_async_callback(_replaced, on, member)
+    for path in member.data_dir.glob(patterns[on.text("files")]):
+        path.unlink()
+    on.begins()
+
+
 async def _corrupt(on: Injection, damage: Callable[[Path], None]) -> None:
     (member,) = on.targets
     whole = await _stop_and_copy(on, member)
@@ -156,4 +172,4 @@ def _flip_db(data_dir: Path) -> None:
         file.write(os.urandom(2 * _PAGE))
 
 
-KINDS = (wal_rot, db_rot, rollback, leftovers)
+KINDS = (wal_rot, db_rot, rollback, leftovers, files_deleted)
