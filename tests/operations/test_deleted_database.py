@@ -17,9 +17,9 @@ from etcdscope_lab.programs import find
 pytestmark = pytest.mark.etcd
 
 
-def is_deleted(member):
+def files_of(member):
     cluster = ClusterState(members=(MemberFacts(endpoint=member.client_url),))
-    return with_local_files(cluster).members[0].db_deleted
+    return with_local_files(cluster).members[0]
 
 
 async def test_nothing_may_be_stopped_until_a_defragmentation_has_written_the_file(tmp_path):
@@ -49,4 +49,9 @@ async def test_nothing_may_be_stopped_until_a_defragmentation_has_written_the_fi
 
         (first.data_dir / "member/snap/db").rename(first.data_dir / "moved")
         shutil.rmtree(third.data_dir)
-        assert [is_deleted(one) for one in lab.members] == [True, False, True]
+        assert [files_of(one).db_deleted for one in lab.members] == [True, False, True]
+        assert [files_of(one).wal_deleted for one in lab.members] == [False, False, True]
+
+        (first.data_dir / "member/wal").rename(first.data_dir / "moved-wal")
+        await lab.fault("files-deleted", second.name, files="wal")
+        assert [files_of(one).wal_deleted for one in lab.members] == [True, True, True]

@@ -1,10 +1,12 @@
 """When certificates end."""
 
+import asyncio
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 from tests.sources.fakes import values
+from tests.virtual_time import VirtualLoop
 
 from etcdscope.etcd.certificates import PresentedCertificate
 from etcdscope.etcd.errors import EtcdError
@@ -52,6 +54,19 @@ async def test_what_tells_certificates_apart_is_kept() -> None:
     names = ("10.0.0.1", "m1")
     kept = Certificate("f2379", "7", "m1", "ca", "a1", names, end, not_before=END.timestamp())
     assert values(reading, CERTIFICATE)["client"] == kept
+
+
+def test_the_first_poll_waits_for_the_member_list() -> None:
+    async def shown(host: str, port: int, _: Security) -> PresentedCertificate:
+        return PresentedCertificate(END, END, "m1", "ca", (host,), f"f{port}")
+
+    lists = iter(["", ""])
+    late = CertificatesSource(Security(), lambda _: next(lists, PEER), shown, lambda _: True)
+
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+        reading = runner.run(late.read(CLIENT, 100.0))
+
+    assert set(values(reading, CERTIFICATE)) == {"client", "peer"}
 
 
 async def test_a_peer_port_that_shows_nothing_leaves_the_client_port() -> None:

@@ -10,11 +10,13 @@ from etcdscope.etcd.admin import PROPOSAL_SECONDS, Admin, GrpcAdmin
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.identity import MemberIdentity, WrongMemberError
+from etcdscope.model.margin import FollowerLinks
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.protocols import Clock
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.values.keyspace import KeyspaceCount
+from etcdscope.operations.link_probe import measure_links
 from etcdscope.operations.observer import ClusterObserver
 from etcdscope.sources.metrics import MAX_BYTES
 from etcdscope.sources.pages import fetch_page, page_url
@@ -48,6 +50,10 @@ class ClusterSession:
         """Errors: EtcdError."""
         cluster = await self.observer.observe()
         return replace(cluster, members=tuple(map(self._with_node, cluster.members)))
+
+    async def links(self, cluster: ClusterState, clock: Clock) -> FollowerLinks:
+        """Measure the links between the followers, which takes seconds."""
+        return await measure_links(cluster, self._metrics, clock)
 
     def admin(self, endpoint: str, member_id: str = "") -> Admin:
         """Return an admin for that member of the observed cluster; without an id, for any."""

@@ -12,12 +12,19 @@ from etcdscope.app.settings import Settings
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.commands.operation import OperationRequest, OperationResult, OperationStatus
 from etcdscope.model.knowledge.rbac import with_rule
+from etcdscope.model.margin import FollowerLinks
 from etcdscope.model.plan import NOSPACE, ClusterState, Plan, Precondition, SpacePolicy
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import elapsed
+from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import KeyspaceCount
-from etcdscope.operations.background import Background, awaits_disk_space, background_of
+from etcdscope.operations.background import (
+    Background,
+    awaits_disk_space,
+    awaits_hashes,
+    background_of,
+)
 from etcdscope.operations.executor import (
     ExecutionError,
     ExecutionListener,
@@ -25,6 +32,7 @@ from etcdscope.operations.executor import (
     Planner,
     StillFullError,
 )
+from etcdscope.operations.link_probe import with_links
 from etcdscope.operations.local_files import with_local_files
 from etcdscope.operations.member_names import find_member
 from etcdscope.operations.ok_to_stop import wait_until_ok
@@ -40,6 +48,8 @@ if TYPE_CHECKING:
     from etcdscope.diagnose.step import State
 
 NEEDS_ROOT = "etcd denies the permission. Use --user with a user who has the root role."
+# `check` compares the members' data only if it is asked to observe, however briefly.
+HASHING_SECONDS = 1.0
 
 
 class OperatorDialog(ExecutionListener, Protocol):
@@ -66,7 +76,7 @@ async def operate(
 
 
 async def ok_to_stop(
-    settings: Settings, member: str, wait: float, waiting: Callable[[str], None]
+    settings: Settings, member: str, wait: float, waiting: Callable[[str], None], *, strict: bool
 ) -> OperationResult:
     clock = SystemClock()
     async with open_session(settings, clock) as session:
@@ -74,8 +84,29 @@ async def ok_to_stop(
         async def observe() -> ClusterState:
             return await in_thread(partial(with_local_files, await session.observe()))
 
-        result = await wait_until_ok(member, observe, clock, wait, waiting)
+        async def examine(before: ClusterState) -> ClusterState:
+            background, links = await gather(
+                _background(settings, HASHING_SECONDS, awaits_hashes), session.links(before, clock)
+            )
+            cluster = background.without_failed_voters(background.added_to(await observe()))
+            return with_links(cluster, links, measured_in=before)
+
+        result = await wait_until_ok(
+            member, observe, examine, clock, seconds=wait, strict=strict, waiting=waiting
+        )
     return replace(result, summary=with_rule(result.summary))
+
+
+async def _background(
+    settings: Settings, observe: float, awaits: Callable[[Window], bool]
+) -> Background:
+    latest: list[State] = []
+
+    def keep(state: "State") -> None:
+        latest[:] = [state]
+
+    await check(settings, observe=observe, watched=keep, awaits=awaits)
+    return background_of(latest[0])
 
 
 @dataclass
@@ -138,32 +169,38 @@ class _Run:
         return self.request.command == "fix" and self.request.member is None
 
     async def _diagnose(self, cluster: ClusterState) -> Background:
-        latest: list[State] = []
-
-        def keep(state: "State") -> None:
-            latest[:] = [state]
-
         outage = self._fixes_cluster and cluster.has_alarm(NOSPACE)
         if observe := 0.0 if outage or self.request.member else self.request.observe:
             self.dialog.waiting(f"Observing the cluster for {elapsed(observe)}.")
         needs_disks = (
             self._fixes_cluster or self.request.command == "defrag"
         ) and Precondition.DISK_SPACE_KNOWN not in self.request.policy.waived
-        checking = check(
-            self.settings,
-            observe=observe,
-            watched=keep,
-            awaits=lambda window: needs_disks and awaits_disk_space(window),
+        compares = self.request.command == "move-leader" and self.request.observe > 0
+
+        def awaits(window: Window) -> bool:
+            return (needs_disks and awaits_disk_space(window)) or (
+                compares and awaits_hashes(window)
+            )
+
+        background, links, (keyspace, warnings) = await gather(
+            _background(self.settings, max(observe, compares * HASHING_SECONDS), awaits),
+            self._links(cluster),
+            self._live_data(cluster),
         )
-        _, (keyspace, warnings) = await gather(checking, self._live_data(cluster))
-        background = background_of(latest[0])
         return replace(
             background,
             causes=frozenset([QUOTA_EXHAUSTED]) if outage else background.causes,
             quota_bytes=self.request.quota_bytes,
             keyspace=keyspace,
             warnings=warnings,
+            links=links,
         )
+
+    async def _links(self, cluster: ClusterState) -> FollowerLinks:
+        """A write outage does not wait for a link, and is worse than a follower without leader."""
+        if cluster.has_alarm(NOSPACE):
+            return FollowerLinks()
+        return await self.session.links(cluster, self.clock)
 
     async def _live_data(
         self, cluster: ClusterState

@@ -28,7 +28,7 @@ from etcdscope.model.protocols import Clock, LoopClock, Source
 from etcdscope.model.reading import Observation
 from etcdscope.model.records import replace
 from etcdscope.model.signal import PLACE
-from etcdscope.model.source import FLEET_SCRAPE_SECONDS
+from etcdscope.model.source import FLEET_SCRAPE_SECONDS, SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT
 from etcdscope.monitoring.engine import Deliver, Engine
@@ -258,7 +258,7 @@ def _of_members(
         ProbeSource(
             clients, http, pages, extra, lambda e: member_profile(window(), e).has_linearizable_list
         ),
-        CertificatesSource(access.security, peer),
+        CertificatesSource(access.security, peer, is_new=partial(_is_new, window)),
     )
 
 
@@ -325,6 +325,11 @@ def _peer_url(window: Callable[[], Window], endpoint: str) -> str:
     """Return the peer URL of the member behind an endpoint, empty while it is not known."""
     member = window().member(window().endpoints.get(endpoint, ""))
     return member.peer_urls[0] if member and member.peer_urls else ""
+
+
+def _is_new(window: Callable[[], Window], endpoint: str) -> bool:
+    identifying = (SourceName.STATUS, SourceName.MEMBERS)
+    return any((source, endpoint) not in window().targets for source in identifying)
 
 
 def _is_silent(window: Callable[[], Window], endpoint: str) -> bool:

@@ -3,13 +3,16 @@
 from collections.abc import Iterable
 from math import isfinite
 
-from etcdscope.detect.facts.hashes import confirmed_minority, latest_hash_comparison
+from etcdscope.detect.facts.follower_links import cut_follower_links
+from etcdscope.detect.facts.hashes import Comparison, confirmed_minority, latest_hash_comparison
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.nodes import bindings
+from etcdscope.detect.facts.peer_certificates import peer_certificate_fault
 from etcdscope.detect.facts.voters import CATCH_UP_ENTRIES, voters
 from etcdscope.diagnose.member_state import member_state
 from etcdscope.model.cluster import Alarm, Member
 from etcdscope.model.incident import MemberState
+from etcdscope.model.margin import FollowerLinks
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.signal import (
     ALARMS,
@@ -30,9 +33,8 @@ def cluster_state(window: Window) -> ClusterState:
     """Return the known facts. Prometheus has no member list, and may not scrape every member."""
     nodes = {binding.member.id: binding.node.name for binding in bindings(window) if binding.node}
     members = sorted(window.members, key=lambda member: member.label)
-    minority = (
-        confirmed_minority(window, hashes) if (hashes := latest_hash_comparison(window)) else ()
-    )
+    hashes = latest_hash_comparison(window)
+    minority = confirmed_minority(window, hashes) if hashes else ()
     return ClusterState(
         members=tuple(_member(window, m, nodes.get(m.id, ""), minority) for m in members),
         complete=bool(members) and not window.interval,
@@ -41,6 +43,8 @@ def cluster_state(window: Window) -> ClusterState:
         revision=_highest(window.number(m.id, REVISION) for m in members),
         compacted_revision=_highest(window.number(m.id, COMPACT_REVISION) for m in members),
         old_revision=_old_revision(window),
+        links=FollowerLinks(cut_follower_links(window)),
+        data_agrees=_data_agrees(window, hashes),
     )
 
 
@@ -63,6 +67,7 @@ def _member(window: Window, member: Member, node: str, minority: tuple[str, ...]
         up=up,
         caught_up=caught_up,
         hash_differs=member.id in minority,
+        certificate_fault=peer_certificate_fault(window, member),
         raft_index=observed.committed_index,
         db_bytes=observed.db_bytes,
         db_in_use_bytes=observed.db_in_use_bytes,
@@ -86,6 +91,15 @@ def _health(window: Window, observed: MemberState) -> tuple[bool | None, bool | 
         True,
         None if observed.id in voter_states.unsure else observed.id in voter_states.available,
     )
+
+
+def _data_agrees(window: Window, hashes: Comparison | None) -> bool | None:
+    """Return None unless all working voters were compared, or two differ."""
+    if hashes is None:
+        return None
+    if len(hashes.groups) > 1:
+        return False
+    return True if set(voters(window).available) <= set(hashes.groups[0]) else None
 
 
 def _alarms(window: Window) -> tuple[Alarm, ...] | None:

@@ -13,6 +13,7 @@ from etcdscope.etcd import tls
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.failures import etcd_error, to_etcd_error
 from etcdscope.etcd.settings import Security
+from etcdscope.model.cluster import CLIENT_AUTH, SERVER_AUTH
 from etcdscope.model.reading import Failure
 from etcdscope.model.text.addresses import host_port
 
@@ -31,6 +32,7 @@ class PresentedCertificate(Struct, frozen=True):
     """A certificate. ``sans``: DNS names and addresses; ``fingerprint``: SHA-256, hex.
 
     ``authority``: key identifier of its signer in hex, else the signer's name.
+    ``lacks``: the extended key usages of TLS that it does not allow.
     """
 
     not_before: datetime
@@ -43,6 +45,7 @@ class PresentedCertificate(Struct, frozen=True):
     authority: str = ""
     self_signed: bool = False
     der: bytes = b""
+    lacks: tuple[str, ...] = ()
 
 
 async def presented_certificate(host: str, port: int, security: Security) -> PresentedCertificate:
@@ -135,6 +138,7 @@ def read_certificate(certificate: bytes) -> PresentedCertificate:
             authority=_authority(parsed),
             self_signed=parsed.issuer == parsed.subject,
             der=parsed.public_bytes(serialization.Encoding.DER),
+            lacks=_missing_usages(parsed),
         )
     except (x509.InvalidVersion, TypeError) as error:  # TypeError: a name has an invalid type
         raise ValueError(str(error)) from None
@@ -172,6 +176,18 @@ def _sans(certificate: "x509.Certificate") -> tuple[str, ...]:
         return ()
     dns = names.get_values_for_type(x509.DNSName)
     return (*dns, *(str(ip) for ip in names.get_values_for_type(x509.IPAddress)))
+
+
+def _missing_usages(certificate: "x509.Certificate") -> tuple[str, ...]:
+    """A certificate without this extension may be used for anything."""
+    from cryptography import x509  # noqa: PLC0415
+    from cryptography.x509.oid import ExtendedKeyUsageOID as Usage  # noqa: PLC0415
+
+    allowed = _extension(certificate, x509.ExtendedKeyUsage)
+    if allowed is None or Usage.ANY_EXTENDED_KEY_USAGE in allowed:
+        return ()
+    usages = {SERVER_AUTH: Usage.SERVER_AUTH, CLIENT_AUTH: Usage.CLIENT_AUTH}
+    return tuple(name for name, usage in usages.items() if usage not in allowed)
 
 
 def _extension(certificate: "x509.Certificate", kind: type[Extension]) -> Extension | None:

@@ -133,6 +133,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
     cluster.Certificate: {
         **_each(address, "fingerprint names"),  # an IdentityChange has fingerprints too
         **_each(opaque, "serial subject issuer authority"),
+        "lacks": word,
     },
     cluster.Member: {"id": identifier, **_each(address, "name peer_urls client_urls")},
     persisted.IdentityChange: {

@@ -11,7 +11,7 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.facts.scrapes import DELAYED, PARTIAL
 from etcdscope.detect.families.kubernetes.static_pods import PER_NODE_FLAGS
 from etcdscope.etcd.logs.traces import STAGE_EXPLANATIONS
-from etcdscope.model.cluster import Role
+from etcdscope.model.cluster import CLIENT_AUTH, SERVER_AUTH, Role
 from etcdscope.model.commands.changes import CHANGES_ENDPOINT
 from etcdscope.model.knowledge.grpc_codes import BY_METRIC_NAME, MEMBER_FAULT_ERRORS
 from etcdscope.model.knowledge.place import PLATFORM_BY_PATH
@@ -22,7 +22,7 @@ from etcdscope.model.source import SourceName
 from etcdscope.model.values import deletion, logs
 from etcdscope.model.values.baseline import BASELINE_ENDPOINT
 from etcdscope.model.values.keyspace import OTHER, REGISTRY_ENDPOINT
-from etcdscope.sources.raft_status import KEPT_FLAGS
+from etcdscope.sources.raft_status import KEPT_FLAGS, NOTED_FLAGS
 
 FIXED_ENDPOINTS: Final = frozenset({
     BACKUPS, CHANGES_ENDPOINT, DELAYED, deletion.DELETIONS_ENDPOINT, KUBERNETES, PARTIAL,
@@ -120,6 +120,8 @@ def known_words() -> frozenset[str]:
             *(text for entry in messages.values() for text in entry.messages),
             *(flag for flags in PER_NODE_FLAGS.values() for flag in flags),
             *TUNING_FLAGS,
+            *NOTED_FLAGS,
+            *(SERVER_AUTH, CLIENT_AUTH),
             *reference.flags(),
             *reference.places(),
             *PLATFORM_BY_PATH.values(),

@@ -64,6 +64,10 @@ class Hashed(Struct, frozen=True):
     compact_revision: int
 
 
+# The extended key usages of TLS, as OpenSSL names them.
+SERVER_AUTH, CLIENT_AUTH = "serverAuth", "clientAuth"
+
+
 class Certificate(Struct, frozen=True):
     """A certificate that a server presented.
 
@@ -71,6 +75,7 @@ class Certificate(Struct, frozen=True):
     ``authority``: the issuer's key identifier in hex, or the issuer's name if there is none.
     ``not_after``: the expiry time in Unix seconds. ``not_before`` is 0 in older recordings.
     ``self_signed``: true for certificates such as those that ``--auto-tls`` creates.
+    ``lacks``: which of SERVER_AUTH and CLIENT_AUTH its extended key usage does not allow.
     """
 
     fingerprint: str
@@ -82,6 +87,7 @@ class Certificate(Struct, frozen=True):
     not_after: float
     self_signed: bool = False
     not_before: float = 0.0
+    lacks: tuple[str, ...] = ()
 
 
 # The name of the evidence for each URL at which one of several processes with one id answers.

@@ -11,6 +11,7 @@ from typing import ClassVar, Final
 from msgspec import Struct
 
 from etcdscope.model.cluster import Alarm
+from etcdscope.model.margin import FollowerLinks, Voting
 
 NOSPACE: Final = "NOSPACE"
 CORRUPT: Final = "CORRUPT"
@@ -38,6 +39,8 @@ class MemberFacts(Struct, frozen=True, kw_only=True):
     sending_snapshot: bool | None = None
     hash_differs: bool = False  # its hash differs from that of a majority of the voters
     db_deleted: bool | None = None  # it runs, but its database file is gone
+    wal_deleted: bool | None = None  # it runs, but its WAL is gone
+    certificate_fault: str | None = None  # why peers reject its certificate; "": they do not
     slow_disk: bool | None = None
     incidents: tuple[str, ...] = ()  # causes of its open warnings and critical incidents
     term: int | None = None
@@ -58,6 +61,11 @@ class MemberFacts(Struct, frozen=True, kw_only=True):
         if False in (self.started, self.up, self.caught_up) or self.defragmenting:
             return False
         return True if self.up and self.caught_up else None
+
+    @property
+    def sound(self) -> bool:
+        """Return False if its data is known to be wrong, or would not survive a restart."""
+        return not (self.hash_differs or self.db_deleted or self.wal_deleted)
 
     @property
     def down(self) -> bool:
@@ -85,10 +93,22 @@ class ClusterState(Struct, frozen=True, kw_only=True):
     old_revision: int | None = None  # several minutes old, so no client needs an earlier one
     live_bytes: int | None = None  # what the current keys need in a database file, without history
     kubernetes: bool | None = None  # it stores the objects of a Kubernetes cluster
+    links: FollowerLinks = FollowerLinks()
+    data_agrees: bool | None = None  # the members' hashes are equal
 
     @property
     def voters(self) -> tuple[MemberFacts, ...]:
         return tuple(member for member in self.members if not member.is_learner)
+
+    @property
+    def voting(self) -> Voting:
+        """Return the voters that are known to be healthy, and what else the margin depends on."""
+        return Voting(
+            len(self.voters),
+            frozenset(voter.id for voter in self.voters if voter.healthy),
+            frozenset(voter.id for voter in self.voters if not voter.sound),
+            self.links.broken,
+        )
 
     @property
     def single(self) -> bool | None:
@@ -123,6 +143,7 @@ class Precondition(Enum):
     QUORUM_AFTER_REMOVAL = "the cluster has a quorum, and keeps it without this member"
     MEMBER_HEALTHY = "the member is up and caught up"
     MEMBER_IS_VOTER = "the member is a voter"
+    MEMBER_CAN_LEAD = "the member has no wrong data, and no cut link to another voter"
     MEMBER_IS_LEARNER = "the member is a learner"
     NO_CORRUPT_ALARM = "no CORRUPT alarm is active"
     SAFE_VERSION = "the member runs a version in which defragmentation is safe"
@@ -189,6 +210,7 @@ class MoveLeader(Struct, frozen=True):
     requires: ClassVar = (
         Precondition.MEMBER_IS_VOTER,
         Precondition.MEMBER_HEALTHY,
+        Precondition.MEMBER_CAN_LEAD,
         Precondition.QUORUM,
         Precondition.NO_CORRUPT_ALARM,
     )

@@ -5,19 +5,24 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from etcdscope.detect.facts.place import detect_platform
+from etcdscope.detect.facts.voters import voters
+from etcdscope.diagnose.cluster_state import cluster_state
 from etcdscope.diagnose.step import State
+from etcdscope.model.cluster import Hashed
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Incident, Level, warnings_and_critical
 from etcdscope.model.knowledge.defrag_defects import crashes_on_full_disk
+from etcdscope.model.margin import FollowerLinks
 from etcdscope.model.plan import ClusterState, Defragment, Disarm, MemberFacts, Plan, Precondition
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
-from etcdscope.model.signal import FS_FREE, VERSION
+from etcdscope.model.signal import DB_IN_USE_BYTES, FS_FREE, HASHED, VERSION
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import KeyspaceCount
 from etcdscope.runbooks.fix import FRAGMENTED, QUOTA_EXHAUSTED, SLOW_DISK, live_bytes
 from etcdscope.runbooks.preconditions import evaluate
+from etcdscope.sources.hashes import AUTH_FAILURES, FIRST_ROUND_DELAY_SECONDS, MAX_DB_BYTES
 
 
 class Background(Struct, frozen=True, kw_only=True):
@@ -31,13 +36,28 @@ class Background(Struct, frozen=True, kw_only=True):
     quota_bytes: int | None = None
     keyspace: KeyspaceCount | None = None
     warnings: tuple[str, ...] = ()
+    links: FollowerLinks = FollowerLinks()
+    data_agrees: bool | None = None
 
     def added_to(self, cluster: ClusterState) -> ClusterState:
         return replace(
             cluster,
             members=tuple(map(self._member, cluster.members)),
             live_bytes=live_bytes(self.keyspace) if self.keyspace else None,
+            links=self.links,
+            data_agrees=self.data_agrees,
         )
+
+    def without_failed_voters(self, cluster: ClusterState) -> ClusterState:
+        """Mark the voters that answer now, but did not count for the quorum while observed."""
+
+        def checked(member: MemberFacts) -> MemberFacts:
+            known = self.members.get(member.id, MemberFacts())
+            if member.is_learner or not member.healthy or known.healthy is not False:
+                return member
+            return replace(member, caught_up=False, problem="it failed its clients a moment ago")
+
+        return replace(cluster, members=tuple(map(checked, cluster.members)))
 
     def unresolved_by(self, plan: Plan, cluster: ClusterState) -> tuple[Incident, ...]:
         """Return the incidents that the plan does not address. A slow disk stays slow."""
@@ -55,6 +75,8 @@ class Background(Struct, frozen=True, kw_only=True):
         return replace(
             member,
             quota_bytes=member.quota_bytes or known.quota_bytes or self.quota_bytes,
+            hash_differs=known.hash_differs,
+            certificate_fault=known.certificate_fault,
             slow_disk=known.slow_disk,
             incidents=known.incidents,
             disk_free_bytes=known.disk_free_bytes,
@@ -68,11 +90,12 @@ def background_of(state: State) -> Background:
     slow = {f.subject for f in findings if f.detector in SLOW_DISK and f.severity > Severity.INFO}
     # A full database does not make a member a worse leader.
     faults = [i for i in incidents if i.cause not in {QUOTA_EXHAUSTED, *FRAGMENTED}]
-    members = {}
+    members, observed = {}, cluster_state(state.window)
     for member in verdict.members if verdict else ():
         subject = Subject.member(member.id)
         causes = tuple(incident.cause for incident in faults if incident.subject == subject)
-        members[member.id] = MemberFacts(
+        members[member.id] = replace(
+            observed.member(member.id) or MemberFacts(),
             quota_bytes=max(member.quota_bytes or 0, 0) or None,
             slow_disk=subject in slow or not SLOW_DISK.isdisjoint(causes),
             incidents=causes,
@@ -85,6 +108,7 @@ def background_of(state: State) -> Background:
         incidents=incidents,
         platform=detect_platform(state.window),
         doubt=verdict.sentence if verdict and verdict.level is Level.UNKNOWN else "",
+        data_agrees=observed.data_agrees,
     )
 
 
@@ -97,6 +121,28 @@ def awaits_disk_space(window: Window) -> bool:
         if crashes_on_full_disk(window.string(member.id, VERSION) or "")
         and _disk_free_bytes(window, member.id) is None
     )
+
+
+def awaits_hashes(window: Window) -> bool:
+    """Return whether the voters that can be hashed have yet to answer for one revision."""
+    hashable = (m for m in voters(window).available if not _refuses_hashes(window, m))
+    revisions = {_hashed_revision(window, member) for member in hashable}
+    return not window.members or None in revisions or len(revisions) > 1
+
+
+def _refuses_hashes(window: Window, member: str) -> bool:
+    poll = window.targets_of(member).get(SourceName.HASHES)
+    return bool(poll and poll.failure in {*AUTH_FAILURES, Failure.TOO_LARGE, Failure.UNSUPPORTED})
+
+
+def _hashed_revision(window: Window, member: str) -> int | None:
+    """The hash from the last compaction comes first, but misses all damage since then."""
+    point = window.last(member, HASHED)
+    if point is None or not isinstance(point.value, Hashed):
+        return None
+    is_large = (window.number(member, DB_IN_USE_BYTES) or 0.0) > MAX_DB_BYTES
+    is_computed = point.at - window.began > FIRST_ROUND_DELAY_SECONDS / 2
+    return point.value.revision if is_large or is_computed else None
 
 
 def _disk_free_bytes(window: Window, member: str) -> int | None:

@@ -3,18 +3,22 @@
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.records import replace
 from etcdscope.sources.procfs.by_url import process_at
-from etcdscope.sources.procfs.database_file import is_database_deleted
+from etcdscope.sources.procfs.database_file import is_database_deleted, is_wal_deleted
 from etcdscope.sources.procfs.files import Files
 from etcdscope.sources.procfs.matches import ProcessMatcher
 
 
 def with_local_files(cluster: ClusterState) -> ClusterState:
-    """Note the running members whose database file was deleted. Blocks."""
+    """Note the running members whose database file or WAL was deleted. Blocks."""
     matcher = ProcessMatcher()
 
     def checked(member: MemberFacts) -> MemberFacts:
         if not (process := process_at(matcher, member.endpoint)):
             return member
-        return replace(member, db_deleted=is_database_deleted(Files(), process.pid, process.place))
+        return replace(
+            member,
+            db_deleted=is_database_deleted(Files(), process.pid, process.place),
+            wal_deleted=is_wal_deleted(Files(), process.pid, process.place),
+        )
 
     return replace(cluster, members=tuple(map(checked, cluster.members)))

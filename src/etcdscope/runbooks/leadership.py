@@ -2,9 +2,9 @@
 
 from math import inf
 
-from etcdscope.model.plan import ClusterState, MemberFacts, MoveLeader, Plan
+from etcdscope.model.plan import ClusterState, MemberFacts, MoveLeader, Plan, Precondition
 from etcdscope.model.text.formatting import duration, join_with_and
-from etcdscope.runbooks.preconditions import with_refusal
+from etcdscope.runbooks.preconditions import evaluate, with_refusal
 
 
 def plan_leader_move(cluster: ClusterState, to: MemberFacts | None = None) -> Plan:
@@ -23,10 +23,18 @@ def move_to_successor(cluster: ClusterState) -> MoveLeader:
     """Return the transfer to the best follower; its preconditions fail if none is healthy."""
     leader = cluster.leader
     followers = sorted((voter for voter in cluster.voters if voter is not leader), key=_rank)
+    followers.sort(key=lambda voter: not (voter.healthy and _can_lead(cluster, voter)))
     if leader is None or not followers:
         return MoveLeader(MemberFacts(), leader or MemberFacts())
     best, *others = followers
+    if any(voter.healthy and not _can_lead(cluster, voter) for voter in others):
+        why = f"{best.label} is the healthiest follower with sound data and no cut link."
+        return MoveLeader(best, leader, why if _can_lead(cluster, best) else "")
     return MoveLeader(best, leader, _why(best, others) if best.healthy else "")
+
+
+def _can_lead(cluster: ClusterState, voter: MemberFacts) -> bool:
+    return bool(evaluate(Precondition.MEMBER_CAN_LEAD, cluster, voter).holds)
 
 
 def _rank(voter: MemberFacts) -> tuple[int, bool, bool, float, str]:

@@ -190,7 +190,33 @@ def _others_suffice(cluster: ClusterState, member: MemberFacts, voters: int) -> 
     if member not in cluster.members:
         return Readiness(None, "It is unknown which member is meant.")
     others = [voter for voter in cluster.voters if voter is not member]
-    return _enough(cluster, others, quorum(voters))
+    found = _enough(cluster, others, quorum(voters))
+    remaining = replace(cluster.voting.without(member.id), voters=voters)
+    if not found.holds or remaining.has_majority:
+        return found
+    reasons = (*map(_why_unsound, others), _why_disconnected(cluster, others))
+    needed = f"A quorum needs {quorum(voters)} voters that have sound data and reach each other."
+    return Readiness(False, " ".join(filter(None, (*reasons, needed))))
+
+
+def _why_unsound(member: MemberFacts) -> str:
+    if member.hash_differs:
+        return f"The data of {member.label} differs from that of the other members."
+    file = "WAL" if member.wal_deleted else "database file"
+    return "" if member.sound else f"The {file} of {member.label} was deleted."
+
+
+def _why_disconnected(
+    cluster: ClusterState, voters: Sequence[MemberFacts], end: MemberFacts | None = None
+) -> str:
+    """Describe the broken links among these voters; with ``end``, only those of that member."""
+    labels = {voter.id: voter.label for voter in voters}
+    return " ".join(
+        f"The link between {join_with_and(sorted(labels[one] for one in link))}"
+        f" {'is cut' if link in cluster.links.cut else 'may be cut: heartbeats are missing'}."
+        for link in sorted(cluster.links.broken)
+        if labels.keys() >= set(link) and (end is None or end.id in link)
+    )
 
 
 def _quorum_without_member(cluster: ClusterState, member: MemberFacts) -> Readiness:
@@ -206,6 +232,12 @@ def _is_voter(_: ClusterState, member: MemberFacts) -> Readiness:
     if member.is_learner:
         return Readiness(False, f"{member.label} is a learner, and only a voter can lead.")
     return HOLDS
+
+
+def _can_lead(cluster: ClusterState, member: MemberFacts) -> Readiness:
+    """A voter that the new leader cannot reach would stop serving its clients."""
+    reason = _why_unsound(member) or _why_disconnected(cluster, cluster.voters, member)
+    return Readiness(False, reason) if reason else HOLDS
 
 
 def _is_learner(_: ClusterState, member: MemberFacts) -> Readiness:
@@ -283,6 +315,7 @@ _CHECKS: Final[Mapping[Precondition, Callable[[ClusterState, MemberFacts], Readi
     Precondition.QUORUM_AFTER_REMOVAL: _quorum_after_removal,
     Precondition.MEMBER_HEALTHY: _member_healthy,
     Precondition.MEMBER_IS_VOTER: _is_voter,
+    Precondition.MEMBER_CAN_LEAD: _can_lead,
     Precondition.MEMBER_IS_LEARNER: _is_learner,
     Precondition.NO_CORRUPT_ALARM: _no_corrupt_alarm,
     Precondition.SAFE_VERSION: _safe_version,

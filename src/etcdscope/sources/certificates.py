@@ -17,6 +17,8 @@ from etcdscope.sources.poll import Poll
 from etcdscope.sources.tcp_probe import advertised_port
 
 READ_TIMEOUT_SECONDS = 3.0
+# The first poll waits for the member list, or it would miss the peer port until the next one.
+LIST_WAIT_SECONDS, LIST_WAIT_STEPS = 0.05, 18
 
 CertificateReader = Callable[[str, int, Security], Awaitable[PresentedCertificate]]
 
@@ -25,6 +27,7 @@ class CertificatesSource:
     """Reads the certificates of a member's client and peer ports, and the client certificate.
 
     ``peer`` returns the peer URL of an endpoint's member, or an empty string if it is unknown.
+    ``is_new`` returns whether the first polls that identify an endpoint's member are under way.
 
     Returns: the certificates under the keys ``client``, ``peer`` and ``ours``, with their expiry in
         Unix seconds.
@@ -42,14 +45,17 @@ class CertificatesSource:
         security: Security,
         peer: Callable[[str], str] = lambda _: "",
         presented: CertificateReader = presented_certificate,
+        is_new: Callable[[str], bool] = lambda _: False,
     ) -> None:
         self._security = security
         self._peer_url = peer
+        self._is_new = is_new
         self._fetch_certificate = presented
         self._file_read: asyncio.Future[PresentedCertificate | EtcdError] | None = None
 
     async def read(self, endpoint: str, at: float) -> Reading:
         poll = Poll(self.name, endpoint, at)
+        await self._await_peer_url(endpoint)
         ports = {
             "client": parse_endpoint(endpoint),
             "peer": advertised_port(self._peer_url(endpoint)),
@@ -77,6 +83,12 @@ class CertificatesSource:
         if not reads:
             return poll.failure(Failure.UNSUPPORTED, f"{endpoint} does not use TLS.")
         return poll.result(observations)
+
+    async def _await_peer_url(self, endpoint: str) -> None:
+        for _ in range(LIST_WAIT_STEPS if parse_endpoint(endpoint).tls else 0):
+            if self._peer_url(endpoint) or not self._is_new(endpoint):
+                return
+            await asyncio.sleep(LIST_WAIT_SECONDS)
 
     async def _read_port(self, port: Endpoint) -> PresentedCertificate | EtcdError:
         try:
@@ -116,4 +128,5 @@ def parse(presented: PresentedCertificate) -> Certificate:
         presented.not_after.timestamp(),
         presented.self_signed,
         presented.not_before.timestamp(),
+        presented.lacks,
     )

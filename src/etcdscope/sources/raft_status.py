@@ -42,8 +42,7 @@ _ROLES = {
     "StatePreCandidate": Role.PRE_CANDIDATE,
 }
 
-# Only the raft and compaction flags are kept, along with whether a configuration file is used.
-# Other flags may contain secrets.
+# Only the values of the raft and compaction flags are kept. Other flags may contain secrets.
 KEPT_FLAGS = frozenset(
     {
         "heartbeat-interval",
@@ -54,6 +53,10 @@ KEPT_FLAGS = frozenset(
     }
 )
 _CONFIG_FILE_FLAG = "config-file"
+# Of these, only the fact that they are given is kept.
+NOTED_FLAGS = frozenset(
+    {_CONFIG_FILE_FLAG, "peer-cert-file", "peer-client-cert-file", "peer-trusted-ca-file"}
+)
 _DATA_DIR = re.compile(r"\0--?data-dir[=\0]([^\0]{1,255})(?![^\0])")
 _SAFE_VALUE = re.compile(r"[a-z0-9.]{1,16}")
 
@@ -153,10 +156,10 @@ def parse_cmdline(cmdline: Sequence[str]) -> Iterator[Observation]:
     flags: list[tuple[str, str]] = []
     for argument, following in pairwise((*cmdline[1:], "")):
         flag, equals, value = argument.lstrip("-").partition("=")
-        if not argument.startswith("-") or flag not in KEPT_FLAGS | {_CONFIG_FILE_FLAG}:
+        if not argument.startswith("-") or flag not in KEPT_FLAGS | NOTED_FLAGS:
             continue
-        if flag == _CONFIG_FILE_FLAG:
-            flags.append((_CONFIG_FILE_FLAG, "given"))
+        if flag in NOTED_FLAGS:
+            flags.append((flag, "given"))
             continue
         # pre-vote is a boolean flag, which is true if it has no value.
         value = value if equals else "true" if flag == "pre-vote" else following

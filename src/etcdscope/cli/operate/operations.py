@@ -181,13 +181,22 @@ def ok_to_stop(
     wait: Annotated[
         str, Parameter(help="How long to wait until the member can be stopped safely, e.g. 5m.")
     ] = "0s",
+    strict: Annotated[
+        bool,
+        Parameter(
+            help="Exit with 3 if the quorum would rely on links between followers that could not"
+            " be checked.",
+            negative="",
+        ),
+    ] = False,
     json: Json = False,
     cluster: Cluster = Cluster(),
     output: Output = Output(),
 ) -> int:
     """Check whether a member can be stopped safely. Changes nothing.
 
-    The other voters must form a quorum that is healthy and caught up.
+    The other voters must form a quorum that is healthy, has the same data and can reach each other.
+    The member must be able to come back, with its files and certificates. A yes takes seconds.
 
     Exit codes: 0 the member can be stopped, 2 it cannot, 3 could not evaluate.
     """
@@ -197,8 +206,9 @@ def ok_to_stop(
     from etcdscope.surfaces.operation.text import paragraph
 
     seconds, dialog = _seconds(wait, "--wait"), TerminalDialog(output.color, json=json)
+    settings = _settings(cluster, output)
     result = run(
-        operating.ok_to_stop(_settings(cluster, output), base_url(member), seconds, dialog.waiting)
+        operating.ok_to_stop(settings, base_url(member), seconds, dialog.waiting, strict=strict)
     )
     if json:
         write_json(operation_object("ok-to-stop", result))

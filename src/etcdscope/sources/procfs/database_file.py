@@ -1,7 +1,8 @@
-"""Finds out whether a running member's database file still exists."""
+"""Finds out whether a running member's database file and WAL still exist."""
 
 from typing import Final
 
+from etcdscope.sources.procfs.command import configured_directories
 from etcdscope.sources.procfs.files import Files
 from etcdscope.sources.procfs.storage import DataPaths
 
@@ -18,6 +19,24 @@ def is_database_deleted(files: Files, pid: int, paths: DataPaths) -> bool | None
     if _DATABASE + b" (deleted)\n" in maps:
         return True
     return True if paths.data and _has_only_a_wal(files, paths) else None
+
+
+def is_wal_deleted(files: Files, pid: int, paths: DataPaths) -> bool | None:
+    """Return None if that cannot be seen. etcd keeps open the segments that a restart needs."""
+    descriptors = f"{files.proc}/{pid}/fd"
+    opened = [files.link(f"{descriptors}/{number}") for number in files.names(descriptors)]
+    if any(path.endswith(".wal (deleted)") for path in opened):
+        return True
+    directory = paths.wal
+    if directory == paths.data:  # the WAL's own directory was not found
+        configured = configured_directories(files, pid)
+        in_data = configured.wal_dir == f"{configured.data_dir}/member/wal"
+        directory = f"{paths.data}/member/wal" if paths.data and in_data else ""
+    files = type(files)(files.proc, files.sys)  # with no denials yet
+    names = files.names(directory, "WAL directory") if directory else []
+    if not directory or files.denied:
+        return False if any(path.endswith(".wal") for path in opened) else None
+    return not any(name.endswith(".wal") for name in names)  # this shows a moved WAL too
 
 
 def _has_only_a_wal(files: Files, paths: DataPaths) -> bool:

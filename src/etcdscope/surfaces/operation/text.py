@@ -21,6 +21,7 @@ from etcdscope.model.plan import (
     RemoveMember,
     member_of,
 )
+from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import count, size
 from etcdscope.model.text.printable import replace_unprintable
 from etcdscope.model.values.keyspace import KeyspaceCount
@@ -67,21 +68,26 @@ def describe(action: Action) -> str:
 
 
 def quorum_effect(cluster: ClusterState, plan: Plan) -> str:
-    voters, healthy = len(cluster.voters), sum(bool(m.healthy) for m in cluster.voters)
-    now = f"Voters: {healthy} of {voters} healthy, quorum {quorum(voters)}."
+    voting = cluster.voting
+    now = (
+        f"Voters: {len(voting.working)} of {voting.voters} healthy, quorum {quorum(voting.voters)}."
+    )
     match plan.actions:
-        case [Promote()]:
-            when, healthy, voters = "Afterwards", healthy + 1, voters + 1
-        case [RemoveMember(member=MemberFacts(is_learner=False))]:
-            when, voters = "Afterwards", voters - 1
+        case [Promote(member=learner)]:
+            working = voting.working | {learner.id}
+            when, later = "Afterwards", replace(voting, voters=voting.voters + 1, working=working)
+        case [RemoveMember(member=MemberFacts(is_learner=False) as voter)]:
+            when, later = "Afterwards", replace(voting.without(voter.id), voters=voting.voters - 1)
         case actions if any(isinstance(action, Defragment) for action in actions):
-            when, healthy = "During each defragmentation", healthy - 1
+            each = (voting.without(member) for member in voting.working)
+            when = "During each defragmentation"
+            later = min(each, key=lambda one: one.margin, default=voting)
         case _:
             return f"{now} The plan does not change that."
-    margin = healthy - quorum(voters)
+    margin = later.margin
     outcome = f"tolerates {margin or 'no'} further failure{'s' if margin > 1 else ''}"
-    then = f"{healthy} of {voters}, and the cluster {outcome if margin >= 0 else 'is blocked'}"
-    return f"{now} {when}: {then}."
+    healthy = f"{len(later.working)} of {later.voters}"
+    return f"{now} {when}: {healthy}, and the cluster {outcome if margin >= 0 else 'is blocked'}."
 
 
 def plan_lines(planned: OperationResult, width: int | None, *, commands: bool) -> Lines:

@@ -10,6 +10,7 @@ from etcdscope.model.signal import (
     ACTIVE_PEERS,
     DISCONNECT,
     PEER_RECEIVED_BYTES,
+    PEER_SENT_BYTES,
     PROGRESS_MATCH,
     RAFT_COMMIT,
     RAFT_LEAD,
@@ -221,18 +222,24 @@ def test_peer_that_has_just_returned_may_still_reconnect() -> None:
     assert found(link_one_way, window({"m1": leads(), "m2": m2, "m3": m3})) == []
 
 
-def heartbeats(*rates: tuple[float, float]) -> Signals:
+def heartbeats(*rates: tuple[float, float], sends: float = 36.0) -> Signals:
     """Return stream heartbeats, scraped every 5 s: (seconds ago until which, bytes a second)."""
     total, points = 0.0, []
+    sent = ago(*((age + 0.1, sends * (90 - age)) for age in range(90, -1, -5)))
     for age in range(90, -1, -5):
         points.append((age + 0.1, total))
         total += 5 * next(rate for until, rate in rates if age > until or until == 0)
-    return {PEER_RECEIVED_BYTES: {"0": ago(*points)}, RAFT_LEAD: ["m1"] * 150}
+    return {
+        PEER_RECEIVED_BYTES: {"0": ago(*points)},
+        PEER_SENT_BYTES: dict.fromkeys(("m1", "m2", "m3"), sent),
+        RAFT_LEAD: ["m1"] * 150,
+    }
 
 
 HEARS_ALL, LOSES_ONE = heartbeats((0, 72)), heartbeats((15, 72), (0, 36))
 _LOG = [float(entry) for entry in range(60)]
 LAGGED: Signals = {PROGRESS_MATCH: {"m1": _LOG, "m2": [0.0] * 40 + _LOG[40:], "m3": _LOG}}
+RARE = heartbeats((0, 36), sends=18.0)
 ALWAYS_ONE, JITTERS = heartbeats((0, 36)), heartbeats((15, 72), (0, 60))
 
 
@@ -243,7 +250,7 @@ ALWAYS_ONE, JITTERS = heartbeats((0, 36)), heartbeats((15, 72), (0, 60))
         pytest.param(HEARS_ALL, ALWAYS_ONE, ALWAYS_ONE, True, id="since before we looked"),
         pytest.param(HEARS_ALL, JITTERS, JITTERS, False, id="a heartbeat more or less"),
         pytest.param(HEARS_ALL, HEARS_ALL, LOSES_ONE, False, id="one end alone"),
-        pytest.param(LOSES_ONE, LOSES_ONE, LOSES_ONE, False, id="everybody: it is no link"),
+        pytest.param(RARE, RARE, RARE, False, id="everybody: it is no link"),
         pytest.param(LOSES_ONE, LOSES_ONE, HEARS_ALL, False, id="the leader is an end: raft knows"),
         pytest.param(HEARS_ALL, LOSES_ONE | {RAFT_LEAD: ["m1"] * 40}, LOSES_ONE, False, id="back"),
         pytest.param(HEARS_ALL | LAGGED, LOSES_ONE, LOSES_ONE, False, id="after heavy loss"),

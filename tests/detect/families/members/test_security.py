@@ -3,12 +3,12 @@
 import pytest
 from tests.detect.windows import NOW, Signals, ago, found, look, window
 
+from etcdscope.detect.facts.peer_certificates import matches_host, peer_certificate_fault
 from etcdscope.detect.families.members.security import (
     auth_off,
     certificate_expired,
     certificate_expiring,
     certificate_mismatched,
-    matches_host,
     tls_off,
 )
 from etcdscope.model.cluster import Certificate, Member
@@ -20,6 +20,7 @@ from etcdscope.model.signal import (
     AUTH_ON,
     CERTIFICATE,
     CERTIFICATE_END,
+    FLAGS,
     MEMBER_LIST,
     Signal,
 )
@@ -188,6 +189,34 @@ def test_certificate_that_is_not_for_its_address_is_reported(
     m3: Signals, expected: list[tuple[str, str]]
 ) -> None:
     assert found(certificate_mismatched, over_tls({"m3": m3})) == expected
+
+
+VERIFIED = ("peer-cert-file", "peer-trusted-ca-file")
+
+
+@pytest.mark.parametrize(
+    ("flaw", "given", "warns", "fault"),
+    [
+        ({}, VERIFIED, False, ""),
+        ({"lacks": ("clientAuth",)}, VERIFIED, True, "lacks the key usage clientAuth"),
+        ({"lacks": ("clientAuth",)}, (*VERIFIED, "peer-client-cert-file"), False, ""),
+        ({"lacks": ("clientAuth",)}, ("peer-cert-file",), False, ""),
+        ({"lacks": ("clientAuth",)}, (), True, None),
+        ({"lacks": ("clientAuth",)}, (*VERIFIED, "config-file"), True, None),
+        ({"lacks": ("clientAuth",), "self_signed": True}, (), False, ""),
+        ({"lacks": ("serverAuth",)}, (), True, "lacks the key usage serverAuth"),
+        ({"names": ("m1",)}, (), True, "is not valid for m3"),
+        ({"not_after": NOW - 1}, (), False, "has expired"),
+        ({"not_before": NOW + 60}, (), False, "is not valid yet"),
+    ],
+)
+def test_peer_certificate_must_work_for_the_next_connection(flaw, given, warns, fault):
+    certificate = replace(presents("m3", port="peer")[CERTIFICATE]["peer"], **flaw)
+    flags = tuple((flag, "given") for flag in given)
+    seen = over_tls({"m3": {CERTIFICATE: {"peer": certificate}, FLAGS: flags}})
+
+    assert found(certificate_mismatched, seen) == [("m3", "warning")] * warns
+    assert peer_certificate_fault(seen, seen.member("m3")) == fault
 
 
 def test_certificate_does_not_matter_where_nothing_speaks_tls() -> None:

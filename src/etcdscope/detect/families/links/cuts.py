@@ -9,6 +9,7 @@ from itertools import pairwise
 
 from etcdscope.detect.causality import LOSS, SLOW_REQUESTS, on_any_subject, on_member_or_its_links
 from etcdscope.detect.detector import detector, without_none
+from etcdscope.detect.facts.follower_links import INITIAL_POLL_SECONDS, cut_follower_links
 from etcdscope.detect.facts.leader import followed_for, leader
 from etcdscope.detect.facts.links import (
     LINK_RECONNECT_SECONDS,
@@ -31,9 +32,8 @@ from etcdscope.detect.facts.reachability import (
     peer_receives_from,
     seconds_since_reconnect,
 )
-from etcdscope.detect.facts.replication import replication_lag, was_behind
+from etcdscope.detect.facts.replication import replication_lag
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age
-from etcdscope.detect.facts.streams import peers_lost, rate_span
 from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
@@ -62,11 +62,6 @@ PEER_HISTORY_SECONDS = 590.0
 # TCP retransmits a lost packet after 0.2, 0.4, 0.8 and 1.6 s. Even with a third of all packets
 # lost, only one packet in a hundred is lost four times in a row.
 MIN_CUT_SECONDS = 3.0
-# etcdscope has polled every member within this time after it starts.
-INITIAL_POLL_SECONDS = 2.0
-# A follower must not have lagged at any of these times in the past, because TCP backs off for that
-# long after heavy packet loss.
-LAG_CHECK_OFFSETS_SECONDS = range(0, 31, 5)
 
 
 @detector(
@@ -100,8 +95,7 @@ def link_one_way(window: Window, limits: Limits) -> Iterator[Finding]:
     Signal:  a member without leader whose pre-vote requests still reach a third member, while
              nothing has passed between it and the leader for three seconds; a follower that goes on
              committing while the leader receives none of its replies; a peer that only one side
-             calls inactive; or two followers that miss the stream heartbeats of one peer, while all
-             others receive theirs.
+             calls inactive; or two followers that each miss the stream heartbeats of a peer.
     Source:  etcd_network_peer_received_bytes_total, etcd_network_active_peers, raft.status.
     Means:   A firewall rule or a route between exactly these two. Raft cannot repair it, because
              the third member still has a leader and ignores the other's votes (etcd issue 8129).
@@ -126,7 +120,7 @@ def link_one_way(window: Window, limits: Limits) -> Iterator[Finding]:
                     frozenset((voter.id, peer)),
                     _inactive_peer_finding(window, voter.id, peer, severity),
                 )
-    if pair := _find_disconnected_followers(window, leader_id):
+    for pair in sorted(cut_follower_links(window)):
         findings[frozenset(pair)] = _follower_link_finding(window, *pair)
     yield from findings.values()
 
@@ -460,40 +454,6 @@ def _inactive_peer_finding(window: Window, member: str, peer: str, severity: Sev
     )
 
 
-def _find_disconnected_followers(window: Window, leader_id: str) -> tuple[str, str] | None:
-    """Return the two followers that each miss one peer's heartbeats, while all others miss none.
-
-    All members must have followed the leader for the measurement period plus the time that streams
-    need to reconnect, because a member that was down causes missing heartbeats on every peer.
-    """
-    stable_seconds = rate_span(window) + LINK_RECONNECT_SECONDS
-    if len(window.members) < 3 or not all(
-        window.reachable(m.id) and followed_for(window, m.id, leader_id, stable_seconds)
-        for m in window.members
-    ):
-        return None
-    lost_peer_counts = {
-        m.id: n for m in window.members if (n := peers_lost(window, m.id)) is not None
-    }
-    disconnected = sorted(m for m, count in lost_peer_counts.items() if 0.75 < count < 1.3)
-    connected = [m for m, count in lost_peer_counts.items() if count < 0.3]
-    if (
-        len(disconnected) != 2
-        or len(connected) != len(window.members) - 2
-        or leader_id in disconnected
-    ):
-        return None
-    if any(
-        was_behind(window, leader_id, m, window.now - ago)
-        for m in disconnected
-        for ago in LAG_CHECK_OFFSETS_SECONDS
-    ):
-        return None
-    if any(in_tcp_backoff(window, m, window.now - stable_seconds) for m in disconnected):
-        return None
-    return disconnected[0], disconnected[1]
-
-
 def _follower_link_finding(window: Window, first: str, second: str) -> Finding:
     both_names, leader_name = window.labels((first, second)), window.label(leader(window))
     return Finding(
@@ -504,7 +464,7 @@ def _follower_link_finding(window: Window, first: str, second: str) -> Finding:
             window.evidence(
                 member,
                 PEER_RECEIVED_BYTES,
-                round(peers_lost(window, member) or 0.0, 1),
+                float(sum(member in link for link in cut_follower_links(window))),
                 name="peers_lost",
                 unit=Unit.COUNT,
                 says=f"peers whose stream heartbeats no longer reach {window.label(member)}",

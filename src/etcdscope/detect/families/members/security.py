@@ -1,6 +1,5 @@
 """Detects expiring or mismatched certificates, and access without TLS or authentication."""
 
-import ipaddress
 from collections.abc import Iterator
 from functools import lru_cache
 from math import inf
@@ -14,7 +13,12 @@ from etcdscope.detect.causality import (
     on_same_subject,
 )
 from etcdscope.detect.detector import Advice, detector
-from etcdscope.model.cluster import Certificate, Member
+from etcdscope.detect.facts.peer_certificates import (
+    dials_with_peer_certificate,
+    missing_hosts,
+    missing_usage,
+)
+from etcdscope.model.cluster import SERVER_AUTH, Certificate, Member
 from etcdscope.model.finding import CLUSTER, SELF, Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.certificates import CRITICAL_SHARE, WARNING_SHARE, notice_seconds
@@ -278,10 +282,11 @@ def _describe_owner(window: Window, member: str, port: str) -> str:
     ),
 )
 def certificate_mismatched(window: Window, limits: Limits) -> Iterator[Finding]:
-    """A member's certificate does not match its address, or comes from another authority.
+    """A member's certificate does not match its address or its use, or is of another authority.
 
     Signal:  the names in the certificate compared with the URLs that the member advertises;
-             handshakes that fail with this member alone; its issuer compared with the others'.
+             handshakes that fail with this member alone; its issuer compared with the others'; the
+             extended key usage of its peer certificate, which needs serverAuth and clientAuth.
     Source:  etcdscope's TLS handshakes on 2379 and 2380; Cluster.MemberList.
     Means:   The address changed, the certificate has a wrong profile, or not all members trust its
              authority.
@@ -293,6 +298,7 @@ def certificate_mismatched(window: Window, limits: Limits) -> Iterator[Finding]:
             *_check_names(window, member, "peer", member.peer_urls),
             *_check_names(window, member, "client", member.client_urls),
             *_check_issuer(window, member, "peer"),
+            *_check_usage(window, member),
         ]
         if problems:
             problem, evidence = problems[0]
@@ -349,9 +355,7 @@ def _check_names(
     certificate = window.typed_value(member.id, CERTIFICATE, Certificate, port)
     if certificate is None or certificate.self_signed:  # --auto-tls: etcd ignores the names
         return
-    hosts = [host_of(u) for u in urls if u.startswith("https:")]
-    missing = [host for host in hosts if host and not matches_host(host, certificate.names)]
-    if not missing:
+    if not (missing := missing_hosts(certificate, urls)):
         return
     names = ", ".join(certificate.names) or "no name at all"
     problem = (
@@ -368,19 +372,25 @@ def _check_names(
     yield problem, (evidence,)
 
 
-def matches_host(host: str, names: tuple[str, ...]) -> bool:
-    """Return whether Go's TLS accepts a certificate with these names for the host.
-
-    A leading ``*`` matches one label. The common name does not count (since Go 1.15).
-    """
-    try:
-        address = ipaddress.ip_address(host)
-    except ValueError:
-        hostname = host.rstrip(".").lower()
-        parent = hostname.partition(".")[2]
-        known = {name.rstrip(".").lower() for name in names}
-        return hostname in known or (bool(parent) and f"*.{parent}" in known)
-    return str(address) in names
+def _check_usage(window: Window, member: Member) -> Iterator[_Problem]:
+    if not (usage := missing_usage(window, member.id)):
+        return
+    certain = usage == SERVER_AUTH or dials_with_peer_certificate(window, member.id)
+    effect = (
+        "its peers cannot connect to it" if usage == SERVER_AUTH else "it cannot dial its peers"
+    )
+    problem = (
+        f"presents a certificate {PORT_DESCRIPTIONS['peer']} without the key usage {usage}:"
+        f" {effect} again{'' if certain else ', unless it has a --peer-client-cert-file'}"
+    )
+    evidence = Evidence(
+        "certificate_usage_peer",
+        usage,
+        source=CERTIFICATE.source,
+        member=member.id,
+        says="missing from the extended key usage",
+    )
+    yield problem, (evidence,)
 
 
 def _check_issuer(window: Window, member: Member, port: str) -> Iterator[_Problem]:

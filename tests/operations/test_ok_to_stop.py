@@ -1,0 +1,113 @@
+import pytest
+from tests.operations.simulation import cluster_of, simulate
+from tests.virtual_time import VirtualClock
+
+from etcdscope.etcd.errors import EtcdError
+from etcdscope.model.margin import FollowerLinks
+from etcdscope.model.plan import SpacePolicy
+from etcdscope.model.reading import Failure
+from etcdscope.model.records import replace
+from etcdscope.operations.link_probe import MAX_SECONDS, measure_links, with_links
+from etcdscope.operations.ok_to_stop import may_stop
+from etcdscope.runbooks.leadership import plan_leader_move
+from etcdscope.runbooks.space import plan_defragmentation
+from etcdscope.surfaces.operation.text import quorum_effect
+
+M2_M3 = frozenset({("a2", "a3")})
+CUT, SUSPECT, UNSEEN = (FollowerLinks(**{kind: M2_M3}) for kind in ("cut", "suspect", "unseen"))
+EXPIRED = {"certificate_fault": "has expired"}
+
+
+def linked(links, voters=3):
+    return replace(cluster_of(voters), links=links)
+
+
+def approved(cluster, **options):
+    answers = {m.name: may_stop(cluster, m, **options).status.exit_code for m in cluster.members}
+    return " ".join(name for name, code in answers.items() if code == 0)
+
+
+@pytest.mark.parametrize(
+    ("cluster", "members", "reason"),
+    [
+        (linked(CUT), "m2 m3", "The link between m2 and m3 is cut."),
+        (linked(SUSPECT), "m2 m3", "The link between m2 and m3 may be cut"),
+        (linked(CUT, 5), "m1 m2 m3 m4 m5", "m1 can be stopped."),
+        (replace(cluster_of(5, m5={"up": False}), links=CUT), "m2 m3 m5", "m2 and m3 is cut."),
+        (cluster_of(m2={"hash_differs": True}), "", "The data of m2 differs"),
+        (cluster_of(5, m2={"hash_differs": True}), "m1 m3 m4 m5", "holds with m3, m4 and m5."),
+        (replace(cluster_of(), data_agrees=False), "", "no majority shows which"),
+        (cluster_of(m1={"wal_deleted": True}), "", "Its WAL was deleted"),
+        (cluster_of(m2={"wal_deleted": True}), "", "The WAL of m2 was deleted."),
+        (cluster_of(5, m2=EXPIRED), "", "The peer certificate of m2 has expired."),
+        (cluster_of(4, m4=EXPIRED | {"is_learner": True}), "m1 m2 m3", "m1 can be stopped."),
+    ],
+)
+def test_the_rest_must_be_a_connected_quorum_and_the_member_must_return(cluster, members, reason):
+    assert approved(cluster) == members
+    assert reason in may_stop(cluster, cluster.leader).summary
+
+
+def test_a_link_that_cannot_be_seen_is_named_and_decides_only_if_strict():
+    cluster = linked(UNSEEN)
+    lenient, strict = (may_stop(cluster, cluster.leader, strict=one) for one in (False, True))
+
+    assert (lenient.status.exit_code, strict.status.exit_code) == (0, 3)
+    for result in (lenient, strict):
+        assert "Could not check whether m2 and m3 reach each other" in result.summary
+    assert approved(cluster, strict=True) == "m2 m3"
+
+
+def test_a_yes_lists_what_was_not_checked():
+    blind = cluster_of(m2={"peer_url": "https://m2:2380"})
+    seen = {"db_deleted": False, "wal_deleted": False, "certificate_fault": ""}
+    sighted = replace(cluster_of(m2={"peer_url": "https://m2:2380"} | seen), data_agrees=True)
+
+    assert may_stop(sighted, sighted.members[1]).plan.warnings == ()
+    assert may_stop(blind, blind.members[1]).plan.warnings == (
+        "Could not compare the members' data.",
+        "Could not check the files of m2: that needs root on its host.",
+        "Could not check the peer certificate of m2.",
+    )
+
+
+def test_the_links_of_a_member_that_returned_after_the_measurement_are_unseen():
+    before = cluster_of(m3={"up": False})
+
+    assert with_links(cluster_of(), FollowerLinks(), measured_in=before).links == UNSEEN
+
+
+@pytest.mark.parametrize("page", [EtcdError(Failure.UNSUPPORTED, "no metrics"), b"# filtered\n"])
+def test_links_without_metrics_are_not_waited_for(page):
+    async def read(_):
+        if isinstance(page, EtcdError):
+            raise page
+        return page
+
+    async def measure():
+        clock = VirtualClock()
+        began = clock.now()
+        return await measure_links(cluster_of(), read, clock), clock.now() - began
+
+    links, seconds = simulate(measure())
+
+    assert links == UNSEEN
+    assert seconds < MAX_SECONDS / 10
+
+
+def test_leadership_does_not_move_to_a_member_with_a_cut_link_or_wrong_data():
+    wrong = cluster_of(m2={"hash_differs": True})
+
+    assert "m2 and m3 is cut" in plan_leader_move(linked(CUT)).refusal
+    assert "m2 and m3 is cut" in plan_defragmentation(linked(CUT), SpacePolicy()).refusal
+    assert "data of m2 differs" in plan_leader_move(wrong, wrong.members[1]).refusal
+    assert plan_leader_move(wrong).actions[0].member.name == "m3"
+    assert plan_leader_move(linked(CUT, 5)).actions[0].member.name == "m4"
+
+
+def test_a_plan_states_the_margin_that_a_cut_link_leaves():
+    def effect(cluster):
+        return quorum_effect(cluster, plan_defragmentation(cluster, SpacePolicy()))
+
+    assert effect(cluster_of(5)).endswith("4 of 5, and the cluster tolerates 1 further failure.")
+    assert effect(linked(CUT, 5)).endswith("4 of 5, and the cluster tolerates no further failure.")
