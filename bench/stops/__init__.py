@@ -1,0 +1,1 @@
+"""Asks `ok-to-stop` about every member of a damaged cluster, and really stops those it approves."""
