@@ -101,7 +101,7 @@ async def check_async(
     return await check_settings(_settings(endpoints, options), observe)
 
 
-async def check_settings(settings: "Settings", observe: float = 0.0) -> CheckObject:
+async def check_settings(settings: "Settings", observe: float | None = 0.0) -> CheckObject:
     """Check the cluster of complete settings. This is internal, as the settings are."""
     from etcdscope.app import checking
 

@@ -114,10 +114,10 @@ def test_verdict_of_managed_kubernetes_is_from_its_api_servers() -> None:
     assert said.margin is None
 
 
-def test_no_api_server_that_is_ready_proves_nothing() -> None:
+def test_without_a_ready_api_server_no_client_is_served() -> None:
     said = verdict(seen(members="", health=Health(False, ("informer-sync",))), ())
 
-    assert said.level is Level.UNKNOWN
+    assert said.level is Level.CRITICAL
 
 
 def test_configured_etcd_that_does_not_answer_stays_unknown() -> None:

@@ -7,10 +7,11 @@ from random import Random
 import pytest
 
 from etcdscope.detect.catalog import DETECTORS
+from etcdscope.detect.facts.agent_lag import READ_MAX_AGE_SECONDS
 from etcdscope.diagnose.step import State, step
 from etcdscope.model.incident import Level
 from etcdscope.model.records import replace
-from etcdscope.model.timeseries.window import POD_POLL_STALE_SECONDS, UNREACHABLE_AFTER_SECONDS
+from etcdscope.model.timeseries.window import POD_POLL_STALE_SECONDS
 from etcdscope.store.recording import open_recording
 
 pytestmark = pytest.mark.replay
@@ -44,7 +45,7 @@ def outage_of(evaluations):
         fresh = (
             POD_POLL_STALE_SECONDS
             if any(window.through_pod(m.id) for m in window.members)
-            else UNREACHABLE_AFTER_SECONDS
+            else READ_MAX_AGE_SECONDS
         )
         if state.verdict.level is Level.OK:
             healthy = window.now

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 from tests.simulation.run import events_of
 from tests.simulation.scenario import read
+from tests.simulation.verdict_rules import OUTAGE
 from tests.virtual_time import T0
 
 from etcdscope.model.cluster import Role
@@ -40,13 +41,13 @@ def test_member_that_is_down_is_not_reachable(tmp_path: Path, dies: str) -> None
     assert all(m.reachable for at, m in shown if at < opened - 0.6)
 
 
-def test_frozen_member_stays_reachable_for_three_seconds(
+def test_a_frozen_member_is_unreachable_as_soon_as_it_is_reported(
     tmp_path: Path,
 ) -> None:
     reported = verdicts(tmp_path, "5.1s m3 frozen", "12s end")
 
     first = next(at for at, v in reported if not one(v, "m3").reachable)
-    assert 7.5 < first < 8.6
+    assert 6.0 < first < 6.6
 
 
 def test_single_member_is_down_while_its_host_refuses_connections(tmp_path: Path) -> None:
@@ -54,7 +55,7 @@ def test_single_member_is_down_while_its_host_refuses_connections(tmp_path: Path
 
     during = [v for at, v in reported if 5.1 < at < 60]
     assert {v.level.value for v in during} == {"critical"}
-    assert {v.sentence for v in during} == {"m1 is down: connection refused."}
+    assert {v.sentence for v in during} == {f"{OUTAGE}. m1 is down: connection refused."}
     assert {v.margin for v in during} == {-1}
     assert {v.leader for v in during} == {""}
     assert reported[-1][1].level.value == "ok"
@@ -72,5 +73,6 @@ def test_verdict_reports_the_graceful_shutdown_of_a_single_member(tmp_path: Path
     reported = verdicts(tmp_path, "5.1s m1 stopped", "20s end", members="m1")
 
     during = [v for at, v in reported if at > 5.1]
-    assert {v.level.value for v in during} == {"unknown"}
+    assert "ok" not in {v.level.value for v in during}
+    assert during[-1].sentence.startswith(OUTAGE)
     assert all("gracefully" in v.sentence for v in during)

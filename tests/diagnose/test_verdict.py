@@ -3,10 +3,11 @@
 import pytest
 from tests.detect.windows import VITAL, Away, ago, look, refused, timing_out, window
 
-from etcdscope.detect.facts.voters import voters
+from etcdscope.detect.status.cluster import voters_agree
+from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.lifecycle.phases import Phase
 from etcdscope.diagnose.lifecycle.state import OpenIncident
-from etcdscope.diagnose.verdict import in_doubt, verdict, voters_agree
+from etcdscope.diagnose.verdict import verdict
 from etcdscope.model.finding import CLUSTER, Severity, Subject
 from etcdscope.model.incident import Incident, Level
 from etcdscope.model.reading import Failure
@@ -16,6 +17,7 @@ from etcdscope.model.signal import (
     LINEARIZABLE_OK,
     PEER_RECEIVED_BYTES,
     POD_POLL_INTERVAL,
+    PORT_STATE,
     RAFT_LEAD,
 )
 from etcdscope.model.timeseries.window import Window
@@ -37,7 +39,7 @@ LED = {f"m{n}": {RAFT_LEAD: "m1"} for n in range(1, 6)}
         ),
         pytest.param(
             window(away={"m2": refused(), "m3": refused()}),
-            "1 of 3 members up, no quorum. No answer from m2 and m3.",
+            "No member completes requests; the cause is not known yet. m2 and m3 are down.",
             id="one of three, and not told yet",
         ),
     ],
@@ -77,7 +79,7 @@ def test_voter_that_has_just_gone_silent_is_not_counted_as_up() -> None:
     seen = window(away={"m2": timing_out(1.5)})
 
     assert verdict(seen, ()).sentence.startswith("2 of 3 members up. No answer from m2.")
-    assert in_doubt(seen, ())
+    assert verdict(seen, ()).level is Level.UNKNOWN
 
 
 def test_a_member_that_has_only_refused_does_not_count() -> None:
@@ -90,16 +92,18 @@ def test_a_member_that_has_only_refused_does_not_count() -> None:
 @pytest.mark.parametrize(
     ("away", "level", "says"),
     [
-        pytest.param({"m2": timing_out(1.5)}, Level.OK, "2 of 3 members up,", id="a quorum counts"),
+        pytest.param({"m2": timing_out(1.5)}, Level.UNKNOWN, "2 of 3 members up,",
+                     id="one is silent"),
+        pytest.param({"m2": refused()}, Level.WARNING, "2 of 3 members up,", id="one is gone"),
         pytest.param({"m2": timing_out(1.5), "m3": timing_out(1.5)}, Level.UNKNOWN,
                      "1 of 3 members up, quorum in doubt.", id="two are silent"),
-        pytest.param({"m2": refused(), "m3": timing_out(1.5)}, Level.UNKNOWN,
+        pytest.param({"m2": refused(), "m3": timing_out(1.5)}, Level.WARNING,
                      "1 of 3 members up, quorum in doubt.", id="the silent one would do"),
-        pytest.param({"m2": refused(), "m3": refused()}, Level.UNKNOWN,
-                     "1 of 3 members up, no quorum.", id="two are gone"),
+        pytest.param({"m2": refused(), "m3": refused()}, Level.CRITICAL,
+                     "No member completes requests", id="two are gone"),
     ],
 )  # fmt: skip
-def test_fewer_voters_than_a_quorum_are_not_ok_before_an_incident_opens(
+def test_the_level_follows_the_members_before_an_incident_opens(
     away: dict[str, Away], level: Level, says: str
 ) -> None:
     now = verdict(window(LED, away=away), ())
@@ -136,12 +140,13 @@ def test_entries_committed_between_two_polls_are_no_lag():
     assert [m.lag_entries for m in verdict(seen, ()).members] == [0, 0, 60]
 
 
-def test_a_member_stops_counting_as_soon_as_it_is_reported_as_cut_off():
-    cut_off = Incident(
-        "", "", "member-isolated", Subject.member("m3"), Severity.WARNING, "", 1, 0, 0
-    )
+def test_a_member_stops_counting_as_soon_as_it_is_cut_off():
+    serving = {m: LED[m] | {LINEARIZABLE_OK: 1.0} for m in ("m1", "m2")}
 
-    assert verdict(window(LED | {"m3": {RAFT_LEAD: ["", ""]}}), [cut_off]).margin == 0
+    said = verdict(window(serving | {"m3": {RAFT_LEAD: ["m1", "", "", "", "", ""]}}), ())
+
+    assert (said.level, said.margin) == (Level.WARNING, 0)
+    assert said.sentence.startswith("Not healthy: m3 is cut off from the leader.")
 
 
 def test_a_recovering_incident_no_longer_says_that_writes_fail():
@@ -166,6 +171,7 @@ def test_verdict_says_why_the_member_list_is_missing_although_the_status_was_rea
 def test_a_frozen_member_does_not_count_until_it_answers() -> None:
     """A starved agent reads the peers' counters late, so they seem to grow after the freeze."""
     peers = {"m1": {RAFT_LEAD: "m1", PEER_RECEIVED_BYTES: {"m2": ago((8, 100), (1, 200))}}}
+    peers["m2"] = {PORT_STATE: {"client": "open"}}
     silent = window(LED | peers, away={"m2": timing_out(12)})
     frozen = Incident("", "", "member-frozen", Subject.member("m2"), Severity.WARNING, "", 1, 0, 0)
 

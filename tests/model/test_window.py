@@ -6,6 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from etcdscope.detect.facts.liveness import responds
+from etcdscope.detect.facts.silence import seconds_since_response
 from etcdscope.model.cluster import Member, MemberList
 from etcdscope.model.reading import Failure, Histogram, Observation, Reading, Value, quantile
 from etcdscope.model.records import replace
@@ -163,14 +165,13 @@ def test_open_connection_does_not_prove_that_etcd_responds() -> None:
     window = fed(reading(0), reading(4, source="presence"), now=5)
 
     assert window.last_response_at("a1") == T
-    assert window.seconds_since_response("a1") == 5
-    assert window.reachable("a1", within=5)
-    assert not window.reachable("a1", within=4.9)
+    assert seconds_since_response(window, "a1") == 5
+    assert not responds(window, "a1")
 
 
 def test_member_that_never_responded_is_not_reachable() -> None:
-    assert Window().seconds_since_response("a1") is None
-    assert not Window().reachable("a1")
+    assert seconds_since_response(Window(), "a1") is None
+    assert not responds(Window(), "a1")
 
 
 @pytest.mark.parametrize(

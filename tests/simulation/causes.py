@@ -41,6 +41,7 @@ SYMPTOMS = {
     "member-isolated": (Kind.CUT_LINK,),  # it is cut off from its leader
     "leader-missing": (Kind.ISOLATED, Kind.CUT_LINK),  # for the members that can be asked
     "quota-near": (Kind.NOSPACE,),
+    "clients-not-served": (*_MEMBER_LOST, *LINKS, Kind.SLOW_DISK, Kind.STARVED, Kind.NO_QUORUM),
 }
 
 # Without a source, these faults need no page. Every other fault still does.
@@ -63,7 +64,7 @@ ALIKE_IN_METRICS = {
 # The faults that can make a vital sign bad. The loss of any member may force an election.
 BAD_THROUGH = {
     "quorum": _MEMBER_LOST,
-    "voters": _MEMBER_LOST,
+    "voters": (*_MEMBER_LOST, *LINKS, Kind.SLOW_DISK, Kind.STARVED),
     "writes": (*_MEMBER_LOST, Kind.NOSPACE, Kind.REQUESTS_FAIL),
     "apiservers": (*_MEMBER_LOST, Kind.APISERVER_DOWN, Kind.APISERVER_CUT, Kind.UNDECRYPTABLE),
     "space": (Kind.NEARLY_FULL, Kind.NOSPACE),

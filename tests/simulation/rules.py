@@ -25,6 +25,7 @@ from tests.simulation.pages import (
 from tests.simulation.report import line
 from tests.simulation.run import Run
 from tests.simulation.truth import OF_NODES, Fault, Kind, Lack
+from tests.simulation.verdict_rules import UNSERVING, contradictions, understatements
 
 from etcdscope.model.incident import Level
 from etcdscope.model.records import replace
@@ -238,6 +239,32 @@ def _during_faults(run: Run, verdicts: Sequence[Shown]) -> Iterator[tuple[Fault,
             yield fault, f"{shown.at:.0f}s {shown.verdict.sentence}"
 
 
+def no_verdict_contradicts_itself(run: Run) -> Iterator[tuple[str, str]]:
+    found: dict[str, str] = {}
+    for shown in run.shown:
+        for kind, text in contradictions(shown.verdict):
+            found.setdefault(kind, f"{shown.at:.1f}s {text}")
+    yield from found.items()
+
+
+def the_level_follows_the_service(run: Run) -> Iterator[tuple[str, str]]:
+    """This holds for planned work too, which only keeps people from being notified."""
+    found: dict[str, str] = {}
+    for fault in run.truth.of(Kind.NO_QUORUM, *UNSERVING):
+        if _hiding(run, fault) or (fault.kind in NEED_WRITES and _is_idle(run)):
+            continue
+        polled = not (_is_scraped(run) or run.truth.lacks)
+        seconds = (
+            VERDICT_SECONDS if polled else _page_seconds(run, replace(fault, kind=Kind.CRASHED))
+        )
+        blind = run.truth.of(Kind.AGENT_PAUSED, Kind.UNOBSERVED, Kind.HIDDEN)
+        for shown in (one for one in run.shown if fault.start + seconds < one.at < fault.end):
+            if not any(pause.overlaps(shown.at - seconds, shown.at) for pause in blind):
+                for kind, text in understatements(shown.verdict, fault):
+                    found.setdefault(kind, f"{shown.at:.1f}s {text}")
+    yield from found.items()
+
+
 def no_vital_sign_is_bad_without_a_fault(run: Run) -> Iterator[tuple[str, str]]:
     lookback, false = _lookback_seconds(run) + CLOSE_SECONDS, {}
     for shown in run.shown:
@@ -326,6 +353,8 @@ DIAGNOSIS_RULES: Sequence[Rule] = (
     no_healthy_member_is_blamed,
     healthy_is_said_only_on_evidence,
     less_access_is_never_healthier,
+    no_verdict_contradicts_itself,
+    the_level_follows_the_service,
     no_vital_sign_is_bad_without_a_fault,
     incidents_outlast_their_fault,
     incidents_close,
@@ -365,8 +394,12 @@ def _lookback_seconds(run: Run) -> float:
     return SOFT_PAGE_SECONDS + 2 * _scrape_seconds(run) + pauses
 
 
+def _is_idle(run: Run) -> bool:
+    return not run.scenario.amount("writes", "50/s")
+
+
 def _observable_faults(run: Run) -> Iterator[Fault]:
-    idle = not run.scenario.amount("writes", "50/s")
+    idle = _is_idle(run)
     for fault in run.truth.faults:
         if not (
             fault.kind is Kind.AGENT_PAUSED

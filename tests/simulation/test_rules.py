@@ -69,7 +69,11 @@ def test_a_healthy_verdict_during_the_fault(run):
     healthy = run.shown[-1].verdict
     shown = [replace(one, verdict=healthy) for one in run.shown]
 
-    assert kinds(replace(run, shown=shown)) == {"healthy-during crashed", "false-healthy crashed"}
+    assert kinds(replace(run, shown=shown)) == {
+        "healthy-during crashed",
+        "false-healthy crashed",
+        "level-too-low crashed",
+    }
 
 
 @pytest.mark.parametrize(
@@ -109,7 +113,8 @@ def test_a_bad_vital_sign_without_its_fault(run):
     full = replace(last.verdict, vital_signs=(VitalSign("space", "bad", "It is full."),))
 
     assert kinds(replace(run, shown=[*earlier, replace(last, verdict=full)])) == {
-        "false-sign space"
+        "false-sign space",
+        "ok-despite",
     }
 
 

@@ -278,3 +278,9 @@ def with_learner() -> Verdict:
 
 def event(kind: EventKind, at: float, **about: object) -> Event:
     return Event(kind, at, CLUSTER_ID, names=names(members(5)), **about)  # type: ignore[arg-type]
+
+
+def with_condition(verdict: Verdict, member: str, condition: str) -> Verdict:
+    """Return the verdict with another condition for one member, whose numbers stay fresh."""
+    rows = (replace(m, condition=condition) if m.id == member else m for m in verdict.members)
+    return replace(verdict, members=tuple(rows))

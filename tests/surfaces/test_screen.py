@@ -82,7 +82,8 @@ def test_a_screen_is_filled_exactly(case: str, size: tuple[int, int]) -> None:
 
 
 def test_a_member_that_is_known_to_be_down_is_no_leader_although_its_numbers_are_fresh() -> None:
-    shown = Shown(state(states.healthy(), states.LEADER_DOWN), states.AT, zone=UTC)
+    verdict = states.with_condition(states.healthy(), states.IDS[1], "down")
+    shown = Shown(state(verdict, states.LEADER_DOWN), states.AT, zone=UTC)
     rows = [line.plain for line in screen(shown, 80, 24)]
 
     row = next(row for row in rows if row.startswith(" ■ m2"))

@@ -171,9 +171,15 @@ def test_watch_does_not_say_that_a_member_leads_that_is_down() -> None:
         return telling.lines(reported)[-1].plain
 
     telling.lines([states.event(EventKind.OPENED, states.AT, incident=down)])
-    assert "leader m2 (term 14) is down, no successor yet, margin 0" in now(before)
+    gone = states.with_condition(before, states.IDS[1], "down")
+    assert "leader m2 (term 14) is down, no successor yet, margin 0" in now(gone)
     assert "leader m1 (term 15)" in now(states.leader_killed())
+    assert "leader m2 (term 14), margin 0" in now(before)
 
-    over = replace(down, closed_at=states.AT)
-    telling.lines([states.event(EventKind.CLOSED, states.AT, incident=over)])
-    assert "leader m2 (term 14)" in now(before)
+
+def test_watch_gives_the_whole_verdict_if_no_incident_explains_it() -> None:
+    verdict = states.leader_killed()
+
+    printed = EventPrinter(UTC).lines([states.event(EventKind.VERDICT, states.AT, verdict=verdict)])
+
+    assert printed[-1].plain.endswith(verdict.sentence)

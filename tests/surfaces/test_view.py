@@ -13,6 +13,7 @@ from tests.surfaces.states import (
     healthy,
     incident,
     leader_killed,
+    with_condition,
 )
 from tests.surfaces.watching import BEGAN, LEADS, NAMES, readings, status, watched
 
@@ -72,7 +73,7 @@ def test_all_surfaces_list_members_by_name_and_mark_them_by_id() -> None:
 
     for shown in (api.summary(), api.live(), api.whole()):
         assert [(m.name, m.mark) for m in shown.members] == [("m1", 0), ("m2", 2), ("m3", 1)]
-    in_top = [row.plain.split()[:2] for _, row in table.rows(verdict, (), 80)]
+    in_top = [row.plain.split()[:2] for _, row in table.rows(verdict, 80)]
     in_check = [row.head.plain.split()[:2] for row in check_rows(verdict, (), 80)]
     assert in_top == in_check == [["●", "m1"], ["▲", "m2"], ["■", "m3"]]
 
@@ -148,19 +149,19 @@ def test_member_has_numbers_with_their_sources() -> None:
 
 
 @pytest.mark.parametrize(
-    ("cause", "state"),
+    ("condition", "state"),
     [
-        ("member-down", "down"),
-        ("member-frozen", "frozen"),
-        ("member-isolated", "isolated"),
-        ("member-unreachable", "unreachable"),
-        ("member-stopped", "stopped"),
-        ("wal-fsync-slow", "ok"),
+        ("down", "down"),
+        ("starting", "down"),
+        ("frozen", "frozen"),
+        ("isolated", "isolated"),
+        ("stopped", "stopped"),
+        ("catching up", "ok"),
     ],
 )
-def test_member_state_follows_from_its_incident(cause: str, state: str) -> None:
-    about = incident(cause, Subject.member("a1"), Severity.WARNING, "so it is")
-    by_name = {one.name: one.state for one in members(troubled(about))}
+def test_member_state_follows_from_its_status(condition: str, state: str) -> None:
+    changed = replace(WELL, verdict=with_condition(WELL.verdict, "a1", condition))
+    by_name = {one.name: one.state for one in members(changed)}
 
     assert by_name == {"m1": state, "m2": "ok", "m3": "ok"}
 
@@ -243,7 +244,8 @@ NOSPACE = incident("quota-exhausted", CLUSTER, Severity.CRITICAL, "The cluster r
     ],
 )
 def test_no_promise_is_kept_by_a_cluster_that_does_not_work(incidents, level, broken):
-    state = replace(troubled(*incidents), verdict=replace(WELL.verdict, level=level))
+    verdict = with_condition(WELL.verdict, "a1", "frozen" if FROZEN in incidents else "serving")
+    state = replace(troubled(*incidents), verdict=replace(verdict, level=level))
 
     assert "yes" not in kept(state).values()
     assert kept(state)[broken] == "no"
@@ -312,7 +314,8 @@ def with_clients():
 def test_traffic_is_the_total_of_the_members_that_respond():
     state = with_clients()
     whole = presenter(state).traffic()
-    partial = presenter(replace(state, tracking=troubled(FROZEN).tracking)).traffic()
+    frozen = with_condition(state.verdict, "a1", "frozen")
+    partial = presenter(replace(state, verdict=frozen)).traffic()
 
     assert (whole.requests_per_s, whole.errors_per_s, whole.watchers) == (90, 2, 21)
     assert (whole.writes_per_s, whole.read_seconds, whole.members) == (10, 0.003, 3)

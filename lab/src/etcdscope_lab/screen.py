@@ -59,7 +59,7 @@ def screen(shown: Shown, width: int, height: int) -> list[Text]:
     top += [*headline(verdict, shown.state.incidents, shown.now, width), across]
     if not verdict.members:
         return _fitted(top, foot, height)
-    members = table.rows(verdict, shown.state.incidents, width)
+    members = table.rows(verdict, width)
     top += [table.heading(width), *(row for _, row in members), across]
     charts = list(_charts(shown.state.window, verdict, width))
     if len(top) + len(charts) + len(foot) + 4 <= height:

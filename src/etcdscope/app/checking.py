@@ -1,4 +1,4 @@
-"""`check`: polls every member, and returns the verdict."""
+"""`check`: observes every member until it is sure, and returns the verdict."""
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
@@ -8,7 +8,15 @@ from msgspec import Struct
 
 from etcdscope.app.auxiliary import read_logs
 from etcdscope.app.settings import Settings
-from etcdscope.app.short_check import missing_history, symptom_timeout, unconfirmed_findings
+from etcdscope.app.short_check import (
+    LOOK_SECONDS,
+    has_looked,
+    is_sure_of_outage,
+    missing_history,
+    symptom_timeout,
+    unconfirmed_findings,
+    with_caveat,
+)
 from etcdscope.app.watching import open_engine
 from etcdscope.detect.facts.apiserver_storage import decryption_in_doubt
 from etcdscope.detect.facts.apiservers import (
@@ -23,7 +31,6 @@ from etcdscope.detect.facts.hashes import (
     under_corrupt_alarm,
 )
 from etcdscope.detect.facts.health import missing_evidence
-from etcdscope.detect.facts.liveness import is_up
 from etcdscope.detect.facts.nodes import apiservers, nodes
 from etcdscope.detect.facts.out_of_reach import awaits_keepalives, is_out_of_reach
 from etcdscope.detect.facts.place import detect_platform
@@ -37,8 +44,10 @@ from etcdscope.detect.families.consensus.quorum import (
     cluster_unreachable,
 )
 from etcdscope.detect.families.kubernetes.apiservers import apiserver_unready
+from etcdscope.detect.status.cluster import voters_agree
+from etcdscope.detect.status.members import status, statuses
 from etcdscope.diagnose.step import State
-from etcdscope.diagnose.verdict import in_doubt, is_unobserved, unpolled_members
+from etcdscope.diagnose.verdict import is_unobserved, unpolled_members
 from etcdscope.diagnose.verdict import verdict as verdict_of
 from etcdscope.etcd.settings import DEFAULT_ENDPOINTS
 from etcdscope.model.finding import BlindSpot, Limits, Severity, Subject
@@ -73,6 +82,8 @@ AWAITED_TIMEOUT = 15.0
 MOST_DELAY = 10.0
 # Beside a longer response time the delay by our own start does not matter.
 TIMED_AGAIN = 0.05
+# Whether it is sure is asked often at first, and later after this time.
+MAX_PAUSE = 0.1
 # An evaluation that began within this time is not repeated for the verdict.
 RECENT = 0.05
 
@@ -91,13 +102,14 @@ class Checked(Struct, frozen=True):
 async def check(
     settings: Settings,
     *,
-    observe: float = 0.0,
+    observe: float | None = 0.0,
     watched: Callable[[State], None] | None = None,
     awaits: Callable[[Window], bool] = lambda _: False,
 ) -> Checked:
     """Poll every member once, or for ``observe`` seconds if asked to, and return the verdict.
 
-    Where something is suspect it goes on, for at most ``TIMEOUT`` seconds, until it is sure.
+    With None it observes for ``LOOK_SECONDS``, unless it is sure of an outage sooner. Where
+    something is suspect it goes on until it knows why, or a timeout has passed.
     ``awaits``: whether the caller needs data that is still missing; see ``AWAITED_TIMEOUT``.
     """
     settings = _without_restart_grace(settings)
@@ -115,22 +127,31 @@ async def check(
         publish,
         profile=lambda: CHECK,
         liveness=False,
-        hashes=observe > 0,
+        hashes=bool(observe),
         logs=logs,
     ) as engine:
         await _run_until_sure(engine, clock, observe, awaits)
         state = engine.state
-        incidents = _incidents(state, observe)
+        seconds = _seconds_to_observe(state, observe)
+        incidents = _incidents(state, seconds)
         verdict = await _final_verdict(engine, incidents, clock.now())
-        history = () if verdict.level is Level.UNKNOWN else missing_history(state, observe)
+        history = () if verdict.level is Level.UNKNOWN else missing_history(state, seconds)
         return Checked(
-            verdict,
+            with_caveat(verdict, seconds),
             incidents,
             (*state.judged.blind_spots, *_unfinished_polls(engine), *history),
             (*engine.notices, *_other_ways(settings, state.window)),
             clock.now(),
             clock.now() - began,
         )
+
+
+def _seconds_to_observe(state: State, observe: float | None) -> float:
+    """Without a member that responds there is nothing to look at."""
+    if observe is not None:
+        return observe
+    responding = any(one.responds for one in statuses(state.window).values())
+    return LOOK_SECONDS if responding and not is_sure_of_outage(state) else 0.0
 
 
 def _without_restart_grace(settings: Settings) -> Settings:
@@ -143,7 +164,7 @@ def _unfinished_polls(engine: Engine) -> Iterator[BlindSpot]:
     """Yield the sources of responding members whose first poll has not ended."""
     window = engine.state.window
     for source, endpoint in engine.unread:
-        if (member := window.endpoints.get(endpoint)) and is_up(window, member):
+        if (member := window.endpoints.get(endpoint)) and status(window, member).responds:
             yield BlindSpot(source, Subject.member(member), "no answer yet", "add --for 10s")
 
 
@@ -169,9 +190,7 @@ async def _final_verdict(engine: Engine, incidents: tuple[Incident, ...], now: f
         else verdict_of(state.window, incidents, state.limits)
     )
     assert verdict is not None
-    if verdict.level is Level.OK and (
-        in_doubt(state.window, incidents) or _unexplained_signs(state)
-    ):
+    if verdict.level is Level.OK and not incidents and not voters_agree(state.window):
         verdict = replace(verdict, level=Level.UNKNOWN)  # the time was too short to say why
     if _through_kubernetes(state.window):
         return verdict
@@ -190,18 +209,18 @@ def _other_ways(settings: Settings, window: Window) -> tuple[str, ...]:
 
 
 async def _run_until_sure(
-    engine: Engine, clock: SystemClock, observe: float, awaits: Callable[[Window], bool]
+    engine: Engine, clock: SystemClock, observe: float | None, awaits: Callable[[Window], bool]
 ) -> None:
     began, late = clock.now(), clock.late()  # to find etcd may have taken a while
 
-    def observed() -> float:
-        """Return the seconds so far, without those in which `check` itself waited for CPU."""
-        passed = clock.now() - began
-        return max(passed - min(clock.late() - late, MOST_DELAY), min(passed, observe))
-
     def finished() -> bool:
-        waiting = observed() < AWAITED_TIMEOUT and awaits(engine.state.window)
-        return not waiting and _sure(engine, observed(), observe)
+        passed, seconds = clock.now() - began, _seconds_to_observe(engine.state, observe)
+        if passed < seconds:
+            return False
+        # The seconds in which `check` itself waited for CPU do not count toward a timeout.
+        elapsed = max(passed - min(clock.late() - late, MOST_DELAY), seconds)
+        waiting = elapsed < AWAITED_TIMEOUT and awaits(engine.state.window)
+        return not waiting and _sure(engine, elapsed, seconds)
 
     running = asyncio.create_task(engine.run())
     try:
@@ -209,7 +228,7 @@ async def _run_until_sure(
             await clock.sleep(CHECK.tick)
             began, late = clock.now(), clock.late()
         while not running.done() and not finished():
-            await clock.sleep(CHECK.tick / 2)
+            await clock.sleep(max(CHECK.tick / 2, min((clock.now() - began) / 20, MAX_PAUSE)))
         if running.done():
             await running
         if clock.now() - engine.state.window.now > RECENT:
@@ -254,14 +273,15 @@ def _sure(engine: Engine, elapsed: float, observe: float) -> bool:
         nodes(window)
         and kubernetes_only_reasons(window) is not None
         and all_apiservers_lost_etcd(window)
-        and elapsed > observe
+        and elapsed >= observe
     ):
         return True  # no pod can be reached either
     if timeout := _longer_timeout(state):
         return elapsed > max(observe, timeout)
     if elapsed > observe + (KUBERNETES_TIMEOUT if _through_kubernetes(window) else TIMEOUT):
         return True
-    if elapsed < observe or not engine.complete or unpolled_members(state.window):
+    too_few_scrapes = observe >= LOOK_SECONDS and not has_looked(window)
+    if not engine.complete or unpolled_members(window) or too_few_scrapes:
         return False
     polled_through_pods = (m.id for m in window.members if window.through_pod(m.id))
     if not all(has_fsync_samples(window, member) for member in polled_through_pods):
@@ -277,12 +297,16 @@ def _sure(engine: Engine, elapsed: float, observe: float) -> bool:
         for target in state.window.targets.values()
     )
     # Where members disagree about the leader, a detector needs seconds to say why.
-    doubt = (not state.incidents and in_doubt(state.window, state.incidents)) or _unexplained_signs(
-        state
-    )
+    doubt = (not state.incidents and _in_doubt(window)) or _unexplained_signs(state)
     unproven = window.unknown_since is not None and bool(missing_evidence(window))
-    answers = any(is_up(window, m.id) for m in window.members)
+    answers = any(status(window, m.id).responds for m in window.members)
     return not (pending or lone or doubt or (unproven and answers))
+
+
+def _in_doubt(window: Window) -> bool:
+    """Return whether voters disagree on the leader, or a member that was asked is silent."""
+    asked = (m.id for m in window.members if window.targets_of(m.id))
+    return not voters_agree(window) or not all(status(window, m).responds for m in asked)
 
 
 def _unexplained_signs(state: State) -> list[str]:

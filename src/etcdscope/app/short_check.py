@@ -8,15 +8,20 @@ from math import inf
 from typing import Final
 
 from etcdscope.detect.facts.apiserver_storage import awaits_members
-from etcdscope.detect.facts.liveness import is_up
+from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.nodes import apiservers
+from etcdscope.detect.facts.replication import count_lag_episodes, replication_lag
 from etcdscope.detect.families.agent.unseen import vital_sign_unknown
 from etcdscope.detect.families.kubernetes.apiserver_cache import cached_revision
+from etcdscope.detect.status.cluster import no_member_serves, voters_agree
+from etcdscope.detect.status.members import PLANNED, status
+from etcdscope.detect.status.voters import voters
+from etcdscope.diagnose.causes import DISTURBING, SYMPTOMS
 from etcdscope.diagnose.step import State
-from etcdscope.diagnose.verdict import voters_agree
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Severity
-from etcdscope.model.incident import needing_attention
+from etcdscope.model.incident import Level, Verdict, needing_attention
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     LINEARIZABLE_OK,
     LINEARIZABLE_SECONDS,
@@ -25,16 +30,22 @@ from etcdscope.model.signal import (
     RAFT_COMMIT,
     REVISION,
     SERIALIZABLE_SECONDS,
+    WAL_FSYNC,
 )
 from etcdscope.model.source import SourceName
+from etcdscope.model.status import Condition
 from etcdscope.model.timeseries.window import Window
 from etcdscope.scheduling.readings import MAX_UNAPPLIED_ENTRIES
 
+# By default `check` observes for this long. Five reads and scrapes of each member show the symptoms
+# of a slow disk, packet loss, a CPU shortage and a cut link.
+LOOK_SECONDS: Final = 5.0
+_NOT_EXAMINED: Final = "slow disks, packet loss, CPU shortage and cut links were not examined"
 # The causes that one look may miss, by the seconds of observation that show them.
 NEED_SECONDS: Final[Mapping[float, tuple[str, ...]]] = {
+    LOOK_SECONDS: ("wal-fsync-slow", "disk-hung", "cpu-starved", "link-lossy"),
     30.0: (
-        *("wal-fsync-slow", "cpu-starved", "link-lossy"),
-        *("backend-commit-slow", "disk-hung", "disk-shared", "storage-stalled-together"),
+        *("backend-commit-slow", "disk-shared", "storage-stalled-together"),
         *("auth-diverged", "errors-rising", "member-unreachable", "proposals-piling"),
         *("read-index-slow", "request-too-large", "watchers-slow"),
     ),
@@ -56,6 +67,12 @@ KUBERNETES_NEED_SECONDS: Final[Mapping[float, tuple[str, ...]]] = {
 }
 # Disks and links are judged on the scrapes of 7 s, and member lists on three polls.
 SYMPTOM_TIMEOUT, MEMBER_LISTS_TIMEOUT = 12.0, 20.0
+# Packet loss comes in bursts, and a follower must fall behind several times.
+UNSERVED_TIMEOUT: Final = 25.0
+# TCP resends a lost packet after 0.2 s at the earliest. One such read may be chance.
+_DELAYED_READ_SECONDS, _DELAYED_READS = 0.18, 2
+# A disk is judged on two scrapes, and the next confirms it.
+_SCRAPES: Final = 3
 # Longer than a round trip between continents.
 _SLOW_CONSENSUS_SECONDS: Final = 0.25
 # More revisions than Kubernetes writes between the first polls of a member and of an API server.
@@ -65,17 +82,93 @@ _FAR_AHEAD_REVISIONS: Final = 1000.0
 def symptom_timeout(state: State) -> float | None:
     """Return how long to look for the cause of a symptom that the polls so far show, if any."""
     window = state.window
-    voters = [voter.id for voter in window.voters if is_up(window, voter.id)]
+    responding = [voter.id for voter in window.voters if status(window, voter.id).responds]
     named = {cause for one in state.incidents for cause in (one.cause, *one.effects)}
     explained = named & {"member-list-stale", "membership-diverged", "cluster-id-mixed"}
-    if not explained and voters_agree(window) and _member_lists_differ(window, voters):
+    if not explained and voters_agree(window) and _member_lists_differ(window, responding):
         return MEMBER_LISTS_TIMEOUT
     if any(awaits_members(window, endpoint) for endpoint in apiservers(window)):
         return SYMPTOM_TIMEOUT
+    if timeout := _unexplained_timeout(state):
+        return timeout
     if needing_attention(state.incidents):
         return None
-    is_slow = any(_reads_wait(window, voter) or _applies_nothing(window, voter) for voter in voters)
-    return SYMPTOM_TIMEOUT if is_slow or _cache_is_ahead(window, voters) else None
+    is_slow = any(
+        _reads_wait(window, voter) or _applies_nothing(window, voter) for voter in responding
+    )
+    return SYMPTOM_TIMEOUT if is_slow or _cache_is_ahead(window, responding) else None
+
+
+def _unexplained_timeout(state: State) -> float | None:
+    """Return how long to look if a member has symptoms that no incident explains."""
+    window = state.window
+    if is_sure_of_outage(state):
+        return None
+    unexplained = [voter.id for voter in window.voters if not _is_explained(state, voter.id)]
+    if any(status(window, member).fails_clients for member in unexplained):
+        return SYMPTOM_TIMEOUT if no_member_serves(window) else UNSERVED_TIMEOUT
+    return SYMPTOM_TIMEOUT if any(_stalls(window, member) for member in unexplained) else None
+
+
+def _is_explained(state: State, member: str) -> bool:
+    """Return whether an incident names a fault of the member, or one that slows down all."""
+    window, one = state.window, status(state.window, member)
+    if one.condition in PLANNED:
+        return True
+    suffers = one.condition is Condition.SERVING and not _stalls_alone(window, member)
+    concerned = (member, leader(window)) if suffers else (member,)
+    return any(
+        incident.cause in DISTURBING - SYMPTOMS
+        and (incident.subject == CLUSTER or any(map(incident.subject.touches, concerned)))
+        and (incident.severity > Severity.INFO or incident.subject.touches(member))
+        for incident in state.incidents
+    ) or any(member in incident.failed_together for incident in state.incidents)
+
+
+def _stalls(window: Window, member: str) -> bool:
+    """Return whether reads through the member were delayed repeatedly, or it has fallen behind."""
+    way = min(window.numbers(member, SERIALIZABLE_SECONDS, over=inf), default=0.0)
+    reads = window.numbers(member, LINEARIZABLE_SECONDS, over=SYMPTOM_TIMEOUT)
+    delayed = sum(seconds > way + _DELAYED_READ_SECONDS for seconds in reads)
+    failed = window.numbers(member, LINEARIZABLE_OK, over=SYMPTOM_TIMEOUT).count(0.0)
+    leader_id = leader(window)
+    behind = replication_lag(window, leader_id, member) or count_lag_episodes(
+        window, leader_id, member
+    )
+    return bool(failed or behind) or delayed >= _DELAYED_READS
+
+
+def _stalls_alone(window: Window, member: str) -> bool:
+    return _stalls(window, member) and not _stalls(window, leader(window))
+
+
+def is_sure_of_outage(state: State) -> bool:
+    """Return whether so many voters are gone that a longer look at the others adds nothing."""
+    window = state.window
+    gone = [member for member in voters(window).unavailable if not status(window, member).responds]
+    return len(window.voters) - len(gone) < window.quorum and bool(
+        needing_attention(state.incidents)
+    )
+
+
+def has_looked(window: Window) -> bool:
+    """Return whether each member whose metrics can be read was scraped often enough to compare."""
+    scrapes = (
+        len(window.points(member.id, WAL_FSYNC))
+        for member in window.members
+        if status(window, member.id).responds and not window.through_pod(member.id)
+    )
+    return not any(0 < count < _SCRAPES for count in scrapes)
+
+
+def with_caveat(verdict: Verdict, seconds: float) -> Verdict:
+    """Return a verdict that does not say "Healthy" after a look that was too short for that."""
+    if seconds >= LOOK_SECONDS or verdict.level is not Level.OK or not verdict.members:
+        return verdict
+    when = f"in {seconds:g} s" if seconds else "in a single poll"
+    if (rest := verdict.sentence.removeprefix("Healthy: ")) != verdict.sentence:
+        return replace(verdict, sentence=f"No fault found {when}; {_NOT_EXAMINED}. {rest}")
+    return replace(verdict, sentence=f"{verdict.sentence} {when.capitalize()}, {_NOT_EXAMINED}.")
 
 
 def _member_lists_differ(window: Window, voters: list[str]) -> bool:

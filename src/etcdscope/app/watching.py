@@ -17,6 +17,7 @@ from etcdscope.app.initial_state import initial_state
 from etcdscope.app.settings import Settings
 from etcdscope.detect.facts.distance import fastest_response
 from etcdscope.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS
+from etcdscope.detect.facts.silence import seconds_since_response
 from etcdscope.detect.families.database.deletions import keys_deleted
 from etcdscope.detect.families.links.advertised import urls_to_probe
 from etcdscope.diagnose.step import State
@@ -333,7 +334,7 @@ def _is_new(window: Callable[[], Window], endpoint: str) -> bool:
 
 
 def _is_silent(window: Callable[[], Window], endpoint: str) -> bool:
-    seconds = window().seconds_since_response(window().endpoints.get(endpoint, ""))
+    seconds = seconds_since_response(window(), window().endpoints.get(endpoint, ""))
     return seconds is not None and seconds > SILENCE_THRESHOLD_SECONDS
 
 

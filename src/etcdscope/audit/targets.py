@@ -49,7 +49,7 @@ def _of_member(window: Window, member: Member) -> AuditTarget:
         member.client_urls,
         member.peer_urls,
         window.string(member.id, VERSION, within=RECENT) or "",
-        window.reachable(member.id, within=RECENT),
+        window.last_response_at(member.id) is not None,
         pod_flags=next((dict(pod.flags) for pod in own), None),
     )
 

@@ -32,6 +32,7 @@ LOSS = (*ELECTIONS, "quorum-margin-zero")
 WRITES = ("proposals-failing", "apply-lag")
 LINKS = ("link-lossy", "link-one-way")
 SLOW_REQUESTS = ("proposals-piling", "read-index-slow")
+NOT_SERVED = "clients-not-served"
 # Node leases expire 40 s after their last renewal, and API servers are scraped every 15 s: use
 # ``within=60``.
 KUBERNETES = (
@@ -99,6 +100,7 @@ STOPPED_FOR_REPAIR = on_same_subject("member-down", before=0, within=2)
 
 # The delayed effects on clients. A fault that explains proposals-failing explains these too.
 FAILED_WRITE_EFFECTS = (
+    on_member_or_its_links(NOT_SERVED, before=UNLIMITED_SECONDS, within=15),
     on_any_subject("errors-rising", within=20),
     on_any_subject(*KUBERNETES, within=60),
 )

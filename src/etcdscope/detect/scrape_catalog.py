@@ -24,6 +24,7 @@ from etcdscope.detect.families.members import (
     member,
     planned,
     restarts,
+    unserved,
     versions,
 )
 from etcdscope.detect.families.workload import clients, leases, reads, requests, watchers, writes
@@ -92,6 +93,7 @@ _UNCHANGED: Final = (
     space.quota_near,
     unseen.cluster_unobserved,
     unseen.vital_sign_unknown,
+    unserved.clients_not_served,
     upkeep.defrag_blocking,
     upkeep.read_transaction_long,
     versions.version_known_bad,

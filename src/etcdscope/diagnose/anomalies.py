@@ -3,6 +3,7 @@
 from collections.abc import Hashable, Iterator
 from statistics import median
 
+from etcdscope.detect.facts.agent_lag import longest_lag
 from etcdscope.detect.facts.cpu import SLOW_READ_SECONDS, SLOW_RESPONSE_SECONDS
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.replication import replication_lag
@@ -11,7 +12,6 @@ from etcdscope.model.reading import Failure
 from etcdscope.model.signal import (
     LINEARIZABLE_OK,
     LINEARIZABLE_SECONDS,
-    LOOP_LAG,
     RAFT_LEAD,
     RAFT_STATUS_SECONDS,
     SLOW_WATCHERS,
@@ -63,9 +63,7 @@ def was_recently_slow(window: Window, member: str, signal: Signal) -> bool:
     seconds = max(window.numbers(member, signal, over=RECENT_SECONDS), default=0.0)
     # A response is delayed in several iterations of a lagging event loop.
     if seconds > SLOW_MARGIN_SECONDS[signal]:
-        seconds -= LOOP_ITERATIONS_PER_RESPONSE * max(
-            window.numbers("", LOOP_LAG, over=RECENT_SECONDS), default=0.0
-        )
+        seconds -= LOOP_ITERATIONS_PER_RESPONSE * longest_lag(window, RECENT_SECONDS)
     return is_slow(window, member, signal, seconds)
 
 

@@ -79,7 +79,11 @@ def _rows() -> Iterator[Explanation]:
         if fails_writes and not (detector.planned or detector.momentary):
             for relation in FAILED_WRITE_EFFECTS:
                 implied = (e for e in relation.ids if (e, relation.where) not in declared)
-                yield from (_row(detector.id, effect, relation) for effect in implied)
+                yield from (
+                    _row(detector.id, effect, relation)
+                    for effect in implied
+                    if effect != detector.id
+                )
         for relation in detector.explained_by:
             yield from (_row(cause, detector.id, relation) for cause in relation.ids)
 
@@ -105,7 +109,7 @@ def subjects_match(where: Where, cause: Subject, effect: Subject) -> bool:
         return cause == effect
     if where is Where.WITHIN:
         return cause in (effect, CLUSTER)
-    return effect.touches(cause.name) or cause.touches(effect.name)
+    return effect == CLUSTER or effect.touches(cause.name) or cause.touches(effect.name)
 
 
 def subjects_overlap(first: Subject, second: Subject) -> bool:

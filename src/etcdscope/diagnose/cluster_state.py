@@ -8,7 +8,8 @@ from etcdscope.detect.facts.hashes import Comparison, confirmed_minority, latest
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.nodes import bindings
 from etcdscope.detect.facts.peer_certificates import peer_certificate_fault
-from etcdscope.detect.facts.voters import CATCH_UP_ENTRIES, voters
+from etcdscope.detect.facts.replication import CATCH_UP_ENTRIES
+from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.member_state import member_state
 from etcdscope.model.cluster import Alarm, Member
 from etcdscope.model.incident import MemberState

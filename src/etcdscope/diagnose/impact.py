@@ -15,8 +15,8 @@ from etcdscope.detect.facts.apiservers import (
     write_failure_rates,
 )
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, kubernetes_fact, pinned_to
-from etcdscope.detect.facts.voters import voters
 from etcdscope.detect.families.consensus.leadership import leader_missing
+from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.causes import STOPS_WRITES
 from etcdscope.diagnose.lifecycle.state import Tracking
 from etcdscope.model.finding import CLUSTER, Finding, Severity

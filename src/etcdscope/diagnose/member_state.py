@@ -1,14 +1,17 @@
 """The present state of one member, as a row of the verdict."""
 
+from collections.abc import Iterable, Mapping
 from functools import partial
 from math import isfinite
 
 from etcdscope.detect.facts.leader import leader
-from etcdscope.detect.facts.liveness import has_never_started, is_up
-from etcdscope.detect.facts.out_of_reach import is_out_of_reach, is_seen_by_peers, peer_connections
+from etcdscope.detect.facts.out_of_reach import is_out_of_reach, peer_connections
 from etcdscope.detect.facts.round_trips import peer_rtt
+from etcdscope.detect.status.members import status
+from etcdscope.diagnose.causes import ABSENT, CRASHED
 from etcdscope.model.cluster import Member, Role
 from etcdscope.model.incident import (
+    Incident,
     MemberState,
 )
 from etcdscope.model.signal import (
@@ -32,6 +35,7 @@ from etcdscope.model.signal import (
     Signal,
 )
 from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
+from etcdscope.model.status import Condition, Indication, MemberStatus
 from etcdscope.model.timeseries.measurements import Measurements
 from etcdscope.model.timeseries.window import POD_POLL_STALE_SECONDS, Window
 
@@ -44,7 +48,8 @@ def member_state(window: Window, member: Member) -> MemberState:
     committed, applied = number(COMMITTED_INDEX), number(APPLIED_INDEX)
     fsync = Measurements(window, member.id).quantile(WAL_FSYNC, 0.99, over=15.0)
     commit = Measurements(window, member.id).quantile(BACKEND_COMMIT, 0.99, over=15.0)
-    reachable = is_up(window, member.id)
+    one = status(window, member.id)
+    reachable = one.responds
     term = number(RAFT_TERM)
     return MemberState(
         id=member.id,
@@ -66,8 +71,25 @@ def member_state(window: Window, member: Member) -> MemberState:
         commit_p99=commit.value if commit else None,
         peer_rtt=peer_rtt(window, leader(window), member.id),
         why_not="" if reachable else _unreachable_reason(window, member),
-        seen_by_peers=is_seen_by_peers(window, member.id),
+        seen_by_peers=one.indication is Indication.SEEN_BY_PEERS and not window.interval,
+        condition=one.condition.value,
+        condition_since=one.since,
+        serves=one.service.value,
     )
+
+
+def statuses_of(incidents: Iterable[Incident]) -> Mapping[str, MemberStatus]:
+    """Return what open incidents remember of missing members, as after a restart of the agent."""
+    return {
+        member: MemberStatus(
+            condition=Condition.DOWN if incident.cause in CRASHED else Condition.FROZEN,
+            since=incident.since,
+            stale=True,
+        )
+        for incident in incidents
+        if incident.cause in ABSENT and not incident.recovering
+        for member in (incident.subject.name, *incident.failed_together)
+    }
 
 
 def _lag(window: Window, member: str) -> int | None:
@@ -136,7 +158,7 @@ def _integer(window: Window, member: str, signal: Signal) -> int | None:
 
 
 def _unreachable_reason(window: Window, member: Member) -> str:
-    if has_never_started(window, member.id):
+    if status(window, member.id).condition is Condition.NEVER_STARTED:
         return "has never started"
     if is_out_of_reach(window, member.id):
         peers = peer_connections(window, member.id).reached

@@ -6,6 +6,7 @@ from etcdscope.detect.facts.apiservers import apiserver_url
 from etcdscope.detect.facts.deletions import last_deletion
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, bindings, kubernetes_fact
+from etcdscope.detect.status.members import status
 from etcdscope.model.cluster import SAME_ID_AT, Member
 from etcdscope.model.finding import Evidence, Subject
 from etcdscope.model.incident import Step
@@ -32,7 +33,9 @@ def placeholder_values(window: Window) -> Mapping[str, Values]:
     urls = {m.id: url for m in clients if (url := window.polled_url(m.id))}
     common = _cluster_values(window, urls)
     nodes = {binding.member.id: binding.node.name for binding in bindings(window) if binding.node}
-    healthy = {m.id: nodes[m.id] for m in window.voters if m.id in nodes and window.reachable(m.id)}
+    healthy = {
+        m.id: nodes[m.id] for m in window.voters if m.id in nodes and status(window, m.id).responds
+    }
     first = next(iter(healthy.values()), "")
     values = {"": common | _non_empty(healthy_node=first, node=_stale_node(window))}
     values[""] |= _deletion_values(window)

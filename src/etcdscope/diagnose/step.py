@@ -13,13 +13,13 @@ from etcdscope.detect.facts.apiservers import any_apiserver_ready
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.recovery import recovering_members
-from etcdscope.detect.facts.refusals import requests_may_fail
 from etcdscope.detect.facts.scrapes import unscraped_members
-from etcdscope.detect.facts.voters import voters
 from etcdscope.detect.families.agent.unseen import cluster_unobserved
 from etcdscope.detect.scrape_catalog import scrape_detectors
+from etcdscope.detect.status.cluster import failing_voters
+from etcdscope.detect.status.members import statuses
+from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.accepting import mark_accepted
-from etcdscope.diagnose.anomalies import anomalies
 from etcdscope.diagnose.causes import LOSSY
 from etcdscope.diagnose.description import Context, render_plain_steps
 from etcdscope.diagnose.endings import with_endings
@@ -32,22 +32,17 @@ from etcdscope.diagnose.lifecycle.grace import updated_grace
 from etcdscope.diagnose.lifecycle.phases import Phase
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.load import with_load
+from etcdscope.diagnose.member_state import statuses_of
 from etcdscope.diagnose.persist import persist
 from etcdscope.diagnose.placeholders import placeholder_values
 from etcdscope.diagnose.ranking import FindTest, no_test
 from etcdscope.diagnose.runner import run_detectors
 from etcdscope.diagnose.triage import (
-    is_unexplained,
     run_affected_detectors,
     with_rationing_noted,
 )
-from etcdscope.diagnose.verdict import (
-    cluster_id,
-    is_unobserved,
-    just_stopped_responding,
-    unpolled_members,
-    verdict,
-)
+from etcdscope.diagnose.unserved import without_repetition
+from etcdscope.diagnose.verdict import cluster_id, is_unobserved, unpolled_members, verdict
 from etcdscope.model.acceptance import AcceptedCauses
 from etcdscope.model.cluster import tolerance
 from etcdscope.model.evaluation import Depth, EvaluationScope, TargetKey
@@ -60,6 +55,7 @@ from etcdscope.model.incident import (
     Level,
     Step,
     Verdict,
+    warnings_and_critical,
 )
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.reading import Reading
@@ -77,8 +73,9 @@ FIRST_VERDICT_SECONDS = 2.0
 UNKNOWN_GRACE_SECONDS = 6.0
 # A blind spot is reported once it has lasted this long.
 BLIND_SPOT_DELAY_SECONDS = 2.0
-# A bad vital sign beside an anomaly waits this long for the incident that explains it.
-BAD_SIGN_GRACE_SECONDS = 60.0
+# A problem without an incident is reported after this time, in which most causes are named. A bad
+# vital sign that fails no member's clients, such as failing requests, needs several scrapes.
+UNSERVED_GRACE_SECONDS, UNEXPLAINED_GRACE_SECONDS = 1.5, 12.0
 FULL_SCOPE = EvaluationScope()
 
 # Renders a runbook for the cluster in a window, given the values of its placeholders.
@@ -91,7 +88,7 @@ class State(Struct, frozen=True):
     """The state of one cluster that is kept between evaluations.
 
     ``name``: the cluster's name until its id is known.
-    ``bad_sign_since``: since when a vital sign is bad although no incident needs attention.
+    ``unexplained_since``: since when the verdict shows a problem that no incident reports.
     ``fit_to``: adapts runbooks to the platform on which etcd runs.
     ``polled_at``: when Prometheus was last polled. The window lags behind this time if scrapes are
         infrequent or arrive late.
@@ -106,7 +103,7 @@ class State(Struct, frozen=True):
     verdict: Verdict | None = None
     reported: Verdict | None = None
     name: str = "unknown"
-    bad_sign_since: float = inf
+    unexplained_since: float = inf
     context: Context = field(default_factory=lambda: Context("unknown", {}, {}))
     fit_to: ClusterRunbookRenderer = lambda _, steps, values: render_plain_steps(steps, values)
     find_test: FindTest = no_test  # looks up how to distinguish two causes
@@ -147,7 +144,9 @@ class State(Struct, frozen=True):
         )
         threshold = self.limits.get(cluster_unobserved.id, cluster_unobserved.limits)["warning"]
         unknown = [i.since - threshold for i in incidents if i.cause == cluster_unobserved.id]
-        window = replace(self.window, unknown_since=min(unknown, default=None))
+        window = replace(
+            self.window, unknown_since=min(unknown, default=None), statuses=statuses_of(incidents)
+        )
         return replace(
             self, window=window, tracking=replace(self.tracking, open=restored, closed=closed)
         )
@@ -182,13 +181,14 @@ def diagnose(
     """Do the rest of ``step``, for a caller that needs the window to choose the scope."""
     if not scope.depth.runs_detectors:
         if scope.depth is Depth.VERDICT:
+            window = replace(window, statuses=statuses(window))
             state = replace(state, verdict=verdict(window, state.incidents, state.limits))
         return replace(state, window=replace(window, memo=None)), []
     persisted = persist(_restored_state(readings) or window.persisted, window)
-    since = unknown_since(state, window)
     grace = updated_grace(window, state.tracking, state.limits)
-    updated = replace(window, persisted=persisted, unknown_since=since, grace=grace)
-    return _evaluate(state, updated, scope)
+    window = replace(window, persisted=persisted, grace=grace)
+    since = unknown_since(state, window)
+    return _evaluate(state, replace(window, unknown_since=since, statuses=statuses(window)), scope)
 
 
 def unknown_since(state: State, window: Window) -> float | None:
@@ -233,6 +233,7 @@ def _evaluate(state: State, window: Window, scope: EvaluationScope) -> tuple[Sta
     before = state.tracking if visible else _hold_restored_incidents(state.tracking, now)
     found = with_load(window, before.tracks, results.findings)
     findings, blind = present_faults(window, before, found, catalog)
+    findings = without_repetition(window, findings, blind, before, catalog)
     kept = {finding.key for finding in findings}
     results = replace(results, findings=tuple(f for f in results.findings if f.key in kept))
     tracking, events = follow(before, findings, now, catalog, context, blind)
@@ -249,10 +250,9 @@ def _evaluate(state: State, window: Window, scope: EvaluationScope) -> tuple[Sta
         blind=spots,
     )
     current = verdict(window, new.incidents, state.limits)
-    bad_sign = current.level is Level.OK and any(s.state == "bad" for s in current.vital_signs)
-    since = min(state.bad_sign_since, now) if bad_sign else inf
-    new = replace(new, verdict=current, bad_sign_since=since)
-    if _should_report(new, window, current, catalog):
+    since = min(state.unexplained_since, now) if _is_unexplained(new, current, catalog) else inf
+    new = replace(new, verdict=current, unexplained_since=since)
+    if _should_report(new, window, current):
         new = replace(new, reported=current)
         events.append(
             Event(EventKind.VERDICT, now, context.cluster, verdict=current, names=context.names)
@@ -280,33 +280,29 @@ def _restored_state(readings: Sequence[Reading]) -> PersistedState | None:
     return None
 
 
-def _should_report(
-    state: State, window: Window, current: Verdict, catalog: Mapping[str, Detector]
-) -> bool:
-    """Return whether the state of the cluster, and not only its numbers, has changed."""
+def _is_unexplained(state: State, current: Verdict, catalog: Mapping[str, Detector]) -> bool:
+    """Return whether members fail or are silent, and no fault or planned work is reported."""
     planned = any((d := catalog.get(i.cause)) and d.planned for i in state.incidents)
+    if planned or warnings_and_critical(state.incidents):
+        return False
     reduced = current.margin is not None and current.margin < tolerance(current.voters)
-    if (reduced or just_stopped_responding(window)) and current.level is Level.OK and not planned:
+    return reduced or current.level in (Level.WARNING, Level.CRITICAL)
+
+
+def _should_report(state: State, window: Window, current: Verdict) -> bool:
+    """Return whether the state of the cluster, and not only its numbers, has changed."""
+    grace = UNSERVED_GRACE_SECONDS if failing_voters(window) else UNEXPLAINED_GRACE_SECONDS
+    if 0 <= window.now - state.unexplained_since < grace + 3 * window.interval:
         # Either an incident is about to open or the problem is transient, so report the verdict
         # only if scrapes are missing.
         previous = state.reported
         return _lacks_scrapes(state) and (previous is None or _differ(previous, current))
     if current.level is Level.UNKNOWN and _may_be_transient(state, window, current):
         return False
-    if not planned and _incident_is_imminent(state, window):
-        return False
     if state.reported is None:
         complete = bool(current.members) and not unpolled_members(window)
         return complete or window.now - window.began > FIRST_VERDICT_SECONDS
     return _differ(state.reported, current)
-
-
-def _incident_is_imminent(state: State, window: Window) -> bool:
-    """Return whether a vital sign has just become bad, and detectors are about to say why."""
-    if not 0 <= window.now - state.bad_sign_since < BAD_SIGN_GRACE_SECONDS:
-        return False
-    suspected = any(anomalies(window)) or requests_may_fail(window, unless_known=False)
-    return is_unexplained(state.tracking, state.judged.findings, suspected=suspected)
 
 
 def _may_be_transient(state: State, window: Window, current: Verdict) -> bool:
@@ -365,8 +361,6 @@ def _blind_spots(
 
 def _context(window: Window, state: State, findings: Sequence[Finding]) -> Context:
     stopped = writes_are_stopped(window, state.tracking, findings)
-    # Right after the start, a voter counts as available until its first poll has timed out.
-    seen = [m for m in voters(window).available if window.last_response_at(m) is not None]
     return Context(
         cluster_id(window) or window.persisted.cluster or state.name,
         {m.id: m.label for m in window.members},
@@ -377,7 +371,7 @@ def _context(window: Window, state: State, findings: Sequence[Finding]) -> Conte
         wrong_data=members_with_wrong_data(window, state.tracking),
         leader=leader(window),
         writes_stopped=stopped,
-        has_quorum=len(seen) >= window.quorum,
+        has_quorum=len(voters(window).available) >= window.quorum,
         also=partial(kubernetes_impact, window, writes_stopped=stopped),
         render=partial(state.fit_to, window),
         find_test=state.find_test,

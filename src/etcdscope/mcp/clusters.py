@@ -109,7 +109,8 @@ class PolledClusters:
         return await asyncio.gather(*map(self._listing, self._clusters))
 
     async def check(self, cluster: str) -> CheckObject:
-        return await check_settings(self._clusters[_chosen(cluster, list(self._clusters))])
+        settings = self._clusters[_chosen(cluster, list(self._clusters))]
+        return await check_settings(settings, observe=None)
 
     async def _listing(self, key: str) -> ClusterListing:
         labels = dict(self._clusters[key].labels)

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from etcdscope.mcp.clusters import ClusterListing
 from etcdscope.model.public.contract import CheckObject, EvidenceObject, IncidentLine, MemberObject
 from etcdscope.model.public.reshaping import moment
+from etcdscope.model.status import Service
 from etcdscope.model.text.formatting import certainty, numbered_steps, signal_label, size, value
 from etcdscope.surfaces.view.shapes import StoryObject
 
@@ -71,6 +72,9 @@ def _member_line(member: MemberObject) -> str:
         return f"{name}: unreachable. {member.why_not or ''}".rstrip()
     parts = (
         "learner" if member.is_learner else member.role,
+        f"{member.condition}, serves its clients {member.serves}"
+        if member.serves in (Service.BADLY, Service.NOT_AT_ALL)
+        else None,
         member.version and f"etcd {member.version}",
         f"{member.lag_entries} entries behind" if member.lag_entries else None,
         f"database {size(member.db_bytes)}" if member.db_bytes else None,

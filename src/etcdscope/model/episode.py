@@ -15,6 +15,8 @@ class Waits(Struct, frozen=True):
 # An election takes a few seconds, and clouds pause a virtual machine for up to 30 s.
 DEFAULT_WAITS: Final = Waits(warning=60.0, critical=10.0)
 NO_WAITS: Final = Waits(warning=0.0, critical=0.0)
+# Sources report one episode at different moments, so only a longer gap starts a new episode.
+EPISODE_GAP_SECONDS: Final = 5.0
 
 
 class SeenSpan(Struct, frozen=True):

@@ -192,6 +192,9 @@ class MemberState(Struct, frozen=True):
     peer_rtt: float | None = None
     why_not: str = ""  # why the member is unreachable
     seen_by_peers: bool = False  # it has no address to poll, but its peers show that it works
+    condition: str = ""  # of its status, as is the next field; empty in earlier releases' data
+    serves: str = ""
+    condition_since: float | None = None
 
 
 class Verdict(Struct, frozen=True):

@@ -14,6 +14,7 @@ from typing import Final, Self
 
 from msgspec import Struct
 
+from etcdscope.detect.facts.agent_lag import NEGLIGIBLE_SHARE
 from etcdscope.detect.facts.cpu import MILD_DELAY_SECONDS, SLOW_READ_SECONDS
 from etcdscope.etcd.answers import ResponseHeader
 from etcdscope.etcd.errors import EtcdError
@@ -22,7 +23,6 @@ from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.signal import LINEARIZABLE_SECONDS, STATUS_SECONDS
 from etcdscope.model.source import HEARTBEAT_SECONDS
 from etcdscope.model.timeseries.window import Window
-from etcdscope.monitoring.own_lag import DURATION_LAG_RATIO
 from etcdscope.monitoring.timers import Timers
 from etcdscope.scheduling.profile import FLEET, Profile
 from etcdscope.scheduling.state import OVERDUE_SECONDS, MemberEvent, MemberPace
@@ -167,7 +167,7 @@ class Heartbeats:
             self._end([endpoint], Surprise.CHANGED)
             return
         took, thresholds = self._clock.now() - sent_at, beat.thresholds
-        timed = self._clock.late() - self._lag_when_sent < DURATION_LAG_RATIO * HEARTBEAT_SECONDS
+        timed = self._clock.late() - self._lag_when_sent < NEGLIGIBLE_SHARE * HEARTBEAT_SECONDS
         self._on_reading(beat.expected.reading(sent_at, took, timed=timed))
         if timed:
             beat.slow_replies = beat.slow_replies + 1 if took > thresholds.lasting else 0

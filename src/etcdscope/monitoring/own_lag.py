@@ -2,6 +2,7 @@
 
 from collections import Counter
 
+from etcdscope.detect.facts.agent_lag import NEGLIGIBLE_SHARE, STARVED_SHARE
 from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
@@ -20,11 +21,6 @@ from etcdscope.model.signal import (
 
 # A lagging agent trusts a member's timeouts after this many responses from one of its peers.
 MIN_PEER_RESPONSES = 3
-# If the agent lags for less than this fraction of a poll, the measured durations are trusted.
-DURATION_LAG_RATIO = 0.1
-# Below this fraction a timeout is still trusted, because the member had most of a second to
-# respond.
-TIMEOUT_LAG_RATIO = 0.3
 DURATIONS = frozenset(
     {
         CONNECT_SECONDS,
@@ -76,9 +72,9 @@ def without_own_delay(
     ``lag_ratio``: the lag as a fraction of the poll's duration, or of a second for a shorter poll.
     ``peers_respond``: whether other members keep responding, which rules out the lag as the cause.
     """
-    if lag_ratio < DURATION_LAG_RATIO:
+    if lag_ratio < NEGLIGIBLE_SHARE:
         return reading
-    ignore_timeouts = lag_ratio >= TIMEOUT_LAG_RATIO and not peers_respond
+    ignore_timeouts = lag_ratio >= STARVED_SHARE and not peers_respond
     if reading.failure is Failure.TIMEOUT and ignore_timeouts:
         return None
     ignored = TIMEOUT_OBSERVATIONS if ignore_timeouts else ()

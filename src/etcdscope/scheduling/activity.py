@@ -11,7 +11,7 @@ from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import PortState, port_state
 from etcdscope.detect.facts.reachability import not_following
 from etcdscope.detect.facts.refusals import requests_may_fail
-from etcdscope.detect.facts.voters import voters
+from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.anomalies import anomalies
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.triage import is_unexplained
@@ -26,6 +26,8 @@ from etcdscope.scheduling.profile import CHECK, FLEET, Profile
 TRIGGER_LIFETIME_SECONDS: Final = 600.0
 # For this long after a member has lost its leader, only its peers' metrics show why.
 LEADER_LOSS_SECONDS: Final = 5.0
+# A healthy cluster has answered the first polls of `check` within this time.
+FIRST_POLLS_SECONDS: Final = 0.5
 
 
 class Activity(Struct, frozen=True, kw_only=True):
@@ -94,12 +96,20 @@ def _triggers(state: State, profile: Profile) -> Iterator[Hashable]:
         yield "no write seen"  # observing a write takes two scrapes of an API server
     if requests_may_fail(state.window, unless_known=profile is CHECK):
         yield "requests fail"
+    if profile is CHECK and _is_observing(state.window):
+        yield "check observes"
     for finding in state.judged.findings:
         if finding.severity > Severity.INFO and finding.subject.kind != SELF.kind:
             yield finding.key, finding.severity
     for incident in state.incidents:
         if incident.severity > Severity.INFO and incident.subject.kind != SELF.kind:
             yield incident.id, incident.cause, incident.severity
+
+
+def _is_observing(window: Window) -> bool:
+    """A `check` that outlasts its first polls has only seconds for the scrapes that it compares."""
+    relayed = any(window.through_pod(member.id) for member in window.members)
+    return window.now - window.began > FIRST_POLLS_SECONDS and not relayed
 
 
 def _needs_peer_metrics(window: Window) -> bool:

@@ -5,8 +5,8 @@ from typing import Final
 
 from msgspec import Struct
 
-# An agent whose event loop lags for this share of the time is overloaded.
-OVERLOAD_LAG_RATIO: Final = 0.3
+from etcdscope.detect.facts.agent_lag import STARVED_SHARE
+
 # The lag must last this long, because every agent lags for a second or two when it starts.
 OVERLOAD_AFTER_SECONDS: Final = 3.0
 # The clock measures its lag ten times a second, so a shorter span would show none.
@@ -27,10 +27,10 @@ class Overload(Struct, frozen=True):
         if (elapsed := now - self.measured_at) < MIN_LAG_SPAN_SECONDS:
             return self
         lag_ratio = (total_lag - self.total_lag) / elapsed
-        seconds = self.seconds + elapsed if lag_ratio > OVERLOAD_LAG_RATIO else 0.0
+        seconds = self.seconds + elapsed if lag_ratio > STARVED_SHARE else 0.0
         slowdown = self.slowdown
         if seconds > OVERLOAD_AFTER_SECONDS:
             slowdown = min(2 * slowdown, MAX_SLOWDOWN_FACTOR)
-        elif lag_ratio < OVERLOAD_LAG_RATIO / 2:
+        elif lag_ratio < STARVED_SHARE / 2:
             slowdown = max(0.8 * slowdown, 1.0)
         return Overload(slowdown, seconds, now, total_lag)

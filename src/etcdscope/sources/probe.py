@@ -189,6 +189,8 @@ def _parse(local_read: _ReadResult | None, quorum_read: _ReadResult) -> Iterator
         yield Observation(SERIALIZABLE_SECONDS, local_read.seconds)
     if quorum_read.succeeded:
         yield Observation(LINEARIZABLE_SECONDS, quorum_read.seconds)
+    if quorum_read.error and quorum_read.error.failure is Failure.UNSUPPORTED:
+        return  # it is a learner, and the refusal must not count against it once it is promoted
     if quorum_read.succeeded or (
         local_read and local_read.succeeded
     ):  # otherwise the member itself is down

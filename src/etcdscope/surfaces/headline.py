@@ -5,7 +5,7 @@ from datetime import tzinfo
 
 from rich.text import Text
 
-from etcdscope.diagnose.verdict import headline_incident
+from etcdscope.diagnose.sentence import headline_incident
 from etcdscope.model.incident import Incident, Level, Verdict, needing_attention
 from etcdscope.model.public.retrospect import lasted
 from etcdscope.model.text.formatting import certainty, clock, elapsed, subject_label

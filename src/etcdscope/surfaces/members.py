@@ -4,9 +4,9 @@ from collections.abc import Mapping, Sequence
 
 from rich.text import Text
 
-from etcdscope.diagnose.causes import ABSENT, ISOLATED
 from etcdscope.model.cluster import Role
 from etcdscope.model.incident import Incident, Level, MemberState, Verdict, warnings_and_critical
+from etcdscope.model.status import Condition, Service
 from etcdscope.model.text.formatting import duration, host, share, size
 from etcdscope.model.text.printable import truncate_middle
 from etcdscope.surfaces.lines import WrappedLine, line
@@ -15,8 +15,8 @@ from etcdscope.surfaces.symbols import CROWN, DIM, Sign, marks
 Cell = tuple[str, str]
 # Cloud providers use node names of about 60 characters.
 NAME = 80
-# A member with one of these incidents cannot be leader, even if its peers still say so.
-DOWN = ABSENT | ISOLATED
+# A member in one of these conditions cannot be leader, even if its peers still say so.
+DOWN = (Condition.DOWN, Condition.STARTING, Condition.FROZEN, Condition.ISOLATED, Condition.STALLED)
 
 
 def margin_and_quorum(verdict: Verdict) -> str:
@@ -32,14 +32,18 @@ def margin_and_quorum(verdict: Verdict) -> str:
     return f"margin {verdict.margin}, quorum {quorum}"
 
 
-def down_members(incidents: Sequence[Incident]) -> Mapping[str, str]:
-    """Return the members that are down, frozen or isolated, with that state."""
-    return {
-        member: i.cause.removeprefix("member-")
-        for i in incidents
-        if i.cause in DOWN and i.open and not i.recovering
-        for member in (i.subject.name, *i.failed_together)
+def down_members(verdict: Verdict | None) -> Mapping[str, str]:
+    """Return the members that are down, frozen, cut off or stalled, with that condition."""
+    return {m.id: m.condition for m in (verdict.members if verdict else ()) if m.condition in DOWN}
+
+
+def service_of(member: MemberState) -> str:
+    """Return what the clients of a responding member get; empty unless that is bad."""
+    words: Mapping[str, str] = {
+        Service.BADLY: "requests stall or fail",
+        Service.NOT_AT_ALL: "serves no clients",
     }
+    return words.get(member.serves, "")
 
 
 def rows(verdict: Verdict, incidents: Sequence[Incident], width: int | None) -> list[WrappedLine]:
@@ -56,7 +60,8 @@ def rows(verdict: Verdict, incidents: Sequence[Incident], width: int | None) -> 
 
 
 def _healthy(member: MemberState) -> bool:
-    return member.reachable and member.role in (Role.LEADER, Role.FOLLOWER)
+    follows = member.reachable and member.role in (Role.LEADER, Role.FOLLOWER)
+    return follows and not service_of(member)
 
 
 def _cells(member: MemberState, sign: Sign, verdict: Verdict) -> list[Cell]:
@@ -69,6 +74,9 @@ def _cells(member: MemberState, sign: Sign, verdict: Verdict) -> list[Cell]:
         ]
     if not member.reachable:
         return [name, ("no response", "red"), (host(member.endpoint), ""), (member.why_not, "")]
+    if member.serves == Service.NOT_AT_ALL:
+        state = member.condition if member.condition in DOWN else role(member)
+        return [name, (state, "red"), (host(member.endpoint), DIM), (service_of(member), "red")]
     uniform = len({m.version for m in verdict.members if m.version}) < 2
     return [
         name,
@@ -76,8 +84,12 @@ def _cells(member: MemberState, sign: Sign, verdict: Verdict) -> list[Cell]:
         (host(member.endpoint), DIM),
         *([] if uniform else [(member.version or "", "")]),
         (_database(member), ""),
-        (f"responds in {duration(member.answer_seconds)}" if member.answer_seconds else "", ""),
+        (service_of(member), "red") if service_of(member) else (_response_time(member), ""),
     ]
+
+
+def _response_time(member: MemberState) -> str:
+    return f"responds in {duration(member.answer_seconds)}" if member.answer_seconds else ""
 
 
 def role(member: MemberState) -> str:

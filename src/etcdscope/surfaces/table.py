@@ -1,12 +1,12 @@
 """The members of a cluster as a table, with more columns on wider screens."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from rich.text import Text
 
 from etcdscope.model.cluster import Role
-from etcdscope.model.incident import Incident, MemberState, Verdict
+from etcdscope.model.incident import MemberState, Verdict
 from etcdscope.model.text.formatting import count, duration, host, share, size
 from etcdscope.surfaces.headline import cut
 from etcdscope.surfaces.members import down_members, role
@@ -65,14 +65,9 @@ def heading(width: int) -> Text:
     )
 
 
-def rows(
-    verdict: Verdict, incidents: Sequence[Incident], width: int
-) -> Iterator[tuple[MemberState, Text]]:
-    """Yield each member with its row, by name.
-
-    An incident reports a dead member before its last values expire.
-    """
-    down = down_members(incidents)
+def rows(verdict: Verdict, width: int) -> Iterator[tuple[MemberState, Text]]:
+    """Yield each member with its row, by name."""
+    down = down_members(verdict)
     signs = marks(verdict.names)
     for member in verdict.members_by_name:
         row = _row(member, signs[member.id], down.get(member.id, ""), width)

@@ -9,6 +9,7 @@ from math import ceil
 
 from rich.text import Text
 
+from etcdscope.detect.status.wording import NO_MEMBER_SERVES
 from etcdscope.model.finding import Alternative, BlindSpot, Evidence, Severity
 from etcdscope.model.incident import (
     Event,
@@ -41,7 +42,7 @@ from etcdscope.surfaces.lines import (
     line,
     runbook_lines,
 )
-from etcdscope.surfaces.members import DOWN, margin_and_quorum, rows
+from etcdscope.surfaces.members import down_members, margin_and_quorum, rows
 from etcdscope.surfaces.symbols import BLIND, DIM, LEVELS, OK, SEVERITIES, Sign, incident_sign
 
 # Above this confidence, alternatives are not shown.
@@ -259,8 +260,9 @@ class EventPrinter:
         self._day = ""
         self._causes: dict[str, str] = {}
         self._verdicts: dict[str, str] = {}
-        # incident → the cluster's name, and the member that is down
-        self._down: dict[str, tuple[str, str]] = {}
+        self._faults: dict[
+            str, str
+        ] = {}  # the cluster's name, by open warning or critical incident
 
     def lines(
         self, events: Iterable[Event], width: int | None = None, name: str = ""
@@ -285,8 +287,7 @@ class EventPrinter:
 
     def _verdict(self, event: Event, verdict: Verdict) -> list[WrappedLine]:
         """Return the state of the cluster, unless the text has not changed."""
-        down = frozenset(member for name, member in self._down.values() if name == self._name)
-        text = _state(verdict, down)
+        text = _state(verdict, explained=self._name in self._faults.values())
         if text == self._verdicts.get(self._name):
             return []
         self._verdicts[self._name] = text
@@ -307,7 +308,7 @@ class EventPrinter:
     def _incident(self, event: Event, incident: Incident) -> list[WrappedLine]:
         if event.kind is EventKind.CLOSED:
             self._causes.pop(incident.id, None)
-            self._down.pop(incident.id, None)
+            self._faults.pop(incident.id, None)
             body = Text(f"{_cause(incident)}: {incident.note or 'resolved'}")
             if incident.merged_into:
                 return [self._first(event, SEVERITIES[incident.severity], "merged", body)]
@@ -315,10 +316,10 @@ class EventPrinter:
             return [self._first(event, OK, word, body)]
         known = self._causes.get(incident.id)
         self._causes[incident.id] = incident.cause
-        if incident.cause in DOWN:
-            self._down[incident.id] = (self._name, incident.subject.name)
+        if needing_attention([incident]):
+            self._faults[incident.id] = self._name
         else:
-            self._down.pop(incident.id, None)
+            self._faults.pop(incident.id, None)
         changed = "" if event.kind is EventKind.OPENED else "update: "
         body = Text.assemble(changed, (incident.summary, "bold"))
         word = "accepted" if incident.accepted else str(incident.severity)
@@ -343,9 +344,9 @@ class EventPrinter:
         return WrappedLine(Text(" " * INDENT), body)
 
 
-def _state(verdict: Verdict, down: frozenset[str]) -> str:
-    """Return the state of the cluster, without the incident, which has its own line."""
-    if verdict.level in (Level.OK, Level.UNKNOWN):
+def _state(verdict: Verdict, *, explained: bool) -> str:
+    """Return the state of the cluster. ``explained``: an incident has its own line."""
+    if verdict.level in (Level.OK, Level.UNKNOWN) or not explained:
         return verdict.sentence
     term = f" (term {verdict.term})" if verdict.term else ""
     name = member_name(verdict.leader, verdict.names)
@@ -353,6 +354,7 @@ def _state(verdict: Verdict, down: frozenset[str]) -> str:
     leaderless = "no leader" if verdict.voters and not has_leader else "leader unknown"
     leads = f"leader {name}{term}" if verdict.leader else leaderless
     # Followers notice after the election timeout, about a second, that their leader is gone.
-    if verdict.leader in down:
+    if verdict.leader in down_members(verdict):
         leads = f"leader {name}{term} is down, no successor yet"
-    return f"{leads}, {margin_and_quorum(verdict)}"
+    is_outage = verdict.sentence.startswith(NO_MEMBER_SERVES)
+    return f"{NO_MEMBER_SERVES}: " * is_outage + f"{leads}, {margin_and_quorum(verdict)}"

@@ -8,6 +8,7 @@ from itertools import count
 import pytest
 from tests.deadline import HANG_S
 
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.etcd.errors import SettingsError
 from etcdscope.model.reading import Failure, Reading
 from etcdscope.model.signal import LOG_EVENT
@@ -222,7 +223,7 @@ async def test_a_log_is_no_address_of_the_member() -> None:
     assert window.polled_url(ID) == ""
     assert window.targets[SourceName.LOGS, "log:m1"].member == ID
     assert [p.value for p in window.points(ID, LOG_EVENT, FSYNC_SLOW)] == events(reading)
-    assert not window.reachable(ID)
+    assert not responds(window, ID)
 
 
 # --- which logs there are -------------------------------------------------------------------------

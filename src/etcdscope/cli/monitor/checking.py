@@ -13,23 +13,29 @@ from etcdscope.cli.terminal.output import Colour, write, write_json
 
 if TYPE_CHECKING:
     from etcdscope.app.checking import Checked
+    from etcdscope.app.settings import Settings
+    from etcdscope.diagnose.step import State
 
 _PLAIN: Final = ("--endpoints", "--cacert", "--cert", "--key")
 
 
 def plain_flags(arguments: Sequence[str], environ: Mapping[str, str]) -> dict[str, str] | None:
-    """Return the flags by their names in etcdctl, "json" among them; None: cyclopts must read them.
+    """Return the flags by their names in etcdctl; None if cyclopts must read them.
 
-    That is so for any other flag, for one that is repeated or lacks its value, and where a
-    password may have to be asked for.
+    That is so for any other flag than those, `--json` and `--for 0`, for one that is repeated or
+    lacks its value, and where a password may have to be asked for.
     """
     flags, rest = dict[str, str](), list(arguments)
     while rest:
         word = rest.pop(0)
         name, equals, value = word.partition("=")
-        if name in _PLAIN and not equals and rest:
+        if name in (*_PLAIN, "--for") and not equals and rest:
             value = rest.pop(0)
-        known = word == "--json" or (name in _PLAIN and value[:1] not in ("", "-", "["))
+        known = (
+            word == "--json"
+            or (name, value) == ("--for", "0")
+            or (name in _PLAIN and value[:1] not in ("", "-", "["))
+        )
         if not known or name[2:] in flags:
             return None
         flags[name[2:]] = value
@@ -38,14 +44,33 @@ def plain_flags(arguments: Sequence[str], environ: Mapping[str, str]) -> dict[st
 
 def check_plainly(flags: Mapping[str, str]) -> int:
     """Check the cluster that `plain_flags` and ETCDCTL_* name; return the exit code."""
-    from etcdscope.app.checking import check
     from etcdscope.app.settings import Settings
-    from etcdscope.cli.process.running import run
     from etcdscope.etcd.settings import access_from
 
     open_log()
     access, notices = access_from(flags, os.environ)
-    return print_verdict(run(check(Settings(access=access))), notices, json="json" in flags)
+    checked = check_with_progress(Settings(access=access), 0.0 if "for" in flags else None)
+    return print_verdict(checked, notices, json="json" in flags)
+
+
+def check_with_progress(settings: "Settings", observe: float | None) -> "Checked":
+    """Run the check. A terminal shows how long it has observed, and the line is gone at its end."""
+    from etcdscope.app.checking import check
+    from etcdscope.app.short_check import LOOK_SECONDS
+    from etcdscope.cli.process.running import run
+    from etcdscope.cli.terminal.progress_bar import status_line
+
+    planned = LOOK_SECONDS if observe is None else observe
+
+    def watched(state: "State") -> None:
+        seconds = state.window.now - state.window.began
+        if seconds < planned:
+            show(f"Observing the cluster: {seconds:.0f} of {planned:.0f} s")
+        elif seconds > planned + 1.0:
+            show(f"Looking for the cause of a symptom: {seconds:.0f} s")
+
+    with status_line() as show:
+        return run(check(settings, observe=observe, watched=watched))
 
 
 def print_verdict(

@@ -18,7 +18,7 @@ from etcdscope.cli.flags.event_output import printers
 from etcdscope.cli.flags.identity import IdentityFiles
 from etcdscope.cli.flags.storage_flags import Data as Data  # noqa: PLC0414
 from etcdscope.cli.flags.storage_flags import Record as Record  # noqa: PLC0414
-from etcdscope.cli.monitor.checking import print_verdict, print_verdicts
+from etcdscope.cli.monitor.checking import check_with_progress, print_verdict, print_verdicts
 from etcdscope.cli.monitor.top import top
 from etcdscope.cli.process.running import run
 from etcdscope.cli.terminal.output import notice
@@ -43,7 +43,11 @@ def check(
     json: Json = False,
     for_: Annotated[
         str | None,
-        Parameter(name="--for", help="Observe for this long, e.g. 10s, to measure rates."),
+        Parameter(
+            name="--for",
+            help="Observe for this long, e.g. 30s. Default: 5s, or less if an outage is certain. 0"
+            " polls once, which does not show slow disks, packet loss, CPU shortage or cut links.",
+        ),
     ] = None,
     skip: Annotated[
         list[str] | None,
@@ -63,13 +67,12 @@ def check(
     debug_pod: DebugPod = DebugPod(),
     output: Output = Output(),
 ) -> int:
-    """Check every member once, and print the cluster's health with the evidence.
+    """Observe every member for a few seconds, and print the cluster's health with the evidence.
 
     With --agent, print the verdicts of that agent instead.
 
     Exit codes: 0 no fault found, 1 warning, 2 critical, 3 unknown.
     """
-    from etcdscope.app.checking import check as check_cluster
     from etcdscope.inputs.age import read_identities
 
     output.open_log()
@@ -97,8 +100,8 @@ def check(
             return print_verdicts(by_name, json=json, strict=strict, colour=output.color)
         (checked,) = by_name.values()
     else:
-        seconds = 0.0 if for_ is None else parse_duration(for_, "--for", allow_zero=True)
-        checked = run(check_cluster(settings, observe=seconds))
+        seconds = None if for_ is None else parse_duration(for_, "--for", allow_zero=True)
+        checked = check_with_progress(settings, seconds)
     notices = (*notices, *too_severe(skips, checked.incidents))
     return print_verdict(checked, notices, json=json, colour=output.color, strict=strict)
 

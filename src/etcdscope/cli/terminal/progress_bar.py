@@ -1,4 +1,4 @@
-"""A progress bar on standard error."""
+"""Progress on standard error: a bar, or a line of text."""
 
 import sys
 from collections.abc import Callable, Iterator
@@ -40,3 +40,24 @@ def bar(what: str, unit: str) -> Iterator[Callable[[int, int], None]]:
     with Progress(*columns, console=Console(stderr=True), transient=True) as progress:
         task = progress.add_task(what, total=None)
         yield lambda done, total: progress.update(task, completed=done, total=total or None)
+
+
+@contextmanager
+def status_line() -> Iterator[Callable[[str], None]]:
+    """Keep one short line up to date where standard error is a terminal, and erase it at the end.
+
+    Unlike a bar, it needs no import and no thread, which would delay what is being timed.
+    """
+    shown = ""
+
+    def show(text: str) -> None:
+        nonlocal shown
+        if text != shown and sys.stderr.isatty():
+            sys.stderr.write(f"\r{text:{len(shown)}}\r")
+            sys.stderr.flush()
+            shown = text
+
+    try:
+        yield show
+    finally:
+        show("")

@@ -14,7 +14,7 @@ from etcdscope.detect.facts.apiservers import (
 from etcdscope.detect.facts.hashes import under_corrupt_alarm
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.leader import leader_reported_by
-from etcdscope.detect.facts.liveness import is_up
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, binding_of, members_used_by
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.model.signal import LINEARIZABLE_OK, PROCESS_START
@@ -99,7 +99,7 @@ def _members_without_fault(window: Window, endpoint: str) -> tuple[str, ...]:
 def _serves(window: Window, member: str) -> bool:
     status = window.targets_of(member).get(SourceName.STATUS)
     return (
-        is_up(window, member)
+        responds(window, member)
         and (status is None or status.failure in (None, *DENIED))
         and any(voter.id == member for voter in window.voters)
         and leader_reported_by(window, member) != ""

@@ -4,9 +4,9 @@ from statistics import median
 
 from msgspec import Struct
 
+from etcdscope.detect.facts.agent_lag import longest_lag
 from etcdscope.detect.facts.distance import connect_times, latency
 from etcdscope.detect.facts.host import throttled_ratio
-from etcdscope.detect.facts.liveness import agent_lag
 from etcdscope.model.knowledge.thresholds import FSYNC_SLOW_SECONDS
 from etcdscope.model.signal import (
     BACKEND_COMMIT,
@@ -186,7 +186,7 @@ def is_cpu_overloaded(window: Window, member: str) -> bool:
 def cpu_shortage_confirmed(window: Window, member: str) -> bool:
     """Return whether the member lacks CPU, and the agent's own lag does not explain the signs."""
     own = response_times(window, member)
-    agent_on_time = own is not None and agent_lag(window) <= own.median / 2
+    agent_on_time = own is not None and longest_lag(window) <= own.median / 2
     conclusive = is_cpu_starved(window, member) or is_throttled(window, member)
     return conclusive or (agent_on_time and is_cpu_overloaded(window, member))
 

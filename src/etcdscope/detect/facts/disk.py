@@ -7,6 +7,7 @@ from etcdscope.detect.facts.cpu import (
     cpu_shortage_confirmed,
     debug_vars_times,
 )
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.model.finding import RuledOut
 from etcdscope.model.knowledge import thresholds
 from etcdscope.model.signal import WAL_FSYNC, Signal
@@ -97,7 +98,7 @@ def scrapes_are_aligned(window: Window, member: str) -> bool:
         scrapes.newest.at >= since
         for m in window.members
         if (scrapes := window.columns(m.id, WAL_FSYNC))
-        and window.reachable(m.id)
+        and responds(window, m.id)
         and not ((poll := window.targets_of(m.id).get(SourceName.METRICS)) and poll.failure)
     )
 

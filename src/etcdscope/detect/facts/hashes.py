@@ -4,6 +4,7 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.model.cluster import Alarm, Hashed
 from etcdscope.model.signal import ALARMS, HASHED, VERSION
 from etcdscope.model.source import SourceName
@@ -124,7 +125,7 @@ def under_corrupt_alarm(window: Window) -> bool:
 
 def hashes_pending(window: Window) -> bool:
     """Return whether a member has yet to be hashed, or a difference has yet to be confirmed."""
-    up = (member.id for member in window.voters if window.reachable(member.id))
+    up = (member.id for member in window.voters if responds(window, member.id))
     if any(SourceName.HASHES not in window.targets_of(member) for member in up):
         return True
     return difference_unconfirmed(window)

@@ -5,9 +5,10 @@ The absence of findings is not enough, because detectors also report nothing whe
 
 from collections import Counter
 
+from etcdscope.detect.facts.agent_lag import READ_MAX_AGE_SECONDS, max_read_age
 from etcdscope.detect.facts.apiservers import any_apiserver_ready, kubernetes_only_reasons
 from etcdscope.detect.facts.leader import leader_reported_by
-from etcdscope.detect.facts.liveness import is_up
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.detect.facts.storage_writes import (
     WRITE_MAX_AGE_SECONDS,
@@ -15,14 +16,9 @@ from etcdscope.detect.facts.storage_writes import (
     writes_since_success,
 )
 from etcdscope.detect.facts.unreadable import missing_from_etcd
-from etcdscope.model.signal import HAS_LEADER, LEADER, LINEARIZABLE_OK, LOOP_LAG
+from etcdscope.model.signal import HAS_LEADER, LEADER, LINEARIZABLE_OK
 from etcdscope.model.source import SourceName
-from etcdscope.model.timeseries.window import UNREACHABLE_AFTER_SECONDS, Window, cached_per_window
-
-# Every member gets a linearizable read once a second, and every 6 s from an overloaded agent.
-OVERLOADED_READ_MAX_AGE_SECONDS = 8.0
-# The agent is overloaded if the lag of its event loop adds up to this much within the lookback.
-OVERLOAD_LAG_SECONDS, OVERLOAD_LOOKBACK_SECONDS = 1.0, 30.0
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 
 @cached_per_window
@@ -39,7 +35,7 @@ def missing_evidence(window: Window) -> str:
 
 
 def _missing_from_members(window: Window) -> str:
-    up = [m.id for m in window.voters if is_up(window, m.id)]
+    up = [m.id for m in window.voters if responds(window, m.id)]
     if not up:
         return "no member answers"
     if _reads_fail(window, up):
@@ -57,7 +53,7 @@ def _missing_from_members(window: Window) -> str:
     with_unknown_leader = [
         m
         for m in up
-        if reported[m] is None and window.number(m, HAS_LEADER, within=UNREACHABLE_AFTER_SECONDS)
+        if reported[m] is None and window.number(m, HAS_LEADER, within=READ_MAX_AGE_SECONDS)
     ]
     following = max(votes.values(), default=0) + len(with_unknown_leader)
     if following >= window.quorum:
@@ -68,8 +64,8 @@ def _missing_from_members(window: Window) -> str:
 def last_read_succeeded(window: Window, member: str) -> bool:
     """Return whether a linearizable read succeeded as recently as the agent's pace allows."""
     result = window.number(member, LINEARIZABLE_OK)
-    if result is None and is_overloaded(window):
-        result = window.number(member, LINEARIZABLE_OK, within=OVERLOADED_READ_MAX_AGE_SECONDS)
+    if result is None:
+        result = window.number(member, LINEARIZABLE_OK, within=max_read_age(window))
     return result == 1
 
 
@@ -82,20 +78,9 @@ def _reads_fail(window: Window, members: list[str]) -> bool:
     """Return whether linearizable reads fail. A stalled raft loop still reports its old leader."""
     series = (window.points(m, LINEARIZABLE_OK) for m in members if _may_read(window, m))
     reads = [points[-1] for points in series if points]
-    since = max(
-        (read.at - UNREACHABLE_AFTER_SECONDS for read in reads if read.value == 0), default=0.0
-    )
-    max_age = (
-        OVERLOADED_READ_MAX_AGE_SECONDS if is_overloaded(window) else UNREACHABLE_AFTER_SECONDS
-    )
-    since = max(since, window.now - max_age)
+    since = max((read.at - READ_MAX_AGE_SECONDS for read in reads if read.value == 0), default=0.0)
+    since = max(since, window.now - max_read_age(window))
     return bool(reads) and not any(read.value == 1 and read.at > since for read in reads)
-
-
-@cached_per_window
-def is_overloaded(window: Window) -> bool:
-    """Return whether the agent lags so much that it may poll less often."""
-    return sum(window.numbers("", LOOP_LAG, over=OVERLOAD_LOOKBACK_SECONDS)) > OVERLOAD_LAG_SECONDS
 
 
 def _may_read(window: Window, member: str) -> bool:

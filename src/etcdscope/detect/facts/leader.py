@@ -2,6 +2,7 @@
 
 from itertools import pairwise
 
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.model.reading import CONNECTION_FAILURES
 from etcdscope.model.signal import (
     APPLIED_TERM,
@@ -91,7 +92,7 @@ def leader(window: Window) -> str:
     votes: dict[str, int] = {}
     for m in window.members:
         leader_id = leader_reported_by(window, m.id)
-        if leader_id and window.reachable(m.id) and not _has_stale_term(window, m.id):
+        if leader_id and responds(window, m.id) and not _has_stale_term(window, m.id):
             votes[leader_id] = votes.get(leader_id, 0) + 1
     if not votes:
         return ""
@@ -147,7 +148,7 @@ def dual_leader_seconds(window: Window) -> float | None:
     claims = [
         window.held_seconds(m.id, RAFT_STATE, "leader")
         for m in window.members
-        if window.reachable(m.id) and window.string(m.id, RAFT_STATE) == "leader"
+        if responds(window, m.id) and window.string(m.id, RAFT_STATE) == "leader"
     ]
     return sorted(claims)[-2] if len(claims) > 1 else None
 

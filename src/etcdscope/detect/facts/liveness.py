@@ -1,19 +1,23 @@
-"""Determines whether a member is responsive, from its ports, its silence and the agent's lag.
+"""Whether a member responds, from its silence and its ports.
 
-Silence is the time since a member last responded. Agent lag is time in which the event loop of
-etcdscope was delayed, so that it could not process responses.
+``responds`` is the only definition. What a member's silence means is decided in ``detect/status/``.
 """
 
 from enum import Enum
 
+from etcdscope.detect.facts.agent_lag import total_lag
 from etcdscope.detect.facts.distance import travel_time
-from etcdscope.detect.facts.leader import leader
-from etcdscope.model.cluster import MemberList
+from etcdscope.detect.facts.silence import (
+    CERTAIN_FAILURE_SECONDS,
+    seconds_since_response,
+    silent_since,
+    unresponsive_seconds,
+)
 from etcdscope.model.finding import Evidence, Severity
 from etcdscope.model.reading import Failure
-from etcdscope.model.signal import LOOP_LAG, MEMBER_LIST, PORT_STATE, PROGRESS_MATCH
-from etcdscope.model.source import SourceName
-from etcdscope.model.timeseries.window import UNREACHABLE_AFTER_SECONDS, Window, cached_per_window
+from etcdscope.model.signal import PORT_STATE
+from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
+from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # Three sources together get a response about every 150 ms, and election timeouts start at 1 s. A
 # member that is silent for this long while others respond is not just busy.
@@ -23,6 +27,8 @@ SILENCE_THRESHOLD_SECONDS = 1.2
 PROBE_WINDOW_SECONDS = 1.6
 # Polls are half a second apart, so the last response may be this old when a member fails.
 MAX_RESPONSE_GAP_SECONDS = 0.55
+# raft.status and both ports are polled twice a second, member lists once a second during a fault.
+NEXT_POLL_SECONDS = 0.8
 # The time allowed from a new member's first appearance to its first response.
 JOIN_TIMEOUT_SECONDS = 60.0
 
@@ -67,41 +73,28 @@ def refused_since(window: Window, member: str) -> float | None:
 
 
 @cached_per_window
-def is_up(window: Window, member: str) -> bool:
-    """Return whether the member responded recently and has refused no connection since."""
-    return window.reachable(member) and refused_since(window, member) is None
-
-
-def still_listed(window: Window, member: str, since: float) -> bool | None:
-    """Return whether the other members still list the member, or None if not polled since.
-
-    A removed member exits before etcdscope reads the new member list, but it disappears from the
-    leader's progress immediately. The other members' lists are used instead if there is no other
-    leader, or if the member is polled through a pod.
-    """
-    leader_id = leader(window)
-    if leader_id in ("", member) or window.through_pod(member):
-        lists = [
-            p.value
-            for m in window.members
-            if m.id != member
-            and (p := window.last(m.id, MEMBER_LIST))
-            and p.at > since
-            and isinstance(p.value, MemberList)
-        ]
-        return (
-            all(any(m.id == member for m in member_list.members) for member_list in lists)
-            if lists
-            else None
-        )
-    leader_match = window.last(leader_id, PROGRESS_MATCH, leader_id)
-    if leader_match is None:
-        return None
-    member_match = window.last(leader_id, PROGRESS_MATCH, member, within=60.0)
-    # A removed member never returns under the same id.
-    if member_match is None or member_match.at < leader_match.at:
+def responds(window: Window, member: str) -> bool:
+    """Return whether the member has just responded, and nothing shows that it has gone since."""
+    if (responded_at := window.last_response_at(member)) is None:
         return False
-    return True if leader_match.at > since else None
+    polls = (t for source, t in window.targets_of(member).items() if source in FAST_POLL_SOURCES)
+    if any(poll.failure is Failure.REFUSED and poll.since > responded_at for poll in polls):
+        return False
+    if window.now - silent_since(window, member) >= SILENCE_THRESHOLD_SECONDS and (
+        silence_duration(window, member) >= SILENCE_THRESHOLD_SECONDS
+        or _is_silent_despite_lag(window, member)
+    ):
+        return False
+    return refused_since(window, member) is None or _keeps_old_connections(window, member)
+
+
+def _keeps_old_connections(window: Window, member: str) -> bool:
+    """Return whether it already refused new connections when it last responded, and polls work."""
+    probes = window.columns(member, PORT_STATE, "client")
+    before = probes.first_from(window.last_response_at(member) or 0.0) - 1
+    polls = (t for source, t in window.targets_of(member).items() if source in FAST_POLL_SOURCES)
+    working = any(poll.failure is None for poll in polls)
+    return before >= 0 and probes.values[before] == PortState.REFUSED.value and working
 
 
 def has_never_started(window: Window, member: str) -> bool:
@@ -159,13 +152,20 @@ def is_joining(window: Window, member: str) -> bool:
 def silence_duration(window: Window, member: str) -> float:
     """Return the seconds since the member's last response, less agent lag and network latency."""
     if window.interval:
-        seconds = window.seconds_since_response(member)
+        seconds = seconds_since_response(window, member)
         return window.now - window.began if seconds is None else seconds
-    seconds = window.unresponsive_seconds(member, window.silent_since(member))
-    return max(seconds - travel_time(window, member), 0.0)
+    return max(unresponsive_seconds(window, member) - travel_time(window, member), 0.0)
 
 
-def is_silent_despite_lag(window: Window, member: str) -> bool:
+def host_is_silent(window: Window, member: str) -> bool:
+    """Return whether neither the process nor the kernel responds on the client port."""
+    return _is_silent_despite_lag(window, member) or (
+        port_state(window, member) is PortState.SILENT
+        and silence_duration(window, member) > SILENCE_THRESHOLD_SECONDS
+    )
+
+
+def _is_silent_despite_lag(window: Window, member: str) -> bool:
     """Return whether a member and its port have been silent for longer than agent lag explains.
 
     A lagging agent discounts timeouts and short silences, but a response would still have arrived.
@@ -178,13 +178,13 @@ def is_silent_despite_lag(window: Window, member: str) -> bool:
         or window.through_pod(member)
     ):
         return False
-    lag = sum(window.numbers("", LOOP_LAG, over=window.now - since))
+    lag = total_lag(window, since)
     port_states = window.values(
         member, PORT_STATE, "client", over=window.now - failed_by(window, member)
     )
     return (
         lag > SILENCE_THRESHOLD_SECONDS
-        and window.now - since - lag > UNREACHABLE_AFTER_SECONDS
+        and window.now - since - lag > CERTAIN_FAILURE_SECONDS
         and set(port_states) <= {"silent"}
     )
 
@@ -194,25 +194,12 @@ def failed_by(window: Window, member: str) -> float:
 
     Only the observations that its peers made after this time are evidence about the failure.
     """
-    return window.silent_since(member) + MAX_RESPONSE_GAP_SECONDS + travel_time(window, member)
+    return silent_since(window, member) + MAX_RESPONSE_GAP_SECONDS + travel_time(window, member)
 
 
 @cached_per_window
-def agent_lag(window: Window) -> float:
-    """Return the longest recent lag of the agent's event loop, in seconds."""
-    lags = window.numbers("", LOOP_LAG, over=5.0)
-    return max(lags, default=0.0)
-
-
-@cached_per_window
-def others_up(window: Window, member: str) -> tuple[str, ...]:
-    """Return the other members that responded within the last second."""
-    return tuple(
-        m.id
-        for m in window.members
-        if m.id != member
-        and window.reachable(m.id, within=1.0 + agent_lag(window) + travel_time(window, m.id))
-    )
+def others_responding(window: Window, member: str) -> tuple[str, ...]:
+    return tuple(m.id for m in window.members if m.id != member and responds(window, m.id))
 
 
 def port_evidence(window: Window, member: str, says: str, port: str = "client") -> Evidence:

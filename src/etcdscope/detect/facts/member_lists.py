@@ -2,9 +2,10 @@
 
 from collections.abc import Iterator
 
+from etcdscope.detect.facts.leader import leader
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.persisted import IdentityChange
-from etcdscope.model.signal import MEMBER_LIST
+from etcdscope.model.signal import MEMBER_LIST, PROGRESS_MATCH
 from etcdscope.model.timeseries.window import Window
 
 # Member lists are read every 5 s: three in a row must agree.
@@ -93,3 +94,35 @@ def stable_member_list(window: Window, member: str) -> frozenset[tuple[str, bool
 def forced_new_cluster(window: Window) -> IdentityChange | None:
     """Return the restart in which the only voter dropped all others, if there was one."""
     return next((change for change in window.persisted.changes if change.what == "voters"), None)
+
+
+def still_listed(window: Window, member: str, since: float) -> bool | None:
+    """Return whether the other members still list the member, or None if not polled since.
+
+    A removed member exits before etcdscope reads the new member list, but it disappears from the
+    leader's progress immediately. The other members' lists are used instead if there is no other
+    leader, or if the member is polled through a pod.
+    """
+    leader_id = leader(window)
+    if leader_id in ("", member) or window.through_pod(member):
+        lists = [
+            p.value
+            for m in window.members
+            if m.id != member
+            and (p := window.last(m.id, MEMBER_LIST))
+            and p.at > since
+            and isinstance(p.value, MemberList)
+        ]
+        return (
+            all(any(m.id == member for m in member_list.members) for member_list in lists)
+            if lists
+            else None
+        )
+    leader_match = window.last(leader_id, PROGRESS_MATCH, leader_id)
+    if leader_match is None:
+        return None
+    member_match = window.last(leader_id, PROGRESS_MATCH, member, within=60.0)
+    # A removed member never returns under the same id.
+    if member_match is None or member_match.at < leader_match.at:
+        return False
+    return True if leader_match.at > since else None

@@ -5,7 +5,7 @@ no evidence, because nobody has asked it.
 """
 
 from etcdscope.detect.facts.leader import leader
-from etcdscope.detect.facts.liveness import is_up
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.reachability import PeerReachability
 from etcdscope.detect.facts.streams import KEEPALIVE_SENDER_ID, SCRAPE_TOLERANCE_SECONDS, rate_span
 from etcdscope.model.signal import (
@@ -42,7 +42,7 @@ def is_out_of_reach(window: Window, member: str) -> bool:
 @cached_per_window
 def peer_connections(window: Window, member: str) -> PeerReachability:
     """Return the responding members that are connected to this one, and those that are not."""
-    peers = (m.id for m in window.members if m.id != member and is_up(window, m.id))
+    peers = (m.id for m in window.members if m.id != member and responds(window, m.id))
     connected = {peer: _is_connected(window, peer, member) for peer in peers}
     return PeerReachability(
         tuple(peer for peer, state in connected.items() if state),

@@ -9,9 +9,10 @@ from math import ceil
 
 from msgspec import Struct
 
+from etcdscope.detect.facts.agent_lag import longest_lag
 from etcdscope.detect.facts.cpu import is_cpu_starved
 from etcdscope.detect.facts.flags import longest_election_timeout
-from etcdscope.detect.facts.liveness import agent_lag, is_up
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.member_lists import recently_removed
 from etcdscope.detect.facts.replication import MIN_LAG_SECONDS, was_behind
 from etcdscope.detect.facts.streams import KEEPALIVE_SENDER_ID
@@ -99,7 +100,7 @@ def _polls_span(window: Window, polls: Sequence[Sample], min_seconds: float) -> 
     """Return whether at least three polls span the duration, not counting the agent's own lag."""
     if len(polls) < 3 or polls[-1].at - polls[0].at < min_seconds - 0.5:
         return False
-    return window.now - polls[0].at >= min_seconds + agent_lag(window)
+    return window.now - polls[0].at >= min_seconds + longest_lag(window)
 
 
 def _unsent_entries(window: Window, member: str, applied: float, since: float) -> float:
@@ -114,7 +115,7 @@ def _unsent_entries(window: Window, member: str, applied: float, since: float) -
     peers = [
         m.id
         for m in window.voters
-        if m.id != member and is_up(window, m.id) and _waits_for(window, m.id, member, since)
+        if m.id != member and responds(window, m.id) and _waits_for(window, m.id, member, since)
     ]
     over = min(window.now - since, TWO_SCRAPES_SECONDS)
     silent = all(

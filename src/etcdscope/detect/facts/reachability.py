@@ -14,10 +14,11 @@ from itertools import pairwise
 
 from msgspec import Struct
 
+from etcdscope.detect.facts.agent_lag import longest_lag
 from etcdscope.detect.facts.distance import travel_time
 from etcdscope.detect.facts.flags import election_timeout
 from etcdscope.detect.facts.leader import leader_signal
-from etcdscope.detect.facts.liveness import MAX_RESPONSE_GAP_SECONDS, agent_lag, others_up
+from etcdscope.detect.facts.liveness import MAX_RESPONSE_GAP_SECONDS, others_responding, responds
 from etcdscope.model.finding import Evidence
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
@@ -28,7 +29,7 @@ from etcdscope.model.signal import (
     RAFT_STATE,
     RAFT_TERM,
 )
-from etcdscope.model.timeseries.measurements import Measurements
+from etcdscope.model.timeseries.measurements import Growth, Measurements
 from etcdscope.model.timeseries.series import Point, Series
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
@@ -41,6 +42,8 @@ IN_FLIGHT_SECONDS = 0.05
 # TCP retries after 0.2 s, 0.4 s and so on, so even with a third of all packets lost, some data
 # arrives within seconds. A longer silence means that the link was cut.
 LINK_CUT_SECONDS = 8.0
+# Every stream from a peer carries a keepalive each 1.7 s.
+TWO_KEEPALIVES_SECONDS = 3.8
 # A leaderless member requests votes every one or two election timeouts.
 CAMPAIGN_ELECTION_TIMEOUTS = 3.0
 
@@ -55,7 +58,9 @@ class PeerReachability(Struct, frozen=True):
 @cached_per_window
 def peer_reachability(window: Window, member: str, since: float) -> PeerReachability:
     """Return what the peers have seen of the member after ``since``."""
-    by_peer = {peer: _reaches(window, peer, member, since) for peer in others_up(window, member)}
+    by_peer = {
+        peer: _reaches(window, peer, member, since) for peer in others_responding(window, member)
+    }
     return PeerReachability(
         tuple(peer for peer, reaches in by_peer.items() if reaches),
         tuple(peer for peer, reaches in by_peer.items() if reaches is False),
@@ -109,12 +114,10 @@ def not_following(window: Window, member: str, leader_id: str) -> NotFollowing |
 
     This includes a member that claims leadership in an older term.
     """
-    max_age = 1.0 + agent_lag(window) + travel_time(window, member)
+    max_age = 1.0 + longest_lag(window) + travel_time(window, member)
     if member == leader_id or window.string(member, RAFT_LEAD, within=2.0) in (leader_id, None):
         return None
-    if not window.reachable(member, within=max_age) or _reports_newer_leader(
-        window, member, leader_id
-    ):
+    if not responds(window, member) or _reports_newer_leader(window, member, leader_id):
         return None
     agreeing = tuple(
         m.id
@@ -156,6 +159,22 @@ def received_growth(window: Window, peer: str, member: str, since: float) -> flo
     """Return how many bytes the peer received from the member after ``since``, if known."""
     steps = Measurements(window, peer).steps(PEER_RECEIVED_BYTES, member, over=window.now - since)
     return sum(step.increase for step in steps) if steps else None
+
+
+def receives_nothing(window: Window, member: str) -> bool:
+    """Return whether no byte has arrived from any peer for seconds, not even a keepalive.
+
+    That shows a cut also in a cluster without a leader, because keepalives do not depend on Raft.
+    """
+    counters = Measurements(window, member)
+    growths = [
+        counters.growth(PEER_RECEIVED_BYTES, peer, over=MAX_SCRAPE_GAP_SECONDS)
+        for peer in window.keys(member, PEER_RECEIVED_BYTES)
+    ]
+    return bool(growths) and all(
+        isinstance(one, Growth) and one.increase == 0 and one.seconds >= TWO_KEEPALIVES_SECONDS
+        for one in growths
+    )
 
 
 def peer_evidence(

@@ -5,15 +5,15 @@ from itertools import compress, pairwise
 from math import inf
 from operator import sub
 
+from etcdscope.detect.facts.agent_lag import longest_lag, total_lag
 from etcdscope.detect.facts.leader import leader, leader_reported_by, leader_signal
-from etcdscope.detect.facts.liveness import agent_lag
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.member_lists import is_new
 from etcdscope.detect.facts.reachability import LINK_CUT_SECONDS
 from etcdscope.detect.facts.replication import replication_lag
 from etcdscope.detect.facts.shutdown import disconnects
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.signal import (
-    LOOP_LAG,
     MEMBER_LIST,
     PORT_STATE,
     PROGRESS_STATE,
@@ -59,13 +59,13 @@ def _sole_member_reason(window: Window, member: str) -> str:
     own_list = window.typed_value(member, MEMBER_LIST, MemberList)
     if own_list is None or len(own_list.members) > 1 or len(window.members) == 1:
         return ""
-    responding = [m.id for m in window.members if window.reachable(m.id)]
+    responding = [m.id for m in window.members if responds(window, m.id)]
     return f"{window.label(member)} lists no other member" if responding == [member] else ""
 
 
 def _recovery_reason(window: Window, leader_id: str, member: str) -> str:
     name = window.label(member)
-    if not window.reachable(member):
+    if not responds(window, member):
         return ""  # reported as a separate finding
     if leader_reported_by(window, member) == "":
         return f"{name} has no leader yet"
@@ -97,7 +97,7 @@ def _has_just_returned(window: Window, member: str) -> bool:
     returned_at = responses[first].at
     return returned_at > max(
         window.now - RECOVERY_STABLE_SECONDS,
-        window.began + MAX_POLL_GAP_SECONDS + agent_lag(window),
+        window.began + MAX_POLL_GAP_SECONDS + longest_lag(window),
     )
 
 
@@ -135,14 +135,9 @@ def _returned_at(window: Window, member: str) -> float:
             end
             for start, end in pairwise(moments)
             if end - start > max_gap + between_polls
-            and end - start - _agent_lag_between(window, start, end) > max_gap
+            and end - start - total_lag(window, start, end + MAX_POLL_GAP_SECONDS) > max_gap
         ]
     return max(returns, default=-inf)
-
-
-def _agent_lag_between(window: Window, start: float, end: float) -> float:
-    lags = window.samples("", LOOP_LAG, over=window.now - start)
-    return sum(lag.value for lag in lags if lag.at <= end + MAX_POLL_GAP_SECONDS)
 
 
 @cached_per_window
@@ -151,7 +146,7 @@ def was_unresponsive(window: Window, member: str, over: float, *, leaderless: bo
 
     With ``leaderless``, polls that found no leader count as failed.
     """
-    max_gap = MAX_POLL_GAP_SECONDS + agent_lag(window) + STALE_AFTER_SCRAPES * window.interval
+    max_gap = MAX_POLL_GAP_SECONDS + longest_lag(window) + STALE_AFTER_SCRAPES * window.interval
     later = window.now
     for at, leader_id in reversed(window.points(member, RAFT_LEAD)):
         if later <= window.now - over or at < window.now - over - MAX_ABSENCE_SECONDS:

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct
 
 from etcdscope.detect.facts.authentication import authentication_is_on
-from etcdscope.detect.facts.liveness import is_up
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.model.finding import Evidence, Limits, Severity
 from etcdscope.model.knowledge import thresholds
 from etcdscope.model.knowledge.grpc_codes import (
@@ -113,7 +113,7 @@ def requests_may_fail(window: Window, *, unless_known: bool = False) -> bool:
     if unless_known and any(
         key.startswith(_KV_SERVICE)
         for member in members
-        if len(Measurements(window, member).scrape_times) == 1 and is_up(window, member)
+        if len(Measurements(window, member).scrape_times) == 1 and responds(window, member)
         for key, _ in _error_keys(window, member)
     ):
         return True

@@ -7,7 +7,14 @@ from msgspec import Struct
 
 from etcdscope.detect.facts.round_trips import ROUND_TRIP_LOOKBACK_SECONDS
 from etcdscope.model.finding import Evidence
-from etcdscope.model.signal import APPLIED_INDEX, COMMITTED_INDEX, PROGRESS_MATCH, RAFT_COMMIT, Unit
+from etcdscope.model.signal import (
+    APPLIED_INDEX,
+    COMMITTED_INDEX,
+    PROGRESS_MATCH,
+    PROGRESS_STATE,
+    RAFT_COMMIT,
+    Unit,
+)
 from etcdscope.model.source import RAFT_POLL_SECONDS
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
@@ -25,6 +32,9 @@ COMMIT_PROPAGATION_SECONDS = 1.0
 THROUGHPUT_SETTLE_SECONDS = 10.0
 # With fewer writes per second, the delay cannot be measured.
 MIN_WRITES_PER_SECOND = 10.0
+# etcd keeps 5,000 entries for members that fall behind (SnapshotCatchUpEntries). A member further
+# behind needs a snapshot first.
+CATCH_UP_ENTRIES = 5_000
 
 
 class ReplicationLag(Struct, frozen=True):
@@ -176,3 +186,11 @@ def has_applied(window: Window, member: str, at: float, earlier: float) -> bool 
         if s.at < at - earlier
     ]
     return applied[-1] >= max(committed) if applied and committed else None
+
+
+def needs_snapshot(window: Window, leader_id: str, member: str) -> bool:
+    if window.string(leader_id, PROGRESS_STATE, member) == "snapshot":
+        return True
+    match = window.number(leader_id, PROGRESS_MATCH, member)
+    commit = window.number(leader_id, RAFT_COMMIT)
+    return match is not None and commit is not None and commit - match > CATCH_UP_ENTRIES

@@ -1,14 +1,8 @@
-"""Infers the state of a member from Prometheus scrapes, including when its own scrapes fail.
-
-Measured on etcd 3.5.30: a peer counts a member as active until it can no longer connect to it. For
-a dead process or host, the gauge drops to 0 within seconds. For a frozen process it stays at 1,
-because the kernel still accepts connections, but no more bytes arrive.
-"""
-
-from enum import Enum
+"""What a Prometheus' scrapes show of members and their peers."""
 
 from etcdscope.detect.facts.leader import leader
-from etcdscope.model.reading import Failure, TargetHealth
+from etcdscope.detect.facts.liveness import responds
+from etcdscope.model.reading import TargetHealth
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     COMMITTED_INDEX,
@@ -42,16 +36,6 @@ REQUEST_TIMEOUT_SECONDS = 7.0
 QUERY, PARTIAL, DELAYED = "", "prometheus:partial", "prometheus:delayed"
 
 
-class ScrapeState(Enum):
-    """The state of a member, as far as Prometheus shows it."""
-
-    UP = "up"
-    DOWN = "down"
-    FROZEN = "frozen"
-    UNSEEN = "not scraped, but its peers hear it"
-    UNSURE = "not scraped, and no peer can say why"
-
-
 def failing_target(window: Window, member: str) -> TargetHealth | None:
     """Return the member's scrape target if its last scrape failed."""
     target = window.targets_of(member).get(SourceName.METRICS)
@@ -73,7 +57,7 @@ def _seconds_without_target(window: Window, member: str) -> float:
     """
     if member not in unscraped_members(window):
         return 0.0
-    peers = (Measurements(window, m.id) for m in window.members if window.reachable(m.id))
+    peers = (Measurements(window, m.id) for m in window.members if responds(window, m.id))
     if not any(peer.increase(PEER_SENT_FAILURES, member, over=0.0) for peer in peers):
         return 0.0
     return window.now - (window.last_response_at(member) or window.began)
@@ -102,30 +86,11 @@ def just_lost(window: Window, member: str) -> bool:
 
 def lacks_witnesses(window: Window, member: str) -> bool:
     """Return whether a quorum is scraped, but without the series that show its view of a peer."""
-    peers = [m.id for m in window.members if m.id != member and window.reachable(m.id)]
+    peers = [m.id for m in window.members if m.id != member and responds(window, m.id)]
     return len(peers) >= window.quorum and not any(window.keys(p, ACTIVE_PEERS) for p in peers)
 
 
-@cached_per_window
-def scrape_state(window: Window, member: str) -> ScrapeState:
-    """Return the member's current state, from its own scrapes and those of its peers."""
-    if window.reachable(member):
-        return ScrapeState.UP
-    target = failing_target(window, member)
-    since = _failing_since(window, member)
-    peers = [m.id for m in window.members if m.id != member and window.reachable(m.id)]
-    active = [p for peer in peers if (p := window.last(peer, ACTIVE_PEERS, member))]
-    after = [p.value for p in active if p.at > since]
-    if any(_received(window, peer, member, since) for peer in peers):
-        return ScrapeState.UNSEEN
-    if after and 0.0 in after:
-        return ScrapeState.DOWN
-    silent = any(_received(window, peer, member, since) is False for peer in peers)
-    timed_out = target is not None and target.failure is Failure.TIMEOUT
-    return ScrapeState.FROZEN if after and silent and timed_out else ScrapeState.UNSURE
-
-
-def _failing_since(window: Window, member: str) -> float:
+def failing_since(window: Window, member: str) -> float:
     """Return when the first failed scrape began. A scrape that times out ends much later."""
     target = failing_target(window, member)
     if target is None:
@@ -140,40 +105,18 @@ def sent_while_scrapes_failed(window: Window, member: str) -> bool:
     Other traffic proves nothing: a stopping member still sends after its first failed scrape, and a
     starting member sends after its last one.
     """
-    target, over = failing_target(window, member), window.now - _failing_since(window, member)
+    target, over = failing_target(window, member), window.now - failing_since(window, member)
     counters = (window.points(m.id, PEER_RECEIVED_BYTES, member, over=over) for m in window.members)
     return target is not None and any(
         len({*[p.value for p in points if p.at <= target.at][-2:]}) > 1 for points in counters
     )
 
 
-def _received(window: Window, peer: str, member: str, since: float) -> bool | None:
-    """Return whether the peer received from the member between its last two scrapes.
-
-    Return None if one of the scrapes predates ``since``, or if no traffic was expected. Heartbeats
-    flow only between the leader and its followers.
-    """
-    points = window.points(peer, PEER_RECEIVED_BYTES, member, over=window.now - since)[-2:]
-    if len(points) < 2:
-        return None
-    if points[-1].value != points[0].value:
-        return True
-    leaders = {str(p.value) for p in window.points(peer, RAFT_LEAD)[-2:]}
-    return None if leaders.isdisjoint({peer, member}) else False
-
-
-def needs_leader_metrics(window: Window, member: str) -> bool:
-    """Return whether only the leader's metrics could show the member's state, but are missing."""
-    leader_id = leader(window)
-    unsure = scrape_state(window, member) is ScrapeState.UNSURE
-    return unsure and bool(leader_id) and scrape_state(window, leader_id) is ScrapeState.UNSEEN
-
-
 @cached_per_window
 def is_cut_off(window: Window, member: str) -> bool:
     """Return whether the member had no leader in its last two scrapes, while a quorum has one."""
     leader_id = leader(window)
-    if not leader_id or leader_id == member or not window.reachable(member):
+    if not leader_id or leader_id == member or not responds(window, member):
         return False
     leaderless_seconds, newest = (
         window.held_seconds(member, RAFT_LEAD, ""),
@@ -200,7 +143,7 @@ def _was_leaderless(window: Window, member: str, at: float) -> bool:
 
 def peer_disconnect_count(window: Window, member: str) -> float:
     """Return how often all peers recently disconnected from the member, which is once per exit."""
-    peers = (m.id for m in window.members if m.id != member and window.reachable(m.id))
+    peers = (m.id for m in window.members if m.id != member and responds(window, m.id))
     over = 2 * window.interval
     lost = (
         Measurements(window, peer).increase(DISCONNECTED_PEERS, member, over=over) or 0.0
@@ -318,7 +261,7 @@ def _writes_wait(window: Window) -> bool:
         or Measurements(window, m.id).increase(PROPOSALS_FAILED, over=0.0)
         or window.number(m.id, HAS_LEADER) == 0
         for m in window.members
-        if window.reachable(m.id)
+        if responds(window, m.id)
     )
 
 
@@ -333,7 +276,7 @@ def has_no_leader(window: Window, member: str) -> bool:
 @cached_per_window
 def is_cluster_leaderless(window: Window) -> bool:
     """Return whether a quorum of voters is scraped, and none of them has a working leader."""
-    up = [m.id for m in window.voters if window.reachable(m.id)]
+    up = [m.id for m in window.voters if responds(window, m.id)]
     return len(up) >= window.quorum and all(has_no_leader(window, m) for m in up)
 
 

@@ -8,11 +8,11 @@ from itertools import pairwise
 from math import inf
 
 from etcdscope.detect.facts import logs
+from etcdscope.detect.facts.agent_lag import longest_lag
 from etcdscope.detect.facts.flags import longest_election_timeout
 from etcdscope.detect.facts.liveness import (
     SILENCE_THRESHOLD_SECONDS,
     PortState,
-    agent_lag,
     port_state,
     refused_since,
     silence_duration,
@@ -222,7 +222,7 @@ def _logged_signal(window: Window, member: str, closed_at: float) -> bool:
 
 def shutdown_log_pending(window: Window, member: str, since: float) -> bool:
     """Return whether the agent lagged too much to observe the exit, and has yet to read the log."""
-    stall, log = agent_lag(window), window.targets_of(member).get(SourceName.LOGS)
+    stall, log = longest_lag(window), window.targets_of(member).get(SourceName.LOGS)
     unread = log is not None and log.failure is None and log.at < since
     return (
         unread

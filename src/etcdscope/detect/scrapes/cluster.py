@@ -5,6 +5,7 @@ from datetime import UTC
 from itertools import pairwise
 
 from etcdscope.detect.facts.leader import last_leader
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.scrapes import (
     DELAYED,
     PARTIAL,
@@ -25,8 +26,8 @@ from etcdscope.detect.facts.scrapes import (
     unscraped_members,
 )
 from etcdscope.detect.facts.shutdown import process_restarts
-from etcdscope.detect.facts.voters import quorum_loss_summary, voters
 from etcdscope.detect.scrapes.evidence import failed_scrape
+from etcdscope.detect.status.voters import quorum_loss_summary, voters
 from etcdscope.model.finding import (
     CLUSTER,
     BlindSpot,
@@ -72,7 +73,7 @@ ESSENTIAL_METRICS = (SERVER_ID, *(signal.names[0] for signal in _ESSENTIAL))
 
 def split_brain(window: Window, limits: Limits) -> Iterator[Finding]:
     """Detect a leader without peer traffic. It would step down unless it were its own cluster."""
-    up = (m.id for m in window.members if window.reachable(m.id))
+    up = (m.id for m in window.members if responds(window, m.id))
     leading = [m for m in up if claims_leadership(window, m) and not raft_blocked(window, m)]
     alone = [m for m in leading if not receives_from_any_peer(window, m)]
     for member in alone if len(alone) < len(leading) else ():
@@ -138,7 +139,7 @@ def _no_election(window: Window) -> Iterator[Finding]:
     missing = [m for m in voters(window).unavailable if failing_target(window, m)]
     if not missing or not is_cluster_leaderless(window):
         return
-    up = [m.id for m in window.voters if window.reachable(m.id)]
+    up = [m.id for m in window.voters if responds(window, m.id)]
     yield Finding(
         CLUSTER,
         Severity.CRITICAL,
@@ -164,7 +165,7 @@ def _no_leader_evidence(window: Window, member: str) -> Evidence:
 def leader_missing(window: Window, limits: Limits) -> Iterator[Finding]:
     if not is_cluster_leaderless(window):
         return
-    up = [m.id for m in window.voters if window.reachable(m.id)]
+    up = [m.id for m in window.voters if responds(window, m.id)]
     last = last_leader(window, 600.0)
     yield Finding(
         CLUSTER,
@@ -256,7 +257,7 @@ def _missing_data(window: Window) -> Iterator[BlindSpot]:
     elif missing := unscraped_members(window):
         reason = f"Prometheus has no recent scrape of {window.labels(missing)}"
         yield BlindSpot("prometheus-targets", CLUSTER, reason, check_targets)
-    up = (m.id for m in window.members if window.reachable(m.id))
+    up = (m.id for m in window.members if responds(window, m.id))
     if lacking := [member for member in up if not window.fresh(member, HAS_LEADER)]:
         reason = f"the scrapes of {window.labels(lacking)} lack {HAS_LEADER.metrics[0]}"
         remedy = f"check remote write, and add to any keep list: {'|'.join(ESSENTIAL_METRICS)}"

@@ -1,5 +1,6 @@
 """Evidence about a member from its scrape status and from the metrics of its peers."""
 
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.scrapes import (
     failing_target,
 )
@@ -31,5 +32,5 @@ def peer_links(window: Window, member_id: str) -> tuple[Evidence, ...]:
         for m in window.members
         if m.id != member_id
         and (value := window.number(m.id, ACTIVE_PEERS, member_id)) is not None
-        and window.reachable(m.id)
+        and responds(window, m.id)
     )

@@ -8,22 +8,20 @@ from etcdscope.detect.facts.liveness import loss_severity
 from etcdscope.detect.facts.restart_loops import SHORT_LIFE_SECONDS
 from etcdscope.detect.facts.scrapes import (
     RESTART_GRACE_SECONDS,
-    ScrapeState,
     failing_target,
-    is_cut_off,
     lacks_witnesses,
-    needs_leader_metrics,
     peer_disconnect_count,
     receives_from_any_peer,
     scrape_failure_seconds,
-    scrape_state,
     seconds_unreached,
     sent_while_scrapes_failed,
 )
 from etcdscope.detect.facts.shutdown import process_restarts
-from etcdscope.detect.facts.voters import voters
-from etcdscope.detect.families.members.member import HOST_SILENT
+from etcdscope.detect.families.members.member import HOST_SILENT, still_frozen
 from etcdscope.detect.scrapes.evidence import failed_scrape, peer_links
+from etcdscope.detect.status.members import status
+from etcdscope.detect.status.scraped import needs_leader_metrics
+from etcdscope.detect.status.voters import voters
 from etcdscope.model.finding import (
     Alternative,
     Finding,
@@ -40,6 +38,7 @@ from etcdscope.model.signal import (
     RAFT_LEAD,
     Unit,
 )
+from etcdscope.model.status import Condition, Indication
 from etcdscope.model.text.formatting import duration
 from etcdscope.model.timeseries.window import Window
 
@@ -51,11 +50,13 @@ CRASH_LOOP_LOOKBACK_SECONDS = 60.0
 
 def member_down(window: Window, limits: Limits) -> Iterator[Finding]:
     for member in window.members:
-        state, seconds = scrape_state(window, member.id), seconds_unreached(window, member.id)
-        unconfirmed = state is ScrapeState.UNSURE and (
-            len(window.members) == 1 or lacks_witnesses(window, member.id)
+        one, seconds = status(window, member.id), seconds_unreached(window, member.id)
+        unconfirmed = (
+            one.indication in (Indication.NO_RESPONSE, Indication.NOT_ASKED)
+            and one.condition is not Condition.FROZEN
+            and (len(window.members) == 1 or lacks_witnesses(window, member.id))
         )
-        if seconds < RESTART_GRACE_SECONDS or not (state is ScrapeState.DOWN or unconfirmed):
+        if seconds < RESTART_GRACE_SECONDS or not (one.is_observed(Condition.DOWN) or unconfirmed):
             continue
         target = failing_target(window, member.id)
         # The kernel of a host that is up refuses connections to a process that is gone.
@@ -82,7 +83,10 @@ _FROZEN = Alternative("member-frozen", 0.25, "a frozen process does not answer e
 
 def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
     for member in window.members:
-        if scrape_state(window, member.id) is not ScrapeState.FROZEN:
+        one = status(window, member.id)
+        if one.condition is Condition.FROZEN and one.indication is Indication.HOST_SILENT:
+            yield still_frozen(window, member.id, failed_scrape(window, member.id))
+        if not one.is_observed(Condition.FROZEN):
             continue
         yield Finding(
             Subject.member(member.id),
@@ -128,7 +132,7 @@ def member_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
 def member_isolated(window: Window, limits: Limits) -> Iterator[Finding]:
     leader_id = leader(window)
     for member in window.voters:
-        if not is_cut_off(window, member.id) or _misses_only_the_leader(window, member.id):
+        if not _is_isolated(window, member.id) or _misses_only_the_leader(window, member.id):
             continue
         yield Finding(
             Subject.member(member.id),
@@ -145,6 +149,10 @@ def member_isolated(window: Window, limits: Limits) -> Iterator[Finding]:
         )
 
 
+def _is_isolated(window: Window, member: str) -> bool:
+    return status(window, member).is_observed(Condition.ISOLATED)
+
+
 def _misses_only_the_leader(window: Window, member: str) -> bool:
     """Return whether the member receives from a peer, and all other members have a leader."""
     others = (m.id for m in window.members if m.id != member)
@@ -157,7 +165,7 @@ def _misses_only_the_leader(window: Window, member: str) -> bool:
 def link_cut(window: Window, limits: Limits) -> Iterator[Finding]:
     leader_id = leader(window)
     for member in window.voters:
-        if is_cut_off(window, member.id) and _misses_only_the_leader(window, member.id):
+        if _is_isolated(window, member.id) and _misses_only_the_leader(window, member.id):
             yield Finding(
                 Subject.link(leader_id, member.id),
                 Severity.WARNING,

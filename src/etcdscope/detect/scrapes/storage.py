@@ -7,7 +7,7 @@ from etcdscope.detect.facts.scrapes import (
     is_cluster_leaderless,
     raft_blocked,
 )
-from etcdscope.detect.facts.voters import voters
+from etcdscope.detect.status.voters import voters
 from etcdscope.model.finding import (
     CLUSTER,
     BlindSpot,

@@ -3,18 +3,15 @@
 A detector also finds nothing when it lacks data, so its silence alone is no recovery.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from etcdscope.detect.detector import Detector
-from etcdscope.detect.families.members.member import member_frozen
-from etcdscope.diagnose.causes import OUTAGE
 from etcdscope.diagnose.holding import sources, vitals, wrong_data
 from etcdscope.diagnose.holding.case import Held, Undetected
-from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.diagnose.lifecycle.state import Tracking
 from etcdscope.diagnose.tracks import NO_DETECTOR
 from etcdscope.model.finding import Finding
-from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
 
 # The first rule that applies decides. Each sees the findings that the earlier ones have held.
@@ -26,6 +23,7 @@ RULES: Final[Sequence[Callable[[Undetected], Held | None]]] = (
     sources.past_not_read,
     vitals.member_still_missing,
     vitals.outage_continues,
+    vitals.member_still_fails,
     vitals.reads_still_fail,
     vitals.alarm_not_cleared,
     vitals.size_not_measured,
@@ -49,34 +47,13 @@ def present_faults(
     for rule in RULES if tracking.open else ():
         present = (*detected, *unobserved)
         keys = {finding.key for finding in present}
-        behind = _frozen_in_outage(tracking) if rule is vitals.member_still_missing else ()
-        for entry in (entry for entry in (*tracking.open, *behind) if entry.cause not in keys):
+        for entry in (entry for entry in tracking.open if entry.cause not in keys):
             detector = catalog.get(entry.incident.cause, NO_DETECTOR)
             case = Undetected(window, tracking, entry, detector, present)
             if held := rule(case):
                 detected = [finding for finding in detected if finding.key != held.replaces]
                 (detected if held.as_detected else unobserved).append(_last_finding(case, held))
     return PresentFaults(detected, unobserved)
-
-
-def _frozen_in_outage(tracking: Tracking) -> Iterator[OpenIncident]:
-    """Yield the reported freezes that an outage has taken over, as they will go on after it."""
-    for entry in (one for one in tracking.open if one.incident.cause in OUTAGE):
-        for cause, subject in entry.reported_causes:
-            track = tracking.tracks.get((cause, subject))
-            if cause == member_frozen.id and track and track.last >= tracking.at:
-                found = track.finding
-                freeze = replace(
-                    entry.incident,
-                    cause=cause,
-                    subject=subject,
-                    evidence=found.evidence,
-                    ruled_out=found.ruled_out,
-                    confidence=found.confidence,
-                    next_test=found.next_test,
-                    alternatives=found.alternatives,
-                )
-                yield replace(entry, incident=freeze)
 
 
 def _last_finding(case: Undetected, held: Held) -> Finding:

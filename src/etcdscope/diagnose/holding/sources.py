@@ -6,6 +6,7 @@ from math import inf
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.scrapes import scrapes_overdue, unscraped_members
 from etcdscope.detect.facts.sources import MIN_CONSECUTIVE_FAILURES
+from etcdscope.detect.status.members import status
 from etcdscope.diagnose.holding.case import Held, Undetected
 from etcdscope.diagnose.lifecycle.phases import Phase
 from etcdscope.model.finding import CLUSTER, SELF, Severity, Subject
@@ -111,7 +112,7 @@ def _is_unavailable(window: Window, source: SourceName, subject: str, *, held: b
         )
     targets = [t for t in window.targets.values() if t.source is source and _covers(t, subject)]
     if not targets:
-        down = window.member(subject) is not None and not window.reachable(subject)
+        down = window.member(subject) is not None and not status(window, subject).responds
         return held and (down or window.now - window.began < max(FIRST_READ_SECONDS, source.fresh))
     if source is SourceName.HOST and held and not window.string(subject, HOST_VIEW):
         return True

@@ -6,39 +6,38 @@ find nothing, which does not mean that the fault is over.
 
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.leader import leader
-from etcdscope.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS, is_up, refused_since
-from etcdscope.detect.facts.out_of_reach import is_out_of_reach, is_seen_by_peers
-from etcdscope.detect.facts.scrapes import failing_target
-from etcdscope.detect.facts.vitals import vital_signs
+from etcdscope.detect.facts.out_of_reach import is_out_of_reach
 from etcdscope.detect.families.agent.unseen import vital_sign_unknown
 from etcdscope.detect.families.consensus.quorum import cluster_unreachable, quorum_lost
 from etcdscope.detect.families.consensus.raft import read_index_slow
 from etcdscope.detect.families.database.data import alarm_corrupt
 from etcdscope.detect.families.database.space import quota_exhausted
-from etcdscope.detect.families.members.member import member_down, member_frozen
-from etcdscope.detect.observed import observed
+from etcdscope.detect.families.members.member import frozen_summary, member_frozen
+from etcdscope.detect.status.members import status, statuses
+from etcdscope.detect.status.vitals import vital_signs
 from etcdscope.diagnose.causes import (
     ABSENT,
+    LOSSY,
+    NETWORK,
     ONE_INCIDENT_PER_CLUSTER,
     UNREACHABLE,
     VITAL_SIGN_OF,
     explanations_for,
+    subjects_overlap,
 )
 from etcdscope.diagnose.holding.case import Held, Undetected
 from etcdscope.diagnose.lifecycle.rules import RECOVERY_SECONDS
 from etcdscope.diagnose.lifecycle.state import OpenIncident
+from etcdscope.model.episode import EPISODE_GAP_SECONDS
 from etcdscope.model.finding import Finding, Severity
-from etcdscope.model.reading import Failure
 from etcdscope.model.signal import ALARMS, DB_BYTES, LINEARIZABLE_OK, QUOTA_BYTES
-from etcdscope.model.text.formatting import elapsed
-from etcdscope.model.timeseries.window import Window
+from etcdscope.model.status import Condition
 
 _MISSING = ABSENT | UNREACHABLE
 _OUTAGES = (quorum_lost.id, cluster_unreachable.id)
 _ALARMS = (quota_exhausted.id, alarm_corrupt.id)  # they outlast a restart of all members
 _NOBODY_RESPONDS = "no member has responded since"
 _STILL_SILENT = "it has not responded since"
-_QUEUE_IS_FULL = "its port is now silent too: its listen queue is full, or its host is down"
 _NO_LEADER_YET = "no member has had a leader since"
 
 
@@ -47,19 +46,10 @@ def member_still_missing(case: Undetected) -> Held | None:
     if not _is_still_missing(case):
         return None
     window, subject = case.window, case.incident.subject
-    frozen = case.incident.cause == member_frozen.id
-    # The kernel queues the connections to a frozen member, and ignores new ones when that queue is
-    # full. The host then looks dead.
-    may_be_full = frozen and _has_refused_nothing(window, subject.name)
-    misread = (member_down.id, subject) if may_be_full else None
-    if any(_supersedes(finding, case.open) for finding in case.findings if finding.key != misread):
+    if any(_supersedes(finding, case.open) for finding in case.findings):
         return None
-    full = may_be_full and observed(window, subject.name).host_is_silent
-    return Held(
-        _QUEUE_IS_FULL if full else _STILL_SILENT,
-        replaces=misread,
-        summary=_frozen_summary(window, subject.name) if frozen else "",
-    )
+    frozen = case.incident.cause == member_frozen.id
+    return Held(_STILL_SILENT, summary=frozen_summary(window, subject.name) if frozen else "")
 
 
 def outage_continues(case: Undetected) -> Held | None:
@@ -71,7 +61,7 @@ def outage_continues(case: Undetected) -> Held | None:
         return None
     if any(_succeeds_outage(finding, case.open) for finding in case.findings):
         return None
-    up = sum(is_up(window, voter.id) for voter in window.voters)
+    up = sum(status(window, voter.id).responds for voter in window.voters)
     if cause == cluster_unreachable.id:
         continues = bool(window.voters) and not up
     else:  # if a quorum responds but elects no leader, that becomes the cause
@@ -87,7 +77,33 @@ def reads_still_fail(case: Undetected) -> Held | None:
     if any(explanations_for(finding.detector, read_index_slow.id) for finding in case.findings):
         return None
     succeeded = window.number(member, LINEARIZABLE_OK) == 1
-    return None if succeeded or not is_up(window, member) else Held("none has succeeded since")
+    return (
+        None
+        if succeeded or not status(window, member).responds
+        else Held("none has succeeded since")
+    )
+
+
+def member_still_fails(case: Undetected) -> Held | None:
+    """A bad link has failed a member's clients, and that member has not served well since.
+
+    TCP backs off under heavy packet loss, until nothing is left to measure.
+    """
+    window, track, subject = case.window, case.track, case.incident.subject
+    if case.incident.cause not in NETWORK or track is None or not case.was_present:
+        return None
+    if any(f.detector in NETWORK and subjects_overlap(f.subject, subject) for f in case.findings):
+        return None
+    lossy = case.incident.cause in LOSSY
+    failing = [
+        member
+        for member, one in statuses(window).items()
+        if subject.touches(member)
+        and one.responds
+        and one.impaired_since <= track.observed + EPISODE_GAP_SECONDS * lossy
+        and (one.fails_clients if lossy else one.condition is Condition.ISOLATED)
+    ]
+    return Held(f"requests through {window.labels(failing)} still fail") if failing else None
 
 
 def alarm_not_cleared(case: Undetected) -> Held | None:
@@ -95,10 +111,7 @@ def alarm_not_cleared(case: Undetected) -> Held | None:
     if case.incident.cause not in _ALARMS or not _needs_proof(case):
         return None
     window = case.window
-    if not any(
-        is_up(window, m.id) and observed(window, m.id).silent_for < SILENCE_THRESHOLD_SECONDS
-        for m in window.members
-    ):
+    if not any(one.responds for one in statuses(window).values()):
         return Held(_NOBODY_RESPONDS)
     # Through Prometheus, only size and quota show NOSPACE.
     inputs = (DB_BYTES, QUOTA_BYTES) if window.interval else (ALARMS,)
@@ -138,7 +151,11 @@ def vital_sign_still_unknown(case: Undetected) -> Held | None:
         return None
     window = case.window
     polled = (m.id for m in window.voters if not is_out_of_reach(window, m.id))
-    return Held() if missing_evidence(window) or not all(is_up(window, m) for m in polled) else None
+    return (
+        Held()
+        if missing_evidence(window) or not all(status(window, m).responds for m in polled)
+        else None
+    )
 
 
 def _needs_proof(case: Undetected) -> bool:
@@ -153,31 +170,16 @@ def _takes_over(finding: Finding, case: Undetected) -> bool:
     return same_sign or bool(explanations_for(finding.detector, cause))
 
 
-def _frozen_summary(window: Window, member: str) -> str:
-    """Return a summary with the present length of the silence, if that is known."""
-    if (responded_at := window.last_response_at(member)) is None:
-        return ""
-    return f"{window.label(member)} is frozen: no answer for {elapsed(window.now - responded_at)}"
-
-
 def _is_still_missing(case: Undetected) -> bool:
     window, track, member = case.window, case.track, case.incident.subject.name
     if case.incident.cause not in _MISSING or window.member(member) is None:
         return False
     if is_out_of_reach(window, member):
-        return case.is_about_to_end and not is_seen_by_peers(window, member)
+        return case.is_about_to_end and not status(window, member).seen.heard
     responded_at = window.last_response_at(member)
     if track is None or not track.observed:  # the previous run has found it
         return responded_at is None and not case.open.cause_is_over
-    return (responded_at or 0.0) < track.observed and not is_up(window, member)
-
-
-def _has_refused_nothing(window: Window, member: str) -> bool:
-    """Return False also if that cannot be known: polls through a pod do not probe its ports."""
-    if window.through_prometheus:
-        scrape = failing_target(window, member)
-        return scrape is not None and scrape.failure is Failure.TIMEOUT
-    return not window.through_pod(member) and refused_since(window, member) is None
+    return (responded_at or 0.0) < track.observed and not status(window, member).responds
 
 
 def _supersedes(finding: Finding, entry: OpenIncident) -> bool:

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from etcdscope.detect.facts.sources import responding_since
+from etcdscope.detect.status.members import status
 from etcdscope.diagnose.causes import ABSENT, BY_MAJORITY, WRONG_DATA
 from etcdscope.diagnose.holding.case import Held, Undetected
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
@@ -61,7 +62,7 @@ def _is_down(case: Undetected) -> bool:
         return True
     # Right after a restart of the agent, the first poll of a running member may still be pending.
     was_polled = bool(causes) or case.track is not None
-    return was_polled and not case.window.reachable(subject.name)
+    return was_polled and not status(case.window, subject.name).responds
 
 
 def _lacks_majority(window: Window, incident: Incident, findings: Sequence[Finding]) -> bool:

@@ -2,21 +2,28 @@
 
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
-from math import isfinite
+from math import inf, isfinite
 from typing import Final
 
-from etcdscope.detect.facts.liveness import silence_duration
 from etcdscope.detect.facts.member_lists import seconds_listed
-from etcdscope.detect.facts.out_of_reach import is_out_of_reach
 from etcdscope.detect.families.consensus.membership import member_never_started
-from etcdscope.diagnose.causes import ABSENT, NEEDS_MEMBERS_BACK, OUTAGE, STOPS_WRITES
-from etcdscope.diagnose.lifecycle.flapping import EPISODE_GAP_SECONDS
+from etcdscope.detect.status.cluster import outage_since
+from etcdscope.detect.status.members import statuses
+from etcdscope.detect.status.service import silent_seconds
+from etcdscope.diagnose.causes import (
+    ABSENT,
+    DISTURBING,
+    NEEDS_MEMBERS_BACK,
+    OUTAGE,
+    STOPS_WRITES,
+    SYMPTOMS,
+)
 from etcdscope.diagnose.lifecycle.outage import SURGE_SECONDS
 from etcdscope.diagnose.lifecycle.rules import RuleInputs
 from etcdscope.diagnose.lifecycle.state import RESTORED_HOLD_SECONDS, OpenIncident
 from etcdscope.diagnose.tracks import Key, Track
-from etcdscope.model.episode import DEFAULT_WAITS, FaultEpisode, SeenSpan
-from etcdscope.model.finding import Finding, Severity
+from etcdscope.model.episode import DEFAULT_WAITS, EPISODE_GAP_SECONDS, FaultEpisode, SeenSpan
+from etcdscope.model.finding import CLUSTER, Finding, Severity
 from etcdscope.model.records import replace
 from etcdscope.model.signal import MONITORING_GAP, SINK_FAILING, STORE_FAILING
 from etcdscope.model.timeseries.window import Window
@@ -25,27 +32,36 @@ from etcdscope.model.timeseries.window import Window
 _STATES: Final = OUTAGE | STOPS_WRITES | {"quorum-margin-zero"}
 # The evidence in which a detector that waits says for how long it has seen the fault.
 _DURATIONS: Final = frozenset(
-    {"raft_stands_still", "unknown_for", SINK_FAILING.name, STORE_FAILING.name, MONITORING_GAP.name}
+    {"raft_stands_still", "unknown_for", "unready_for"}
+    | {signal.name for signal in (SINK_FAILING, STORE_FAILING, MONITORING_GAP)}
 )
+_HARM_CLIENTS: Final = DISTURBING | SYMPTOMS | OUTAGE | NEEDS_MEMBERS_BACK
 
 
 def fault_age(window: Window, finding: Finding) -> float:
-    """Return for how many seconds a fault is known to have existed. Detection takes some."""
-    if finding.detector in ABSENT:
-        return _silent_seconds(window, finding.subject.name)
-    if finding.detector in NEEDS_MEMBERS_BACK and window.voters:
-        silences = sorted(_silent_seconds(window, voter.id) for voter in window.voters)
-        return silences[window.quorum - 1]
+    """Return for how many seconds a fault is known to have existed at its present severity.
+
+    Detection takes some, and the cause may have had other names meanwhile.
+    """
+    measured = next((float(e.value) for e in finding.evidence if e.signal in _DURATIONS), 0.0)
     if finding.detector == member_never_started.id:
         return seconds_listed(window, finding.subject.name)
-    return next((float(e.value) for e in finding.evidence if e.signal in _DURATIONS), 0.0)
-
-
-def _silent_seconds(window: Window, member: str) -> float:
-    """The member may have worked until just before the first scrape that failed."""
-    if is_out_of_reach(window, member):  # it has always been silent
-        return 0.0
-    return max(silence_duration(window, member) - window.interval, 0.0)
+    if finding.detector not in _HARM_CLIENTS:
+        return measured
+    if finding.detector in NEEDS_MEMBERS_BACK and window.voters:
+        silences = sorted(silent_seconds(window, voter.id) for voter in window.voters)
+        measured = silences[window.quorum - 1]
+    elif finding.detector in ABSENT:
+        measured = silent_seconds(window, finding.subject.name)
+    if finding.severity is Severity.CRITICAL:
+        return max(measured, window.now - outage_since(window))
+    concerned = (
+        one.impaired_since
+        for member, one in statuses(window).items()
+        if finding.subject.touches(member)
+        or (finding.subject == CLUSTER and finding.detector in _STATES)
+    )
+    return max(measured, window.now - min(concerned, default=inf))
 
 
 def updated_episode(

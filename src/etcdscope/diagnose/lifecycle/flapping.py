@@ -20,6 +20,7 @@ from etcdscope.diagnose.causes import (
     subjects_overlap,
 )
 from etcdscope.diagnose.tracks import Key, Track
+from etcdscope.model.episode import EPISODE_GAP_SECONDS
 from etcdscope.model.finding import Finding, Severity
 from etcdscope.model.incident import Incident
 
@@ -33,8 +34,6 @@ RECURRENCE_SECONDS: Final = 900.0
 MAX_HOLD_SECONDS: Final = 600.0
 # An episodic fault that ends within this time is expected to return.
 BRIEF_SECONDS: Final = 15.0
-# Sources report one episode at different moments, so only a longer gap starts a new episode.
-EPISODE_GAP_SECONDS: Final = 5.0
 # A fault that returns within this time after its incident has closed is expected to return again.
 SOON_SECONDS: Final = 120.0
 # Faults that end by themselves or by a restart, and so can recur.

@@ -18,7 +18,7 @@ from etcdscope.diagnose.description import Context
 from etcdscope.diagnose.lifecycle import changing, closing, joining, notifying, opening, wording
 from etcdscope.diagnose.lifecycle.episodes import updated_episode
 from etcdscope.diagnose.lifecycle.flapping import FLAP_SECONDS, recent
-from etcdscope.diagnose.lifecycle.outage import updated_outage, with_end_of_downtime
+from etcdscope.diagnose.lifecycle.outage import present_outage, updated_outage, with_end_of_downtime
 from etcdscope.diagnose.lifecycle.phases import Phase, Trigger
 from etcdscope.diagnose.lifecycle.rules import Case, RuleInputs, decide
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
@@ -145,6 +145,9 @@ class _Incidents:
             incident = replace(before.incident, episode=episode)
             tracked = replace(
                 before,
+                remaining_outage=present_outage(
+                    inputs.tracks_of(before.keys | self._joined[incident_id]), inputs.now
+                ),
                 incident=with_end_of_downtime(incident, tracks, inputs.now),
                 outage=updated_outage(before.outage, tracks, inputs.now),
             )

@@ -5,7 +5,7 @@ A second fault in the cluster revokes the grace period.
 
 from collections.abc import Mapping
 
-from etcdscope.detect.facts.liveness import is_up
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.shutdown import may_be_draining
 from etcdscope.detect.families.members.member import member_down
 from etcdscope.detect.families.members.planned import member_stopped
@@ -26,7 +26,7 @@ def updated_grace(window: Window, tracking: Tracking, limits: Mapping[str, Limit
     revoked_at = {m: at for m, at in window.grace.revoked_at.items() if window.member(m)}
     for stop in stops:
         member = stop.subject.name
-        is_down = not is_up(window, member) and not may_be_draining(window, member)
+        is_down = not responds(window, member) and not may_be_draining(window, member)
         if is_down and any(_is_second_fault(tracked, stop) for tracked in tracking.open):
             revoked_at[member] = window.now
     findings = (track.finding for track in tracking.tracks.values() if track.last == tracking.at)

@@ -10,6 +10,7 @@ finding of the group. A "note" is an INFO incident, and a "page" is a more sever
 
 from typing import Final
 
+from etcdscope.detect.causality import KUBERNETES
 from etcdscope.detect.families.consensus.quorum import quorum_lost
 from etcdscope.detect.families.workload.clients import errors_rising
 from etcdscope.diagnose.causes import (
@@ -136,9 +137,18 @@ def cause_of_episodes(case: Case) -> Decision | None:
     return None
 
 
-def clients_fail_during_planned_work(case: Case) -> Decision | None:
-    if case.planned and (case.finding.detector, case.finding.severity) == _MOST_REQUESTS_FAIL:
+def outlasts_planned_work(case: Case) -> Decision | None:
+    """Planned work may bring a symptom for moments, but never delays the message about it."""
+    if not case.planned or case.finding.severity <= case.incident.severity:
+        return None
+    if (case.finding.detector, case.finding.severity) == _MOST_REQUESTS_FAIL:
         return Decision(Action.SEPARATE, "planned work does not explain why most requests fail")
+    is_critical = case.finding.severity is Severity.CRITICAL
+    if case.finding.detector in KUBERNETES and not is_critical:
+        return None  # the work on a node includes its API server
+    age = max(case.group.root.seconds, case.inputs.context.fault_age(case.finding))
+    if age > (RECONNECT_SECONDS if is_critical else RECOVERY_SECONDS):
+        return Decision(Action.SEPARATE, "it lasts too long to be part of that planned work")
     return None
 
 
@@ -196,7 +206,7 @@ RULES: Final = (
     fault_moves,
     storage_stalls_again,
     cause_of_episodes,
-    clients_fail_during_planned_work,
+    outlasts_planned_work,
     independent_fault,
     worse_than_incident,
     symptom_of_bad_link,

@@ -31,6 +31,14 @@ def shows_outage(track: Track, now: float) -> bool:
     )
 
 
+def present_outage(tracks: Iterable[Track], now: float) -> str:
+    """Return the summary of the worst finding that clients are not served now, if there is one."""
+    present = (t.finding for t in tracks if t.observed == now and not t.finding.aftermath)
+    states = (f for f in present if f.detector in OUTAGE | STOPS_WRITES)
+    worst = max(states, key=lambda finding: (finding.severity, finding.key), default=None)
+    return worst.summary if worst else ""
+
+
 def updated_outage(before: Outage | None, tracks: Iterable[Track], now: float) -> Outage | None:
     """Return the outage state of an incident with these findings.
 

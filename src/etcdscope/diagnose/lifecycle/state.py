@@ -27,6 +27,7 @@ class OpenIncident(Struct, frozen=True):
     keys: frozenset[Key]
     phase: Phase = Phase.ACTIVE
     remaining_effect: str = ""  # what has not recovered yet, for people to read
+    remaining_outage: str = ""  # the present finding, if any, that says that clients are not served
     hold_until: float = 0.0  # the incident does not close before this time
     cause_seen_at: float = 0.0  # when its cause was last found, or when it was restored
     severe_at: float = 0.0  # when a finding was last as severe as the incident
@@ -80,6 +81,8 @@ class OpenIncident(Struct, frozen=True):
         """Return the incident for display, with a summary that reflects its phase."""
         if self.phase in (Phase.FLAPPING, Phase.DORMANT):
             shown = wording.as_flapping(self.incident)
+        elif self.remaining_effect and self.remaining_outage:
+            shown = wording.as_continuing(self.incident, self.remaining_outage)
         elif self.remaining_effect:
             shown = wording.as_recovering(self.incident, self.remaining_effect)
         else:

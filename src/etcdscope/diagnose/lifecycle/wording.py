@@ -3,12 +3,14 @@
 from collections.abc import Sequence
 from typing import Final
 
+from etcdscope.detect.causality import NOT_SERVED
 from etcdscope.detect.families.members.restarts import member_restarting
 from etcdscope.detect.families.workload.clients import errors_rising
+from etcdscope.detect.status.wording import MOST_REQUESTS_FAIL, NO_MEMBER_SERVES
 from etcdscope.diagnose.causes import STOPS_WRITES
 from etcdscope.diagnose.lifecycle.flapping import FLAP_SECONDS
 from etcdscope.diagnose.tracks import Group, Track
-from etcdscope.model.finding import CLUSTER, Severity
+from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Incident
 from etcdscope.model.public.retrospect import lasted
 from etcdscope.model.records import replace
@@ -23,6 +25,11 @@ RECOVERING_IMPACT: Final = (
 def as_recovering(incident: Incident, remaining_effect: str) -> Incident:
     summary = f"Recovering: {remaining_effect}"
     return replace(incident, summary=summary, impact=RECOVERING_IMPACT, recovering=True)
+
+
+def as_continuing(incident: Incident, state: str) -> Incident:
+    """The signs of the cause have ended, but clients are still not served."""
+    return replace(incident, summary=f"{state}. Before: {incident.cause_summary}", recovering=False)
 
 
 def as_flapping(incident: Incident) -> Incident:
@@ -60,13 +67,22 @@ def with_worst_summary(incident: Incident, worst: Incident | None) -> Incident:
 
 
 def with_failing_requests(incident: Incident, group: Group, now: float) -> Incident:
-    """Start the summary with the clients' failures, if most requests fail for a lesser cause."""
-    errors = group.tracks.get((errors_rising.id, CLUSTER))
-    if errors is None or errors is group.root or errors.last < now:
+    """Start the summary with what clients get, if that makes a lesser cause critical."""
+    if incident.cause in STOPS_WRITES:
         return incident
-    if errors.finding.severity is not Severity.CRITICAL or incident.cause in STOPS_WRITES:
+    effects = (t for t in group.tracks.values() if t is not group.root and t.last == now)
+    critical = {t.finding.detector: t.finding for t in effects if t.is_critical_symptom}
+    if NOT_SERVED in critical:
+        effect, _, _ = critical[NOT_SERVED].summary.partition(";")
+    elif errors_rising.id in critical:
+        effect = MOST_REQUESTS_FAIL
+    elif critical and incident.severity > group.root.finding.severity and group.root.last == now:
+        effect = (
+            NO_MEMBER_SERVES if "leader-missing" in critical else critical[min(critical)].summary
+        )
+    else:
         return incident
-    return replace(incident, summary=f"Most requests fail. {incident.summary}")
+    return replace(incident, summary=f"{effect}. {incident.summary}")
 
 
 def as_worsened(incident: Incident, group: Group) -> Incident:

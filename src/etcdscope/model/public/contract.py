@@ -27,6 +27,7 @@ from etcdscope.model.incident import Event, EventKind, Incident, MemberState, St
 from etcdscope.model.public.json_schemas import schema_of
 from etcdscope.model.public.reshaping import Moment, moment, reshape
 from etcdscope.model.records import replace
+from etcdscope.model.status import Condition, Service
 from etcdscope.model.text.printable import json_bytes
 from etcdscope.model.vitals import VitalSign
 
@@ -141,6 +142,8 @@ class MemberObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The last observed state of a member. ``why_not`` is the reason if it is unreachable.
 
     ``seen_by_peers``: present if it has no address to poll, but its peers show that it works.
+    ``condition``: what it is doing, since ``condition_since`` or longer.
+    ``serves``: what its clients get.
     """
 
     name: str
@@ -163,6 +166,9 @@ class MemberObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     peer_rtt: float | None = msgspec.field(default=None, name="peer_rtt_seconds")
     why_not: str | None = None
     seen_by_peers: bool = False
+    condition: Condition | None = None
+    condition_since: Moment | None = None
+    serves: Service | None = None
 
 
 class DataAgreedObject(Struct, frozen=True, kw_only=True):
@@ -352,7 +358,14 @@ def data_agreed(verdict: Verdict | None) -> DataAgreedObject | None:
 
 
 def _member(member: MemberState) -> MemberObject:
-    return reshape(MemberObject, member, name=member.name or member.id, role=member.role.value)
+    since = member.condition_since
+    return reshape(
+        MemberObject,
+        member,
+        name=member.name or member.id,
+        role=member.role.value,
+        condition_since=None if since is None else moment(since),
+    )
 
 
 def subject_object(subject: Subject, names: Mapping[str, str]) -> SubjectObject:

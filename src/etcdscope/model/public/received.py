@@ -3,7 +3,7 @@
 from etcdscope.model.cluster import Role
 from etcdscope.model.finding import SELF, BlindSpot, Evidence, Severity, Subject
 from etcdscope.model.incident import Incident, Level, MemberState, Verdict
-from etcdscope.model.public.contract import CheckObject, IncidentLine, SubjectObject
+from etcdscope.model.public.contract import CheckObject, IncidentLine, MemberObject, SubjectObject
 from etcdscope.model.public.reshaping import parse_iso_time, reshape
 
 
@@ -19,10 +19,18 @@ def verdict(data: CheckObject) -> Verdict:
         data_agreed_revision=agreed.revision if agreed else 0,
         cluster=data.cluster.id or "",
         leader=data.cluster.leader_id or "",
-        members=tuple(
-            reshape(MemberState, m, endpoint=m.endpoint or "", role=Role(m.role))
-            for m in data.members
-        ),
+        members=tuple(_member(m) for m in data.members),
+    )
+
+
+def _member(data: MemberObject) -> MemberState:
+    since = data.condition_since
+    return reshape(
+        MemberState,
+        data,
+        endpoint=data.endpoint or "",
+        role=Role(data.role),
+        condition_since=None if since is None else parse_iso_time(since),
     )
 
 

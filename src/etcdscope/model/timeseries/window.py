@@ -22,9 +22,7 @@ from etcdscope.model.knowledge.grace import Grace
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.reading import TargetHealth, Value
 from etcdscope.model.signal import (
-    LOOP_LAG,
     POD_POLL_INTERVAL,
-    RAFT_TERM,
     REVISION,
     SCRAPE_INTERVAL,
     STATUS_DENIED,
@@ -33,11 +31,9 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.source import (
     CONFIRMED_BY_HEARTBEAT,
-    FAST_POLL_SOURCES,
-    HEARTBEAT_SECONDS,
-    RAFT_POLL_SECONDS,
     SourceName,
 )
+from etcdscope.model.status import MemberStatus
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.series import NO_POINTS, Columns, Point, Series
 
@@ -45,12 +41,8 @@ P = ParamSpec("P")
 R = TypeVar("R")
 T = TypeVar("T")
 
-# A member that has not responded for this many seconds does not count as reachable.
-UNREACHABLE_AFTER_SECONDS = 3.0
 # A poll through a pod starts every 2 s, and can take another 2 s on a busy node.
 POD_POLL_STALE_SECONDS = 6.0
-# If the agent's event loop lags by more than this, the time without a response restarts at zero.
-LONG_LOOP_LAG_SECONDS = 0.5
 # A scraped value stays fresh for a little over two scrape intervals, to tolerate one lost scrape.
 STALE_AFTER_SCRAPES = 2.2
 
@@ -103,6 +95,7 @@ class Window(Struct, frozen=True):
     ``interval``: the Prometheus scrape interval in seconds, or 0 if members are polled directly.
     ``unknown_since``: since when there has been neither evidence of health nor an incident.
     ``grace``: how long gracefully stopped members may stay down.
+    ``statuses``: by member id, as of the last evaluation. ``detect/status/`` advances them.
     """
 
     now: float = 0.0
@@ -118,6 +111,7 @@ class Window(Struct, frozen=True):
     interval: float = 0.0
     unknown_since: float | None = None
     grace: Grace = field(default_factory=Grace)
+    statuses: Mapping[str, MemberStatus] = field(default_factory=dict)
 
     # --- membership ----------------------------------------------------------------------------
 
@@ -333,84 +327,6 @@ class Window(Struct, frozen=True):
             ),
             default=None,
         )
-
-    @cached_per_window
-    def silent_since(self, member: str) -> float:
-        """Return from when a member's silence counts: one raft poll before it was next asked.
-
-        That is its last response, unless a heartbeat covered it. Heartbeats are further apart than
-        raft polls, and the time in which nobody asked is no evidence against the member.
-        """
-        responded_at = self.last_response_at(member) or self.began
-        if heartbeat := self.targets_of(member).get(SourceName.HEARTBEAT):
-            return max(responded_at, heartbeat.at + HEARTBEAT_SECONDS - RAFT_POLL_SECONDS)
-        return responded_at
-
-    @cached_per_window
-    def seconds_since_response(self, member: str) -> float | None:
-        """Return the seconds since the member last responded, or None if it never has.
-
-        Lag of the agent's event loop is subtracted. For a member that Prometheus scrapes, the
-        result is 0 until a scrape fails or is overdue.
-        """
-        if self.last_response_at(member) is None:
-            return None
-        elapsed = self.unresponsive_seconds(member, self.silent_since(member))
-        failed = any(t.failure for t in self.targets_of(member).values())
-        return 0.0 if elapsed < STALE_AFTER_SCRAPES * self.interval and not failed else elapsed
-
-    @cached_per_window
-    def unresponsive_seconds(self, member: str, since: float) -> float:
-        """Return for how many seconds after ``since`` the member is known not to have responded.
-
-        Time in which the agent's event loop lagged is normally excluded, because the agent may have
-        missed a response. That time does count if the member's polls kept failing, or if its raft
-        poll began to fail while other members kept responding.
-        """
-        elapsed = max(self.now - since - self.loop_lag_since(since), self.failed_for(member))
-        raft = self.targets_of(member).get(SourceName.RAFTVARS)
-        if raft is None or raft.failure is None or raft.last_ok is None:
-            return elapsed
-        return max([elapsed, *(self._responsive_seconds(peer.id, since) for peer in self.members)])
-
-    def _responsive_seconds(self, member: str, since: float) -> float:
-        """Return for how many seconds after ``since`` the member responded to raft status polls.
-
-        Each response counts as one poll interval, so pauses of the agent add nothing. The first and
-        the last response are left out, because their polling rounds may lie partly outside the
-        period.
-        """
-        series = self.columns(member, RAFT_TERM)
-        times = series.times[series.first_from(since) :]
-        return min((len(times) - 2) * RAFT_POLL_SECONDS, times[-1] - times[0]) if times else 0.0
-
-    @cached_per_window
-    def failed_for(self, member: str) -> float:
-        """Return for how many seconds all fast polls have failed, regardless of event loop lag.
-
-        The result is 0 until they have failed for long enough to make the member unreachable.
-        """
-        responded_at = self.last_response_at(member) or self.began
-        spans = [
-            target.at - max(target.since, responded_at) if target.failure else 0.0
-            for source, target in self.targets_of(member).items()
-            if source in FAST_POLL_SOURCES
-        ]
-        return min(spans) if spans and min(spans) > UNREACHABLE_AFTER_SECONDS else 0.0
-
-    def loop_lag_since(self, since: float) -> float:
-        """Return how many seconds after ``since`` must be discounted because of event loop lag.
-
-        Short lags add up. After a long lag, all the time before it is discounted.
-        """
-        lags = self.samples("", LOOP_LAG, over=self.now - since)
-        start = max((lag.at for lag in lags if lag.value > LONG_LOOP_LAG_SECONDS), default=since)
-        return start - since + sum(lag.value for lag in lags if lag.at > start)
-
-    def reachable(self, member: str, *, within: float = UNREACHABLE_AFTER_SECONDS) -> bool:
-        """Return whether the member responded within the last ``within`` seconds."""
-        elapsed = self.seconds_since_response(member)
-        return elapsed is not None and elapsed <= within
 
     def evidence(
         self,

@@ -6,6 +6,7 @@ from contextlib import AbstractAsyncContextManager
 from statistics import median
 
 from etcdscope.detect.facts.leader import leader, leader_reported_by
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.mvcc import prefix_end
 from etcdscope.model.protocols import Clock, Schedule
@@ -58,7 +59,7 @@ def least_busy(window: Window) -> str:
         if leader_reported_by(window, member.id) == "":  # it is cut off, and its data is stale
             continue
         samples = window.numbers(member.id, STATUS_SECONDS, over=60.0)
-        if samples and window.reachable(member.id) and window.polled_url(member.id):
+        if samples and responds(window, member.id) and window.polled_url(member.id):
             latencies[member.id] = median(samples)
     if not leader_id or not latencies:
         return ""

@@ -73,7 +73,7 @@ def head(cursor: Cursor, width: int) -> list[Text]:
 def members(snapshot: ClusterSnapshot, width: int) -> list[Row]:
     if not snapshot.verdict.members:
         return plain(Text("   No member has responded yet.", style=DIM))
-    listed = table.rows(snapshot.verdict, snapshot.incidents, width)
+    listed = table.rows(snapshot.verdict, width)
     rows = [Row(Text(t.plain, DIM) if snapshot.stale else t, MEMBER + m.id) for m, t in listed]
     return [*plain(table.heading(width)), *rows]
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from rich.text import Text
 
-from etcdscope.diagnose.verdict import headline_incident
+from etcdscope.diagnose.sentence import headline_incident
 from etcdscope.model.incident import Level, Verdict, needing_attention
 from etcdscope.model.text.formatting import join_with_and, share
 from etcdscope.surfaces.headline import cut, heading, spread

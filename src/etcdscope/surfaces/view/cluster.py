@@ -6,8 +6,8 @@ from typing import Any
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.facts.database import forecast_by_days, is_within_usual_peak, size_history
+from etcdscope.diagnose.sentence import headline_incident
 from etcdscope.diagnose.step import State
-from etcdscope.diagnose.verdict import headline_incident
 from etcdscope.model.finding import BlindSpot
 from etcdscope.model.incident import Incident, MemberState, Verdict, needing_attention
 from etcdscope.model.public.contract import (

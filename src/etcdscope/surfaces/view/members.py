@@ -5,13 +5,15 @@ from collections.abc import Set as AbstractSet
 
 from msgspec.structs import asdict
 
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.round_trips import peer_rtt
-from etcdscope.diagnose.causes import ABSENT, CRASHED, CUT, ISOLATED, LOSSY, UNREACHABLE
+from etcdscope.diagnose.causes import CUT, ISOLATED, LOSSY
 from etcdscope.diagnose.step import State
 from etcdscope.model import signal as signals
 from etcdscope.model.cluster import Member
 from etcdscope.model.incident import Incident, MemberState, Verdict
 from etcdscope.model.signal import Signal
+from etcdscope.model.status import Condition, Service
 from etcdscope.model.timeseries.measurements import Measurements, or_none
 from etcdscope.model.timeseries.window import Window
 from etcdscope.surfaces.view.shapes import (
@@ -24,15 +26,16 @@ from etcdscope.surfaces.view.shapes import (
     SourceObject,
 )
 
-# The state of a member by its open incident; the first match counts.
-_STATES: tuple[tuple[AbstractSet[str], MemberWord], ...] = (
-    ({"member-never-started"}, "never-started"),
-    ({"member-stopped"}, "stopped"),
-    (CRASHED, "down"),
-    (ABSENT - CRASHED, "frozen"),
-    (ISOLATED, "isolated"),
-    (UNREACHABLE, "unreachable"),
-)
+# Any other member is "ok" if it responds, and otherwise "unreachable".
+_STATES: Mapping[str, MemberWord] = {
+    Condition.NEVER_STARTED: "never-started",
+    Condition.DRAINING: "stopped",
+    Condition.STOPPED: "stopped",
+    Condition.DOWN: "down",
+    Condition.STARTING: "down",
+    Condition.FROZEN: "frozen",
+    Condition.ISOLATED: "isolated",
+}
 _LINKS: tuple[tuple[AbstractSet[str], LinkWord], ...] = (
     (CUT - ISOLATED, "one-way"),
     (LOSSY, "lossy"),
@@ -92,9 +95,8 @@ def chips(verdict: Verdict | None) -> tuple[ChipObject, ...]:
 def members(state: State, *, sources: bool = True) -> tuple[MemberView, ...]:
     """Return the members with all numbers, sorted by name. ``sources``: with signal and age."""
     states = {s.id: s for s in state.verdict.members} if state.verdict else {}
-    incidents = state.incidents
     return tuple(
-        _member(chip, states[chip.id], state.window, incidents, sources=sources)
+        _member(chip, states[chip.id], state.window, sources=sources)
         for chip in chips(state.verdict)
     )
 
@@ -103,14 +105,14 @@ def _member(
     chip: ChipObject,
     seen: MemberState,
     window: Window,
-    incidents: tuple[Incident, ...],
     *,
     sources: bool,
 ) -> MemberView:
     return MemberView(
         **asdict(chip),
         endpoint=seen.endpoint or None,
-        state=_condition(seen, incidents),
+        state=_STATES.get(seen.condition) or ("ok" if seen.reachable else "unreachable"),
+        serves=Service(seen.serves) if seen.serves else None,
         why=seen.why_not or None,
         term=seen.term,
         index=seen.committed_index,
@@ -154,18 +156,6 @@ def _sources(window: Window, member: str) -> Iterator[tuple[str, SourceObject]]:
             source = signal.metrics[0] if signal.metrics else signal.source
             age = round(max(window.now - newest, 0.0), 3)
             yield name, SourceObject(source=source, age=age)
-
-
-def _condition(seen: MemberState, incidents: Iterable[Incident]) -> MemberWord:
-    causes = {
-        i.cause
-        for i in incidents
-        if i.subject.kind == "member"
-        and seen.id in (i.subject.name, *i.failed_together)
-        and not i.recovering
-    }
-    known = next((word for matching, word in _STATES if matching & causes), None)
-    return known or ("ok" if seen.reachable else "unreachable")
 
 
 # --- links ---------------------------------------------------------------------------------------
@@ -218,6 +208,6 @@ def _condition_of_link(
             if incident.cause in causes and ends and (word != "one-way" or subject.name == near):
                 return word
     active = window.number(near, signals.ACTIVE_PEERS, far)
-    if active is None or not window.reachable(near):
+    if active is None or not responds(window, near):
         return "unknown"
     return "ok" if active else "cut"

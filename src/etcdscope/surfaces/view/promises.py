@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from etcdscope.detect.facts.silence import seconds_since_response
 from etcdscope.diagnose.step import State
 from etcdscope.model.cluster import tolerance
 from etcdscope.model.commands.bench import BenchRecord
@@ -30,7 +31,7 @@ def promises(
             PromiseObject(id=name, kept="unknown", say="No current data.")
             for name in ("simple", "secure", "fast", "reliable")
         )
-    down = down_members(state.incidents)
+    down = down_members(verdict)
     silent = sorted(m.name for m in verdict.members if not m.reachable or m.id in down)
     judged = (
         _simple(state.window, verdict, silent),
@@ -51,7 +52,7 @@ def promises(
 
 def _is_overdue(window: Window, member: str) -> bool:
     """Return whether the member has missed two polls, which shows before its incident opens."""
-    seconds = window.seconds_since_response(member) or 0.0
+    seconds = seconds_since_response(window, member) or 0.0
     return seconds > OVERDUE_SECONDS and not window.through_pod(member)
 
 

@@ -19,6 +19,7 @@ from etcdscope.model.public.contract import (
     SubjectObject,
     VerdictWord,
 )
+from etcdscope.model.status import Service
 from etcdscope.model.vitals import VitalSign
 
 MemberWord = Literal["ok", "frozen", "down", "isolated", "unreachable", "stopped", "never-started"]
@@ -62,7 +63,8 @@ class TrafficObject(Struct, frozen=True, kw_only=True):
     """What clients do, as totals of the members that respond. Rates are of the last 15 s.
 
     ``requests_per_s``: gRPC requests without streams, and without this agent's own.
-    ``writes_per_s``: committed raft entries. ``read_seconds``: the last linearizable read of the
+    ``serves``: what its clients get. ``writes_per_s``: committed raft entries.
+    ``read_seconds``: the last linearizable read of the
     slowest member. ``write_p99``: of the slowest of Put, Txn and DeleteRange; etcd measures it only
     with ``--metrics=extensive``. ``members``: how many members' requests are counted.
     """
@@ -141,6 +143,7 @@ class MemberView(ChipObject, frozen=True, kw_only=True):
 
     endpoint: str | None
     state: MemberWord
+    serves: Service | None
     why: str | None
     term: int | None
     index: int | None

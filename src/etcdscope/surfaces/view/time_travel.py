@@ -13,7 +13,9 @@ from statistics import median
 from typing import Final, NamedTuple
 
 from etcdscope.detect.scrape_catalog import scrape_detectors
+from etcdscope.detect.status.members import statuses
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
+from etcdscope.diagnose.member_state import statuses_of
 from etcdscope.diagnose.runner import run_detectors
 from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import verdict
@@ -122,6 +124,8 @@ def rebuilt(start: State, recorded: Recorded, incidents: Sequence[Incident]) -> 
         pending += evaluation.readings
         if evaluation is evaluations[-1] or _has_member_list(evaluation):
             window, pending = slide(window, pending, evaluation.now), []
+    window = replace(window, statuses=statuses_of(incidents), memo={})
+    window = replace(window, statuses=statuses(window), memo=None)
     detectors = scrape_detectors(window.interval) if window.interval else start.detectors
     judged = run_detectors(detectors, window, start.limits)
     return _as_then(replace(start, judged=judged), window, incidents)
@@ -235,7 +239,9 @@ def from_samples(start: State, samples: Sampled, incidents: Sequence[Incident], 
     """Return the state at a time by its samples."""
     persisted = start.window.persisted
     window = _window_of(samples.members, persisted)
-    window = replace(window, began=at - LOOKBACK, persisted=persisted)
+    window = replace(
+        window, began=at - LOOKBACK, persisted=persisted, statuses=statuses_of(incidents)
+    )
     return _as_then(start, slide(window, samples.readings, at), incidents)
 
 

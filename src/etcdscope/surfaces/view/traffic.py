@@ -16,7 +16,7 @@ OVER_SECONDS: Final = 15.0
 
 def traffic(state: State) -> TrafficObject:
     """Return the totals of the members that respond. What none of them reports is None."""
-    window, down = state.window, down_members(state.incidents)
+    window, down = state.window, down_members(state.verdict)
     states = state.verdict.members if state.verdict else ()
     members = [m.id for m in states if m.reachable and m.id not in down]
     requests = {m: _rate(window, m, signals.GRPC_STARTED) for m in members}

@@ -3,7 +3,6 @@
 import pytest
 from tests.detect.windows import Signals, ago, found, refused, timing_out, window
 
-from etcdscope.detect.facts.voters import voters
 from etcdscope.detect.families.consensus.quorum import (
     cluster_unreachable,
     quorum_lost,
@@ -11,6 +10,7 @@ from etcdscope.detect.families.consensus.quorum import (
     voters_even,
     voters_too_many,
 )
+from etcdscope.detect.status.voters import voters
 from etcdscope.model.finding import Severity
 from etcdscope.model.persisted import KnownMember, PersistedState
 from etcdscope.model.reading import Failure, TargetHealth

@@ -4,8 +4,9 @@ from collections.abc import Iterator
 from statistics import median
 
 from etcdscope.detect.detector import detector
+from etcdscope.detect.facts import agent_lag
 from etcdscope.detect.facts.apiservers import kubernetes_only_reasons
-from etcdscope.detect.facts.liveness import is_up
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.sources import (
     DENIED,
     METRICS_REMEDY,
@@ -46,7 +47,7 @@ FIRST_RESPONSE_SECONDS = 5.0
     limits={
         "info": 0.5,
         "warning": 2.0,
-        "late_share": 0.3,  # share of the time in which the event loop lags
+        "late_share": agent_lag.STARVED_SHARE,  # share of the time in which the event loop lags
     },
     hysteresis={"late_share": 0.5},
     opens_after=2.0,
@@ -67,7 +68,7 @@ def monitor_starved(window: Window, limits: Limits) -> Iterator[Finding]:
              It polls less often, except for leadership and liveness.
     Next:    Give the agent more CPU, or fewer clusters.
     """
-    lags = window.numbers("", LOOP_LAG, over=LAG_WINDOW_SECONDS)
+    lags = agent_lag.lags(window, LAG_WINDOW_SECONDS)
     share = min((sum(lags) - max(lags, default=0.0)) / LAG_WINDOW_SECONDS, 1.0)
     if len(lags) < 5 and share < 0.5:  # delays of seconds leave time for only a few samples
         return
@@ -108,7 +109,7 @@ def monitor_paused(window: Window, limits: Limits) -> Iterator[Finding]:
     Means:   The history has a gap. Incidents that were open before went on unobserved.
     Next:    Find out what stopped it. If its clock was set forward, nothing was missed.
     """
-    paused = max(window.numbers("", LOOP_LAG, over=LAG_WINDOW_SECONDS), default=0.0)
+    paused = agent_lag.longest_lag(window, LAG_WINDOW_SECONDS)
     if severity := limits.severity_for(paused):
         yield Finding(
             SELF,
@@ -186,7 +187,7 @@ def _failing_targets(window: Window) -> Iterator[TargetHealth]:
         if target.failure is None:
             continue
         member = target.member
-        runs = member and (is_up(window, member) or fails_handshake(window, member))
+        runs = member and (responds(window, member) or fails_handshake(window, member))
         if not runs or target.at < window.now - 30.0:
             continue
         since = responding_since(window, member)

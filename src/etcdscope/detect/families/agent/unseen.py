@@ -13,7 +13,7 @@ from etcdscope.detect.facts.nodes import uses_kine
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.detect.facts.unknown import describe_unknown, why_unknown
 from etcdscope.detect.facts.unreadable import why_unreadable
-from etcdscope.detect.facts.vitals import vital_signs
+from etcdscope.detect.status.vitals import vital_signs
 from etcdscope.model.finding import CLUSTER, SELF, BlindSpot, Evidence, Finding, Limits, Severity
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.rbac import missing_rule

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from etcdscope.detect.causality import on_same_subject
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.nodes import bindings, kubernetes_evidence, nodes
 from etcdscope.detect.observed import observed
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
@@ -73,7 +74,7 @@ def _slower_disk_finding(window: Window, leader_id: str, limits: Limits) -> Find
             fsync
             and fsync.count >= MIN_FSYNC_COUNT
             and fsync.span >= MIN_FSYNC_HISTORY_SECONDS
-            and window.reachable(voter.id)
+            and responds(window, voter.id)
         ):
             p90s[voter.id] = fsync
     leader_p90 = p90s.pop(leader_id, None)

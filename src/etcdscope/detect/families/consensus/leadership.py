@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from etcdscope.detect.causality import SLOW_REQUESTS, UNLIMITED_SECONDS, on_any_subject
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.leader import last_leader, leader_changes
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.maintenance_calls import transfer_requested
 from etcdscope.detect.facts.out_of_reach import is_out_of_reach
 from etcdscope.detect.facts.shutdown import (
@@ -13,7 +14,7 @@ from etcdscope.detect.facts.shutdown import (
     graceful_shutdowns,
     max_shutdown_seconds,
 )
-from etcdscope.detect.facts.voters import seconds_without_leader
+from etcdscope.detect.status.voters import seconds_without_leader
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity
 from etcdscope.model.incident import Step
@@ -66,7 +67,7 @@ def leader_missing(window: Window, limits: Limits) -> Iterator[Finding]:
     Not:     an ordinary election, which ends within two seconds.
     """
     reachable = [
-        m.id for m in window.voters if m.id in window.evaluable_members and window.reachable(m.id)
+        m.id for m in window.voters if m.id in window.evaluable_members and responds(window, m.id)
     ]
     if not reachable or seconds_without_leader(window) is None:
         return

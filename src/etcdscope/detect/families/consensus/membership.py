@@ -11,6 +11,7 @@ from etcdscope.detect.causality import (
 )
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.member_lists import (
     STABLE_LIST_SECONDS,
     reported_member_lists,
@@ -19,8 +20,8 @@ from etcdscope.detect.facts.member_lists import (
 )
 from etcdscope.detect.facts.place import detect_platform
 from etcdscope.detect.facts.replication import has_applied
-from etcdscope.detect.facts.voters import voters
-from etcdscope.detect.observed import MemberPhase, observed
+from etcdscope.detect.observed import observed
+from etcdscope.detect.status.voters import voters
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
@@ -34,6 +35,7 @@ from etcdscope.model.signal import (
     PROGRESS_STATE,
     RAFT_COMMIT,
 )
+from etcdscope.model.status import Condition
 from etcdscope.model.timeseries.window import Window
 
 # A member that is added by a tool starts within seconds.
@@ -89,7 +91,7 @@ def member_never_started(window: Window, limits: Limits) -> Iterator[Finding]:
     Not:     a member that is just being added.
     """
     for member in window.voters:
-        if observed(window, member.id).phase is not MemberPhase.NEVER_STARTED:
+        if observed(window, member.id).status.condition is not Condition.NEVER_STARTED:
             continue
         if (listed_seconds := seconds_listed(window, member.id)) < JOIN_GRACE_SECONDS:
             continue
@@ -452,6 +454,6 @@ def _is_disconnected_from_leader(window: Window, leader_id: str, voter: str) -> 
     inactive_seconds = window.held_seconds(leader_id, ACTIVE_PEERS, 0.0, voter)
     return (
         inactive_seconds >= MIN_DISCONNECTED_SECONDS
-        and window.reachable(voter)
-        and window.reachable(leader_id)
+        and responds(window, voter)
+        and responds(window, leader_id)
     )

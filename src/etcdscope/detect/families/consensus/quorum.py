@@ -14,23 +14,25 @@ from etcdscope.detect.causality import (
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.apiservers import any_apiserver_ready
 from etcdscope.detect.facts.flags import election_timeout
-from etcdscope.detect.facts.liveness import PortState, is_up, port_state
+from etcdscope.detect.facts.liveness import PortState, port_state
 from etcdscope.detect.facts.member_lists import is_new
 from etcdscope.detect.facts.nodes import pods
 from etcdscope.detect.facts.out_of_reach import is_out_of_reach
 from etcdscope.detect.facts.place import detect_platform
 from etcdscope.detect.facts.shutdown import may_be_draining
-from etcdscope.detect.facts.voters import (
-    VOTER_TIMEOUT_SECONDS,
+from etcdscope.detect.observed import observed
+from etcdscope.detect.status.members import status
+from etcdscope.detect.status.voters import (
     closed_since,
     may_be_paused,
     quorum_loss_summary,
     read_proves_quorum,
     seconds_without_leader,
     served_read_since,
+    unpolled_voters,
     voters,
 )
-from etcdscope.detect.observed import MemberPhase, observed
+from etcdscope.detect.status.wording import describe
 from etcdscope.detect.traits import Trait
 from etcdscope.model.cluster import tolerance
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity
@@ -47,6 +49,7 @@ from etcdscope.model.signal import (
     STATUS_SECONDS,
 )
 from etcdscope.model.source import SourceName
+from etcdscope.model.status import Condition
 from etcdscope.model.text.formatting import host, join_with_and
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.kubernetes import ETCD
@@ -107,7 +110,7 @@ def quorum_lost(window: Window, limits: Limits) -> Iterator[Finding]:
     if len(up) + len(voter_states.unsure) >= window.quorum:
         yield from _detect_failed_election(window, up, voter_states.unavailable)
         return
-    if not up and may_be_paused(window):
+    if unpolled_voters(window) or (not up and may_be_paused(window)):
         return
     # If a remaining member still serves requests, the quorum exists, and the missing members are
     # unreachable only for etcdscope.
@@ -115,11 +118,7 @@ def quorum_lost(window: Window, limits: Limits) -> Iterator[Finding]:
     lost_at = max((closed_since(window, m) for m in missing), default=0.0)
     if read_proves_quorum(window) or any(served_read_since(window, m, lost_at) for m in up):
         return
-    leaderless = [
-        m
-        for m in voter_states.unavailable
-        if is_up(window, m) and observed(window, m).silent_for <= VOTER_TIMEOUT_SECONDS
-    ]
+    leaderless = [m for m in missing if status(window, m).responds]
     # If all missing voters respond, an election is in progress or the leader hangs.
     if len(leaderless) < len(missing):
         yield _quorum_lost_finding(
@@ -135,18 +134,24 @@ def _detect_failed_election(
     This indicates a second fault: some voter responds to polls but does not take part in the
     election.
     """
-    unresponsive = [m for m in gone if not is_up(window, m)]
-    responsive = [m.id for m in window.voters if is_up(window, m.id)]
-    if not unresponsive or not up or (leaderless_seconds := seconds_without_leader(window)) is None:
+    responsive = [m.id for m in window.voters if status(window, m.id).responds]
+    unresponsive = [m for m in gone if m not in responsive]
+    if (
+        not unresponsive
+        or not responsive
+        or not up
+        or (leaderless_seconds := seconds_without_leader(window)) is None
+    ):
         return
     threshold = MAX_ELECTION_TIMEOUTS * election_timeout(window, up[0])[0]
     if min(leaderless_seconds, *(observed(window, m).silent_for for m in unresponsive)) < threshold:
         return
+    silent = [m.id for m in window.voters if m.id not in responsive]
     yield Finding(
         CLUSTER,
         Severity.CRITICAL,
-        f"{quorum_loss_summary(window, unresponsive)}, and"
-        f" {window.labels(responsive)} elect no leader",
+        f"{quorum_loss_summary(window, silent)}, and {window.labels(responsive)}"
+        f" {'elects' if len(responsive) == 1 else 'elect'} no leader",
         (window.evidence("", RAFT_LEAD, "none", says=f"for {leaderless_seconds:.0f} s"),),
         confidence=0.9,
         next_test=f"Test the peer ports between {window.labels(responsive)}, and their disks.",
@@ -158,7 +163,11 @@ def _quorum_lost_finding(
 ) -> Finding:
     """Build the finding. The ``leaderless`` voters respond to polls but have lost the leader."""
     count, needed = float(len(up)), float(window.quorum)
-    leaderless_note = f", and {window.labels(leaderless)} lost the leader" if leaderless else ""
+    cut_off = [m for m in leaderless if status(window, m).condition is Condition.ISOLATED]
+    notes = describe(window, cut_off)
+    if others := [m for m in leaderless if m not in cut_off]:
+        notes.append(f"{window.labels(others)} lost the leader")
+    leaderless_note = "".join(f", and {note}" for note in notes)
     # If no member responds, the fault may be in etcdscope's own network. If connections to a quorum
     # of hosts time out, etcdscope may be on the minority side of a partition.
     timed_out = [
@@ -399,7 +408,9 @@ def quorum_margin_zero(window: Window, limits: Limits) -> Iterator[Finding]:
     if margin == 0 and tolerance(total) == 0:
         return  # two voters never tolerate a failure: voters-even reports that
     missing = voter_states.unavailable + voter_states.lagging
-    if missing and all(observed(window, m).phase is MemberPhase.NEVER_STARTED for m in missing):
+    if missing and all(
+        observed(window, m).status.condition is Condition.NEVER_STARTED for m in missing
+    ):
         # The voter was added but has not started yet, which member-never-started reports.
         return
     if any(may_be_draining(window, member) for member in missing):

@@ -13,6 +13,7 @@ from etcdscope.detect.causality import (
 )
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.refusals import REFUSAL_GAP_ENTRIES
 from etcdscope.detect.facts.replication import THROUGHPUT_SETTLE_SECONDS, replication_lag
 from etcdscope.detect.facts.round_trips import exceeds_cpu_delay, quorum_wait_seconds
@@ -321,11 +322,7 @@ def _misleading_metric_evidence(window: Window, member: str) -> Iterator[Evidenc
 def _slow_read_wait_seconds(window: Window, member: str, threshold: float) -> float | None:
     """Return how long linearizable reads wait if that exceeds the threshold, or inf on timeout."""
     serializable = window.numbers(member, SERIALIZABLE_SECONDS, over=4.0)
-    if (
-        not serializable
-        or min(serializable) > threshold / 2
-        or not window.reachable(member, within=1.5)
-    ):
+    if not serializable or min(serializable) > threshold / 2 or not responds(window, member):
         return None
     if window.held_seconds(member, LINEARIZABLE_OK, 0.0) >= MIN_BACKLOG_SECONDS - 0.5:
         return float("inf") if window.number(member, LINEARIZABLE_OK) == 0 else None

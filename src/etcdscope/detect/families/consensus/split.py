@@ -18,6 +18,7 @@ from etcdscope.detect.causality import (
 )
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.leader import READ_IN_FLIGHT_SECONDS, has_quorum, leader
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.traits import Trait
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
@@ -96,7 +97,7 @@ def _has_dropped(window: Window, member: str, other: str) -> bool:
 
 
 def _claims_leadership(window: Window, member: str) -> bool:
-    return window.reachable(member) and window.string(member, RAFT_STATE) == "leader"
+    return responds(window, member) and window.string(member, RAFT_STATE) == "leader"
 
 
 def _served_as_leader(window: Window, member: str, since: float) -> bool:

@@ -14,6 +14,7 @@ from etcdscope.detect.facts.hashes import (
     latest_hash_comparison,
 )
 from etcdscope.detect.facts.leader import READ_IN_FLIGHT_SECONDS, dual_leader_seconds
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.replication import has_applied
 from etcdscope.detect.facts.sources import (
     DENIED,
@@ -199,7 +200,7 @@ def _blind_spots(window: Window, comparison: Comparison | None) -> Iterator[Blin
             target.failures >= MIN_CONSECUTIVE_FAILURES or target.failure is Failure.TOO_LARGE
         )
         failing = target.source is SourceName.HASHES and persistent and target.failure not in DENIED
-        should_respond = window.reachable(target.member) and not refused_as_learner(window, target)
+        should_respond = responds(window, target.member) and not refused_as_learner(window, target)
         if failing and should_respond and target.at > responding_since(window, target.member):
             yield BlindSpot(SourceName.HASHES, Subject.member(target.member), target.detail)
     hashed = [m.id for m in window.members if window.fresh(m.id, HASHED)]

@@ -12,7 +12,7 @@ from etcdscope.detect.causality import (
 )
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts import logs
-from etcdscope.detect.facts.liveness import still_listed
+from etcdscope.detect.facts.member_lists import still_listed
 from etcdscope.detect.facts.starts import failed_starts
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity
 from etcdscope.model.incident import Step

@@ -12,6 +12,7 @@ from etcdscope.detect.causality import (
 )
 from etcdscope.detect.detector import Advice, detector
 from etcdscope.detect.facts import logs
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.restores import emptied, recent_change, wipe
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
@@ -342,7 +343,7 @@ def _check_rejected_members(window: Window) -> Iterator[Finding]:
         lists = [latest for m in window.members if (latest := window.last(m.id, MEMBER_LIST))]
         if (
             starts
-            and not window.reachable(member.id)
+            and not responds(window, member.id)
             and any(point.at > starts[0].at for point in lists)
         ):
             yield Finding(
@@ -361,7 +362,7 @@ def _check_rejected_members(window: Window) -> Iterator[Finding]:
         mismatch = logs.last_event(
             window, writer, CLUSTER_ID_MISMATCH, within=MISMATCH_MAX_AGE_SECONDS
         )
-        if mismatch is None or window.reachable(writer) or _has_served(window, writer, mismatch.at):
+        if mismatch is None or responds(window, writer) or _has_served(window, writer, mismatch.at):
             continue
         if window.points(writer, CLUSTER_ID) and writer not in window.endpoints.values():
             continue  # another member has its URL now

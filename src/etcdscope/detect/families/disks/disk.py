@@ -36,7 +36,7 @@ from etcdscope.detect.facts.host import disk_evidence, throttled_ratio
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.member_lists import is_new
 from etcdscope.detect.facts.raft_loop import RAFT_HANG_SECONDS, blocked_raft_loop
-from etcdscope.detect.observed import MemberPhase, observed
+from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import (
     CLUSTER,
@@ -162,7 +162,7 @@ def wal_fsync_slow(window: Window, limits: Limits) -> Iterator[Finding]:
         if is_fast_again(window, member, WAL_FSYNC, limits["warning"]):
             continue
         view = observed(window, member)
-        if view.phase is MemberPhase.CATCHING_UP and is_new(window, member):
+        if view.is_catching_up and is_new(window, member):
             continue  # it saves the whole log in large batches
         # These checks only prevent a new finding. An existing one must not end just because the
         # machine has become busy as well.

@@ -14,7 +14,7 @@ from etcdscope.detect.causality import (
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.flags import longest_election_timeout
 from etcdscope.detect.facts.leader import leader
-from etcdscope.detect.facts.liveness import is_up
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.raft_loop import RAFT_HANG_SECONDS, BlockedRaftLoop, blocked_raft_loop
 from etcdscope.detect.facts.stalls import Stall, repeated_stalls
 from etcdscope.detect.traits import Trait
@@ -78,7 +78,7 @@ def disk_hung(window: Window, limits: Limits) -> Iterator[Finding]:
         for m in window.evaluable_members
         if (hang := blocked_raft_loop(window, m, limits["warning"]))
     }
-    working = [m.id for m in window.voters if m.id not in hung and is_up(window, m.id)]
+    working = [m.id for m in window.voters if m.id not in hung and responds(window, m.id)]
     for member, hang in hung.items():
         seconds = window.now - hang.since
         blocks_writes = leader(window) == member and seconds > MAX_FAILOVER_SECONDS

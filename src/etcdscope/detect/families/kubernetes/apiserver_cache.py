@@ -10,6 +10,7 @@ from etcdscope.detect.facts.apiservers import (
     is_single_process,
     seconds_since_etcd_failure,
 )
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, pods
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
@@ -197,7 +198,7 @@ def _revisions_if_cache_ahead(window: Window, endpoint: str) -> tuple[float, flo
     later_revisions = [
         _numeric_value(p)
         for m in window.voters
-        if (p := window.last(m.id, REVISION)) and p.at > cached.at and window.reachable(m.id)
+        if (p := window.last(m.id, REVISION)) and p.at > cached.at and responds(window, m.id)
     ]
     if (
         not later_revisions

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from etcdscope.detect.causality import UNLIMITED_SECONDS, on_same_subject
 from etcdscope.detect.detector import detector
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.member_lists import is_new, reported_member_lists, seconds_listed
 from etcdscope.detect.facts.nodes import (
     BY_ADDRESS,
@@ -19,7 +20,7 @@ from etcdscope.detect.facts.nodes import (
     pods,
     pods_visible,
 )
-from etcdscope.detect.facts.voters import voters
+from etcdscope.detect.status.voters import voters
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
@@ -344,7 +345,7 @@ def etcd_pod_missing(window: Window, limits: Limits) -> Iterator[Finding]:
             or _recently_had_pod(window, placement)
         ):
             continue
-        reachable = window.reachable(placement.member.id)
+        reachable = responds(window, placement.member.id)
         nodes_with_pod = join_with_and(sorted(p.node for p in etcd_pods))
         yield Finding(
             Subject.member(placement.member.id),

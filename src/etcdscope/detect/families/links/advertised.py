@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from etcdscope.detect.causality import LINKS, on_member_or_its_links
 from etcdscope.detect.detector import detector
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.place import detect_platform
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
@@ -72,7 +73,7 @@ def advertised_url_unreachable(window: Window, limits: Limits) -> Iterator[Findi
         if not member.started or not member.client_urls:
             continue
         polled = _polled_urls(window, member.id)
-        if polled and not window.reachable(member.id):
+        if polled and not responds(window, member.id):
             continue
         states = {
             url: state

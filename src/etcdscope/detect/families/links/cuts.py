@@ -25,6 +25,7 @@ from etcdscope.detect.facts.links import (
     replies_lost,
     was_disconnected,
 )
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.reachability import (
     LINK_CUT_SECONDS,
     NotFollowing,
@@ -400,7 +401,7 @@ def _partial_recovery_finding(
 
 def _inactive_peer_severity(window: Window, member: str, peer: str) -> Severity | None:
     """Return a severity if ``member`` reports ``peer`` as inactive while both have a leader."""
-    if not (window.reachable(member) and window.reachable(peer)) or window.member(peer) is None:
+    if not (responds(window, member) and responds(window, peer)) or window.member(peer) is None:
         return None
     if any(
         graceful_shutdown_age(window, m, within=LINK_RECONNECT_SECONDS) is not None

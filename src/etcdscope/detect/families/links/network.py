@@ -25,6 +25,7 @@ from etcdscope.detect.facts.links import (
     retransmit_share,
     tcp_is_clean,
 )
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.member_lists import recently_removed
 from etcdscope.detect.facts.reachability import LINK_CUT_SECONDS, not_following
 from etcdscope.detect.facts.recovery import was_unresponsive
@@ -41,7 +42,7 @@ from etcdscope.detect.facts.replication import (
 from etcdscope.detect.facts.round_trips import MIN_READ_SAMPLES, ROUND_TRIP_LOOKBACK_SECONDS
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age
 from etcdscope.detect.facts.traffic import has_steady_low_throughput, receives_less
-from etcdscope.detect.observed import MemberPhase, observed
+from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import (
     Alternative,
@@ -138,7 +139,7 @@ def link_lossy(window: Window, limits: Limits) -> Iterator[Finding]:
     leader_id = leader(window)
     if not leader_id:
         return
-    followers = [m.id for m in window.voters if m.id != leader_id and window.reachable(m.id)]
+    followers = [m.id for m in window.voters if m.id != leader_id and responds(window, m.id)]
     lossy = {
         m: loss_evidence
         for m in followers
@@ -252,7 +253,7 @@ def _packet_loss_evidence(
 def _follower_symptom_evidence(
     window: Window, leader_id: str, member: str, limits: Limits
 ) -> Evidence | None:
-    if observed(window, member).phase is MemberPhase.CATCHING_UP:
+    if observed(window, member).is_catching_up:
         return None
     lag = replication_lag(window, leader_id, member)
     if lag and (

@@ -4,8 +4,6 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from etcdscope.detect.causality import LOSS, SLOW_REQUESTS, on_any_subject, on_same_subject
 from etcdscope.detect.detector import detector, without_none
-from etcdscope.detect.facts.cpu import is_cpu_overloaded
-from etcdscope.detect.facts.flags import election_timeout
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.facts.leader import has_quorum, leader, quorum_excluding
 from etcdscope.detect.facts.links import LINK_RECONNECT_SECONDS, TEST_MTU
@@ -13,35 +11,31 @@ from etcdscope.detect.facts.liveness import (
     SILENCE_THRESHOLD_SECONDS,
     PortState,
     failed_by,
-    others_up,
+    others_responding,
     port_evidence,
     port_state,
 )
 from etcdscope.detect.facts.reachability import (
     IN_FLIGHT_SECONDS,
     NotFollowing,
-    keeps_quorum,
     not_following,
     peer_evidence,
     peer_reachability,
     peer_receives_from,
     seconds_since_reconnect,
 )
-from etcdscope.detect.facts.voters import voters
-from etcdscope.detect.observed import FAILING, observed
+from etcdscope.detect.observed import observed
+from etcdscope.detect.status.direct import is_within_election
+from etcdscope.detect.status.members import status
+from etcdscope.detect.status.voters import voters
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Alternative, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.signal import LEADER, LINEARIZABLE_OK, RAFT_LEAD, RAFT_STATE
+from etcdscope.model.signal import LEADER, RAFT_LEAD, RAFT_STATE
 from etcdscope.model.source import SourceName
+from etcdscope.model.status import Condition, Indication
 from etcdscope.model.timeseries.window import Window
 
-# A member learns of a new leader from its first message. If it reports no leader in two polls while
-# a quorum follows one, it is isolated.
-MIN_LEADERLESS_SECONDS = 0.4
-# Followers time out after one to two election timeouts. The last follower therefore notices an
-# isolated leader up to one timeout after the first, and etcdscope sees that one poll later.
-POLL_DELAY_SECONDS = 0.6
 # An isolated leader steps down within two election timeouts.
 STEP_DOWN_SECONDS = 6.0
 
@@ -91,9 +85,8 @@ def member_isolated(window: Window, limits: Limits) -> Iterator[Finding]:
     for member, peers in isolated.items():
         yield _isolation_finding(window, member, leader_id, peers, tuple(isolated))
     for voter in window.voters:
-        if observed(window, voter.id).silent_for < SILENCE_THRESHOLD_SECONDS and (
-            others := quorum_excluding(window, voter.id)
-        ):
+        is_isolated = status(window, voter.id).is_observed(Condition.ISOLATED)
+        if is_isolated and (others := quorum_excluding(window, voter.id)):
             yield _leaderless_finding(window, voter.id, leader_id, others)
 
 
@@ -126,16 +119,10 @@ def _isolated_members(
 ) -> Iterator[tuple[str, Mapping[str, bool | None]]]:
     """Yield each isolated member, and whether each peer on the leader's side receives from it."""
     for member in window.voters:
-        leader_loss = not_following(window, member.id, leader_id)
-        if leader_loss is None or not _is_confirmed(window, member.id, leader_loss):
+        if not status(window, member.id).is_observed(Condition.ISOLATED):
             continue
-        within_election = (
-            leader_loss.seconds < election_timeout(window, leader_id)[0] + POLL_DELAY_SECONDS
-        )
-        if within_election and not keeps_quorum(window, leader_id, member.id, leader_loss.since):
-            continue  # the leader may be cut off, and the others have not noticed yet
-        if within_election and is_cpu_overloaded(window, member.id):
-            continue  # the new leader's messages may wait in its queue
+        if (leader_loss := not_following(window, member.id, leader_id)) is None:
+            continue  # without its raft status, nothing shows which of its links are cut
         if has_quorum(window, member.id, leader_loss.since):
             continue  # it has a quorum of its own: a split brain
         peers = {
@@ -146,7 +133,7 @@ def _isolated_members(
             window, member.id, leader_id, peers, leader_loss
         ):
             continue  # a peer receives from it: only a link is cut
-        can_wait = within_election or any(
+        can_wait = is_within_election(window, leader_id, leader_loss) or any(
             observed(window, peer).awaits_scrape(leader_loss.first_seen_at + IN_FLIGHT_SECONDS)
             for peer in peers
             if peer != leader_id
@@ -242,14 +229,6 @@ def _awaits_follower_scrapes(peers: Mapping[str, bool | None], leader_id: str) -
     return bool(followers) and all(is_receiving is None for is_receiving in followers)
 
 
-def _is_confirmed(window: Window, member: str, leader_loss: NotFollowing) -> bool:
-    """Return whether the member has been leaderless for long enough, or has also failed a read."""
-    read = window.last(member, LINEARIZABLE_OK)
-    return leader_loss.seconds >= MIN_LEADERLESS_SECONDS or bool(
-        read and read.value == 0 and read.at > leader_loss.since - 0.5
-    )
-
-
 # By then, any peer that can be read has shown whether it still reaches a silent member.
 UNCONFIRMED_SILENCE_SECONDS = 10.0
 
@@ -283,12 +262,12 @@ def member_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
              closed.
     """
     for member in window.members:
-        if observed(window, member.id).phase not in FAILING or not _is_unreachable(
-            window, member.id
-        ):
+        one = status(window, member.id)
+        asked = one.indication in (Indication.HEARD_BY_PEERS, Indication.NO_RESPONSE)
+        if not asked or one.stale or not _is_unreachable(window, member.id):
             continue
         peers = peer_reachability(window, member.id, failed_by(window, member.id))
-        if not (peers.reached or peers.lost) and _peers_cannot_confirm(window, member.id):
+        if one.seen.heard is None and _peers_cannot_confirm(window, member.id):
             yield _unconfirmed_finding(window, member.id)
             return
         if not peers.reached or len(peers.lost) > len(peers.reached):
@@ -323,7 +302,8 @@ def _peers_cannot_confirm(window: Window, member: str) -> bool:
     if not view.host_is_silent or view.silent_for < UNCONFIRMED_SILENCE_SECONDS:
         return False
     scrapes = (
-        window.targets_of(peer).get(SourceName.METRICS) for peer in others_up(window, member)
+        window.targets_of(peer).get(SourceName.METRICS)
+        for peer in others_responding(window, member)
     )
     return any(scrape and scrape.failure for scrape in scrapes) and not missing_evidence(window)
 

@@ -1,11 +1,8 @@
-"""Detects a member that is down or frozen.
-
-Three observations distinguish these faults from similar ones: the result of a TCP probe of the
-client port, whether the member responds to requests, and whether its peers still receive from it.
-"""
+"""Reports a member whose status is down, starting or frozen."""
 
 from collections.abc import Iterator
 from statistics import median_high
+from typing import Final
 
 from etcdscope.detect.causality import (
     ELECTIONS,
@@ -19,34 +16,36 @@ from etcdscope.detect.causality import (
 )
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts import logs
-from etcdscope.detect.facts.apiservers import apiserver_on_node
 from etcdscope.detect.facts.flags import election_timeout
 from etcdscope.detect.facts.host import state_evidence
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import (
     MAX_RESPONSE_GAP_SECONDS,
+    NEXT_POLL_SECONDS,
     SILENCE_THRESHOLD_SECONDS,
     PortState,
-    accepts_connections,
     failed_by,
     loss_severity,
-    others_up,
+    others_responding,
     port_evidence,
     port_state,
-    refused_since,
-    still_listed,
+    responds,
 )
-from etcdscope.detect.facts.nodes import bindings
+from etcdscope.detect.facts.member_lists import still_listed
 from etcdscope.detect.facts.out_of_reach import peer_connections
 from etcdscope.detect.facts.reachability import peer_evidence, peer_reachability
 from etcdscope.detect.facts.recovery import was_unresponsive
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age, shutdown_log_pending
-from etcdscope.detect.facts.voters import voters
-from etcdscope.detect.observed import FAILING, MemberPhase, observed
+from etcdscope.detect.facts.silence import seconds_since_response
+from etcdscope.detect.observed import observed
+from etcdscope.detect.status.direct import refusing_since
+from etcdscope.detect.status.members import status
+from etcdscope.detect.status.pods import local_apiserver_polls
+from etcdscope.detect.status.voters import voters
 from etcdscope.detect.traits import Trait
-from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Subject
+from etcdscope.model.finding import Alternative, Evidence, Finding, Limits, RuledOut, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.reading import CONNECTION_FAILURES, Failure, TargetHealth
+from etcdscope.model.reading import Failure
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
     MEMBER_LIST,
@@ -56,12 +55,12 @@ from etcdscope.model.signal import (
     PROGRESS_MATCH,
     STATUS_SECONDS,
 )
-from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
-from etcdscope.model.timeseries.window import POD_POLL_STALE_SECONDS, Window
+from etcdscope.model.source import SourceName
+from etcdscope.model.status import Condition, Indication
+from etcdscope.model.text.formatting import elapsed
+from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.logs import SELF_REMOVED
 
-# raft.status and both ports are polled twice a second, member lists once a second during a fault.
-NEXT_POLL_SECONDS = 0.8
 # If a majority of hosts is down, the remaining members report that they have no leader within this
 # many election timeouts.
 LEADER_LOSS_ELECTION_TIMEOUTS = 3.0
@@ -129,31 +128,14 @@ def member_down(window: Window, limits: Limits) -> Iterator[Finding]:
     Means:   One more voter is missing. The cluster tolerates one failure less.
     """
     for member in window.members:
-        view = observed(window, member.id)
-        if view.phase is MemberPhase.OUT_OF_REACH:
-            yield from _check_peer_connections(window, member.id)
-        if view.phase not in FAILING:
-            continue
-        state = port_state(window, member.id)
-        if refused_since(window, member.id) is None and any(
-            target.failure is None
-            for source, target in window.targets_of(member.id).items()
-            if source in FAST_POLL_SOURCES and target.at > window.now - 1.0
-        ):
-            continue
-        if state is PortState.REFUSED:
-            yield from _check_refused_port(window, member.id)
-        elif view.host_is_silent:
-            yield from _check_host_down(window, member.id)
-        elif view.phase is MemberPhase.STARTING and view.silent_for > 0:
-            yield _starting_finding(window, member.id)
-        elif window.through_pod(member.id) and view.silent_for > SILENCE_THRESHOLD_SECONDS:
-            yield from _check_node_down(window, member.id)
+        one = status(window, member.id)
+        if one.indication in _WORDINGS and not one.stale:
+            yield from _WORDINGS[one.indication](window, member.id)
 
 
-def _check_peer_connections(window: Window, member: str) -> Iterator[Finding]:
+def _lost_by_peers(window: Window, member: str) -> Iterator[Finding]:
     peers, states = peer_connections(window, member), voters(window)
-    if peers.reached or not peers.lost or still_listed(window, member, window.began) is False:
+    if still_listed(window, member, window.began) is False:
         return
     if len(window.voters) - len(states.unavailable) < window.quorum:
         return  # quorum-lost reports all of them
@@ -171,9 +153,9 @@ def _check_peer_connections(window: Window, member: str) -> Iterator[Finding]:
     )
 
 
-def _starting_finding(window: Window, member: str) -> Finding:
-    silent_seconds = window.seconds_since_response(member)
-    return Finding(
+def _starting(window: Window, member: str) -> Iterator[Finding]:
+    silent_seconds = seconds_since_response(window, member)
+    yield Finding(
         Subject.member(member),
         loss_severity(window),
         f"{window.label(member)} is starting: its port is open, but it has not answered"
@@ -189,25 +171,26 @@ def _starting_finding(window: Window, member: str) -> Finding:
 
 def _lacks_responsive_quorum(window: Window, for_seconds: float = 0.0) -> bool:
     """Return whether fewer than a quorum of voters have responded for all of ``for_seconds``."""
-    up = [m.id for m in window.voters if window.reachable(m.id)]
+    up = [m.id for m in window.voters if responds(window, m.id)]
     return (
         sum(not was_unresponsive(window, member, over=for_seconds) for member in up) < window.quorum
     )
 
 
-def _check_refused_port(window: Window, member: str) -> Iterator[Finding]:
+def _refused(window: Window, member: str) -> Iterator[Finding]:
     peer_port = port_state(window, member, "peer")
     refused = [t for t in window.targets_of(member).values() if t.failure is Failure.REFUSED]
     if peer_port is not PortState.REFUSED and len(refused) < 2:
         return  # a single failure: wait for the next poll
-    since = refused_since(window, member) or window.last_response_at(member) or window.began
+    since = refusing_since(window, member)
     if _peer_port_open(window, member, since) or shutdown_log_pending(window, member, since):
         return
     if window.through_pod(member) and logs.last_event(window, member, SELF_REMOVED, within=15.0):
         return  # through pods, the log shows a removal seconds before the member lists do
-    listed = still_listed(window, member, since)
-    if listed is False or (listed is None and _membership_poll_is_due(window, member, since)):
-        return  # the member was removed, or the next poll may show its removal
+    if still_listed(window, member, since) is None and _membership_poll_is_due(
+        window, member, since
+    ):
+        return  # the next poll may show its removal
     kills = window.last(member, OOM_KILLS, "host")
     if (
         kills
@@ -216,8 +199,6 @@ def _check_refused_port(window: Window, member: str) -> Iterator[Finding]:
     ):
         return  # the next poll of the host may show an out-of-memory kill
     peers = peer_reachability(window, member, since)
-    if peers.reached and not peers.lost:
-        return  # only its client port is closed: it is stopping or starting
     seconds_since_shutdown = graceful_shutdown_age(window, member, within=900.0)
     fatal = logs.last_exit_event(window, member)
     restarting = not fatal and _may_be_restarting(window, member)
@@ -274,17 +255,15 @@ def _membership_poll_is_due(window: Window, member: str, since: float) -> bool:
     """Return whether a poll is due that will show if the other members still list the member."""
     leader_id = leader(window)
     if leader_id in ("", member):
-        others = [m.id for m in window.members if m.id != member and window.reachable(m.id)]
+        others = [m.id for m in window.members if m.id != member and responds(window, m.id)]
         has_source = any(window.last(m, MEMBER_LIST) for m in others)
     else:
         has_source = bool(window.points(leader_id, PROGRESS_MATCH, leader_id, over=5.0))
     return has_source and window.now - since < NEXT_POLL_SECONDS
 
 
-def _check_host_down(window: Window, member: str) -> Iterator[Finding]:
+def _host_down(window: Window, member: str) -> Iterator[Finding]:
     peers = peer_reachability(window, member, failed_by(window, member))
-    if peers.reached or not peers.lost or port_state(window, member, "peer") is PortState.OPEN:
-        return
     leader_loss_seconds = LEADER_LOSS_ELECTION_TIMEOUTS * election_timeout(window, member)[0]
     if _quorum_loss_is_pending(window, observed(window, member).silent_for, leader_loss_seconds):
         return
@@ -306,25 +285,11 @@ def _check_host_down(window: Window, member: str) -> Iterator[Finding]:
     )
 
 
-def _check_node_down(window: Window, member: str) -> Iterator[Finding]:
-    """Report a member that is polled through its pod, if its kubelet is unresponsive too."""
-    kubelet, since = window.targets_of(member).get(SourceName.PORTS), failed_by(window, member)
-    if (
-        not kubelet
-        or kubelet.failure not in CONNECTION_FAILURES
-        or (kubelet.last_ok or 0.0) > since
-    ):
-        return
-    peers = peer_reachability(window, member, since)
-    apiserver_polls = _local_apiserver_polls(window, member)
-    # If the API server on the node responds, the node is up, and the kubelet is only blocked by an
-    # API server that has lost etcd.
-    if (
-        peers.reached
-        or not peers.lost
-        or any((poll.last_ok or 0.0) > since for poll in apiserver_polls)
-    ):
-        return
+def _node_down(window: Window, member: str) -> Iterator[Finding]:
+    """The member is polled through its pod, and its kubelet is unresponsive too."""
+    kubelet = window.targets_of(member)[SourceName.PORTS]
+    peers = peer_reachability(window, member, failed_by(window, member))
+    apiserver_polls = local_apiserver_polls(window, member)
     state = "down" if all(poll.failure for poll in apiserver_polls) else "down or frozen"
     yield Finding(
         Subject.member(member),
@@ -341,14 +306,13 @@ def _check_node_down(window: Window, member: str) -> Iterator[Finding]:
     )
 
 
-def _local_apiserver_polls(window: Window, member: str) -> list[TargetHealth]:
-    """Return the poll results of the API server on the member's node."""
-    nodes = (
-        binding.node.name
-        for binding in bindings(window)
-        if binding.node and binding.member.id == member
-    )
-    return [poll for node in nodes if (poll := apiserver_on_node(window, node))]
+_WORDINGS: Final = {
+    Indication.REFUSES: _refused,
+    Indication.HOST_SILENT: _host_down,
+    Indication.NODE_SILENT: _node_down,
+    Indication.LOST_BY_PEERS: _lost_by_peers,
+    Indication.PORT_REOPENED: _starting,
+}
 
 
 @detector(
@@ -386,28 +350,16 @@ def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
     """
     for member in window.members:
         view = observed(window, member.id)
-        if view.phase is not MemberPhase.UNRESPONSIVE:
+        if view.status.condition is not Condition.FROZEN:
             continue
-        silent_seconds = view.silent_for
-        if silent_seconds < SILENCE_THRESHOLD_SECONDS or not accepts_connections(window, member.id):
-            continue
-        if _just_reconnected(window, member.id):
-            continue
-        others = [
-            m
-            for m in others_up(window, member.id)
-            if observed(window, m).silent_for < SILENCE_THRESHOLD_SECONDS
-        ]
-        confirmed = others or (
-            len(window.members) == 1 and silent_seconds > 2 * SILENCE_THRESHOLD_SECONDS
-        )
-        if (
-            not confirmed
-            or not _timed_out(window, member.id)
-            or _quorum_loss_is_pending(window, silent_seconds)
-        ):
-            continue
-        if _relay_may_hang(window, member.id):
+        silent_seconds, others = view.silent_for, others_responding(window, member.id)
+        alone = len(window.members) == 1 and silent_seconds > 2 * SILENCE_THRESHOLD_SECONDS
+        if not (others or alone) or _quorum_loss_is_pending(window, silent_seconds):
+            continue  # quorum-lost reports all of them
+        if view.status.stale:
+            if view.host_is_silent:
+                says = "it accepted connections after its last answer"
+                yield still_frozen(window, member.id, port_evidence(window, member.id, says))
             continue
         slow = _was_slow(window, member.id)
         state = state_evidence(window, member.id)
@@ -445,14 +397,24 @@ def member_frozen(window: Window, limits: Limits) -> Iterator[Finding]:
         )
 
 
-def _relay_may_hang(window: Window, member: str) -> bool:
-    """Return whether the API server that relays the poll may hang, rather than the member.
+def frozen_summary(window: Window, member: str) -> str:
+    responded_at = window.last_response_at(member)
+    how_long = f" for {elapsed(window.now - responded_at)}" if responded_at else ""
+    return f"{window.label(member)} is frozen: no answer{how_long}"
 
-    The next poll goes through a different API server.
-    """
-    if not observed(window, member).missed_one_pod_poll(NEXT_POLL_SECONDS):
-        return False
-    return not peer_reachability(window, member, failed_by(window, member)).lost
+
+def still_frozen(window: Window, member: str, evidence: Evidence) -> Finding:
+    """Return the finding for a frozen member whose host has since fallen silent."""
+    return Finding(
+        Subject.member(member),
+        loss_severity(window),
+        frozen_summary(window, member),
+        (evidence,),
+        confidence=0.7,
+        alternatives=(Alternative("member-down", 0.25, "its host may have failed since"),),
+        caveat="its port is now silent too: its listen queue is full, or its host is down",
+        aftermath=_lacks_responsive_quorum(window),
+    )
 
 
 def _quorum_loss_is_pending(
@@ -471,47 +433,6 @@ def _quorum_loss_is_pending(
         and undecided
         and silent_seconds < SILENCE_THRESHOLD_SECONDS + within
     )
-
-
-def _timed_out(window: Window, member: str) -> bool:
-    """Return whether a poll timed out, or has been pending for longer than usual."""
-    targets = [t for source, t in window.targets_of(member).items() if source in FAST_POLL_SOURCES]
-    # It has never responded, so both polls must have timed out.
-    if window.last_response_at(member) is None:
-        return len(targets) > 1 and all(t.failure is Failure.TIMEOUT for t in targets)
-    return any(t.failure in CONNECTION_FAILURES for t in targets) or all(
-        t.at < window.now - SILENCE_THRESHOLD_SECONDS for t in targets
-    )
-
-
-def _just_reconnected(window: Window, member: str) -> bool:
-    """Return whether the client port was unreachable, and no poll has failed since it recovered."""
-    last_response_at = window.last_response_at(member) or window.began
-    polls = [t for source, t in window.targets_of(member).items() if source in FAST_POLL_SOURCES]
-    probes = window.changes(member, PORT_STATE, "client", over=window.now - last_response_at)
-    if window.through_pod(member):  # through a pod, a failed probe records no port state
-        failed_at = failed_by(window, member)
-        later_probes = window.points(member, PORT_STATE, "client", over=window.now - failed_at)
-        cut_off = (
-            bool(later_probes)
-            and later_probes[0].at > failed_at + POD_POLL_STALE_SECONDS
-            and last_response_at > window.began
-        )
-        return cut_off and all(
-            poll.at < later_probes[0].at + POD_POLL_STALE_SECONDS for poll in polls
-        )
-    for before, cut, restored in reversed(
-        [*zip((None, *probes), probes, probes[1:], strict=False)]
-    ):
-        if (
-            before
-            and before.value == PortState.OPEN.value
-            and before.at > last_response_at + SILENCE_THRESHOLD_SECONDS
-        ):
-            continue  # the member was already frozen, and the network lost a single probe
-        if (cut.value, restored.value) == (PortState.SILENT.value, PortState.OPEN.value):
-            return all(poll.at < restored.at + SILENCE_THRESHOLD_SECONDS for poll in polls)
-    return False
 
 
 def _was_slow(window: Window, member: str) -> bool:

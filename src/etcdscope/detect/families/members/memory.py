@@ -14,6 +14,7 @@ from etcdscope.detect.causality import (
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.host import host_rate
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.shutdown import graceful_shutdowns, max_shutdown_seconds
 from etcdscope.detect.observed import observed
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
@@ -100,7 +101,7 @@ def _oom_kill_time(window: Window, member: str) -> float | None:
     for begin, end, kills in reversed(steps):
         if kills:
             ran_until = (
-                window.now if window.reachable(member) else window.last_response_at(member) or 0.0
+                window.now if responds(window, member) else window.last_response_at(member) or 0.0
             )
             recent = ran_until - end < REPORT_AFTER_RESTART_SECONDS
             crashed = _crashed_between(
@@ -163,7 +164,7 @@ def _oom_kill_finding(window: Window, member: str, killed_at: float) -> Finding:
         Subject.member(member),
         Severity.WARNING,
         f"{window.label(member)} was killed by the OOM killer"
-        + ("" if window.reachable(member) else " and is still down"),
+        + ("" if responds(window, member) else " and is still down"),
         without_none(
             Evidence(
                 "oom_kills", age_seconds, "s", None, OOM_KILLS.source, member, says=description

@@ -18,7 +18,7 @@ from etcdscope.detect.facts.member_lists import forced_new_cluster, recently_rem
 from etcdscope.detect.facts.recovery import MAX_POLL_GAP_SECONDS, was_unresponsive
 from etcdscope.detect.facts.restart_loops import restart_loop
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age, max_shutdown_seconds
-from etcdscope.detect.observed import MemberPhase, observed
+from etcdscope.detect.observed import observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity, Subject
 from etcdscope.model.knowledge.grace import DEFAULT_GRACE_SECONDS
 from etcdscope.model.signal import DISCONNECT, GRPC_STARTED, LEAD_TRANSFEREE, LEADER, MEMBER_LIST
@@ -84,7 +84,7 @@ def member_stopped(window: Window, limits: Limits) -> Iterator[Finding]:
         seconds_up = (
             _seconds_since_return(window, member.id, stopped_at, exited_at) if has_returned else 0.0
         )
-        caught_up = has_returned and observed(window, member.id).phase is MemberPhase.SERVING
+        caught_up = has_returned and observed(window, member.id).is_settled
         if caught_up or was_unresponsive(window, member.id, over=seconds_up - MAX_POLL_GAP_SECONDS):
             continue
         suffix = "and is back" if has_returned else "probably for a restart"

@@ -36,7 +36,8 @@ from etcdscope.detect.facts.host import cpu_evidence, throttled_ratio
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.liveness import PortState, port_state
 from etcdscope.detect.facts.recovery import was_unresponsive
-from etcdscope.detect.observed import MemberPhase, observed
+from etcdscope.detect.facts.silence import seconds_since_response
+from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import (
     Alternative,
@@ -125,7 +126,10 @@ def cpu_starved(window: Window, limits: Limits) -> Iterator[Finding]:
     for member in window.members:
         if member.id in findings or not (outlier := latency_outlier(window, member.id)):
             continue
-        if outlier.slow_ratio >= limits["late_share"] and not _is_catching_up(window, member.id):
+        if (
+            outlier.slow_ratio >= limits["late_share"]
+            and not observed(window, member.id).is_catching_up
+        ):
             yield _outlier_finding(window, member.id, outlier)
 
 
@@ -135,7 +139,7 @@ def _check_response_times(window: Window, limits: Limits) -> Iterator[Finding]:
         if untimed and (throttled_ratio(window, m.id) or 0.0) > ALWAYS_THROTTLED_RATIO:
             yield _throttled_finding(window, m.id)
     times = {m: timing for m in window.evaluable_members if (timing := response_times(window, m))}
-    settled = {m: timing for m, timing in times.items() if not _is_catching_up(window, m)}
+    settled = {m: timing for m, timing in times.items() if not observed(window, m).is_catching_up}
     slow = {
         m
         for m, timing in settled.items()
@@ -180,7 +184,7 @@ def _is_much_slower(window: Window, member: str, others_seconds: float) -> bool:
 
 def _barely_responds(window: Window, member: str, late_share: float) -> bool:
     """Return whether the member pauses for seconds, and responds slowly or rarely in between."""
-    timing, silent_seconds = response_times(window, member), window.seconds_since_response(member)
+    timing, silent_seconds = response_times(window, member), seconds_since_response(window, member)
     return (
         silent_seconds is not None
         and silent_seconds < MAX_PAUSE_SECONDS
@@ -259,10 +263,6 @@ def _process_is_slow(window: Window, member: str, timing: ResponseTimes, limit: 
     )
     port_closed = port_state(window, member) is PortState.REFUSED
     return timing.slow_ratio >= limit and exact and not port_closed
-
-
-def _is_catching_up(window: Window, member: str) -> bool:
-    return observed(window, member).phase is MemberPhase.CATCHING_UP
 
 
 def _starved_finding(

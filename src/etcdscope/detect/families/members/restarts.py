@@ -14,7 +14,7 @@ from etcdscope.detect.causality import (
     on_same_subject,
 )
 from etcdscope.detect.detector import detector
-from etcdscope.detect.facts.liveness import is_up, loss_severity
+from etcdscope.detect.facts.liveness import loss_severity, responds
 from etcdscope.detect.facts.restart_loops import RestartLoop, crash_times, restart_loop
 from etcdscope.detect.facts.shutdown import disconnects, graceful_shutdowns, process_restarts
 from etcdscope.detect.facts.starts import FailedStarts, failed_starts
@@ -127,7 +127,7 @@ def _loop_finding(window: Window, member: str, loop: RestartLoop) -> Finding:
     verb = (
         "was stopped" if not loop.crashes else "crashed" if loop.crashes == loop.exits else "exited"
     )
-    now = "" if is_up(window, member) else "; it is down now"
+    now = "" if responds(window, member) else "; it is down now"
     return Finding(
         Subject.member(member),
         loss_severity(window),

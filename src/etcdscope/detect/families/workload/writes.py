@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from etcdscope.detect.causality import SLOW_REQUESTS, on_any_subject
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.leader import leader
-from etcdscope.detect.observed import MemberPhase, observed
+from etcdscope.detect.observed import observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, Severity
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import (
@@ -73,8 +73,7 @@ def transaction_huge(window: Window, limits: Limits) -> Iterator[Finding]:
     applied_put_rates = {
         m: rate
         for m in window.evaluable_members
-        if (view := observed(window, m)).phase is MemberPhase.SERVING
-        and (rate := view.mean_rate(PUTS))
+        if (view := observed(window, m)).is_settled and (rate := view.mean_rate(PUTS))
     }
     if not applied_put_rates:
         return

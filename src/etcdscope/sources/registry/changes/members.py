@@ -1,6 +1,7 @@
 """Chooses the member from which the agent reads changes."""
 
 from etcdscope.detect.facts.leader import leader, leader_reported_by
+from etcdscope.detect.facts.liveness import responds
 from etcdscope.model.timeseries.window import Window
 from etcdscope.sources.registry.source import least_busy
 
@@ -11,5 +12,5 @@ def member_to_read(window: Window) -> str:
         window.voters,
         key=lambda voter: (leader_reported_by(window, voter.id) == "", voter.id == leader(window)),
     )
-    others = (window.polled_url(m.id) for m in followers_first if window.reachable(m.id))
+    others = (window.polled_url(m.id) for m in followers_first if responds(window, m.id))
     return least_busy(window) or next(filter(None, others), "")

@@ -3,14 +3,14 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from etcdscope.detect.facts.agent_lag import may_poll_less
 from etcdscope.detect.facts.apiservers import (
     apiserver_never_responded,
     health,
     kubernetes_only_reasons,
     pod_readiness,
 )
-from etcdscope.detect.facts.health import is_overloaded, last_read_succeeded, missing_evidence
-from etcdscope.detect.facts.liveness import is_up
+from etcdscope.detect.facts.health import last_read_succeeded, missing_evidence
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, uses_kine
 from etcdscope.detect.facts.out_of_reach import awaits_keepalives, is_out_of_reach
 from etcdscope.detect.facts.refusals import requests_may_fail
@@ -21,7 +21,9 @@ from etcdscope.detect.facts.storage_writes import (
     last_write,
     writes_since_success,
 )
-from etcdscope.detect.facts.voters import seconds_without_leader, voters
+from etcdscope.detect.status.cluster import failing_voters, no_member_serves
+from etcdscope.detect.status.members import statuses
+from etcdscope.detect.status.voters import seconds_without_leader, voters
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.knowledge.thresholds import QUOTA_NEAR_SHARE
 from etcdscope.model.reading import Value
@@ -66,13 +68,13 @@ def vital_signs(window: Window, full_share: float = QUOTA_NEAR_SHARE) -> tuple[V
 def _recent(window: Window, member: str, signal: Signal, key: str = "") -> Value | None:
     point = window.last(member, signal, key)
     if point is None:
-        max_age = OVERLOADED_MAX_AGE_SECONDS if is_overloaded(window) else MAX_AGE_SECONDS
+        max_age = OVERLOADED_MAX_AGE_SECONDS if may_poll_less(window) else MAX_AGE_SECONDS
         point = window.last(member, signal, key, within=max_age)
     return point.value if point else None
 
 
 def _responding(window: Window) -> list[str]:
-    return [member.id for member in window.members if is_up(window, member.id)]
+    return [member for member, one in statuses(window).items() if one.responds]
 
 
 def _not_scraped(
@@ -95,6 +97,10 @@ def _not_scraped(
 
 def _quorum(window: Window) -> VitalSign:
     states, total = voters(window), len(window.voters)
+    if no_member_serves(window):
+        return VitalSign(
+            "quorum", "bad", missing_evidence(window) or "no member completes requests"
+        )
     if missing := missing_evidence(window):
         too_few = total and total - len(states.unavailable) < window.quorum
         lost = too_few or seconds_without_leader(window) is not None
@@ -111,6 +117,10 @@ def _voters(window: Window) -> VitalSign:
     if absent := states.unavailable + states.lagging:
         reason = f"the cluster lacks the vote of {window.labels(absent)}"
         return VitalSign("voters", "bad", reason)
+    if failing := failing_voters(window):
+        return VitalSign(
+            "voters", "bad", f"requests through {window.labels(failing)} fail or stall"
+        )
     if states.unsure:
         reason = f"nothing shows the state of {window.labels(states.unsure)}"
         needs_peers = _responding(window) and any(is_out_of_reach(window, m) for m in states.unsure)

@@ -1,0 +1,135 @@
+"""Reports what clients get, for as long as no other finding says why."""
+
+from collections.abc import Iterator
+
+from etcdscope.detect.causality import (
+    KUBERNETES,
+    NOT_SERVED,
+    SLOW_REQUESTS,
+    UNLIMITED_SECONDS,
+    on_any_subject,
+    on_contained_subject,
+)
+from etcdscope.detect.detector import Advice, detector
+from etcdscope.detect.facts.flags import election_timeout
+from etcdscope.detect.status.cluster import (
+    failing_voters,
+    no_member_serves_well,
+    outage_since,
+)
+from etcdscope.detect.status.members import PLANNED, status
+from etcdscope.detect.status.service import latest_reads
+from etcdscope.detect.status.wording import (
+    NO_MEMBER_SERVES,
+    NO_MEMBER_SERVES_WELL,
+    describe,
+)
+from etcdscope.detect.traits import Trait
+from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity, Subject
+from etcdscope.model.incident import Step
+from etcdscope.model.signal import LINEARIZABLE_OK, Unit
+from etcdscope.model.timeseries.window import Window
+
+# Followers campaign after one to two election timeouts, and a split vote adds one more.
+ELECTION_TIMEOUTS = 3.0
+# Through a Prometheus, the other detectors need this many further scrapes to name a cause.
+DIAGNOSIS_SCRAPES = 4.0
+_CAUSE_UNKNOWN = "the cause is not known yet"
+_STATUS = Step(
+    "Compare the members: their leaders, their Raft indexes and their errors.",
+    "etcdctl --endpoints {endpoints} endpoint status -w table",
+)
+
+
+@detector(
+    NOT_SERVED,
+    traits=Trait.SYMPTOM | Trait.OUTAGE | Trait.SPREADS,
+    # In this time the other detectors name most causes.
+    limits={
+        "failing": 25.0,  # seconds for which a member has not served well
+        "outage": 4.0,  # seconds without any completed request; at least three election timeouts
+    },
+    closes_after=5.0,
+    explains=(
+        on_contained_subject(*SLOW_REQUESTS, "proposals-failing", before=UNLIMITED_SECONDS),
+        on_any_subject("quorum-margin-zero", before=UNLIMITED_SECONDS),
+        on_any_subject("errors-rising", within=20),
+        on_any_subject(*KUBERNETES, within=60),
+    ),
+    kubernetes="one API server",
+    impact="Requests through this member stall or fail.",
+    runbook=(
+        _STATUS,
+        Step(
+            "On the host of {member}, look for lost packets on the way to the other members.",
+            "ping -c 20 OTHER_MEMBER",
+        ),
+        Step("There, read etcd's log.", "journalctl -u etcd -n 200 | etcdscope explain"),
+    ),
+    advice_by_subject={
+        CLUSTER.kind: Advice(
+            "Writes and linearizable reads stall or fail, whichever member a client uses.",
+            (
+                _STATUS,
+                Step(
+                    "On each member's host, look for lost packets on the way to the others.",
+                    "ping -c 20 OTHER_MEMBER",
+                ),
+                Step("There, read etcd's log.", "journalctl -u etcd -n 200 | etcdscope explain"),
+            ),
+        )
+    },
+)
+def clients_not_served(window: Window, limits: Limits) -> Iterator[Finding]:
+    """A member, or the whole cluster, fails its clients, and no other cause explains that yet.
+
+    Signal:  the members' status. A member does not serve if it is down, frozen, cut off or without
+             a leader, or if its last two linearizable reads have failed. It serves badly if three
+             of its last ten have failed or stalled, and not all in one past event. A read has
+             stalled if it took 0.2 s longer than the fastest one, or half a second.
+    Source:  etcdscope's reads; all sources of the status.
+    Means:   Clients get timeouts. Faults that overlap, and heavy packet loss, can hide their own
+             signs. The incident takes the cause as soon as a detector finds it.
+    Not:     an ordinary election, or a member that is stopped gracefully.
+    """
+    if not (failing := failing_voters(window)):
+        return
+    delay = DIAGNOSIS_SCRAPES * window.interval
+    election = ELECTION_TIMEOUTS * max(election_timeout(window, m)[0] for m in failing)
+    lasting = [
+        member
+        for member in failing
+        if (one := status(window, member)).condition not in PLANNED
+        and window.now - one.impaired_since >= limits["failing"] + delay
+    ]
+    planned = all(status(window, member).condition in PLANNED for member in failing)
+    if window.now - outage_since(window) >= max(limits["outage"], election) + delay and not planned:
+        yield _of_cluster(window, Severity.CRITICAL, NO_MEMBER_SERVES)
+    elif lasting and no_member_serves_well(window):
+        yield _of_cluster(window, Severity.WARNING, NO_MEMBER_SERVES_WELL)
+    else:
+        for member in lasting:
+            summary = "; ".join((*describe(window, [member]), _CAUSE_UNKNOWN))
+            evidence = (_evidence(window, member),)
+            yield Finding(Subject.member(member), Severity.WARNING, summary, evidence)
+
+
+def _of_cluster(window: Window, severity: Severity, effect: str) -> Finding:
+    evidence = tuple(_evidence(window, member) for member in failing_voters(window))
+    return Finding(CLUSTER, severity, f"{effect}; {_CAUSE_UNKNOWN}", evidence)
+
+
+def _evidence(window: Window, member: str) -> Evidence:
+    one, reads = status(window, member), latest_reads(window, member)
+    if bad := sum(read.bad for read in reads):
+        says = f"of the last {len(reads)} reads through {window.label(member)} stalled or failed"
+        return window.evidence(
+            member, LINEARIZABLE_OK, float(bad), name="bad_reads", unit=Unit.COUNT, says=says
+        )
+    return Evidence(
+        "condition",
+        one.condition.value,
+        source="all sources",
+        member=member,
+        says=one.indication.value,
+    )

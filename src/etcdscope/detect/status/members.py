@@ -1,0 +1,109 @@
+"""Advances the status of every member. ``step`` keeps the result in the window."""
+
+from collections.abc import Mapping
+from math import inf
+from typing import Final
+
+from etcdscope.detect.facts.leader import has_quorum
+from etcdscope.detect.facts.liveness import failed_by, has_never_started, responds
+from etcdscope.detect.status import direct, scraped
+from etcdscope.detect.status.machine import INDICATED, next_condition
+from etcdscope.detect.status.service import Served, served_by
+from etcdscope.model.episode import EPISODE_GAP_SECONDS
+from etcdscope.model.records import replace
+from etcdscope.model.status import Condition, Indication, MemberStatus, Service, Sighting
+from etcdscope.model.timeseries.window import Window, cached_per_window
+
+# The time in these conditions is planned work, and does not count as the duration of a fault.
+PLANNED: Final = frozenset(
+    {Condition.NEVER_STARTED, Condition.JOINING, Condition.DRAINING, Condition.STOPPED}
+)
+# If a member in one of these conditions fails its clients, the fault may be another member's.
+FOLLOWING: Final = frozenset({Condition.SERVING, Condition.CATCHING_UP})
+_NO_STATUS: Final = MemberStatus()
+_GONE: Final = frozenset({Condition.DOWN, Condition.FROZEN, Condition.STARTING})
+
+
+def status(window: Window, member: str) -> MemberStatus:
+    """Return a member's status. One that is not listed has the condition "unknown"."""
+    return statuses(window).get(member, _NO_STATUS)
+
+
+@cached_per_window
+def statuses(window: Window) -> Mapping[str, MemberStatus]:
+    """Return the status of each listed member at the window's time, by member id."""
+    earlier = {m.id: window.statuses.get(m.id, _NO_STATUS) for m in window.members}
+    if all(before.at == window.now for before in earlier.values()):
+        return earlier
+    present = {member: _with_condition(window, member, one) for member, one in earlier.items()}
+    lost_at = _quorum_lost_at(window, present)
+    return {
+        member: _with_service(one, earlier[member], _served(window, member, one, lost_at))
+        for member, one in present.items()
+    }
+
+
+def _with_condition(window: Window, member: str, before: MemberStatus) -> MemberStatus:
+    if has_never_started(window, member):
+        seen = Sighting(Indication.NEVER_JOINED)
+    else:
+        seen = (scraped if window.through_prometheus else direct).sighting(window, member)
+    condition = next_condition(before.condition, seen.indication)
+    unchanged = condition is before.condition and before.since > -inf
+    return MemberStatus(
+        at=window.now,
+        condition=condition,
+        since=before.since if unchanged else window.now,
+        seen=seen,
+        stale=condition is not INDICATED[seen.indication],
+        responds=responds(window, member),
+    )
+
+
+def _quorum_lost_at(window: Window, present: Mapping[str, MemberStatus]) -> float:
+    """Return by when so many voters had gone that the rest is no quorum, or infinity."""
+    gone = [
+        voter.id
+        for voter in window.voters
+        if (one := present[voter.id]).is_observed(one.condition)
+        and one.condition in (*_GONE, Condition.STOPPED)
+        and not one.seen.heard
+    ]
+    if window.through_prometheus or len(window.voters) - len(gone) >= window.quorum:
+        return inf
+    return max((failed_by(window, member) for member in gone), default=inf)
+
+
+def _served(window: Window, member: str, one: MemberStatus, quorum_lost_at: float) -> Served:
+    """Without a quorum, a member serves only if a later read says so. Its own take time to fail."""
+    served = served_by(window, member, one)
+    if quorum_lost_at == inf or not one.responds or served.service is Service.NOT_AT_ALL:
+        return served
+    if has_quorum(window, member, quorum_lost_at):
+        return served
+    return Served(Service.NOT_AT_ALL, min(quorum_lost_at, window.now))
+
+
+def _with_service(one: MemberStatus, before: MemberStatus, served: Served) -> MemberStatus:
+    now, since = one.at, served.since
+    if before.condition in PLANNED or one.condition in PLANNED:
+        since, impaired_since = now, inf
+    elif before.fails_clients or now - before.impaired_at <= EPISODE_GAP_SECONDS:
+        impaired_since = before.impaired_since
+    else:
+        impaired_since = inf
+    if served.service in (Service.WELL, Service.UNKNOWN):
+        return replace(
+            one,
+            service=served.service,
+            impaired_since=impaired_since,
+            impaired_at=before.impaired_at,
+        )
+    unserved = served.service is Service.NOT_AT_ALL
+    return replace(
+        one,
+        service=served.service,
+        unserved_since=min(before.unserved_since, served.since) if unserved else inf,
+        impaired_since=since if impaired_since == inf else impaired_since,
+        impaired_at=now,
+    )

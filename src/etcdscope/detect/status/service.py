@@ -1,0 +1,170 @@
+"""What a member's clients get: from its condition, and from the agent's own reads through it.
+
+A linearizable read needs the member, the leader, a quorum and the links between them, as a write
+does. The agent sends one to each member every second.
+"""
+
+from itertools import groupby
+from math import inf
+from typing import Final, NamedTuple
+
+from etcdscope.detect.facts.agent_lag import max_read_age
+from etcdscope.detect.facts.leader import leader, leader_reported_by, leader_signal
+from etcdscope.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS, silence_duration
+from etcdscope.detect.facts.out_of_reach import is_out_of_reach
+from etcdscope.detect.facts.sources import DENIED
+from etcdscope.model.reading import Failure
+from etcdscope.model.signal import (
+    COMMITTED_INDEX,
+    HAS_LEADER,
+    LINEARIZABLE_OK,
+    LINEARIZABLE_SECONDS,
+    RAFT_COMMIT,
+    SERIALIZABLE_SECONDS,
+)
+from etcdscope.model.source import SourceName
+from etcdscope.model.status import Condition, MemberStatus, Service
+from etcdscope.model.timeseries.window import Window, cached_per_window
+
+# An election, or one lost packet, fails a single read.
+FAILED_READS: Final = 2
+# After this time etcd logs that it waits too long for the leader, and asks again
+# (readIndexRetryTime in server/etcdserver/v3_server.go).
+STALLED_READ_SECONDS: Final = 0.5
+# A read has also stalled if it takes this much longer than the member's fastest one. TCP resends a
+# lost packet after this time at the earliest.
+RETRANSMISSION_SECONDS: Final = 0.2
+# A member serves badly if so many of its latest reads have stalled or failed.
+BAD_READS, LATEST_READS = 3, 10
+READ_LOOKBACK_SECONDS: Final = 20.0
+# A cluster that is merely slow commits several times within the time of two failed reads.
+PROGRESS_SECONDS: Final = 3.0
+
+_UNSEEN: Final = frozenset({Condition.UNREACHABLE, Condition.SILENT, Condition.UNKNOWN})
+
+
+class Served(NamedTuple):
+    """``since``: when the problem began, as far as the window shows."""
+
+    service: Service
+    since: float = inf
+
+
+class Read(NamedTuple):
+    """A linearizable read that ended at this time. It is ``bad`` if it failed or stalled."""
+
+    at: float
+    failed: bool
+    bad: bool
+
+
+def served_by(window: Window, member: str, one: MemberStatus) -> Served:
+    """Return how a member in this condition serves its clients."""
+    if one.condition in _UNSEEN:
+        return Served(Service.UNKNOWN)
+    if not one.responds:
+        return Served(Service.NOT_AT_ALL, window.now - silent_seconds(window, member))
+    by_reads = _by_reads(window, member)
+    if by_reads.service is Service.NOT_AT_ALL or one.condition is Condition.STALLED:
+        return Served(Service.NOT_AT_ALL, min(by_reads.since, window.now))
+    if one.condition in (Condition.ISOLATED, Condition.LEADERLESS):
+        return _without_leader(window, member, one) or by_reads
+    return by_reads
+
+
+def _without_leader(window: Window, member: str, one: MemberStatus) -> Served | None:
+    """Return None if its reads decide: during an election, or if it is part of another quorum."""
+    seconds = window.held_seconds(member, leader_signal(window, member), "")
+    if one.condition is Condition.LEADERLESS and seconds <= SILENCE_THRESHOLD_SECONDS:
+        return None
+    reads = latest_reads(window, member)
+    if reads and not reads[-1].failed and leader_reported_by(window, member):
+        return None
+    return Served(Service.NOT_AT_ALL, window.now - seconds)
+
+
+def silent_seconds(window: Window, member: str) -> float:
+    """The member may have worked until just before the first scrape that failed."""
+    if is_out_of_reach(window, member):  # it has always been silent
+        return 0.0
+    return max(silence_duration(window, member) - window.interval, 0.0)
+
+
+@cached_per_window
+def latest_reads(window: Window, member: str) -> tuple[Read, ...]:
+    """Return the latest reads, oldest first, or none if reads have stopped or are not supported."""
+    listed = window.member(member)
+    results = window.samples(member, LINEARIZABLE_OK, over=READ_LOOKBACK_SECONDS)[-LATEST_READS:]
+    if not results or (listed and listed.is_learner):
+        return ()
+    if window.now - results[-1].at > max_read_age(window):
+        return ()
+    stalled = _stalled_at(window, member, over=window.now - results[0].at)
+    return tuple(Read(at, not ok, not ok or at in stalled) for at, ok in results)
+
+
+def _stalled_at(window: Window, member: str, over: float) -> set[float]:
+    """Return the ends of the reads that were slow, apart from the way to the member."""
+    latest = window.numbers(member, LINEARIZABLE_SECONDS, over=over)
+    if max(latest, default=0.0) < RETRANSMISSION_SECONDS:
+        return set()
+    local = window.samples(member, SERIALIZABLE_SECONDS)
+    beside, way = dict(local), min((seconds for _, seconds in local), default=0.0)
+    waits = {
+        at: max(seconds - beside.get(at, way), 0.0)
+        for at, seconds in window.samples(member, LINEARIZABLE_SECONDS)
+    }
+    limit = min(min(waits.values()) + RETRANSMISSION_SECONDS, STALLED_READ_SECONDS)
+    return {at for at, seconds in waits.items() if seconds >= limit}
+
+
+def _by_reads(window: Window, member: str) -> Served:
+    probe = window.targets_of(member).get(SourceName.PROBE)
+    # Not even a serializable read may be answered, as during a defragmentation.
+    if (
+        probe is not None
+        and probe.failure is Failure.TIMEOUT
+        and probe.failures >= FAILED_READS
+        and window.columns(member, LINEARIZABLE_OK).newest.at < probe.at
+    ):
+        return Served(Service.NOT_AT_ALL, probe.since)
+    reads = latest_reads(window, member)
+    if not reads:
+        return Served(Service.WELL if _leader_must_do(window, member) else Service.UNKNOWN)
+    if not any(read.bad for read in reads):
+        return Served(Service.WELL)
+    if len(reads) >= FAILED_READS and all(read.failed for read in reads[-FAILED_READS:]):
+        results = window.samples(member, LINEARIZABLE_OK)
+        since = max((at for at, ok in results if ok), default=results[0].at)
+        return Served(Service.BADLY if _is_only_slow(window, member) else Service.NOT_AT_ALL, since)
+    stretches = [[*run] for bad, run in groupby(reads, key=lambda read: read.bad) if bad]
+    # A single stretch that is over was one event, such as an election.
+    goes_on = len(stretches) > 1 or (reads[-1].bad and not stretches[0][0].failed)
+    if goes_on and sum(map(len, stretches)) >= BAD_READS:
+        return Served(Service.BADLY, stretches[0][0].at)
+    return Served(Service.UNKNOWN if all(read.failed for read in reads) else Service.WELL)
+
+
+def _is_only_slow(window: Window, member: str) -> bool:
+    """Return whether reads time out on the leader too, while the member keeps committing writes.
+
+    The agent gives up on a read after 1.4 s, which is sooner than most clients do.
+    """
+    if window.number(leader(window), LINEARIZABLE_OK) != 0:
+        return False
+    index = RAFT_COMMIT if window.fresh(member, RAFT_COMMIT) else COMMITTED_INDEX
+    return len(set(window.numbers(member, index, over=PROGRESS_SECONDS))) > 2
+
+
+def _leader_must_do(window: Window, member: str) -> bool:
+    """Return whether no read can be sent through the member, and it has a leader."""
+    listed, probe = window.member(member), window.targets_of(member).get(SourceName.PROBE)
+    unreadable = (
+        window.through_prometheus
+        or window.through_pod(member)
+        or (listed is not None and listed.is_learner)
+        or (probe is not None and probe.failure in DENIED)
+    )
+    return unreadable and bool(
+        leader_reported_by(window, member) or window.number(member, HAS_LEADER)
+    )

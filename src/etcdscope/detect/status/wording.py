@@ -1,0 +1,48 @@
+"""Says in a clause what the members' statuses mean for their clients."""
+
+from collections.abc import Iterable
+from typing import Final
+
+from etcdscope.detect.status.members import status
+from etcdscope.model.status import Condition, Indication, MemberStatus, Service
+from etcdscope.model.timeseries.window import Window
+
+NO_MEMBER_SERVES: Final = "No member completes requests"
+MOST_REQUESTS_FAIL: Final = "Most requests fail"
+NO_MEMBER_SERVES_WELL: Final = "Requests through every member stall or fail"
+
+# For one member, and for several.
+_PREDICATES: Final = {
+    Condition.LEADERLESS: ("has no leader", "have no leader"),
+    Condition.ISOLATED: ("is cut off from the leader", "are cut off from the leader"),
+    Condition.STALLED: ("writes nothing to its disk", "write nothing to their disks"),
+    Condition.NEVER_STARTED: ("has never started", "have never started"),
+    Condition.JOINING: ("is joining", "are joining"),
+    Condition.DRAINING: ("is shutting down", "are shutting down"),
+    Condition.STOPPED: ("was shut down", "were shut down"),
+    Condition.STARTING: ("is starting", "are starting"),
+    Condition.FROZEN: ("is frozen", "are frozen"),
+    Condition.DOWN: ("is down", "are down"),
+}
+
+
+def describe(window: Window, members: Iterable[str]) -> list[str]:
+    """Return clauses such as "m1 and m2 are frozen", for members that fail their clients."""
+    alike: dict[tuple[str, str], list[str]] = {}
+    for member in sorted(members, key=window.label):
+        alike.setdefault(_predicate(status(window, member)), []).append(member)
+    return [f"{window.labels(ids)} {forms[len(ids) > 1]}" for forms, ids in alike.items()]
+
+
+def _predicate(one: MemberStatus) -> tuple[str, str]:
+    if one.indication is Indication.HEARS_NOBODY:
+        return "is cut off from its peers", "are cut off from each other"
+    if one.indication is Indication.LOST_BY_PEERS:
+        return "is down or cut off", "are down or cut off"
+    if one.condition is Condition.ISOLATED and one.stale:
+        return "was cut off, and has no leader", "were cut off, and have no leader"
+    if one.condition in _PREDICATES:
+        return _PREDICATES[one.condition]
+    if one.service is Service.BADLY:
+        return "stalls or fails requests", "stall or fail requests"
+    return "completes no request", "complete no request"

@@ -1,0 +1,66 @@
+"""Keeps `clients-not-served` only where no other incident reports that clients are not served.
+
+The finding is the safety net of the diagnosis. Beside a named cause it would only repeat it.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from etcdscope.detect.causality import NOT_SERVED
+from etcdscope.detect.detector import Detector
+from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.status.members import FOLLOWING, status
+from etcdscope.diagnose.causes import DISTURBING, OUTAGE, STOPS_WRITES, SYMPTOMS, subjects_overlap
+from etcdscope.diagnose.lifecycle.state import Tracking
+from etcdscope.diagnose.tracks import NO_DETECTOR
+from etcdscope.model.finding import CLUSTER, Finding, Severity
+from etcdscope.model.timeseries.window import Window
+
+_HARM_CLIENTS: Final = DISTURBING | OUTAGE | STOPS_WRITES | SYMPTOMS
+
+
+def without_repetition(
+    window: Window,
+    detected: Sequence[Finding],
+    held: Sequence[Finding],
+    tracking: Tracking,
+    catalog: Mapping[str, Detector],
+) -> list[Finding]:
+    """Return the detected findings, less those of `clients-not-served` that another one reports."""
+    if all(finding.detector != NOT_SERVED for finding in detected):
+        return [*detected]
+    others = [finding for finding in (*detected, *held) if finding.detector != NOT_SERVED]
+    reported = [*_reported(others, tracking)]
+    return [
+        finding
+        for finding in detected
+        if finding.detector != NOT_SERVED
+        or not any(_reports(window, other, finding, catalog) for other in reported)
+    ]
+
+
+def _reported(findings: Sequence[Finding], tracking: Tracking) -> Iterator[Finding]:
+    """Yield the findings that are part of an incident.
+
+    A symptom on one member is left out unless it is the incident's cause: a slow disk elsewhere
+    explains it too, and that incident does not name the member.
+    """
+    causes = {entry.cause for entry in tracking.open}
+    effects = {key for entry in tracking.open for key in entry.keys}
+    for finding in findings:
+        counts = finding.detector not in SYMPTOMS or finding.detector in STOPS_WRITES
+        if finding.key in causes or (finding.key in effects and counts):
+            yield finding
+
+
+def _reports(
+    window: Window, other: Finding, unserved: Finding, catalog: Mapping[str, Detector]
+) -> bool:
+    if catalog.get(other.detector, NO_DETECTOR).planned and other.severity is Severity.INFO:
+        return other.subject == unserved.subject != CLUSTER
+    if other.severity < unserved.severity or other.detector not in _HARM_CLIENTS:
+        return False
+    # Every request passes through the leader, so a member that follows it suffers from its faults.
+    follows = status(window, unserved.subject.name).condition in FOLLOWING
+    on_leader = other.subject.kind == "member" and other.subject.name == leader(window)
+    return subjects_overlap(other.subject, unserved.subject) or (follows and on_leader)
