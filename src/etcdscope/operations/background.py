@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from etcdscope.detect.facts.place import detect_platform
-from etcdscope.detect.facts.voters import voters
+from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.cluster_state import cluster_state
 from etcdscope.diagnose.step import State
 from etcdscope.model.cluster import Hashed
