@@ -314,6 +314,11 @@ def link(name, target):
             in_syslog(b"cron", b"x" * 1000 + b"\n") * 900 + in_syslog(b"k3s", SLOW),
             "disk-slow",
         ),
+        (
+            "syslog",
+            in_syslog(b"etcd", b"sync duration of 3s, expected less than 1s\n"),
+            "disk-slow",
+        ),
         ("n2.txz", lzma.compress(tarred({"a": SLOW})), "disk-slow"),
         ("n2.ZIP", zipped({"a": SLOW}), "disk-slow"),
         ("n2.tar (1).gz", gzip.compress(gzip.compress(tarred({"a": SLOW}))), "disk-slow"),

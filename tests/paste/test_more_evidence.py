@@ -152,6 +152,15 @@ def test_the_port_decides_whether_a_failed_connection_concerns_etcd(port, family
     assert page_for("The service uses etcd.", refused).family == family
 
 
+def test_a_request_about_the_pod_of_etcd_still_goes_to_the_api_server():
+    line = (
+        'I1023 21:25:57.148103 761 status_manager.go:667] "Failed to get status for pod"'
+        ' pod="kube-system/etcd-cp-1" err="dial tcp 10.0.0.1:6443: connect: connection refused"'
+    )
+
+    assert page_for(line, line.replace("etcd", "kube-apiserver")).name == "apiserver-refuses"
+
+
 def test_a_lasting_error_outranks_a_brief_one():
     brief = logged(0, "request failed", "error", error="dial tcp 10.0.0.1:2379: no route to host")
     lasting = ["Error: etcdserver: request timed out"] * 30

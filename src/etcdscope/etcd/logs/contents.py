@@ -21,6 +21,10 @@ _JSON_LINE: Final = regex(
     rb"|embed/(?:etcd|serve|config\w*+)\.go)"
 )
 _TEXT_LINE: Final = regex(rb"\| (?<= [A-Z] \| )(?:etcdserver|etcdmain|rafthttp|mvcc|embed: |wal: )")
+# These servers run etcd, and report themselves why it cannot start.
+_DISTRIBUTION_START: Final = regex(rb"Starting (?:k3s|rke2) v1\.")
+# In the journal, etcd 3.4 writes neither a level nor a package, and the stack of a crash has none.
+_JOURNAL_LINE: Final = regex(rb"\[(?:(?<= etcd\[)|(?<= k3s\[)|(?<= rke2\[))\d++\]: ")
 # Kubernetes objects can quote a log in the status of a pod, as can any JSON on a single line.
 _OBJECT: Final = regex(rb'(?m)^(?:apiVersion: |kind: |Name: {2}| {0,4}\{?"(?:apiVersion|kind)":)')
 _CLUSTER_DUMP: Final = b'"kind": "NodeList"'  # the logs of the pods follow the objects
@@ -103,6 +107,7 @@ def _log(first: bytes, rest: Iterator[bytes]) -> EtcdContent | None:
 def _first_server_line(text: bytes) -> int | None:
     """Return the offset of a line that an etcd server wrote, the first one of its format."""
     found = _JSON_LINE.search(text) or (b"|" in text and _TEXT_LINE.search(text))
+    found = found or _DISTRIBUTION_START.search(text) or _JOURNAL_LINE.search(text)
     return text.rfind(b"\n", 0, found.start()) + 1 if found else None
 
 

@@ -37,7 +37,7 @@ from etcdscope.paste.ranking.ranks import (
 )
 from etcdscope.paste.ranking.recency import rerank_by_recency
 from etcdscope.paste.ranking.specificity import demote_brief_errors, promote_specific_cause
-from etcdscope.paste.reading.addresses import addresses_apiserver, other_service
+from etcdscope.paste.reading.addresses import addresses_apiserver, addresses_etcd, other_service
 from etcdscope.paste.reading.evidence import PastedText, SeenLine
 from etcdscope.paste.reading.unrelated_lines import OtherProgram, find_other_programs
 from etcdscope.reference import errors, situations
@@ -195,7 +195,10 @@ def _concerns_other_service(problem: RankedProblem) -> bool:
     """
     from_os = isinstance(match := problem.match, EntryMatch) and is_os_error(match)
     texts = [line.full_text for line in problem.lines]
-    return from_os and all(addresses_apiserver(text) or other_service(text) for text in texts)
+    return from_os and all(
+        other_service(text) or (addresses_apiserver(text) and not addresses_etcd(text))
+        for text in texts
+    )
 
 
 def _match_situations(paste: PastedText) -> tuple[list[RankedProblem], list[RankedProblem]]:

@@ -24,7 +24,7 @@ def addresses_etcd(text: str) -> bool:
 
 def addresses_apiserver(text: str) -> bool:
     """Return whether a line is about the API server, which fails whenever etcd does."""
-    return bool(_APISERVER.search(text)) and not addresses_etcd(text)
+    return bool(_APISERVER.search(text))
 
 
 def other_service(text: str) -> str:

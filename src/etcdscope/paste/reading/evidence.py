@@ -7,6 +7,7 @@ parsed, because they show the member's current state.
 """
 
 import re
+from bisect import bisect_left
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -404,7 +405,19 @@ class PastedText:
         # Prefer names to IDs, because a member that rejoins gets a new ID but keeps its name.
         identities = self.names or self._find_all(_LOCAL_MEMBER_ID)
         served = map(self.last_number, self.served)
-        return max(served, default=0) if len(identities) == 1 and len(self._file_ends) == 1 else 0
+        return max(served, default=0) if len(identities) == 1 and self._is_one_file() else 0
+
+    def _is_one_file(self) -> bool:
+        """Return whether all crashes, and all lines about etcd, are in the same file."""
+        if len(ends := sorted(self._file_ends)) <= 1:
+            return bool(ends)
+        relevant = (
+            line
+            for line in self.lines
+            if line.parsed.level in FATAL_LEVELS or _ETCD_TERMS.search(line.raw)
+        )
+        numbers = (number for line in relevant for number in (line.number, self.last_number(line)))
+        return len({bisect_left(ends, number) for number in numbers}) == 1
 
     @cached_property
     def last_start(self) -> Sequence[SeenLine]:
