@@ -8,6 +8,7 @@ from math import inf
 from typing import Final
 
 from etcdscope.detect.facts.apiserver_storage import awaits_members
+from etcdscope.detect.facts.follower_links import link_in_doubt
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.nodes import apiservers
 from etcdscope.detect.facts.replication import count_lag_episodes, replication_lag
@@ -96,7 +97,8 @@ def symptom_timeout(state: State) -> float | None:
     is_slow = any(
         _reads_wait(window, voter) or _applies_nothing(window, voter) for voter in responding
     )
-    return SYMPTOM_TIMEOUT if is_slow or _cache_is_ahead(window, responding) else None
+    is_suspect = is_slow or _cache_is_ahead(window, responding) or link_in_doubt(window)
+    return SYMPTOM_TIMEOUT if is_suspect else None
 
 
 def _unexplained_timeout(state: State) -> float | None:

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from math import isfinite
 
 from etcdscope.detect.facts.follower_links import cut_follower_links
-from etcdscope.detect.facts.hashes import Comparison, confirmed_minority, latest_hash_comparison
+from etcdscope.detect.facts.hashes import confirmed_minority, latest_hash_comparison
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.nodes import bindings
 from etcdscope.detect.facts.peer_certificates import peer_certificate_fault
@@ -13,7 +13,7 @@ from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.member_state import member_state
 from etcdscope.model.cluster import Alarm, Member
 from etcdscope.model.incident import MemberState
-from etcdscope.model.margin import FollowerLinks
+from etcdscope.model.margin import FollowerLinks, Voting
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.signal import (
     ALARMS,
@@ -34,8 +34,7 @@ def cluster_state(window: Window) -> ClusterState:
     """Return the known facts. Prometheus has no member list, and may not scrape every member."""
     nodes = {binding.member.id: binding.node.name for binding in bindings(window) if binding.node}
     members = sorted(window.members, key=lambda member: member.label)
-    hashes = latest_hash_comparison(window)
-    minority = confirmed_minority(window, hashes) if hashes else ()
+    minority = _with_wrong_data(window)
     return ClusterState(
         members=tuple(_member(window, m, nodes.get(m.id, ""), minority) for m in members),
         complete=bool(members) and not window.interval,
@@ -45,8 +44,19 @@ def cluster_state(window: Window) -> ClusterState:
         compacted_revision=_highest(window.number(m.id, COMPACT_REVISION) for m in members),
         old_revision=_old_revision(window),
         links=FollowerLinks(cut_follower_links(window)),
-        data_agrees=_data_agrees(window, hashes),
+        data_agrees=_data_agrees(window),
     )
+
+
+def voting(window: Window) -> Voting:
+    """Return what the margin depends on, without the cost of the whole state."""
+    working, wrong = frozenset(voters(window).available), frozenset(_with_wrong_data(window))
+    return Voting(len(window.voters), working, wrong, cut_follower_links(window))
+
+
+def _with_wrong_data(window: Window) -> tuple[str, ...]:
+    hashes = latest_hash_comparison(window)
+    return confirmed_minority(window, hashes) if hashes else ()
 
 
 def _member(window: Window, member: Member, node: str, minority: tuple[str, ...]) -> MemberFacts:
@@ -94,9 +104,9 @@ def _health(window: Window, observed: MemberState) -> tuple[bool | None, bool | 
     )
 
 
-def _data_agrees(window: Window, hashes: Comparison | None) -> bool | None:
+def _data_agrees(window: Window) -> bool | None:
     """Return None unless all working voters were compared, or two differ."""
-    if hashes is None:
+    if (hashes := latest_hash_comparison(window)) is None:
         return None
     if len(hashes.groups) > 1:
         return False

@@ -30,6 +30,7 @@ from etcdscope.diagnose.causes import (
     UNREACHABLE,
     VITAL_SIGN_OF,
 )
+from etcdscope.diagnose.cluster_state import voting
 from etcdscope.diagnose.member_state import member_state, role
 from etcdscope.diagnose.service_level import service_level
 from etcdscope.model.cluster import Member, Role
@@ -89,7 +90,7 @@ def verdict(
     starting = level is Level.OK and bool(unpolled_members(window))
     margin = _margin(window) if responding and not starting else None
     if _is_outage(window, level):
-        level, margin = Level.CRITICAL, min(len(voters(window).available) - window.quorum, -1)
+        level, margin = Level.CRITICAL, min(voting(window).margin, -1)
         words = sentence.of_outage(window, incidents)
     elif starting or not (responding or of_apiservers or level is Level.CRITICAL):
         level, words = Level.UNKNOWN, of_apiservers or sentence.of_unknown(window, incidents)
@@ -163,7 +164,7 @@ def is_unobserved(window: Window, incidents: Sequence[Incident]) -> bool:
 
 
 def _margin(window: Window) -> int | None:
-    margin = len(voters(window).available) - window.quorum
+    margin = voting(window).margin
     unseen = any(is_out_of_reach(window, member) for member in voters(window).unsure)
     return None if unseen or (margin < 0 and read_proves_quorum(window)) else margin
 

@@ -200,8 +200,8 @@ class MemberState(Struct, frozen=True):
 class Verdict(Struct, frozen=True):
     """The state of the whole cluster.
 
-    ``margin``: how many more voters can fail: voters that are reachable and caught up, minus the
-    quorum. Negative without quorum, None if unknown.
+    ``margin``: how many more voters can fail, whichever they are (``Voting.margin``). Negative
+    without quorum, None if unknown.
     ``data_agreed_at``: when all voters last had the same hash, up to ``data_agreed_revision``.
     """
 

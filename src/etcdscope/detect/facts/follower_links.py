@@ -13,7 +13,7 @@ from etcdscope.detect.facts.streams import (
     follower_links,
     rate_span,
 )
-from etcdscope.model.margin import Link
+from etcdscope.model.margin import Link, links_among
 from etcdscope.model.signal import PEER_RECEIVED_BYTES, PEER_SENT_BYTES, RAFT_LEAD, Signal
 from etcdscope.model.source import FLEET_SCRAPE_SECONDS
 from etcdscope.model.timeseries.measurements import Measurements
@@ -56,13 +56,35 @@ def cut_follower_links(window: Window) -> frozenset[Link]:
     return frozenset(link for link in cut if recovering.isdisjoint(link))
 
 
+def link_in_doubt(window: Window) -> bool:
+    """Return whether two followers seem to miss a peer, but too few scrapes show it so far."""
+    leader_id, span = leader(window), rate_span(window)
+    others = [m.id for m in window.members if m.id != leader_id]
+    scrapes = {m: _scrapes(window, m, leader_id, span) for m in others}
+    short = [
+        member
+        for member in others
+        if len(scrapes[member]) > 1
+        and (heard := _roughly_heard(window, member, others, span)) is not None
+        and heard < len(others) - 0.5
+    ]
+    unseen = follower_links(scrapes, len(window.members)).unseen
+    return not unseen.isdisjoint(links_among(short))
+
+
 def _may_miss_a_peer(window: Window, member: str, followers: Collection[str], span: float) -> bool:
     """A cheap test, which spares a healthy cluster the exact count."""
+    return (_roughly_heard(window, member, followers, span) or 0.0) < len(followers) - 0.1
+
+
+def _roughly_heard(
+    window: Window, member: str, followers: Collection[str], span: float
+) -> float | None:
     counters = Measurements(window, member)
     received = counters.increase(PEER_RECEIVED_BYTES, KEEPALIVE_SENDER_ID, over=span) or 0.0
     sent = (counters.increase(PEER_SENT_BYTES, m, over=span) for m in followers if m != member)
     share = min((octets or 0.0 for octets in sent), default=0.0)
-    return not share or received < (len(followers) - 0.1) * share
+    return received / share if share else None
 
 
 def _follows(window: Window, member: str, leader_id: str, seconds: float) -> bool:

@@ -283,4 +283,9 @@ def quorum_say(verdict: Verdict | None) -> str:
     if verdict.margin < 0:
         return f"Quorum lost: {healthy}, {verdict.quorum} needed."
     more = f"{verdict.margin or 'no'} more failure{'' if verdict.margin <= 1 else 's'}"
+    if verdict.quorum + verdict.margin < sum(
+        m.reachable and not m.is_learner for m in verdict.members
+    ):
+        # A cut link lowers the margin too, so it does not give the number of healthy voters.
+        return f"Quorum: {verdict.quorum} of {verdict.voters} voters. Tolerates {more}."
     return f"Quorum: {healthy}, {verdict.quorum} needed. Tolerates {more}."

@@ -52,6 +52,26 @@ def two_down() -> Window:
     )
 
 
+@pytest.mark.parametrize(
+    ("ports", "away", "starts"), [(CLOSED, refused(9.0), True), (OPEN, timing_out(9.0), False)]
+)
+def test_members_that_are_running_are_not_to_be_started(ports, away, starts) -> None:
+    two = window({"m1": ports, "m2": ports, "m3": LEADERLESS}, away={"m1": away, "m2": away})
+    silent = dict.fromkeys(("m1", "m2", "m3"), timing_out(9.0))
+    three = window(dict.fromkeys(silent, OPEN if ports is OPEN else DARK), away=silent)
+
+    for detector, seen in ((quorum_lost, two), (cluster_unreachable, never_answered(three))):
+        (finding,) = detector(seen)
+        steps = detector.runbook_variants.get(finding.variant, detector.runbook)
+        assert any(step.say.startswith("Start ") for step in steps) is starts
+        assert any("clientAuth" in step.say for step in steps) is not starts
+
+
+def never_answered(seen: Window) -> Window:
+    targets = {key: replace(target, last_ok=None) for key, target in seen.targets.items()}
+    return replace(seen, members=(), targets=targets)
+
+
 def test_voter_that_answers_is_not_called_unreachable() -> None:
     seen = window({"m1": LEADS, "m2": CLOSED, "m3": LEADERLESS}, away={"m2": refused()})
 

@@ -4,8 +4,10 @@ import pytest
 from tests.detect.families.links.test_network import AGES, follows, leads
 from tests.detect.windows import Ago, Signals, ago, counted, found, window
 
+from etcdscope.detect.facts.follower_links import link_in_doubt
 from etcdscope.detect.families.links.cuts import link_one_way
 from etcdscope.detect.families.links.network import link_lossy
+from etcdscope.diagnose.verdict import verdict
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     DISCONNECT,
@@ -263,6 +265,20 @@ def test_followers_that_miss_one_peers_heartbeats_have_lost_each_other(
     seen = window({"m1": leads() | m1, "m2": follows() | m2, "m3": follows() | m3})
 
     assert found(link_one_way, seen) == ([("m2>m3", "warning")] if said else [])
+    assert verdict(seen, ()).margin == (0 if said else 1)
+
+
+@pytest.mark.parametrize(
+    ("seconds", "rate", "doubt"), [(3, 36, True), (3, 72, False), (6, 36, False)]
+)
+def test_a_link_is_in_doubt_until_enough_heartbeats_were_due(seconds, rate, doubt):
+    def counter(per_second):
+        return ago(*((age, per_second * (60.0 - age)) for age in range(seconds, -1, -1)))
+
+    sent = dict.fromkeys(("m1", "m2", "m3"), counter(36))
+    follower = follows() | {PEER_RECEIVED_BYTES: {"0": counter(rate)}, PEER_SENT_BYTES: sent}
+
+    assert link_in_doubt(window({"m1": leads(), "m2": follower, "m3": follower})) is doubt
 
 
 @pytest.mark.parametrize(

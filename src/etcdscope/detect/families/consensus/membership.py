@@ -26,6 +26,7 @@ from etcdscope.model.cluster import Member
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.place import KUBEADM
+from etcdscope.model.margin import Voting
 from etcdscope.model.remedy import Procedure, offer_fix, remedy
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
@@ -119,7 +120,8 @@ def member_never_started(window: Window, limits: Limits) -> Iterator[Finding]:
 def _tolerates_a_failure(window: Window) -> bool:
     """Return whether the cluster still tolerates a failure, with the new voter in the quorum."""
     voter_states = voters(window)
-    return len(voter_states.available) + len(voter_states.unsure) > window.quorum
+    working = frozenset(voter_states.available + voter_states.unsure)
+    return Voting(len(window.voters), working).margin > 0
 
 
 @detector(

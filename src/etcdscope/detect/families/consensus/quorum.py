@@ -39,6 +39,7 @@ from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge import thresholds
 from etcdscope.model.knowledge.place import KUBEADM
+from etcdscope.model.margin import Voting
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import (
@@ -57,6 +58,23 @@ from etcdscope.model.values.kubernetes import ETCD
 # Connected voters elect a leader within this many election timeouts, even after a split vote.
 MAX_ELECTION_TIMEOUTS = 5.0
 _DO_NOT_RESTORE_HINT = "if it has a leader, the cluster still serves there. Do not restore it then."
+_STILL_RUNNING = "still-running"
+# A member that starts without reaching its peers accepts connections but answers no client, just as
+# a frozen one.
+_RECONNECT = (
+    Step(
+        "etcd is running, so look for what keeps the members apart. Their logs name rejected"
+        " certificates and failed connections. If a member logs nothing, it is frozen: restart it.",
+        "journalctl -u etcd -n 200 | etcdscope explain   # on each member's host",
+    ),
+    Step("Test the peer ports between the members.", "nc -vz {peer_host} {peer_port}"),
+    Step(
+        "With TLS, check the peer certificates: each needs its member's address, and the key usages"
+        " serverAuth and clientAuth. etcd reads a new certificate without a restart.",
+        "openssl s_client -connect {peer_host}:{peer_port} </dev/null"
+        " | openssl x509 -noout -dates -issuer -ext subjectAltName,extendedKeyUsage",
+    ),
+)
 
 
 @detector(
@@ -88,6 +106,12 @@ _DO_NOT_RESTORE_HINT = "if it has a leader, the cluster still serves there. Do n
         ),
         remedy(Procedure.RECOVER_QUORUM),
     ),
+    runbook_variants={
+        _STILL_RUNNING: (
+            *_RECONNECT,
+            Step("If a member is down as well, bring it back: it may reach the others."),
+        )
+    },
 )
 def quorum_lost(window: Window, limits: Limits) -> Iterator[Finding]:
     """The cluster has lost its quorum and cannot commit any write.
@@ -155,6 +179,7 @@ def _detect_failed_election(
         (window.evidence("", RAFT_LEAD, "none", says=f"for {leaderless_seconds:.0f} s"),),
         confidence=0.9,
         next_test=f"Test the peer ports between {window.labels(responsive)}, and their disks.",
+        variant=_variant(window),
     )
 
 
@@ -196,7 +221,14 @@ def _quorum_lost_finding(
         next_test=""
         if certain
         else f"Run etcdctl endpoint status on {test_host}: {_DO_NOT_RESTORE_HINT}",
+        variant=_variant(window),
     )
+
+
+def _variant(window: Window) -> str:
+    """Return the runbook's variant: there is nothing to start if a quorum of voters is running."""
+    running = sum(port_state(window, m.id) is PortState.OPEN for m in window.voters)
+    return _STILL_RUNNING if running >= window.quorum else ""
 
 
 def _detect_loss_from_pods(window: Window) -> Iterator[Finding]:
@@ -303,6 +335,12 @@ _NO_RESPONSE_REASONS = {
         Step("Start the members again, with their data directories as they are."),
         Step("If etcd runs, check the endpoints, and the network between them and etcdscope."),
     ),
+    runbook_variants={
+        _STILL_RUNNING: (
+            *_RECONNECT,
+            Step("If the members reach each other, check the endpoints that etcdscope was given."),
+        )
+    },
 )
 def cluster_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
     """No member answers.
@@ -333,6 +371,7 @@ def cluster_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
         f"{join_with_and(sorted(names))} {reason}" for reason, names in reasons.items()
     )
     api_ready = any_apiserver_ready(window)
+    ports = (port_state(window, target.member or target.endpoint) for target in unresponsive)
     yield Finding(
         CLUSTER,
         Severity.WARNING if api_ready else Severity.CRITICAL,
@@ -345,6 +384,7 @@ def cluster_unreachable(window: Window, limits: Limits) -> Iterator[Finding]:
         confidence=0.8,
         next_test="Run etcdctl endpoint status on a member's host: an answer there means that only"
         " etcdscope cannot reach it.",
+        variant=_STILL_RUNNING if all(port is PortState.OPEN for port in ports) else "",
     )
 
 
@@ -402,7 +442,7 @@ def quorum_margin_zero(window: Window, limits: Limits) -> Iterator[Finding]:
     if total < 2:
         return
     voter_states = voters(window)
-    margin = len(voter_states.available) + len(voter_states.unsure) - window.quorum
+    margin = Voting(total, frozenset(voter_states.available + voter_states.unsure)).margin
     if margin > 0 or margin + len(voter_states.lagging) < 0:
         return
     if margin == 0 and tolerance(total) == 0:
