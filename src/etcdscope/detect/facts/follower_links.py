@@ -21,6 +21,8 @@ from etcdscope.model.timeseries.window import Window, cached_per_window
 
 # etcdscope has polled every member within this time after it starts.
 INITIAL_POLL_SECONDS = 2.0
+# If it lacks CPU, that can take this long.
+SLOW_START_SECONDS = 8.0
 # A follower must not have lagged at any of these times in the past, because TCP backs off for that
 # long after heavy packet loss.
 LAG_CHECK_OFFSETS_SECONDS = range(0, 31, 5)
@@ -38,11 +40,15 @@ def cut_follower_links(window: Window) -> frozenset[Link]:
     others = [m.id for m in window.members if m.id != leader_id]
     if not leader_id or sum(_may_miss_a_peer(window, m, others, span) for m in others) < 2:
         return frozenset()
-    stable = min(span + LINK_RECONNECT_SECONDS, window.now - window.began - INITIAL_POLL_SECONDS)
+    known_since = _all_polled_at(window)
+    stable = min(span + LINK_RECONNECT_SECONDS, window.now - known_since - INITIAL_POLL_SECONDS)
     following = {m.id for m in window.members if _follows(window, m.id, leader_id, stable)}
     if leader_id not in following:
         return frozenset()
-    scrapes = {m: _scrapes(window, m, leader_id, span) for m in following - {leader_id}}
+    scrapes = {
+        member: [one for one in _scrapes(window, member, leader_id, span) if one.at >= known_since]
+        for member in following - {leader_id}
+    }
     recovering = {
         member
         for member in scrapes
@@ -54,6 +60,13 @@ def cut_follower_links(window: Window) -> frozenset[Link]:
     # Count only these members' heartbeats as due: another one may have failed within the span.
     cut = follower_links(scrapes, len(following)).cut
     return frozenset(link for link in cut if recovering.isdisjoint(link))
+
+
+def _all_polled_at(window: Window) -> float:
+    """Return etcdscope's start, or a later time if it was slow to find the members."""
+    first_polls = (t for m in window.members for t in window.columns(m.id, RAFT_LEAD).times[:1])
+    last = max((t for t in first_polls if t < window.began + SLOW_START_SECONDS), default=0.0)
+    return last if last > window.began + INITIAL_POLL_SECONDS else window.began
 
 
 def link_in_doubt(window: Window) -> bool:
