@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from itertools import chain
+from sys import maxsize
 from typing import Final, Literal, NamedTuple
 
 from etcdscope.etcd.logs.files import first_timestamp, refuse_binary_journal
@@ -11,7 +12,7 @@ from etcdscope.model.text.regex import regex
 ContentKind = Literal["log", "output", "metrics", "settings"]
 
 # Outputs, metrics and manifests show what they are within this many bytes.
-_HEAD_BYTES: Final = 8192
+_HEAD_BYTES: Final = 2048
 _MAX_SETTINGS_BYTES: Final = 64 * 1024
 # Each pattern begins with a fixed text, which makes the search of gigabytes fast. The quotes may be
 # escaped, as in the JSON of Docker and journald, or doubled, as in CSV.
@@ -29,7 +30,7 @@ _JOURNAL_LINE: Final = regex(rb"\[(?:(?<= etcd\[)|(?<= k3s\[)|(?<= rke2\[))\d++\
 _OBJECT: Final = regex(rb'(?m)^(?:apiVersion: |kind: |Name: {2}| {0,4}\{?"(?:apiVersion|kind)":)')
 _CLUSTER_DUMP: Final = b'"kind": "NodeList"'  # the logs of the pods follow the objects
 _OUTPUT: Final = regex(
-    rb"""(?mx)^(?:
+    rb"""(?x)\n(?:
     \+-[\-+]++\r?\n\|\ ++(?:ENDPOINT|ID\ ++\|\ ++STATUS)\ ++\|      # any table
     |memberID:\d++\ alarm:                                          # alarm list
     |\S++\ is\ (?:healthy:\ successfully|unhealthy:\ failed)        # endpoint health
@@ -43,6 +44,8 @@ _OUTPUT: Final = regex(
     )"""
 )
 _METRIC: Final = regex(rb"\netcd_(?:server|disk|debugging)_\w++(?:\{.*\})? \d")
+# A journal or a syslog, a journal as JSON, `minikube logs`, and `kubectl cluster-info dump`.
+_SIGNS_OF_SEVERAL_PROGRAMS: Final = (b"]: ", b" kernel: ", b'"__CURSOR"', b"==> ", _CLUSTER_DUMP)
 # A line that sets one of etcd's addresses to a fixed value, in variables, flags or YAML.
 _SETTING: Final = regex(
     rb"(?mi)^(?:(?:export |Environment=\"?)?ETCD_|[ \t]*+(?:- )?--)?"
@@ -76,23 +79,30 @@ def etcd_content(chunks: Iterator[bytes], path: str, *, is_log: bool) -> EtcdCon
         return None
     if _OBJECT.search(head[:512]) and _CLUSTER_DUMP not in head:
         return _settings(first)
-    if _first_server_line(first) is None:
-        if b"\netcd_" in head and _METRIC.search(head):
-            return EtcdContent("metrics", chain([first], text))
-        if _OUTPUT.search(head):
-            return EtcdContent("output", chain([first], text))
-    return _log(first, text) or _settings(first)
+    return _text_content(first, text)
 
 
-def _log(first: bytes, rest: Iterator[bytes]) -> EtcdContent | None:
+def _text_content(first: bytes, rest: Iterator[bytes]) -> EtcdContent | None:
+    head, whole = first[:_HEAD_BYTES], chain([first], rest)
+    has_several_programs = any(sign in head for sign in _SIGNS_OF_SEVERAL_PROGRAMS)
+    offset = _first_server_line(first, len(first) if has_several_programs else _HEAD_BYTES)
+    if offset is not None:
+        is_quotation = first.startswith(b"{") and b"\n" not in first[:-1] and b'\\"caller' in first
+        return None if is_quotation else EtcdContent("log", whole, first_timestamp(first[offset:]))
+    if b"\netcd_" in head and _METRIC.search(head):
+        return EtcdContent("metrics", whole)
+    if _OUTPUT.search(b"\n" + head):
+        return EtcdContent("output", whole)
+    return (_later_log(first, rest) if has_several_programs else None) or _settings(first)
+
+
+def _later_log(first: bytes, rest: Iterator[bytes]) -> EtcdContent | None:
     """Search a text to its end: in a host's journal, etcd's first line can come days later.
 
     Of the text before that line, only the beginning and the last chunk are kept.
     """
-    if first.startswith(b"{") and first.count(b"\n", 0, -1) == 0 and b'\\"caller' in first:
-        return None
-    start, previous = b"", b""
-    for chunk in chain([first], rest):
+    start, previous = b"", first
+    for chunk in rest:
         boundary = previous[-64:] + chunk[:64]
         if _first_server_line(chunk) is not None or _first_server_line(boundary) is not None:
             text = previous + chunk
@@ -104,10 +114,14 @@ def _log(first: bytes, rest: Iterator[bytes]) -> EtcdContent | None:
     return None
 
 
-def _first_server_line(text: bytes) -> int | None:
-    """Return the offset of a line that an etcd server wrote, the first one of its format."""
+def _first_server_line(text: bytes, host_bytes: int = maxsize) -> int | None:
+    """Return the offset of a line that an etcd server wrote, the first one of its format.
+
+    Journal tags and the start of k3s are searched for in the first ``host_bytes`` only, for speed.
+    """
     found = _JSON_LINE.search(text) or (b"|" in text and _TEXT_LINE.search(text))
-    found = found or _DISTRIBUTION_START.search(text) or _JOURNAL_LINE.search(text)
+    found = found or _DISTRIBUTION_START.search(text, 0, host_bytes)
+    found = found or _JOURNAL_LINE.search(text, 0, host_bytes)
     return text.rfind(b"\n", 0, found.start()) + 1 if found else None
 
 
