@@ -31,7 +31,16 @@ CHAPTERS = (
     ),
     Chapter(
         "Members",
-        ("member", "isolation", "restarts", "process", "memory", "descriptors", "clock"),
+        (
+            "member",
+            "isolation",
+            "unserved",
+            "restarts",
+            "process",
+            "memory",
+            "descriptors",
+            "clock",
+        ),
         "down, frozen, isolated or restarting members; starved CPU, memory; clocks",
     ),
     Chapter(

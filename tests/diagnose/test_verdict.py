@@ -141,7 +141,7 @@ def test_entries_committed_between_two_polls_are_no_lag():
 
 
 def test_a_member_stops_counting_as_soon_as_it_is_cut_off():
-    serving = {m: LED[m] | {LINEARIZABLE_OK: 1.0} for m in ("m1", "m2")}
+    serving = {m: {RAFT_LEAD: ["m1"] * 8, LINEARIZABLE_OK: 1.0} for m in ("m1", "m2")}
 
     said = verdict(window(serving | {"m3": {RAFT_LEAD: ["m1", "", "", "", "", ""]}}), ())
 

@@ -11,7 +11,7 @@ import pytest
 from tests.simulation.checking import check_at
 from tests.simulation.scenario import SCENARIOS, Scenario, named, read
 
-from etcdscope.app.short_check import KUBERNETES_NEED_SECONDS, NEED_SECONDS
+from etcdscope.app.short_check import KUBERNETES_NEED_SECONDS, LOOK_SECONDS, NEED_SECONDS
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.model.incident import Level, warnings_and_critical
 
@@ -106,11 +106,28 @@ def test_a_check_separates_an_api_server_from_its_kubelet(name, summary, command
     assert incident.runbook[0].run == command
 
 
-def test_a_check_of_a_healthy_cluster_does_not_wait():
+def test_a_check_looks_before_it_says_healthy():
     checked = check_at(named("kubernetes-healthy"), 5.0)
 
     assert checked.verdict.sentence.startswith("Healthy")
-    assert checked.seconds < 1.0  # of the virtual clock
+    assert LOOK_SECONDS <= checked.seconds < 5.5  # of the virtual clock
+
+
+def test_a_single_poll_does_not_wait_and_says_what_it_has_not_examined():
+    checked = check_at(named("kubernetes-healthy"), 5.0, observe=0.0)
+
+    assert checked.verdict.level is Level.OK
+    assert checked.verdict.sentence.startswith("No fault found in a single poll; slow disks,")
+    assert checked.seconds < 1.0
+
+
+def test_a_check_ends_sooner_when_it_is_sure_of_an_outage():
+    at, _ = last_page(scenario := named("quorum-lost-by-kill"))
+
+    checked = check_at(scenario, at + 5.0)
+
+    assert checked.verdict.sentence.startswith("No member completes requests. Quorum lost")
+    assert checked.seconds < 2.0
 
 
 def test_the_causes_that_need_a_history_exist():

@@ -5,6 +5,7 @@ from math import inf
 
 from tests.simulation.machine import virtual_machine
 from tests.simulation.scenario import Scenario
+from tests.simulation.truth import Truth
 from tests.simulation.wiring import connected_to
 from tests.simulation.world import LOOPBACK_URL, World
 from tests.virtual_time import VirtualLoop
@@ -15,15 +16,22 @@ from etcdscope.etcd.settings import Access
 from etcdscope.model.records import replace
 
 
-def check_at(scenario: Scenario, at: float, *, observe: float = 0.0) -> Checked:
+def check_at(scenario: Scenario, at: float, *, observe: float | None = None) -> Checked:
+    return check_with_truth(scenario, at, observe=observe)[0]
+
+
+def check_with_truth(
+    scenario: Scenario, at: float, *, observe: float | None = None
+) -> tuple[Checked, Truth]:
     """Start a check at this second. Later events are left out, so that the faults last."""
     events = tuple(one for one in scenario.events if one.at <= at and one.who != "agent")
     with asyncio.Runner(loop_factory=VirtualLoop) as runner, virtual_machine(runner.get_loop()):
         runner.get_loop().passed = at
-        return runner.run(_check(World(replace(scenario, events=events, end=inf)), observe))
+        world = World(replace(scenario, events=events, end=inf))
+        return runner.run(_check(world, observe)), world.truth
 
 
-async def _check(world: World, observe: float) -> Checked:
+async def _check(world: World, observe: float | None) -> Checked:
     async with asyncio.TaskGroup() as group:
         running = group.create_task(world.run())
         await asyncio.sleep(0)  # the world catches up with the clock

@@ -65,8 +65,10 @@ def understatements(verdict: Verdict, fault: Fault) -> Violations:
     voters = {member.name for member in verdict.members if not member.is_learner}
     if fault.kind not in UNSERVING or not voters.issuperset(fault.member_names):
         return
-    # Without a leader, a member that is cut off may look like all others.
-    is_hidden = fault.kind is Kind.ISOLATED and verdict.sentence.startswith(OUTAGE)
+    # Without a leader, a member that still responds may look like all others.
+    is_hidden = fault.kind in (Kind.ISOLATED, Kind.HUNG_DISK) and verdict.sentence.startswith(
+        OUTAGE
+    )
     if verdict.level not in (Level.WARNING, Level.CRITICAL):
         yield f"level-too-low {fault.kind}", said
     elif not is_hidden and not all(_mentions(verdict, name) for name in fault.member_names):

@@ -20,7 +20,7 @@ from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.causes import DISTURBING, SYMPTOMS
 from etcdscope.diagnose.step import State
 from etcdscope.model.cluster import MemberList
-from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Severity
+from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Severity, Subject
 from etcdscope.model.incident import Level, Verdict, needing_attention
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
@@ -107,7 +107,7 @@ def _unexplained_timeout(state: State) -> float | None:
     if is_sure_of_outage(state):
         return None
     unexplained = [voter.id for voter in window.voters if not _is_explained(state, voter.id)]
-    if any(status(window, member).fails_clients for member in unexplained):
+    if any(status(window, m).fails_clients or _pauses(state, m) for m in unexplained):
         return SYMPTOM_TIMEOUT if no_member_serves(window) else UNSERVED_TIMEOUT
     return SYMPTOM_TIMEOUT if any(_stalls(window, member) for member in unexplained) else None
 
@@ -115,8 +115,8 @@ def _unexplained_timeout(state: State) -> float | None:
 def _is_explained(state: State, member: str) -> bool:
     """Return whether an incident names a fault of the member, or one that slows down all."""
     window, one = state.window, status(state.window, member)
-    if one.condition in PLANNED:
-        return True
+    if one.condition in PLANNED or _pauses(state, member):
+        return one.condition in PLANNED
     suffers = one.condition is Condition.SERVING and not _stalls_alone(window, member)
     concerned = (member, leader(window)) if suffers else (member,)
     return any(
@@ -125,6 +125,12 @@ def _is_explained(state: State, member: str) -> bool:
         and (incident.severity > Severity.INFO or incident.subject.touches(member))
         for incident in state.incidents
     ) or any(member in incident.failed_together for incident in state.incidents)
+
+
+def _pauses(state: State, member: str) -> bool:
+    """A member that seems frozen, but has responded meanwhile, more probably lacks CPU."""
+    seems_frozen = ("member-frozen", Subject.member(member)) in (i.fault for i in state.incidents)
+    return seems_frozen and state.window.last_response_at(member) is not None
 
 
 def _stalls(window: Window, member: str) -> bool:

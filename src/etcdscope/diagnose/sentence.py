@@ -74,7 +74,7 @@ def of_outage(window: Window, incidents: Sequence[Incident]) -> str:
     if cause.startswith(NO_MEMBER_SERVES):
         return f"{cause}.{_others_failing(window, incidents)}"
     if cause:
-        cause = cause.removeprefix(f"{MOST_REQUESTS_FAIL}. ")
+        cause = cause.removeprefix(f"{MOST_REQUESTS_FAIL}. ").replace("Recovering: ", "", 1)
         return f"{NO_MEMBER_SERVES}. {cause}.{_others_failing(window, incidents)}"
     return f"{NO_MEMBER_SERVES}; the cause is not known yet.{_others_failing(window, incidents)}"
 
@@ -89,12 +89,12 @@ def _present_summary(window: Window, incident: Incident) -> str:
     missing = incident.cause in ABSENT and not incident.recovering
     if missing and all(status(window, member).responds for member in members):
         return f"Recovering: {window.label(incident.subject.name)} responds again"
-    if incident.summary.startswith(NO_MEMBER_SERVES) and outage_since(window) == inf:
-        present = (
-            NO_MEMBER_SERVES_WELL if no_member_serves_well(window) else "Requests have just failed"
-        )
-        return present + incident.summary.removeprefix(NO_MEMBER_SERVES)
-    return incident.summary
+    if not incident.summary.startswith(NO_MEMBER_SERVES) or outage_since(window) < inf:
+        return incident.summary
+    rest = incident.summary.removeprefix(NO_MEMBER_SERVES)
+    if no_member_serves_well(window):
+        return NO_MEMBER_SERVES_WELL + rest
+    return rest[2:] if rest.startswith(". ") else "Recovering: requests complete again"
 
 
 def _others_failing(window: Window, incidents: Sequence[Incident]) -> str:

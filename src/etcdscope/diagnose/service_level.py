@@ -2,10 +2,10 @@
 
 from collections.abc import Sequence
 
-from etcdscope.detect.facts.apiservers import any_apiserver_ready
 from etcdscope.detect.facts.health import missing_evidence
 from etcdscope.detect.status.cluster import failing_voters, no_member_serves_well
 from etcdscope.detect.status.members import statuses
+from etcdscope.detect.status.vitals import no_apiserver_serves
 from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.causes import DISTURBING, SYMPTOMS, UNREACHABLE, VITAL_SIGN_OF
 from etcdscope.model.finding import CLUSTER
@@ -28,7 +28,7 @@ def service_level(
     accepted = [incident for incident in incidents if incident.accepted]
     excused = {VITAL_SIGN_OF.get(c) for one in accepted for c in (one.cause, *one.effects)}
     bad = {sign.name for sign in signs if sign.state == "bad"} - excused
-    if "apiservers" in bad and not any_apiserver_ready(window):
+    if "apiservers" in bad and no_apiserver_serves(window):
         return Level.CRITICAL
     states = voters(window)
     faulty = {*failing_voters(window), *states.unavailable, *states.lagging}

@@ -75,7 +75,7 @@ UNKNOWN_GRACE_SECONDS = 6.0
 BLIND_SPOT_DELAY_SECONDS = 2.0
 # A problem without an incident is reported after this time, in which most causes are named. A bad
 # vital sign that fails no member's clients, such as failing requests, needs several scrapes.
-UNSERVED_GRACE_SECONDS, UNEXPLAINED_GRACE_SECONDS = 1.5, 12.0
+UNSERVED_GRACE_SECONDS, UNEXPLAINED_GRACE_SECONDS = 0.7, 12.0
 FULL_SCOPE = EvaluationScope()
 
 # Renders a runbook for the cluster in a window, given the values of its placeholders.

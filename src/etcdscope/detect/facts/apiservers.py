@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, nodes, pods
 from etcdscope.model.finding import Subject
-from etcdscope.model.reading import TargetHealth
+from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.signal import Signal
 from etcdscope.model.signal_kubernetes import (
     APISERVER_ETCD_ERRORS,
@@ -139,8 +139,12 @@ def pod_readiness(window: Window, endpoint: str) -> bool | None:
     """Return what Kubernetes shows of an API server that etcdscope cannot ask.
 
     The status of a pod means nothing while its kubelet is silent. Such an API server is down only
-    if the others do answer at their own addresses.
+    if the others do answer at their own addresses. If the address in the kubeconfig refuses
+    connections too, no API server is left to say anything.
     """
+    polls = (SourceName.KUBERNETES, KUBERNETES), (SourceName.APISERVER, endpoint)
+    if all((poll := window.targets.get(key)) and poll.failure is Failure.REFUSED for key in polls):
+        return False
     name, known = apiserver_name(window, endpoint), nodes(window)
     if known and (node := known.node(name)) and node.ready == "Unknown":
         others_answer = any(

@@ -29,6 +29,8 @@ PROBE_WINDOW_SECONDS = 1.6
 MAX_RESPONSE_GAP_SECONDS = 0.55
 # raft.status and both ports are polled twice a second, member lists once a second during a fault.
 NEXT_POLL_SECONDS = 0.8
+# A response that was sent before a member exited may arrive this long after a refusal.
+RESPONSE_IN_FLIGHT_SECONDS = 0.1
 # The time allowed from a new member's first appearance to its first response.
 JOIN_TIMEOUT_SECONDS = 60.0
 
@@ -85,13 +87,15 @@ def responds(window: Window, member: str) -> bool:
         or _is_silent_despite_lag(window, member)
     ):
         return False
-    return refused_since(window, member) is None or _keeps_old_connections(window, member)
+    probe = window.columns(member, PORT_STATE, "client").newest
+    refuses = probe.value == PortState.REFUSED.value or refused_since(window, member) is not None
+    return not refuses or _responded_despite_refusal(window, member, responded_at)
 
 
-def _keeps_old_connections(window: Window, member: str) -> bool:
-    """Return whether it already refused new connections when it last responded, and polls work."""
+def _responded_despite_refusal(window: Window, member: str, responded_at: float) -> bool:
+    """Return whether polls still work, as after a restart, or on connections from before."""
     probes = window.columns(member, PORT_STATE, "client")
-    before = probes.first_from(window.last_response_at(member) or 0.0) - 1
+    before = probes.first_from(responded_at - RESPONSE_IN_FLIGHT_SECONDS) - 1
     polls = (t for source, t in window.targets_of(member).items() if source in FAST_POLL_SOURCES)
     working = any(poll.failure is None for poll in polls)
     return before >= 0 and probes.values[before] == PortState.REFUSED.value and working

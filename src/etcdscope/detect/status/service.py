@@ -37,8 +37,8 @@ RETRANSMISSION_SECONDS: Final = 0.2
 # A member serves badly if so many of its latest reads have stalled or failed.
 BAD_READS, LATEST_READS = 3, 10
 READ_LOOKBACK_SECONDS: Final = 20.0
-# A cluster that is merely slow commits several times within the time of two failed reads.
-PROGRESS_SECONDS: Final = 3.0
+# A read that has timed out had already been waiting for this long.
+WAITING_SECONDS: Final = 1.0
 
 _UNSEEN: Final = frozenset({Condition.UNREACHABLE, Condition.SILENT, Condition.UNKNOWN})
 
@@ -136,7 +136,8 @@ def _by_reads(window: Window, member: str) -> Served:
     if len(reads) >= FAILED_READS and all(read.failed for read in reads[-FAILED_READS:]):
         results = window.samples(member, LINEARIZABLE_OK)
         since = max((at for at, ok in results if ok), default=results[0].at)
-        return Served(Service.BADLY if _is_only_slow(window, member) else Service.NOT_AT_ALL, since)
+        is_slow = _is_only_slow(window, member, reads[-FAILED_READS].at - WAITING_SECONDS)
+        return Served(Service.BADLY if is_slow else Service.NOT_AT_ALL, since)
     stretches = [[*run] for bad, run in groupby(reads, key=lambda read: read.bad) if bad]
     # A single stretch that is over was one event, such as an election.
     goes_on = len(stretches) > 1 or (reads[-1].bad and not stretches[0][0].failed)
@@ -145,15 +146,17 @@ def _by_reads(window: Window, member: str) -> Served:
     return Served(Service.UNKNOWN if all(read.failed for read in reads) else Service.WELL)
 
 
-def _is_only_slow(window: Window, member: str) -> bool:
+def _is_only_slow(window: Window, member: str, since: float) -> bool:
     """Return whether reads time out on the leader too, while the member keeps committing writes.
 
     The agent gives up on a read after 1.4 s, which is sooner than most clients do.
     """
-    if window.number(leader(window), LINEARIZABLE_OK) != 0:
+    if window.number(leader(window), LINEARIZABLE_OK) == 1:
         return False
     index = RAFT_COMMIT if window.fresh(member, RAFT_COMMIT) else COMMITTED_INDEX
-    return len(set(window.numbers(member, index, over=PROGRESS_SECONDS))) > 2
+    # An agent that lacks CPU may have no two values from that time.
+    commits = window.columns(member, index)
+    return len(set(commits.values[min(commits.first_from(since), len(commits) - 2) :])) > 1
 
 
 def _leader_must_do(window: Window, member: str) -> bool:

@@ -252,6 +252,11 @@ def _apiservers(window: Window) -> VitalSign:
     return VitalSign("apiservers", "good", count)
 
 
+def no_apiserver_serves(window: Window) -> bool:
+    states = [_is_ready(window, endpoint) for endpoint in apiservers(window)]
+    return False in states and True not in states
+
+
 def _is_ready(window: Window, endpoint: str) -> bool | None:
     """Return what /readyz says, which includes a read from etcd, or else what the kubelet says."""
     poll = window.targets[SourceName.APISERVER, endpoint]

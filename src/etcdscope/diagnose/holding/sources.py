@@ -124,4 +124,9 @@ def _is_unavailable(window: Window, source: SourceName, subject: str, *, held: b
 
 
 def _covers(target: TargetHealth, subject: str) -> bool:
-    return target.source in _CLUSTER_WIDE_SOURCES or subject in (target.member, target.endpoint)
+    shows_cluster = target.source is SourceName.RAFTVARS and subject == CLUSTER.name
+    return (
+        shows_cluster
+        or target.source in _CLUSTER_WIDE_SOURCES
+        or subject in (target.member, target.endpoint)
+    )

@@ -101,7 +101,7 @@ def member_still_fails(case: Undetected) -> Held | None:
         if subject.touches(member)
         and one.responds
         and one.impaired_since <= track.observed + EPISODE_GAP_SECONDS * lossy
-        and (one.fails_clients if lossy else one.condition is Condition.ISOLATED)
+        and (one.fails_clients if lossy else one.is_observed(Condition.ISOLATED))
     ]
     return Held(f"requests through {window.labels(failing)} still fail") if failing else None
 

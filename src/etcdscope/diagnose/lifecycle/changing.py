@@ -186,7 +186,8 @@ def _updated_incident(case: Case, severity: Severity) -> Incident:
     tracks = inputs.tracks_of(case.open.keys | case.group.keys)
     incident = with_end_of_downtime(incident, tracks, inputs.now)
     incident = describe_incident(incident, case.group, inputs.catalog, inputs.context)
-    return with_failing_requests(with_extent(incident, cause.last), case.group, inputs.now)
+    incident = with_extent(incident, cause.last)
+    return with_failing_requests(incident, case.group, inputs.now, inputs.catalog)
 
 
 def _episodes(case: Case) -> int:

@@ -107,7 +107,7 @@ def new_incident(group: Group, inputs: RuleInputs) -> OpenIncident:
         failed_together=inputs.failed_with(group.root),
     )
     incident = with_extent(describe_incident(incident, group, inputs.catalog, context), now)
-    incident = with_failing_requests(incident, group, now)
+    incident = with_failing_requests(incident, group, now, inputs.catalog)
     return OpenIncident(
         incident,
         group.keys,

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Final
 
-from etcdscope.detect.causality import LOSS
+from etcdscope.detect.causality import LOSS, NOT_SERVED
 from etcdscope.detect.detector import Detector
 from etcdscope.diagnose.lifecycle.outage import shows_outage
 from etcdscope.diagnose.lifecycle.rules import RECONNECT_SECONDS, Case
@@ -49,4 +49,5 @@ def _may_raise(cause: Track, effect: Track, now: float) -> bool:
     if cause.last == now and not cause.finding.aftermath:
         return True
     is_state = effect.finding.detector in LOSS or shows_outage(effect, now)
-    return is_state and effect.seconds >= RECONNECT_SECONDS
+    has_waited = effect.finding.detector == NOT_SERVED or effect.seconds >= RECONNECT_SECONDS
+    return is_state and has_waited

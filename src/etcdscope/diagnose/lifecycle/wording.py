@@ -1,15 +1,16 @@
 """The sentences that the lifecycle adds to an incident. No logic reads them."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from etcdscope.detect.causality import NOT_SERVED
+from etcdscope.detect.detector import Detector
 from etcdscope.detect.families.members.restarts import member_restarting
 from etcdscope.detect.families.workload.clients import errors_rising
 from etcdscope.detect.status.wording import MOST_REQUESTS_FAIL, NO_MEMBER_SERVES
 from etcdscope.diagnose.causes import STOPS_WRITES
 from etcdscope.diagnose.lifecycle.flapping import FLAP_SECONDS
-from etcdscope.diagnose.tracks import Group, Track
+from etcdscope.diagnose.tracks import Group, Track, is_due
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Incident
 from etcdscope.model.public.retrospect import lasted
@@ -66,20 +67,21 @@ def with_worst_summary(incident: Incident, worst: Incident | None) -> Incident:
     return replace(incident, summary=worst.summary, evidence=worst.evidence)
 
 
-def with_failing_requests(incident: Incident, group: Group, now: float) -> Incident:
+def with_failing_requests(
+    incident: Incident, group: Group, now: float, catalog: Mapping[str, Detector]
+) -> Incident:
     """Start the summary with what clients get, if that makes a lesser cause critical."""
     if incident.cause in STOPS_WRITES:
         return incident
     effects = (t for t in group.tracks.values() if t is not group.root and t.last == now)
     critical = {t.finding.detector: t.finding for t in effects if t.is_critical_symptom}
+    lasting = {cause for cause, one in critical.items() if is_due(group.tracks[one.key], catalog)}
     if NOT_SERVED in critical:
         effect, _, _ = critical[NOT_SERVED].summary.partition(";")
     elif errors_rising.id in critical:
         effect = MOST_REQUESTS_FAIL
-    elif critical and incident.severity > group.root.finding.severity and group.root.last == now:
-        effect = (
-            NO_MEMBER_SERVES if "leader-missing" in critical else critical[min(critical)].summary
-        )
+    elif lasting and incident.severity > group.root.finding.severity and group.root.last == now:
+        effect = NO_MEMBER_SERVES if "leader-missing" in lasting else critical[min(lasting)].summary
     else:
         return incident
     return replace(incident, summary=f"{effect}. {incident.summary}")

@@ -71,6 +71,15 @@ _CHECK_THE_PATH = (
     ),
     Step("There, check the certificate in its --etcd-certfile.", "kubeadm certs check-expiration"),
 )
+_NOT_RUNNING = "it refuses connections"
+_CHECK_THE_PROCESS = (
+    Step("On its node, see whether it runs.", "crictl ps -a --name kube-apiserver"),
+    Step("There, read why it exited.", f"crictl logs --tail 30 {_NEWEST_CONTAINER}"),
+    Step(
+        "If it has no container, read why the kubelet does not start it.",
+        "journalctl -u kubelet -n 50",
+    ),
+)
 
 
 @detector(
@@ -98,14 +107,14 @@ _CHECK_THE_PATH = (
         on_any_subject("node-not-ready", before=RESTART_GRACE_SECONDS, within=60),
         on_contained_subject("apiserver-writes-failing", "watch-cache-lagging", within=60),
     ),
-    impact="Clients move to the other API servers; those that use only this one fail. If none is"
-    " left, nothing can be deployed or rescheduled, but running pods go on.",
+    impact="Requests to this API server fail, unless clients can move to another one. While none is"
+    " ready, nothing can be deployed or rescheduled, but running pods go on.",
     runbook=(
         _ASK_READYZ,
         Step("If it is etcd, look at etcd from a control-plane node.", "sudo etcdscope check"),
         Step("Read its log on that node.", f"crictl logs {_NEWEST_CONTAINER}"),
     ),
-    runbook_variants={_ETCD_IS_HEALTHY: _CHECK_THE_PATH},
+    runbook_variants={_ETCD_IS_HEALTHY: _CHECK_THE_PATH, _NOT_RUNNING: _CHECK_THE_PROCESS},
 )
 def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
     """An API server does not answer, or reports that it is not ready.
@@ -145,6 +154,7 @@ def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
         if elapsed_seconds < threshold:
             continue
         healthy = healthy_members_out_of_use(window, endpoint) if etcd_failed else ()
+        refuses = window.targets[SourceName.APISERVER, endpoint].failure is Failure.REFUSED
         yield Finding(
             apiserver_subject(window, endpoint),
             Severity.CRITICAL if none_ready else Severity.WARNING,
@@ -156,7 +166,7 @@ def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
                 ),
             ),
             confidence=0.95,
-            variant=_ETCD_IS_HEALTHY if healthy else "",
+            variant=_ETCD_IS_HEALTHY if healthy else _NOT_RUNNING if refuses else "",
         )
 
 

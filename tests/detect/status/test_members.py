@@ -1,0 +1,175 @@
+"""What each kind of evidence makes of a member's status, and what the status remembers."""
+
+from math import inf
+
+import pytest
+from tests.detect.windows import NOW, ago, refused, timing_out, window
+
+from etcdscope.detect.status.cluster import no_member_serves
+from etcdscope.detect.status.machine import INDICATED, KEPT_DESPITE, next_condition
+from etcdscope.detect.status.members import status
+from etcdscope.detect.status.voters import voters
+from etcdscope.model.records import replace
+from etcdscope.model.signal import (
+    ACTIVE_PEERS,
+    DISCONNECT,
+    LINEARIZABLE_OK,
+    LINEARIZABLE_SECONDS,
+    PEER_RECEIVED_BYTES,
+    PORT_STATE,
+    RAFT_COMMIT,
+    RAFT_LEAD,
+    SERIALIZABLE_SECONDS,
+)
+from etcdscope.model.status import Condition, Indication, MemberStatus, Service
+
+SERVING = {RAFT_LEAD: ["m1"] * 8, LINEARIZABLE_OK: 1.0}
+LOST_M3 = SERVING | {ACTIVE_PEERS: {"m3": 0.0}}
+HEARS_M3 = SERVING | {PEER_RECEIVED_BYTES: {"m3": ago((2, 100.0), (1, 200.0))}}
+NOTHING_ARRIVES = {PEER_RECEIVED_BYTES: {"0": ago((6, 90.0), (3, 90.0), (0.2, 90.0))}}
+
+
+def port(state):
+    return {PORT_STATE: {"client": state}}
+
+
+def cluster(m3, m1=SERVING, away=None, before=None):
+    seen = window({"m1": m1, "m2": SERVING, "m3": m3}, away={"m3": away} if away else None)
+    return replace(seen, statuses={"m3": before} if before else {})
+
+
+def reads(pattern, usual=0.002):
+    """One read a second: "." is fast, "s" stalls, and "x" fails."""
+    aged = [(len(pattern) - 0.9 - number, read) for number, read in enumerate(pattern)]
+    took = [(age, usual + 0.3 * (read == "s")) for age, read in aged if read != "x"]
+    return {
+        RAFT_LEAD: "m1",
+        LINEARIZABLE_OK: ago(*((age, float(read != "x")) for age, read in aged)),
+        LINEARIZABLE_SECONDS: ago(*took),
+    }
+
+
+@pytest.mark.parametrize(
+    ("seen", "condition", "service", "votes"),
+    [
+        (cluster(SERVING), "serving", "well", True),
+        (cluster({RAFT_LEAD: ["m1", *[""] * 5]}), "isolated", "not at all", False),
+        (cluster(port("refused"), away=refused()), "down", "not at all", False),
+        (cluster(port("open"), away=timing_out()), "frozen", "not at all", False),
+        (cluster(port("silent"), LOST_M3, timing_out(5)), "down", "not at all", False),
+        (cluster(port("silent"), HEARS_M3, timing_out(5)), "unreachable", "unknown", True),
+        (cluster(port("silent"), away=timing_out(5)), "silent", "unknown", False),
+        (
+            cluster(port(["refused", "open"]), away=refused(5)),
+            "starting",
+            "not at all",
+            False,
+        ),
+        (
+            cluster(port("refused") | {DISCONNECT: ago((4, 1.0))}, away=refused(5)),
+            "stopped",
+            "not at all",
+            False,
+        ),
+    ],
+)
+def test_the_evidence_decides_condition_service_and_vote(seen, condition, service, votes):
+    one = status(seen, "m3")
+
+    assert (one.condition, one.service) == (condition, service)
+    assert ("m3" in voters(seen).available) is votes
+
+
+def test_without_a_leader_the_member_that_receives_nothing_is_the_one_that_is_cut_off():
+    leaderless = {RAFT_LEAD: [""] * 8}
+    hearing = leaderless | {PEER_RECEIVED_BYTES: {"0": ago((6, 90.0), (0.2, 210.0))}}
+    seen = window({"m1": hearing, "m2": hearing, "m3": leaderless | NOTHING_ARRIVES})
+
+    assert [status(seen, m).condition for m in ("m1", "m2", "m3")] == [
+        "leaderless",
+        "leaderless",
+        "isolated",
+    ]
+    assert no_member_serves(seen)
+
+
+@pytest.mark.parametrize(
+    ("pattern", "service"),
+    [
+        pytest.param("..........", "well", id="all are fast"),
+        pytest.param(".........x", "well", id="one lost packet"),
+        pytest.param("...xxxx...", "well", id="an outage that is over"),
+        pytest.param("..s....s..", "well", id="two stalls"),
+        pytest.param(".s..x...s.", "badly", id="three in three moments"),
+        pytest.param(".......sss", "badly", id="it has become slow"),
+        pytest.param("........xx", "not at all", id="the last two failed"),
+        pytest.param("x", "unknown", id="the first one failed"),
+    ],
+)
+def test_the_latest_reads_decide_how_a_follower_serves(pattern, service):
+    assert status(cluster(reads(pattern)), "m3").service == service
+
+
+@pytest.mark.parametrize(("usual", "service"), [(0.3, "well"), (0.6, "badly")])
+def test_a_steady_delay_is_bad_service_from_half_a_second(usual, service):
+    slow = reads("..........", usual) | {SERIALIZABLE_SECONDS: 0.001}
+
+    assert status(cluster(slow), "m3").service == service
+
+
+@pytest.mark.parametrize(("commits", "serves"), [([5.0, 6.0, 7.0, 8.0], True), ([5.0] * 4, False)])
+def test_reads_that_time_out_everywhere_are_no_outage_while_writes_are_committed(commits, serves):
+    each = reads("....xxxx") | {RAFT_COMMIT: commits}
+
+    assert no_member_serves(window(dict.fromkeys(("m1", "m2", "m3"), each))) is not serves
+
+
+def test_members_that_cannot_be_seen_may_be_a_quorum():
+    hidden = {"m1": timing_out(5), "m2": timing_out(5)}
+    seen = window({"m3": reads("xxxx")}, away=hidden)
+
+    assert status(seen, "m3").service is Service.NOT_AT_ALL
+    assert not no_member_serves(seen)
+
+
+def test_a_frozen_member_becomes_down_only_on_new_evidence():
+    frozen = MemberStatus(at=NOW - 1, condition=Condition.FROZEN, since=NOW - 60)
+
+    silent = status(cluster(port("silent"), LOST_M3, timing_out(60), frozen), "m3")
+    refusing = status(cluster(port("refused"), LOST_M3, refused(60), frozen), "m3")
+
+    assert (silent.condition, silent.stale, silent.since) == ("frozen", True, NOW - 60)
+    assert (refusing.condition, refusing.stale, refusing.since) == ("down", False, NOW)
+
+
+@pytest.mark.parametrize(
+    ("condition", "service", "impaired_at", "seconds"),
+    [
+        pytest.param("isolated", "not at all", 1, 50, id="another condition"),
+        pytest.param("serving", "well", 4, 50, id="a short pause"),
+        pytest.param("serving", "well", 20, 2, id="a long pause"),
+        pytest.param("stopped", "not at all", 1, 0, id="planned work"),
+    ],
+)
+def test_bad_service_is_timed_across_conditions(condition, service, impaired_at, seconds):
+    before = MemberStatus(
+        at=NOW - 1,
+        condition=Condition(condition),
+        service=Service(service),
+        impaired_since=NOW - 50,
+        impaired_at=NOW - impaired_at,
+    )
+
+    one = status(cluster(port("refused"), away=refused(2), before=before), "m3")
+
+    assert NOW - one.impaired_since == pytest.approx(seconds)
+
+
+def test_a_member_that_serves_well_has_no_start_of_bad_service():
+    assert status(cluster(SERVING), "m3").impaired_since == inf
+
+
+def test_the_table_is_complete_and_a_response_always_ends_an_absence():
+    assert set(INDICATED) == set(Indication)
+    assert set(INDICATED.values()) == set(Condition)
+    assert {next_condition(before, Indication.FOLLOWS) for before in KEPT_DESPITE} == {"serving"}
