@@ -392,7 +392,7 @@ async def test_file_of_a_newer_version_is_not_changed(tmp_path: Path) -> None:
         connection.execute("PRAGMA user_version = 7")
     connection.close()
 
-    with pytest.raises(StoreError, match="has format 7, this version reads up to 5: update"):
+    with pytest.raises(StoreError, match="has format 7, this version reads up to 6: update"):
         async with History.open(tmp_path):
             pass
 

@@ -35,7 +35,9 @@ def _backlogs(window: Window, member: str, over: float) -> Iterator[float]:
     steps = Measurements(window, member).steps(PEER_RECEIVED_BYTES, KEEPALIVE_SENDER_ID, over=over)
     for step in steps:
         # etcd read the counter at some moment of the earlier scrape.
-        doubt = durations.get(step.start, JITTER_SECONDS + total_lag(window, step.start - 1, step.end))
+        doubt = durations.get(
+            step.start, JITTER_SECONDS + total_lag(window, step.start - 1, step.end)
+        )
         beats = ceil((step.end - step.start + doubt + JITTER_SECONDS) / HEARTBEAT_SECONDS)
         senders = sum((window.last_response_at(peer) or 0.0) > step.start - over for peer in peers)
         if step.increase > beats * max(senders, 1) * KEEP_ALIVE_BYTES:

@@ -13,6 +13,7 @@ from etcdscope.detect.causality import LOSS, SLOW_REQUESTS, on_any_subject, on_m
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.cpu import is_cpu_overloaded, is_cpu_starved
 from etcdscope.detect.facts.disk import has_slow_fsyncs
+from etcdscope.detect.facts.late_keepalives import keepalive_bursts
 from etcdscope.detect.facts.leader import followed_for, leader, leader_changes
 from etcdscope.detect.facts.links import (
     LINK_SILENCE_SECONDS,
@@ -43,6 +44,7 @@ from etcdscope.detect.facts.round_trips import MIN_READ_SAMPLES, ROUND_TRIP_LOOK
 from etcdscope.detect.facts.shutdown import graceful_shutdown_age
 from etcdscope.detect.facts.traffic import has_steady_low_throughput, receives_less
 from etcdscope.detect.observed import observed
+from etcdscope.detect.status.members import statuses
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import (
     Alternative,
@@ -64,6 +66,7 @@ from etcdscope.model.signal import (
     WAL_FSYNC,
     Unit,
 )
+from etcdscope.model.status import Condition
 from etcdscope.model.text.formatting import duration
 from etcdscope.model.timeseries.window import Window
 
@@ -90,6 +93,7 @@ MIN_READ_DELAY_SECONDS = 0.1
 MAX_FIRST_ARRIVAL_SECONDS = 3.0
 # A lossy link counts as cut once it has carried no traffic in either direction for this long.
 MAX_STALL_SECONDS = 20.0
+BACKLOG_LOOKBACK_SECONDS = 45.0
 # The removal of an unreachable member can stop replication to the others for this long. Their hosts
 # also retransmit to the removed one, so that the stall looks like packet loss.
 REMOVAL_STALL_SECONDS = 5.0
@@ -101,6 +105,7 @@ REMOVAL_STALL_SECONDS = 5.0
     needs=(RAFT_LEAD,),
     limits={
         "flips": 2,  # how often the follower lost its leader
+        "backlogs": 2,  # how often delayed keepalives reached a member that has no leader
         "falls": 3,  # how often the follower fell behind and caught up
     },
     hysteresis={"falls": 2 / 3},
@@ -124,8 +129,9 @@ def link_lossy(window: Window, limits: Limits) -> Iterator[Finding]:
              own disk and CPU are fine, and it answers etcdscope quickly. Or it lags or has no
              leader, and its host has retransmitted packets for half a minute. Or its reads wait,
              and its host alone retransmits. Or leaders come and go, while its host alone has
-             retransmitted for half a minute. Once found, it lasts while the follower lags or its
-             reads wait, and packets still arrive.
+             retransmitted for half a minute. Or it has no leader, and its peers' keepalives reach
+             it in late bursts. Once found, it lasts while the follower lags or its reads wait, and
+             packets still arrive.
     Source:  progress at /debug/vars of the leader; WAL fsync of the follower; TCP retransmits on
              monitored hosts.
     Means:   A bad cable or port, an overloaded switch, or a wrong MTU. etcd's log may blame "clock
@@ -133,7 +139,7 @@ def link_lossy(window: Window, limits: Limits) -> Iterator[Finding]:
     Not:     a follower that catches up after a restart, whose lag shrinks; or the stall of some
              seconds after an unreachable member was removed.
     """
-    if finding := _check_loss_causing_elections(window):
+    if finding := _check_loss_causing_elections(window) or _check_loss_isolating(window, limits):
         yield finding
         return
     leader_id = leader(window)
@@ -219,6 +225,37 @@ def _check_loss_causing_elections(window: Window) -> Finding | None:
         confidence=0.8,
         alternatives=_SATURATION_ALTERNATIVE,
     )
+
+
+def _check_loss_isolating(window: Window, limits: Limits) -> Finding | None:
+    """Detect loss so heavy that the member follows no leader, which looks like a cut at first."""
+    for member, one in statuses(window).items():
+        if one.condition is not Condition.ISOLATED or not one.responds:
+            continue
+        over = min(BACKLOG_LOOKBACK_SECONDS, window.now - one.impaired_since)
+        bursts = len(keepalive_bursts(window, member, over))
+        if bursts < limits["backlogs"] or was_unresponsive(window, member, over=over):
+            continue
+        note = f"its peers' messages arrived in {bursts} late bursts"
+        evidence = window.evidence(
+            member,
+            PEER_RECEIVED_BYTES,
+            float(bursts),
+            limit=limits["backlogs"],
+            name="late_bursts",
+            unit=Unit.COUNT,
+            says=note,
+        )
+        return Finding(
+            Subject.member(member),
+            Severity.WARNING,
+            f"Network of {window.label(member)} loses packets: it has no leader, and {note}",
+            (evidence,),
+            ruled_out=(RuledOut("member-isolated", "some packets still arrive"),),
+            confidence=0.7,
+            alternatives=_SATURATION_ALTERNATIVE,
+        )
+    return None
 
 
 def _retransmits_continuously(window: Window, member: str) -> bool:
