@@ -50,6 +50,7 @@ PAGES = {
     "learner-starts-late": [],
     "link-is-cut-while-a-disk-fills": ["link-one-way", "disk-full"],
     "lists-end-before-they-page": [],
+    "loss-looks-like-a-cut": ["link-one-way leader-missing member-isolated link-lossy"],
     "loss-forces-elections": ["link-lossy"],
     "loss-looks-one-way": ["link-lossy"],
     "loss-silences-replies": ["link-lossy"],

@@ -85,9 +85,8 @@ def _as_of_now(window: Window, incidents: Sequence[Incident]) -> list[Incident]:
 
 
 def _present_summary(window: Window, incident: Incident) -> str:
-    members = incident.subject.name, *incident.failed_together
     missing = incident.cause in ABSENT and not incident.recovering
-    if missing and all(status(window, member).responds for member in members):
+    if missing and status(window, incident.subject.name).responds:
         return f"Recovering: {window.label(incident.subject.name)} responds again"
     if not incident.summary.startswith(NO_MEMBER_SERVES) or outage_since(window) < inf:
         return incident.summary
