@@ -22,6 +22,7 @@ class Procedure(StrEnum):
     SAVE_SNAPSHOT = "save-snapshot"
     SAVE_MEMBER = "save-member"
     SAVE_ALL_MEMBERS = "save-all-members"
+    SAVE_ENDPOINTS = "save-endpoints"  # of processes that share a member ID
     MOVE_LEADER = "move-leader"
     MOVE_LEADER_AWAY = "move-leader-away"  # only if the member is the leader
     REPLACE_MEMBER = "replace-member"
@@ -53,6 +54,7 @@ class Procedure(StrEnum):
             Procedure.SAVE_SNAPSHOT,
             Procedure.SAVE_MEMBER,
             Procedure.SAVE_ALL_MEMBERS,
+            Procedure.SAVE_ENDPOINTS,
             Procedure.MOVE_LEADER,
             Procedure.MOVE_LEADER_AWAY,
             Procedure.OTHERS_HEALTHY,
@@ -66,7 +68,7 @@ class Remedy(Step, frozen=True, kw_only=True):
 
     ``say``: when or why to run the procedure. If the plan has only one action, this text replaces
         the action's description, unless it is a ``heading``.
-    ``argument``: a member's ID, or the name of a snapshot.
+    ``argument``: a member's ID, the name of a snapshot, or URLs as words of a shell.
     ``platform``: the platform to which the advice applies.
     ``automatic``: offer the etcdscope command that runs the plan.
     """

@@ -26,7 +26,12 @@ from etcdscope.runbooks.replace import (
     plan_replacement,
 )
 from etcdscope.runbooks.restore import plan_file_restore, plan_restore
-from etcdscope.runbooks.snapshot import plan_all_snapshots, plan_member_snapshot, plan_snapshot
+from etcdscope.runbooks.snapshot import (
+    plan_all_snapshots,
+    plan_endpoint_snapshots,
+    plan_member_snapshot,
+    plan_snapshot,
+)
 from etcdscope.runbooks.space import (
     RECENT_REVISIONS,
     plan_defragmentation,
@@ -63,6 +68,7 @@ def plan_of(
         Procedure.SAVE_SNAPSHOT: lambda: plan_snapshot(cluster, platform, argument, besides=member),
         Procedure.SAVE_MEMBER: lambda: plan_member_snapshot(member, argument),
         Procedure.SAVE_ALL_MEMBERS: lambda: plan_all_snapshots(cluster, member),
+        Procedure.SAVE_ENDPOINTS: lambda: plan_endpoint_snapshots(argument),
         Procedure.MOVE_LEADER: lambda: _leader_move(cluster, MemberFacts()),
         Procedure.MOVE_LEADER_AWAY: lambda: _leader_move(cluster, member),
         Procedure.REPLACE_MEMBER: lambda: plan_replacement(*where),

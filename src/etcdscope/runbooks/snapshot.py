@@ -1,6 +1,6 @@
 """Taking snapshots. Every file name has the time in it, so that none overwrites an earlier one."""
 
-from etcdscope.model.plan import ClusterState, MemberFacts, Plan, SaveSnapshot
+from etcdscope.model.plan import ClusterState, Manual, MemberFacts, Plan, SaveSnapshot
 from etcdscope.model.text.printable import shell_word
 from etcdscope.runbooks.platforms import platform_entry
 from etcdscope.runbooks.values import healthy_voter
@@ -27,6 +27,13 @@ def plan_all_snapshots(cluster: ClusterState, suspect: MemberFacts | None = None
     # The first action decides in whose pod etcdctl runs, and the suspect's is about to stop.
     running.sort(key=lambda one: one == suspect)
     return Plan(tuple(SaveSnapshot(one, _path(f"member-{one.id}")) for one in running))
+
+
+def plan_endpoint_snapshots(urls: str) -> Plan:
+    """Save the data behind each URL, for processes that the member list cannot tell apart."""
+    save = 'etcdctl --endpoints "$url" snapshot save "$(basename "$url")-$(date +%Y%m%d-%H%M%S).db"'
+    run = f"for url in {urls or 'URLS'}; do {save}; done"
+    return Plan((Manual("Save a snapshot of each endpoint.", run),))
 
 
 def _path(name: str) -> str:

@@ -8,6 +8,7 @@ from etcdscope.detect.facts.copies import are_separate_clusters, running_copies
 from etcdscope.model.cluster import SAME_ID_AT
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import Procedure, remedy
 from etcdscope.model.signal import PROCESS_AT
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.window import Window
@@ -56,7 +57,7 @@ def member_id_duplicate(window: Window, limits: Limits) -> Iterator[Finding]:
     # The answers of all processes count as those of one member, whose state seems to jump.
     explains=(
         on_any_subject(
-            *("member-restarting", "member-stopped", "leader-changed", "leader-flapping"),
+            *("member-restarting", "leader-changed", "leader-flapping"),
             *("keys-deleted", "quota-forecast", "identity-changed"),
             before=UNLIMITED_SECONDS,
         ),
@@ -67,10 +68,10 @@ def member_id_duplicate(window: Window, limits: Limits) -> Iterator[Finding]:
     runbook=(
         Step("If they are meant to be separate, monitor each with its own --endpoints, and stop."),
         Step("Otherwise stop their clients, so that the data no longer changes."),
-        Step(
+        remedy(
+            Procedure.SAVE_ENDPOINTS,
             "Save a snapshot of each. Erase nothing before that: each may have writes of its own.",
-            'for url in {same_id_urls}; do etcdctl --endpoints "$url" snapshot save'
-            ' "separate-$(basename "$url").db"; done',
+            "{same_id_urls}",
         ),
         Step(
             "Choose the one whose data stays. Compare its keys with those of each other one, and"
