@@ -69,6 +69,7 @@ def member(key: str, number: int, *, leads: bool, trouble: bool, prefix: str = "
         "reachable": not down,
         "endpoint": f"https://10.0.0.{number + 1}:2379",
         "state": "down" if down else "ok",
+        "serves": "not at all" if down else "well",
         "why": "connection refused" if down else None,
         "term": None if down else 14,
         "index": None if down else 88_120 - number,

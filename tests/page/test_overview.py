@@ -50,6 +50,21 @@ async def test_the_first_screen_has_the_vital_signs_and_a_whole_chart(pages):
         assert (await look.text()).lower().count("tolerates") == 1
 
 
+class BadlyServed(fake_data.Cluster):
+    @property
+    def rows(self):
+        first, second, third = super().rows
+        return [first, second | {"serves": "badly"}, third | {"serves": "not at all"}]
+
+
+async def test_a_member_that_responds_but_fails_its_clients_says_so(pages):
+    fake = FakeAgent({"a": BadlyServed("a", time.time())})
+    async with fake.open() as url, pages.at(url, "#/c/a", size=LAPTOP) as look:
+        await look.sees("follower, stalling", "follower, not serving")
+
+        assert await look.page.locator(".pips .is-lost").count() == 1
+
+
 class Compared(fake_data.Cluster):
     def whole(self):
         return super().whole() | {"data_agreed": {"at": "2026-11-22T06:46:40.000Z", "revision": 77}}

@@ -63,7 +63,7 @@ class TrafficObject(Struct, frozen=True, kw_only=True):
     """What clients do, as totals of the members that respond. Rates are of the last 15 s.
 
     ``requests_per_s``: gRPC requests without streams, and without this agent's own.
-    ``serves``: what its clients get. ``writes_per_s``: committed raft entries.
+    ``writes_per_s``: committed raft entries.
     ``read_seconds``: the last linearizable read of the
     slowest member. ``write_p99``: of the slowest of Put, Txn and DeleteRange; etcd measures it only
     with ``--metrics=extensive``. ``members``: how many members' requests are counted.
@@ -138,7 +138,8 @@ class SourceObject(Struct, frozen=True, kw_only=True):
 class MemberView(ChipObject, frozen=True, kw_only=True):
     """One member. ``index``: committed index; ``lag``: entries behind the highest one.
 
-    ``writes_per_s``: committed raft entries. ``sources``: by field name.
+    ``serves``: what its clients get. ``writes_per_s``: committed raft entries.
+    ``sources``: by field name.
     """
 
     endpoint: str | None

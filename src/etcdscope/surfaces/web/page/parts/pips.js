@@ -4,7 +4,7 @@ import { known, plural } from "../lib/format.js";
 import { colour, shape } from "../lib/marks.js";
 
 const LOST = ["down", "frozen", "isolated", "stopped", "never-started"];
-const counts = (member) => (member.reachable || member.seen_by_peers) && !LOST.includes(member.state);
+const counts = (member) => (member.reachable || member.seen_by_peers) && !LOST.includes(member.state) && member.serves !== "not at all";
 
 export function marginText(margin) {
   if (!known(margin)) return "number of healthy voters unknown";

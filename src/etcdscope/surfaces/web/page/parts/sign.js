@@ -66,11 +66,14 @@ export function roleOf(member) {
   return member.role ?? "unknown";
 }
 
+const SERVICE = { badly: "stalling", "not at all": "not serving" };
+
 export function roleText(member) {
   const role = roleOf(member);
   if (role === "gone") return member.state.replace("-", " ");
   if (role === "unreachable") return member.seen_by_peers ? "not reachable from here" : "unreachable";
-  return member.state === "isolated" ? `${role}, isolated` : role;
+  if (member.state === "isolated") return `${role}, isolated`;
+  return role !== "frozen" && SERVICE[member.serves] ? `${role}, ${SERVICE[member.serves]}` : role;
 }
 
 const ROLES = {
