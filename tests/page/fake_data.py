@@ -220,6 +220,7 @@ class Cluster:
             "links": self.links(),
             "traffic": TRAFFIC,
             "vital_signs": self.vital_signs(),
+            "data_agreed": None,
             "counts": self.counts(),
             "incidents": [one for one in self.incidents if "until" not in one],
             "planned": [],

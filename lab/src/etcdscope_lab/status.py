@@ -22,7 +22,7 @@ RECENT_S: Final = 10
 
 
 @dataclass(frozen=True, slots=True)
-class MemberStatus:
+class LabMemberStatus:
     """A member; `role` is what it reports itself.
 
     leader, follower, learner, leaderless, silent (running but not responding), stopped, or
@@ -71,7 +71,7 @@ class LabStatus:
     started: datetime
     directory: Path
     endpoints: tuple[str, ...]
-    members: tuple[MemberStatus, ...]
+    members: tuple[LabMemberStatus, ...]
     faults: tuple[FaultStatus, ...]
     load: LoadStatus | None
     certificates: Certificates | None
@@ -112,8 +112,8 @@ def _failed(task: "asyncio.Task[None]") -> bool:
     return not task.cancelled() and task.exception() is not None
 
 
-def _member(member: LabMember, answer: dict[str, object] | None) -> MemberStatus:
-    return MemberStatus(
+def _member(member: LabMember, answer: dict[str, object] | None) -> LabMemberStatus:
+    return LabMemberStatus(
         name=member.name,
         member_id=member.member_id,
         role=_role(member, answer),

@@ -10,7 +10,7 @@ from etcdscope.model.text.formatting import clock, duration, host
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, line
 from etcdscope.surfaces.symbols import CROWN, DIM, LEVELS, Sign, marks
 from etcdscope_lab.injection import FaultKind
-from etcdscope_lab.status import FaultStatus, LabStatus, LoadStatus, MemberStatus
+from etcdscope_lab.status import FaultStatus, LabMemberStatus, LabStatus, LoadStatus
 
 
 def status_lines(
@@ -37,7 +37,7 @@ def status_lines(
     )
 
 
-def _member(member: MemberStatus, sign: Sign) -> WrappedLine:
+def _member(member: LabMemberStatus, sign: Sign) -> WrappedLine:
     role = f"{CROWN} {member.role}" if member.role == "leader" else member.role
     head = Text("  ").append(sign.shape, style=sign.style).append(f" {member.name}  {role:10}  ")
     process = f"process {member.pid}" if member.pid else ""

@@ -7,7 +7,7 @@ from etcdscope.backup.directory import file_chunks
 from etcdscope.backup.fitness import summary_of
 from etcdscope.backup.location import BackupLocation
 from etcdscope.backup.results import BackupError, Progress
-from etcdscope.backup.retention import Condition
+from etcdscope.backup.retention import Soundness
 from etcdscope.etcd.bolt.file import BoltFile, FileError
 from etcdscope.etcd.snapshot import check_trailer, is_corrupt_alarm
 from etcdscope.etcd.snapshot_marks import suspicion_of
@@ -39,7 +39,7 @@ class EarlierBackups:
             self._note(name, error)
             return None
 
-    def condition(self, name: str) -> Condition:
+    def condition(self, name: str) -> Soundness:
         """Check that the file is as it was saved. Its pages were verified then."""
         if name not in self._checked:
             try:
@@ -48,8 +48,8 @@ class EarlierBackups:
                 self._note(name, error)
             self._checked.add(name)
         if name in self.damaged:
-            return Condition.DAMAGED
-        return Condition.UNKNOWN if name in self.unverified else Condition.SOUND
+            return Soundness.DAMAGED
+        return Soundness.UNKNOWN if name in self.unverified else Soundness.SOUND
 
     def _stored_summary(self, name: str) -> SnapshotSummary | None:
         return self._location.summary(name) if summary_name(name) in self._files else None

@@ -16,7 +16,7 @@ from etcdscope.backup.naming import earlier_than
 from etcdscope.etcd.snapshot_marks import Mark, mark_of, suspicion_of
 
 
-class Condition(IntEnum):
+class Soundness(IntEnum):
     """Of a stored file today, from best to worst."""
 
     SOUND = 0
@@ -24,11 +24,11 @@ class Condition(IntEnum):
     DAMAGED = 2
 
 
-Check = Callable[[str], Condition]
+Check = Callable[[str], Soundness]
 
 
 def expired(
-    names: Iterable[str], saved: str, keep: int, check: Check = lambda _: Condition.SOUND
+    names: Iterable[str], saved: str, keep: int, check: Check = lambda _: Soundness.SOUND
 ) -> list[str]:
     """Return the snapshots that ``saved`` replaces, newest first.
 
@@ -54,10 +54,10 @@ def _expired_by_usable(earlier: Sequence[str], saved: str, keep: int, check: Che
     for name in (name for name in earlier if not suspicion_of(name)):
         if (good if _is_good(name) else usable) >= keep:
             found.add(name)
-        elif (condition := check(name)) is Condition.SOUND:
+        elif (condition := check(name)) is Soundness.SOUND:
             good += _is_good(name)
             usable += 1
-        elif condition is Condition.DAMAGED:
+        elif condition is Soundness.DAMAGED:
             damaged.append(name)
         elif (unknown := unknown + 1) > keep:
             found.add(name)

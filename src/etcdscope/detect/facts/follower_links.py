@@ -112,6 +112,9 @@ def _follows(window: Window, member: str, leader_id: str, seconds: float) -> boo
 
 def _scrapes(window: Window, member: str, leader_id: str, span: float) -> list[StreamCounters]:
     """Return the scrapes that cover the span. A counter without a series is still 0."""
+    # A follower always receives from its leader, so a Prometheus has dropped this metric.
+    if not window.keys(member, PEER_RECEIVED_BYTES):
+        return []
     over = span + FLEET_SCRAPE_SECONDS + 1.0
 
     def values(signal: Signal, key: str) -> dict[float, float]:

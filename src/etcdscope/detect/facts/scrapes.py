@@ -28,6 +28,7 @@ from etcdscope.model.timeseries.window import STALE_AFTER_SCRAPES, Window, cache
 RESTART_GRACE_SECONDS = 12.0
 # Half an interval allows for the duration of a scrape and for remote write.
 OVERDUE_AFTER_SCRAPES = 1.5
+DIAGNOSIS_SCRAPES = 4.0
 # The streams to a peer send 36 bytes per second of keepalives. Each heartbeat response adds 45.
 KEEPALIVE_BYTES_PER_SECOND = 50.0
 # etcd gives up a proposal after 5 s and two election timeouts (ReqTimeout).
@@ -304,3 +305,8 @@ def scrape_problem(window: Window, kind: str) -> str:
     """Return the current Prometheus problem of this kind: QUERY, PARTIAL or DELAYED."""
     target = window.targets.get((SourceName.PROMETHEUS, kind))
     return target.detail if target and target.failure else ""
+
+
+def diagnosis_delay(window: Window) -> float:
+    """Return how much longer the detectors need to name a cause through a Prometheus."""
+    return DIAGNOSIS_SCRAPES * window.interval

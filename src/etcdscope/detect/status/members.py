@@ -8,7 +8,7 @@ from etcdscope.detect.facts.leader import has_quorum
 from etcdscope.detect.facts.liveness import failed_by, has_never_started, responds
 from etcdscope.detect.status import direct, scraped
 from etcdscope.detect.status.machine import INDICATED, next_condition
-from etcdscope.detect.status.service import Served, served_by
+from etcdscope.detect.status.service import ServiceSince, served_by
 from etcdscope.model.episode import EPISODE_GAP_SECONDS
 from etcdscope.model.records import replace
 from etcdscope.model.status import Condition, Indication, MemberStatus, Service, Sighting
@@ -74,17 +74,17 @@ def _quorum_lost_at(window: Window, present: Mapping[str, MemberStatus]) -> floa
     return max((failed_by(window, member) for member in gone), default=inf)
 
 
-def _served(window: Window, member: str, one: MemberStatus, quorum_lost_at: float) -> Served:
+def _served(window: Window, member: str, one: MemberStatus, quorum_lost_at: float) -> ServiceSince:
     """Without a quorum, a member serves only if a later read says so. Its own take time to fail."""
     served = served_by(window, member, one)
     if quorum_lost_at == inf or not one.responds or served.service is Service.NOT_AT_ALL:
         return served
     if has_quorum(window, member, quorum_lost_at):
         return served
-    return Served(Service.NOT_AT_ALL, min(quorum_lost_at, window.now))
+    return ServiceSince(Service.NOT_AT_ALL, min(quorum_lost_at, window.now))
 
 
-def _with_service(one: MemberStatus, before: MemberStatus, served: Served) -> MemberStatus:
+def _with_service(one: MemberStatus, before: MemberStatus, served: ServiceSince) -> MemberStatus:
     now, since = one.at, served.since
     if before.condition in PLANNED or one.condition in PLANNED:
         since, impaired_since = now, inf

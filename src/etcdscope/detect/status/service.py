@@ -43,7 +43,7 @@ WAITING_SECONDS: Final = 1.0
 _UNSEEN: Final = frozenset({Condition.UNREACHABLE, Condition.SILENT, Condition.UNKNOWN})
 
 
-class Served(NamedTuple):
+class ServiceSince(NamedTuple):
     """``since``: when the problem began, as far as the window shows."""
 
     service: Service
@@ -58,21 +58,21 @@ class Read(NamedTuple):
     bad: bool
 
 
-def served_by(window: Window, member: str, one: MemberStatus) -> Served:
+def served_by(window: Window, member: str, one: MemberStatus) -> ServiceSince:
     """Return how a member in this condition serves its clients."""
     if one.condition in _UNSEEN:
-        return Served(Service.UNKNOWN)
+        return ServiceSince(Service.UNKNOWN)
     if not one.responds:
-        return Served(Service.NOT_AT_ALL, window.now - silent_seconds(window, member))
+        return ServiceSince(Service.NOT_AT_ALL, window.now - silent_seconds(window, member))
     by_reads = _by_reads(window, member)
     if by_reads.service is Service.NOT_AT_ALL or one.condition is Condition.STALLED:
-        return Served(Service.NOT_AT_ALL, min(by_reads.since, window.now))
+        return ServiceSince(Service.NOT_AT_ALL, min(by_reads.since, window.now))
     if one.condition in (Condition.ISOLATED, Condition.LEADERLESS):
         return _without_leader(window, member, one) or by_reads
     return by_reads
 
 
-def _without_leader(window: Window, member: str, one: MemberStatus) -> Served | None:
+def _without_leader(window: Window, member: str, one: MemberStatus) -> ServiceSince | None:
     """Return None if its reads decide: during an election, or if it is part of another quorum."""
     seconds = window.held_seconds(member, leader_signal(window, member), "")
     if one.condition is Condition.LEADERLESS and seconds <= SILENCE_THRESHOLD_SECONDS:
@@ -80,7 +80,7 @@ def _without_leader(window: Window, member: str, one: MemberStatus) -> Served | 
     reads = latest_reads(window, member)
     if reads and not reads[-1].failed and leader_reported_by(window, member):
         return None
-    return Served(Service.NOT_AT_ALL, window.now - seconds)
+    return ServiceSince(Service.NOT_AT_ALL, window.now - seconds)
 
 
 def silent_seconds(window: Window, member: str) -> float:
@@ -118,7 +118,7 @@ def _stalled_at(window: Window, member: str, over: float) -> set[float]:
     return {at for at, seconds in waits.items() if seconds >= limit}
 
 
-def _by_reads(window: Window, member: str) -> Served:
+def _by_reads(window: Window, member: str) -> ServiceSince:
     probe = window.targets_of(member).get(SourceName.PROBE)
     # Not even a serializable read may be answered, as during a defragmentation.
     if (
@@ -127,23 +127,23 @@ def _by_reads(window: Window, member: str) -> Served:
         and probe.failures >= FAILED_READS
         and window.columns(member, LINEARIZABLE_OK).newest.at < probe.at
     ):
-        return Served(Service.NOT_AT_ALL, probe.since)
+        return ServiceSince(Service.NOT_AT_ALL, probe.since)
     reads = latest_reads(window, member)
     if not reads:
-        return Served(Service.WELL if _leader_must_do(window, member) else Service.UNKNOWN)
+        return ServiceSince(Service.WELL if _leader_must_do(window, member) else Service.UNKNOWN)
     if not any(read.bad for read in reads):
-        return Served(Service.WELL)
+        return ServiceSince(Service.WELL)
     if len(reads) >= FAILED_READS and all(read.failed for read in reads[-FAILED_READS:]):
         results = window.samples(member, LINEARIZABLE_OK)
         since = max((at for at, ok in results if ok), default=results[0].at)
         is_slow = _is_only_slow(window, member, reads[-FAILED_READS].at - WAITING_SECONDS)
-        return Served(Service.BADLY if is_slow else Service.NOT_AT_ALL, since)
+        return ServiceSince(Service.BADLY if is_slow else Service.NOT_AT_ALL, since)
     stretches = [[*run] for bad, run in groupby(reads, key=lambda read: read.bad) if bad]
     # A single stretch that is over was one event, such as an election.
     goes_on = len(stretches) > 1 or (reads[-1].bad and not stretches[0][0].failed)
     if goes_on and sum(map(len, stretches)) >= BAD_READS:
-        return Served(Service.BADLY, stretches[0][0].at)
-    return Served(Service.UNKNOWN if all(read.failed for read in reads) else Service.WELL)
+        return ServiceSince(Service.BADLY, stretches[0][0].at)
+    return ServiceSince(Service.UNKNOWN if all(read.failed for read in reads) else Service.WELL)
 
 
 def _is_only_slow(window: Window, member: str, since: float) -> bool:

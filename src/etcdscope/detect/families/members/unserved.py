@@ -12,6 +12,7 @@ from etcdscope.detect.causality import (
 )
 from etcdscope.detect.detector import Advice, detector
 from etcdscope.detect.facts.flags import election_timeout
+from etcdscope.detect.facts.scrapes import diagnosis_delay
 from etcdscope.detect.status.cluster import (
     failing_voters,
     no_member_serves_well,
@@ -32,8 +33,6 @@ from etcdscope.model.timeseries.window import Window
 
 # Followers campaign after one to two election timeouts, and a split vote adds one more.
 ELECTION_TIMEOUTS = 3.0
-# Through a Prometheus, the other detectors need this many further scrapes to name a cause.
-DIAGNOSIS_SCRAPES = 4.0
 _CAUSE_UNKNOWN = "the cause is not known yet"
 _STATUS = Step(
     "Compare the members: their leaders, their Raft indexes and their errors.",
@@ -94,7 +93,7 @@ def clients_not_served(window: Window, limits: Limits) -> Iterator[Finding]:
     """
     if not (failing := failing_voters(window)):
         return
-    delay = DIAGNOSIS_SCRAPES * window.interval
+    delay = diagnosis_delay(window)
     election = ELECTION_TIMEOUTS * max(election_timeout(window, m)[0] for m in failing)
     lasting = [
         member
