@@ -129,7 +129,8 @@ def test_a_repaired_nospace_is_reported_in_the_past(folder):
     before_the_repair = log.partition("compact")[0].rpartition("\n")[0]
     refusal = next(line for line in log.splitlines() if "no space" in line)
 
-    assert answer_text(log).says.startswith("etcd refused writes at 2026-12-31T11:18:3")
+    assert answer_text(log).over
+    assert "Earlier: etcd refused writes at 2026-12-31T11:18:3" in answer_text(log).says
     assert answer_text(log).runbook[0].run == "etcdctl alarm list"
     for text in (before_the_repair, log + refusal.replace("T11:18", "T11:19")):
         assert "refuses every write" in answer_text(text).says

@@ -222,6 +222,8 @@ def _demote_transient(
     recovery_tests = (while_leaderless, before_restart) if course == _REQUEST_DELAY else ()
     if any(test(problem.lines, paste) for test in recovery_tests):
         return problem._replace(rank=min(problem.rank, RESOLVED_RANK))
+    if any(_precedes_repaired_alarm(problem, other, paste) for other in problems):
+        return problem._replace(rank=min(problem.rank, RESOLVED_RANK - 1))
     if course == _REQUEST_DELAY and around_election(problem.lines, paste):
         return problem._replace(rank=min(problem.rank, ACTIONABLE_RANK))
     lasting_fault_ranks = (
@@ -233,6 +235,13 @@ def _demote_transient(
     )
     return problem._replace(
         rank=min(problem.rank, max(lasting_fault_ranks, default=problem.rank + 1) - 1)
+    )
+
+
+def _precedes_repaired_alarm(delay: RankedProblem, alarm: RankedProblem, paste: PastedText) -> bool:
+    """Return whether a delay ended before a full database did, so that it is over too."""
+    return refusals_have_ended(alarm, paste) and max(map(paste.last_number, delay.lines)) < max(
+        map(paste.last_number, alarm.lines)
     )
 
 
