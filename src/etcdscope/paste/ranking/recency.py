@@ -217,13 +217,16 @@ def _demote_transient(
         return problem._replace(rank=min(problem.rank, RESOLVED_RANK))
     if course == _CONNECTION_NOISE and any(_dominates(other, problem, paste) for other in problems):
         return problem._replace(rank=min(problem.rank, ACTIONABLE_RANK))
-    if course not in (_REQUEST_DELAY, _MEMBER_STALL):
+    is_delay = course in (_REQUEST_DELAY, _MEMBER_STALL)
+    if (is_delay or problem.rank <= SYMPTOM_RANK) and any(
+        _precedes_repaired_alarm(problem, other, paste) for other in problems
+    ):
+        return problem._replace(rank=min(problem.rank, RESOLVED_RANK - 1))
+    if not is_delay:
         return problem
     recovery_tests = (while_leaderless, before_restart) if course == _REQUEST_DELAY else ()
     if any(test(problem.lines, paste) for test in recovery_tests):
         return problem._replace(rank=min(problem.rank, RESOLVED_RANK))
-    if any(_precedes_repaired_alarm(problem, other, paste) for other in problems):
-        return problem._replace(rank=min(problem.rank, RESOLVED_RANK - 1))
     if course == _REQUEST_DELAY and around_election(problem.lines, paste):
         return problem._replace(rank=min(problem.rank, ACTIONABLE_RANK))
     lasting_fault_ranks = (
@@ -238,11 +241,14 @@ def _demote_transient(
     )
 
 
-def _precedes_repaired_alarm(delay: RankedProblem, alarm: RankedProblem, paste: PastedText) -> bool:
-    """Return whether a delay ended before a full database did, so that it is over too."""
-    return refusals_have_ended(alarm, paste) and max(map(paste.last_number, delay.lines)) < max(
-        map(paste.last_number, alarm.lines)
-    )
+def _precedes_repaired_alarm(
+    symptom: RankedProblem, alarm: RankedProblem, paste: PastedText
+) -> bool:
+    """Return whether a symptom ended before a full database did, so that it is over too."""
+    if not refusals_have_ended(alarm, paste):
+        return False
+    ended = max(map(paste.last_number, alarm.lines))
+    return all(paste.last_number(line) < ended for line in symptom.lines)
 
 
 def _dominates(problem: RankedProblem, other: RankedProblem, paste: PastedText) -> bool:

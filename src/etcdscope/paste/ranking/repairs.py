@@ -28,6 +28,8 @@ _REPAIRS: Final = {
 }
 # Writes are refused until the other members are defragmented too, and the alarm is cleared.
 _MAX_REPAIR_SECONDS: Final = 300.0
+# If the log ends with a refusal later than this, somebody has probably left the alarm raised.
+_MAX_UNFINISHED_REPAIR_SECONDS: Final = 30.0
 # A client that is refused tries again sooner than this.
 _MIN_QUIET_SECONDS: Final = 10.0
 
@@ -63,10 +65,9 @@ def _repair_of(problem: RankedProblem, log: PastedText) -> SeenLine | None:
     if log.follows(repair, problem.lines):
         return repair
     began_before = min(line.number for line in problem.lines) < repair.number
-    is_soon = 0 < log.age(repair) - log.age_of_last(last) <= _MAX_REPAIR_SECONDS
+    has_ended = log.age_of_last(last) >= _MIN_QUIET_SECONDS
+    limit = _MAX_REPAIR_SECONDS if has_ended else _MAX_UNFINISHED_REPAIR_SECONDS
+    is_soon = 0 < log.age(repair) - log.age_of_last(last) <= limit
     is_logged = bool(last.parsed.stamp)  # unlike the output of `alarm list`
-    return (
-        repair
-        if problem.match.name == _QUOTA_REACHED and began_before and is_soon and is_logged
-        else None
-    )
+    is_repair = began_before and is_soon and is_logged
+    return repair if problem.match.name == _QUOTA_REACHED and is_repair else None
