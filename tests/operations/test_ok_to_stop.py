@@ -3,12 +3,13 @@ from tests.operations.simulation import cluster_of, simulate
 from tests.virtual_time import VirtualClock
 
 from etcdscope.etcd.errors import EtcdError
+from etcdscope.model.cluster import Alarm
 from etcdscope.model.margin import FollowerLinks
-from etcdscope.model.plan import SpacePolicy
+from etcdscope.model.plan import NOSPACE, SpacePolicy
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.operations.link_probe import MAX_SECONDS, measure_links, with_links
-from etcdscope.operations.ok_to_stop import may_stop
+from etcdscope.operations.ok_to_stop import may_stop, wait_until_ok
 from etcdscope.runbooks.leadership import plan_leader_move
 from etcdscope.runbooks.space import plan_defragmentation
 from etcdscope.surfaces.operation.text import quorum_effect
@@ -69,6 +70,39 @@ def test_a_yes_lists_what_was_not_checked():
         "Could not check the files of m2: that needs root on its host.",
         "Could not check the peer certificate of m2.",
     )
+
+
+def test_a_yes_during_nospace_says_that_writes_are_refused():
+    cluster = cluster_of(alarms=(Alarm(NOSPACE, "a1"),))
+    result = may_stop(cluster, cluster.members[1])
+
+    assert result.status.exit_code == 0
+    assert result.plan.warnings[0].startswith("The NOSPACE alarm is active")
+    assert "etcd refuses writes" in result.summary
+
+
+def test_a_yes_for_a_member_that_is_down_does_not_promise_its_return():
+    cluster = cluster_of(m3={"up": False})
+    result = may_stop(cluster, cluster.members[2])
+
+    assert result.status.exit_code == 0
+    assert "Could not check whether m3 will come back: it does not answer now." in result.summary
+
+
+def test_a_user_who_may_not_read_the_status_is_told_which_role_is_needed():
+    async def denied(*_):
+        code = "etcdserver: permission denied"
+        raise EtcdError(Failure.PERMISSION_DENIED, f"m1 denies permission: {code}.", code)
+
+    async def ask():
+        return await wait_until_ok(
+            "m1", denied, denied, VirtualClock(), seconds=0, strict=False, waiting=pytest.fail
+        )
+
+    result = simulate(ask())
+
+    assert result.status.exit_code == 3
+    assert result.summary.endswith("denied. Use --user with a user who has the root role.")
 
 
 def test_the_links_of_a_member_that_returned_after_the_measurement_are_unseen():

@@ -11,12 +11,14 @@ from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.operations.member_names import find_member
+from etcdscope.runbooks.caveats import write_outage
 from etcdscope.runbooks.preconditions import Readiness, all_of, evaluate
 
 POLL_SECONDS: Final = 1.0
 # An examination has the members hash their data, so it is not repeated as often as a poll.
 EXAMINATION_PAUSE_SECONDS: Final = 10.0
 _REQUIRED: Final = (Precondition.NO_CORRUPT_ALARM, Precondition.QUORUM_WITHOUT_MEMBER)
+_USE_ROOT: Final = "Use --user with a user who has the root role."
 
 
 async def wait_until_ok(
@@ -45,6 +47,8 @@ async def wait_until_ok(
                 result = may_stop(cluster, find_member(cluster, name), strict=strict)
         except EtcdError as error:
             result = OperationResult(OperationStatus.UNKNOWN, error.detail)
+            if "permission denied" in error.code:  # some releases require root even for a status
+                result = replace(result, summary=f"{error.detail} {_USE_ROOT}")
         if result.status is OperationStatus.OK or clock.now() >= deadline:
             return result
         waiting(result.summary)
@@ -72,7 +76,7 @@ def may_stop(
     )
     if member.id == cluster.leader_id:
         summary += " It is the leader: stop it gracefully, or run etcdscope move-leader first."
-    warnings = tuple(filter(None, (unseen, *_unchecked(cluster, member))))
+    warnings = tuple(filter(None, (write_outage(cluster), unseen, *_unchecked(cluster, member))))
     summary = " ".join((summary, *warnings))
     return OperationResult(OperationStatus.OK, summary, cluster, Plan(warnings=warnings))
 
@@ -117,6 +121,8 @@ def _unseen_links(cluster: ClusterState, member: MemberFacts) -> str:
 def _unchecked(cluster: ClusterState, member: MemberFacts) -> Iterator[str]:
     if cluster.data_agrees is None:
         yield "Could not compare the members' data."
+    if not member.up:
+        yield f"Could not check whether {member.label} will come back: it does not answer now."
     if member.up and None in (member.db_deleted, member.wal_deleted):
         yield f"Could not check the files of {member.label}: that needs root on its host."
     if member.up and member.certificate_fault is None and member.peer_url.startswith("https:"):
