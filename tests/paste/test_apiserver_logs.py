@@ -27,3 +27,24 @@ def test_the_log_of_an_api_server_shows_what_etcd_suffers(log: str, name: str) -
     text = gzip.decompress((FOLDER / f"{log}.log.gz").read_bytes()).decode()
 
     assert answer(text).name == name
+
+
+SERVING = "I0102 03:04:05.000000       1 secure_serving.go:211] Serving securely on [::]:6443\n"
+NOT_READY = (
+    "I0102 03:04:06.000000       1 healthz.go:243] healthz check failed: poststarthook/rbac\n"
+    "[-]poststarthook/rbac/bootstrap-roles failed: not finished\n"
+    "[-]autoregister-completion failed: missing APIService: [v1.apps]\n"
+)
+
+
+def test_the_checks_that_fail_at_every_start_are_no_fault() -> None:
+    page = answer(SERVING + 20 * NOT_READY)
+
+    assert (page.name, page.family) == ("apiserver-checks-of-start", "harmless")
+    assert answer(SERVING + 20 * f"{NOT_READY}[+]etcd ok\n").confidence == "possible"
+
+
+def test_the_checks_of_a_start_do_not_hide_that_of_etcd() -> None:
+    failed = "[-]etcd failed: reason withheld"
+
+    assert answer(SERVING + 20 * f"{NOT_READY}{failed}\n").name == failed

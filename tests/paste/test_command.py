@@ -1,6 +1,7 @@
 """``etcdscope explain``: one door for words, files and standard input."""
 
 import gzip
+import io
 import json
 import os
 import re
@@ -170,3 +171,30 @@ def test_an_answer_does_without_what_is_slow_to_load(text: str) -> None:
     run = subprocess.run(argv, capture_output=True, text=True, check=True, timeout=60)
 
     assert not re.findall(r"rich\.text|cyclopts|detect\.catalog", run.stderr)
+
+
+@pytest.mark.parametrize("ending", ["\r", "\r\n"])
+@pytest.mark.parametrize("given", ["m1.log", "."], ids=["a file", "a folder"])
+def test_any_line_ending_is_read(ending: str, given: str, tmp_path: Path) -> None:
+    lines = (
+        '{"level":"info","caller":"mvcc/hash.go:151","msg":"storing new hash"}',
+        '{"level":"warn","caller":"wal/wal.go:805","msg":"slow fdatasync","took":"7s"}',
+    )
+    (tmp_path / "m1.log").write_bytes(ending.join(("The log of m1", *lines, "")).encode())
+    (tmp_path / "health.txt").write_bytes(
+        f"On m1:{ending}memberID:1 alarm:CORRUPT{ending}".encode()
+    )
+
+    found = explained([str(tmp_path / given)])
+
+    assert found
+    assert "one fdatasync took 7.0 s" in json.dumps(found.object())
+    assert ("health.txt" in json.dumps(found.object())) == (given == ".")
+
+
+def test_json_is_written_in_an_ascii_locale(monkeypatch: pytest.MonkeyPatch) -> None:
+    written = io.BytesIO()
+    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(written, "ascii", write_through=True))
+
+    assert main(["explain", "--json", "open /srv/größe/member/wal: no space left on device"]) == 0
+    assert "größe" in json.dumps(json.loads(written.getvalue()), ensure_ascii=False)

@@ -258,3 +258,62 @@ def test_the_member_list_is_compared_with_the_settings(peer_url, state, name):
     )
 
     assert page.name == name
+
+
+HEALTHY = "10.0.0.1:2379 is healthy: successfully committed proposal: took = 3ms"
+HEALTHY_IN_V2 = "member 8e9e05c52164694d is healthy: got healthy result from http://10.0.0.1:2379"
+START = logged(2, "starting an etcd server", "info", name="m1")
+CRASH = logged(3, "discovery failed", "fatal", error="walpb: crc mismatch")
+READY = logged(9, "published local member to cluster through raft", "info")
+
+
+def files_with(tmp_path, *texts):
+    return [saved(tmp_path / f"{n}.log", f"{text}\n".encode()) for n, text in enumerate(texts)]
+
+
+@pytest.mark.parametrize("other", ["We run etcd on three hosts.", HEALTHY])
+def test_another_file_does_not_revive_a_repaired_crash(other, tmp_path):
+    log, beside = files_with(tmp_path, f"{START}\n{CRASH}\n{START}\n{READY}", other)
+
+    assert cause(log, beside) is cause(beside, log) is None
+
+
+@pytest.mark.parametrize("failure", [CRASH, "Error: etcdserver: mvcc: database space exceeded"])
+def test_a_start_ends_no_failure_in_another_file(failure, tmp_path):
+    log, beside = files_with(tmp_path, f"{START}\n{READY}", failure)
+
+    assert cause(log, beside) == cause(beside, log) == cause(beside) is not None
+
+
+@pytest.mark.parametrize(
+    ("success", "failure"),
+    [
+        (HEALTHY, "Error: unhealthy cluster"),
+        (f"{HEALTHY_IN_V2}\ncluster is healthy", "cluster is unhealthy"),
+    ],
+)
+def test_the_last_health_check_counts(success, failure):
+    assert page_for(success, failure).name == "cluster-called-unhealthy"
+    assert page_for(failure, success).name == "all-healthy"
+
+
+def test_a_failure_of_one_endpoint_does_not_hide_that_of_the_cluster():
+    page = page_for(
+        "$ etcdctl cluster-health",
+        "member 40666828cb6d1c07 is unhealthy",
+        "member 536674211254cc4 is healthy",
+        "member 891add51dc689bd3 is healthy",
+        "$ etcdctl cluster-health",
+        "cluster is unhealthy",
+        "$ curl http://127.0.0.1:2379/health",
+        '{"health": "false"}',
+    )
+
+    assert (page.name, page.confidence) == ("no-quorum", "possible")
+
+
+def test_a_member_id_is_not_offered_as_an_address():
+    page = page_for(HEALTHY_IN_V2, "Error: dial tcp 127.0.0.1:2379: connect: connection refused")
+
+    assert page.name == "own-etcd-refuses"
+    assert "8e9e05c52164694d" not in page.says

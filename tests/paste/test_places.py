@@ -147,3 +147,10 @@ def test_a_field_of_k0s_is_told_from_the_label_of_a_pod(line: str, of_k0s: bool)
 
 def test_the_runbook_of_a_cause_fits_the_place_that_is_asked_for() -> None:
     assert "talosctl" in steps(answer("quota-exhausted --runs-in talos"))
+
+
+@pytest.mark.parametrize("other", ["dockerd[9]: Daemon has started", "kubelet[9]: Started kubelet"])
+def test_other_programs_in_the_journal_do_not_decide_how_etcd_runs(other: str) -> None:
+    journal = f"Mar  1 10:00:00 m1 {other}\nMar  1 10:00:00 m1 etcd[7]: {DAMAGED}\n"
+
+    assert detect_platform(PastedText.of(journal)) == ("systemd", False)

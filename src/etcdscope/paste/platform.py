@@ -13,6 +13,7 @@ from typing import Final
 from etcdscope.model.incident import Step
 from etcdscope.model.text.regex import regex
 from etcdscope.paste.reading.evidence import PastedText
+from etcdscope.paste.reading.unrelated_lines import journal_tag
 from etcdscope.reference import places
 from etcdscope.reference.entries import PlaceEntry
 from etcdscope.reference.patterns import Patterns
@@ -37,10 +38,14 @@ def resolve_platform(paste: PastedText) -> tuple[str, PlaceEntry | None]:
 
 def detect_platform(paste: PastedText) -> tuple[str, bool]:
     """Return the platform that the text indicates, and whether that is only a guess."""
+    lines = paste.lines[:_MAX_SCANNED_LINES]
+    if any(journal_tag(line) == "etcd" for line in lines):
+        # Docker or a kubelet in the same journal says nothing about how etcd runs.
+        lines = [line for line in lines if "etcd" in line.raw or not journal_tag(line)]
     # An etcd that systemd runs beside Kubernetes often has its certificates at kubeadm's paths.
     text = "\n".join(
         line.raw.replace("/etc/kubernetes/pki", "") if " etcd[" in line.raw else line.raw
-        for line in paste.lines[:_MAX_SCANNED_LINES]
+        for line in lines
     )
     if (name := "".join(_RUNS_IN_FLAG.findall(text)[-1:])) in places():
         return name, False

@@ -141,7 +141,9 @@ def _check_timeout(_error: str, outputs: Sequence[EtcdctlOutput]) -> CrossCheck 
 
 
 def _check_connection(error: str, outputs: Sequence[EtcdctlOutput]) -> CrossCheck | None:
-    responded = {row["endpoint"].rpartition("://")[2] for row in _rows_if_all_healthy(outputs)}
+    endpoints = (row["endpoint"].rpartition("://")[2] for row in _rows_if_all_healthy(outputs))
+    # `cluster-health` names members by their IDs, which are no addresses.
+    responded = {endpoint for endpoint in endpoints if ":" in endpoint}
     dialed = {
         address
         for address in _DIALED.findall(error)

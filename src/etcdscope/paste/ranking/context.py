@@ -5,6 +5,7 @@ The typed commands, their order, and the members' addresses each can select a si
 """
 
 from collections.abc import Sequence
+from itertools import takewhile
 from typing import Final, Literal, NamedTuple
 
 from etcdscope.model.incident import Step
@@ -143,7 +144,7 @@ def _from_commands(main: RankedProblem, text: str) -> Reason | None:
     had_majority = main.match.name == _MAJORITY_ANSWERS
     if not commands or not (main.is_vague or had_majority):
         return None
-    *before, failed = commands
+    before = commands[:-1]
     for index, typed in reversed(list(enumerate(before))):
         if _WORKS.search(typed.output) or _REMOVES.search(typed.command):
             break  # what came earlier did no harm, or was completed
@@ -161,14 +162,20 @@ def _from_commands(main: RankedProblem, text: str) -> Reason | None:
                 f"The failure follows {removal}. If a member of etcd ran there and is still in the"
                 " member list, the cluster may have lost its quorum: one of two is no majority.",
             )
-    is_of_cluster = not (_ONE_ENDPOINT.search(failed.command) or outputs_in(failed.output))
-    if had_majority and is_of_cluster:
+    since_success = takewhile(lambda typed: not _WORKS.search(typed.output), reversed(commands))
+    if had_majority and any(map(_fails_for_cluster, since_success)):
         return Reason(
             _selected("no-quorum", main),
             "At first a majority of the members answered, but a later command failed. The cluster"
             " may have lost its quorum since, or that command asked only a member that is down.",
         )
     return None
+
+
+def _fails_for_cluster(typed: TypedCommand) -> bool:
+    """Return whether a command failed that neither asks one endpoint nor names those that fail."""
+    is_of_endpoints = _ONE_ENDPOINT.search(typed.command) or outputs_in(typed.output)
+    return bool(_OUTAGE.search(typed.output)) and not is_of_endpoints
 
 
 def _until_outage(commands: list[TypedCommand]) -> list[TypedCommand]:

@@ -33,6 +33,7 @@ _WRAPPING: Final = regex(
 )
 _NO_CONNECTION: Final = regex(r"(?i)timed out|connection ?(?:refused|reset|error)|unreachable")
 _WORD: Final = regex(r"(?<![^\s\"'=])[a-z]{2,}+(?![^\s\"',.:;]|[.:]\S)")  # no address, path or key
+_CHECK_OF_START: Final = regex(r"\[-\](?:poststarthook/|autoregister-completion|informer-sync)")
 # Fewer words only name the operation, as in "failed to list keys".
 _MIN_UNKNOWN_WORDS: Final = 6
 # One stall delays every request in flight, and etcd logs up to three lines for each.
@@ -71,7 +72,16 @@ def _doubt_in_whole_log(problem: RankedProblem, paste: PastedText) -> Doubt | No
         return None
     if all(map(is_about_other_work, problem.lines)):
         return Doubt("These lines do not mention etcd, and healthy systems log some of them too.")
+    if _are_checks_of_start(problem, paste):
+        return Doubt("But every API server logs these failures while it starts.")
     return _doubt_about_delay(problem, paste)
+
+
+def _are_checks_of_start(problem: RankedProblem, paste: PastedText) -> bool:
+    """Return whether a log, and not the answer of /readyz, has only the checks of a start."""
+    return all(_CHECK_OF_START.match(line.full_text) for line in problem.lines) and any(
+        line.parsed.program == "klog" for line in paste.lines
+    )
 
 
 def _doubt_about_delay(problem: RankedProblem, paste: PastedText) -> Doubt | None:

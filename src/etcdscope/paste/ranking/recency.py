@@ -110,7 +110,7 @@ def _is_resolved(problem: RankedProblem, paste: PastedText) -> bool:
     ) and problem.rank >= ACTIONABLE_RANK
     if may_be_peer_rejection and ended_by_reconnecting(problem.lines, paste):
         return True
-    if max(map(paste.last_number, problem.lines)) >= paste.serving_line_number:
+    if not paste.serves_after(problem.lines):
         return False
     return _ended_earlier_run(problem, paste) or _only_delayed_start(problem, paste)
 

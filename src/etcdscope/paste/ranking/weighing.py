@@ -11,7 +11,7 @@ from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.text.regex import regex
 from etcdscope.paste.matching.situations import Match
 from etcdscope.paste.outputs.comparisons import contradictions, ignored_settings
-from etcdscope.paste.outputs.rows import EtcdctlOutput
+from etcdscope.paste.outputs.rows import EtcdctlOutput, rows_of
 from etcdscope.paste.outputs.transcripts import latest_outputs
 from etcdscope.paste.outputs.verdicts import evaluate_output
 from etcdscope.paste.ranking.candidates import find_problems
@@ -31,6 +31,13 @@ from etcdscope.reference.entries import Entry, ErrorEntry, SituationEntry
 _ALARM_RANK_BONUS: Final = 10
 _LEADER_FINDINGS: Final = ("member-cut-off", "member-without-leader")
 _GOOD_RESPONSE: Final = regex(r' is healthy: |[|│,] ++true\b|"raftTerm"')
+_BAD_SUMMARY: Final = regex(
+    r"^(?:cluster is (?:unhealthy|degraded|unavailable)|(?:Error: ++)?unhealthy cluster)\s*+$"
+)
+# The v2 API's oldest etcdctl prints its summary before the members, so their rows do not count.
+_HEALTH_CHECK_PASSED: Final = regex(
+    r'^cluster is healthy| is healthy: success|:\d++ ++[|│] ++true |"[hH]ealth" ?: ?"?true'
+)
 _ETCDCTL_ERROR: Final = regex(
     r"^Error: |unary invoker|^Failed to get the|is unhealthy: |alarm:[A-Z]|[|│,] ++false\b"
 )
@@ -44,6 +51,9 @@ def rank_with_outputs(
     active = dict(map(evaluate_output, current))
     active.update(contradictions(outputs, text.head.decode(errors="replace")))
     active.update(ignored_settings(current, text))
+    is_all_clear = all(situations()[name].rank < ACTIONABLE_RANK for name in active)
+    if is_all_clear and _ends_with_bad_summary(text, current):
+        active["cluster-called-unhealthy"] = {}
     values_by_finding = dict(map(evaluate_output, outputs)) | active
     if "term-rises" in active:
         values_by_finding.pop("term-high", None)
@@ -71,6 +81,14 @@ def rank_with_outputs(
     if has_recovered:
         return [*(one for one in additional if _outlasts_recovery(one, text)), *findings]
     return [*_ranked_above(worst, additional, current), *findings]
+
+
+def _ends_with_bad_summary(text: PastedText, outputs: list[EtcdctlOutput]) -> bool:
+    """Return whether the last health check failed, although no row shows a failed endpoint."""
+    if any(row["health"] not in ("true", "healthy") for row in rows_of(outputs, "health")):
+        return False  # such as a learner, which always fails this check
+    failed, passed = text.newest(_BAD_SUMMARY), text.newest(_HEALTH_CHECK_PASSED)
+    return bool(failed) and not (passed and passed[-1].number > failed[-1].number)
 
 
 def _is_covered(logged: RankedProblem, finding: RankedProblem) -> bool:

@@ -402,10 +402,28 @@ class PastedText:
 
         Return 0 if there is no such line, or if the text is not one file from one member.
         """
-        # Prefer names to IDs, because a member that rejoins gets a new ID but keeps its name.
-        identities = self.names or self._find_all(_LOCAL_MEMBER_ID)
         served = map(self.last_number, self.served)
-        return max(served, default=0) if len(identities) == 1 and self._is_one_file() else 0
+        return max(served, default=0) if self._is_one_member and self._is_one_file() else 0
+
+    def serves_after(self, lines: Sequence[SeenLine]) -> bool:
+        """Return whether the member became ready after the lines, in the file that has them all.
+
+        The order of two files says nothing about the order of their events.
+        """
+        last, ends = max(map(self.last_number, lines)), sorted(self._file_ends)
+        if last < self.serving_line_number:
+            return True
+        file = bisect_left(ends, min(line.number for line in lines))
+        served = (
+            number for line in self.served for number in (line.number, self.last_number(line))
+        )
+        is_ready = any(number > last and bisect_left(ends, number) == file for number in served)
+        return is_ready and self._is_one_member
+
+    @cached_property
+    def _is_one_member(self) -> bool:
+        # Prefer names to IDs, because a member that rejoins gets a new ID but keeps its name.
+        return len(self.names or self._find_all(_LOCAL_MEMBER_ID)) == 1
 
     def _is_one_file(self) -> bool:
         """Return whether all crashes, and all lines about etcd, are in the same file."""
