@@ -15,6 +15,8 @@ pytestmark = pytest.mark.etcd  # runs real programs
 PROMQL = re.compile(r"\w+\(|sum by |etcd_|process_|openshift_")
 # etcdctl 3.5 has no `downgrade`; the other is a placeholder.
 SKIPPED = re.compile(r"\b(?:downgrade|COMMAND)\b")
+# What the shell replaces before the program sees it.
+EXPANDED = re.compile(r'"\$url"|\$\((?:basename|date) [^)]*\)')
 WORDS = re.compile(r"(?<!\S)(?:--?[a-zA-Z][\w-]*|[a-z-]+(?!\S))")
 
 
@@ -37,7 +39,7 @@ def test_bash_can_parse_every_command() -> None:
 def test_a_program_knows_every_flag(program: str, series: str) -> None:
     path = str(find(program, series).path)
     call = re.compile(rf"(?:^|; |&& |\$\(|do |time ){program} ((?:'[^']*'|[^;|&$()'])*)")
-    runs = (run.replace("$e", "URL") for run in every_command())
+    runs = (EXPANDED.sub("WORD", run.replace("$e", "URL")) for run in every_command())
     calls = {found.partition(" -- ")[0] for run in runs for found in call.findall(run)}
     asked = {re.sub("REVISION|VOTERS", "1", one) for one in calls if not SKIPPED.search(one)}
     # One call for each use of flags: the names of members and pods make no difference.
