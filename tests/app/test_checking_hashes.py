@@ -20,4 +20,4 @@ from etcdscope.diagnose.step import State
 def test_a_difference_is_waited_for_without_an_alarm(majority, m2, timeout):
     state = State((), window=window({"m1": majority, "m2": m2, "m3": majority}))
 
-    assert _longer_timeout(state) == timeout
+    assert _longer_timeout(state, 0.0) == timeout

@@ -37,6 +37,7 @@ PAGES = {
     "forced-member-serves-alone": ["quorum-lost forced-single-voter"],
     "forced-member-lacks-writes": ["quorum-lost revision-rewound forced-single-voter"],
     "frozen-after-a-restart": ["member-frozen"],
+    "frozen-leader-beside-a-learner": ["member-down quorum-lost", "member-frozen"],
     "gateway-watches-delay-a-shutdown": [],
     "heavy-loss-stops-a-follower": ["member-isolated link-lossy"],
     "hung-requests-end-after-a-restart": [],
@@ -133,3 +134,15 @@ def test_an_incident_of_leaders_that_freeze_in_turn_reports_the_elections():
     assert replayer.state.incidents[0].summary.startswith(
         "Leadership keeps changing (4 elections)."
     )
+
+
+@pytest.mark.replay
+def test_a_frozen_voter_does_not_count_for_the_bytes_that_were_on_their_way():
+    replayer, margins = Replayer({}), set()
+    for evaluation in open_recording(RECORDED / "frozen-leader-beside-a-learner.recording"):
+        replayer.evaluate(evaluation)
+        window = replayer.state.window
+        if 35 < window.now - window.began < 60:  # of five voters, one is down and one is frozen
+            margins.add(replayer.state.verdict.margin)
+
+    assert margins == {0}

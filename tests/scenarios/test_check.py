@@ -9,7 +9,7 @@ from math import inf
 
 import pytest
 from tests.simulation.checking import check_at
-from tests.simulation.scenario import SCENARIOS, Scenario, named, read
+from tests.simulation.scenario import SCENARIOS, Scenario, named, parse, read
 
 from etcdscope.app.short_check import KUBERNETES_NEED_SECONDS, LOOK_SECONDS, NEED_SECONDS
 from etcdscope.detect.catalog import DETECTORS
@@ -111,6 +111,15 @@ def test_a_check_looks_before_it_says_healthy():
 
     assert checked.verdict.sentence.startswith("Healthy")
     assert LOOK_SECONDS <= checked.seconds < 5.5  # of the virtual clock
+
+
+@pytest.mark.parametrize(("writes", "is_idle"), [(0, True), (50, False)])
+def test_a_check_says_that_it_cannot_time_the_disks_without_writes(writes, is_idle):
+    scenario = parse(f"cluster m1 m2 m3 leader=m1 term=2 writes={writes}/s\n 30s end\n")
+
+    sentence = check_at(scenario, 5.0).verdict.sentence
+
+    assert sentence.endswith("so the disks were not timed.") is is_idle
 
 
 def test_a_single_poll_does_not_wait_and_says_what_it_has_not_examined():

@@ -22,7 +22,7 @@ OUTAGE = "No member completes requests"
 # If no member answers the agent, its own network may be at fault.
 UNSEEN_OUTAGE = re.compile("No etcd member answers|Quorum lost")
 OF_ALL_MEMBERS = re.compile(
-    f"{OUTAGE}|Most requests fail|Requests through every member|Quorum lost|none has a leader"
+    f"{OUTAGE}|Most requests fail|[Rr]equests through every member|Quorum lost|none has a leader"
 )
 ABSENCE = re.compile(r"\b(m\d) is (?:down|frozen)\b")
 FAILS_CLIENTS = ("badly", "not at all")

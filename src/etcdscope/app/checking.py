@@ -137,7 +137,7 @@ async def check(
         verdict = await _final_verdict(engine, incidents, clock.now())
         history = () if verdict.level is Level.UNKNOWN else missing_history(state, seconds)
         return Checked(
-            with_caveat(verdict, seconds),
+            with_caveat(verdict, state.window, seconds),
             incidents,
             (*state.judged.blind_spots, *_unfinished_polls(engine), *history),
             (*engine.notices, *_other_ways(settings, state.window)),
@@ -276,7 +276,7 @@ def _sure(engine: Engine, elapsed: float, observe: float) -> bool:
         and elapsed >= observe
     ):
         return True  # no pod can be reached either
-    if timeout := _longer_timeout(state):
+    if timeout := _longer_timeout(state, observe):
         return elapsed > max(observe, timeout)
     if elapsed > observe + (KUBERNETES_TIMEOUT if _through_kubernetes(window) else TIMEOUT):
         return True
@@ -317,7 +317,7 @@ def _unexplained_signs(state: State) -> list[str]:
     return [sign.name for sign in signs if sign.state == "bad"]
 
 
-def _longer_timeout(state: State) -> float | None:
+def _longer_timeout(state: State, observe: float) -> float | None:
     """Return how long to wait for slow evidence that decides the verdict, if any is missing."""
     unhashed = under_corrupt_alarm(state.window) and hashes_pending(state.window)
     if unhashed or difference_unconfirmed(state.window):
@@ -331,7 +331,7 @@ def _longer_timeout(state: State) -> float | None:
         return DECRYPTION_TIMEOUT
     if "apiservers" in _unexplained_signs(state):
         return KUBERNETES_TIMEOUT  # a refused connection is tried once more
-    timeout = WRITE_TIMEOUT if _awaits_a_write(state) else symptom_timeout(state)
+    timeout = WRITE_TIMEOUT if _awaits_a_write(state) else symptom_timeout(state, observe)
     return timeout or (STORED_HASHES_TIMEOUT if stored_hashes_pending(state.window) else None)
 
 

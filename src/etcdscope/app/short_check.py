@@ -42,6 +42,7 @@ from etcdscope.scheduling.readings import MAX_UNAPPLIED_ENTRIES
 # of a slow disk, packet loss, a CPU shortage and a cut link.
 LOOK_SECONDS: Final = 5.0
 _NOT_EXAMINED: Final = "slow disks, packet loss, CPU shortage and cut links were not examined"
+_IDLE: Final = " Nothing was written meanwhile, so the disks were not timed."
 # The causes that one look may miss, by the seconds of observation that show them.
 NEED_SECONDS: Final[Mapping[float, tuple[str, ...]]] = {
     LOOK_SECONDS: ("wal-fsync-slow", "disk-hung", "cpu-starved", "link-lossy"),
@@ -80,7 +81,7 @@ _SLOW_CONSENSUS_SECONDS: Final = 0.25
 _FAR_AHEAD_REVISIONS: Final = 1000.0
 
 
-def symptom_timeout(state: State) -> float | None:
+def symptom_timeout(state: State, observe: float) -> float | None:
     """Return how long to look for the cause of a symptom that the polls so far show, if any."""
     window = state.window
     responding = [voter.id for voter in window.voters if status(window, voter.id).responds]
@@ -90,7 +91,7 @@ def symptom_timeout(state: State) -> float | None:
         return MEMBER_LISTS_TIMEOUT
     if any(awaits_members(window, endpoint) for endpoint in apiservers(window)):
         return SYMPTOM_TIMEOUT
-    if timeout := _unexplained_timeout(state):
+    if observe >= LOOK_SECONDS and (timeout := _unexplained_timeout(state)):
         return timeout
     if needing_attention(state.incidents):
         return None
@@ -169,14 +170,23 @@ def has_looked(window: Window) -> bool:
     return not any(0 < count < _SCRAPES for count in scrapes)
 
 
-def with_caveat(verdict: Verdict, seconds: float) -> Verdict:
-    """Return a verdict that does not say "Healthy" after a look that was too short for that."""
-    if seconds >= LOOK_SECONDS or verdict.level is not Level.OK or not verdict.members:
+def with_caveat(verdict: Verdict, window: Window, seconds: float) -> Verdict:
+    """Return a verdict that says what the look could not show, if it found no fault."""
+    if verdict.level is not Level.OK or not verdict.members:
         return verdict
+    if seconds >= LOOK_SECONDS:
+        return replace(verdict, sentence=verdict.sentence + _IDLE * _wrote_nothing(window))
     when = f"in {seconds:g} s" if seconds else "in a single poll"
     if (rest := verdict.sentence.removeprefix("Healthy: ")) != verdict.sentence:
         return replace(verdict, sentence=f"No fault found {when}; {_NOT_EXAMINED}. {rest}")
     return replace(verdict, sentence=f"{verdict.sentence} {when.capitalize()}, {_NOT_EXAMINED}.")
+
+
+def _wrote_nothing(window: Window) -> bool:
+    """Return whether the scrapes show that no member has synced its WAL meanwhile."""
+    scrapes = (window.values(member.id, WAL_FSYNC, over=inf) for member in window.members)
+    unchanged = [fsyncs[0] == fsyncs[-1] for fsyncs in scrapes if len(fsyncs) > 1]
+    return bool(unchanged) and all(unchanged)
 
 
 def _member_lists_differ(window: Window, voters: list[str]) -> bool:

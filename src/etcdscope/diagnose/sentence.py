@@ -182,7 +182,9 @@ def _of_all_up(
         for sign in signs
         if sign.state == "bad" and not (failing and sign.name == "voters")
     ]
-    if problems := [*describe(window, failing), *bad]:
+    of_all = len(failing) > 1 and no_member_serves_well(window) and not not_following
+    service = [NO_MEMBER_SERVES_WELL.lower()] if of_all else describe(window, failing)
+    if problems := [*service, *bad]:
         accepted = service_level(window, incidents, signs) is Level.OK
         return f"{'Accepted' if accepted else 'Not healthy'}: {'; '.join(problems)}. {state}"
     state += "".join(f" {s.reason}." for s in signs if (s.name, s.state) == ("apiservers", "good"))

@@ -56,7 +56,7 @@ def rows(verdict: Verdict, incidents: Sequence[Incident], width: int | None) -> 
     shown = ordered if all_healthy else involved
     lines = _table([_cells(m, signs[m.id], verdict) for m in shown], width)
     healthy = [m for m in ordered if m not in shown]
-    return [*lines, _healthy_line(healthy, signs)] if healthy else lines
+    return [*lines, _healthy_line(healthy, signs, verdict)] if healthy else lines
 
 
 def _healthy(member: MemberState) -> bool:
@@ -133,7 +133,9 @@ def _row(row: Sequence[Cell], widths: Sequence[int]) -> WrappedLine:
     return WrappedLine(head, body)
 
 
-def _healthy_line(members: Sequence[MemberState], signs: Mapping[str, Sign]) -> WrappedLine:
+def _healthy_line(
+    members: Sequence[MemberState], signs: Mapping[str, Sign], verdict: Verdict
+) -> WrappedLine:
     parts: list[str | tuple[str, str]] = []
     for member in members:
         sign = signs[member.id]
@@ -141,4 +143,6 @@ def _healthy_line(members: Sequence[MemberState], signs: Mapping[str, Sign]) -> 
         parts += [", ", (sign.shape, sign.style), f" {name} {role(member)}"]
     slowest = max((m.answer_seconds or 0.0 for m in members), default=0.0)
     answer = f", response time {duration(slowest)}" if slowest else ""
-    return line("  healthy: ", *parts[1:], answer)
+    # Under an alarm, a member that serves reads well still refuses writes.
+    refuses = any(s.name in ("quorum", "writes") and s.state == "bad" for s in verdict.vital_signs)
+    return line("  up: " if refuses else "  healthy: ", *parts[1:], answer)

@@ -162,6 +162,9 @@ def _other_leader(window: Window, member: str, since: float) -> str:
 
 def _missed_election_timeout(window: Window, member: str) -> bool:
     """Return whether the member keeps an old leader or candidacy beyond two election timeouts."""
+    listed = window.member(member)
+    if listed and listed.is_learner:  # it never campaigns, and keeps its last leader
+        return False
     overdue = 2 * longest_election_timeout(window, member) + 1.0
     if window.held_seconds(member, RAFT_STATE, "candidate") > overdue:
         return len(set(window.values(member, RAFT_TERM, over=overdue))) == 1

@@ -17,7 +17,7 @@ from msgspec import Struct
 from etcdscope.detect.facts.agent_lag import longest_lag
 from etcdscope.detect.facts.distance import travel_time
 from etcdscope.detect.facts.flags import election_timeout
-from etcdscope.detect.facts.leader import leader_signal
+from etcdscope.detect.facts.leader import leader, leader_signal
 from etcdscope.detect.facts.liveness import MAX_RESPONSE_GAP_SECONDS, others_responding, responds
 from etcdscope.model.finding import Evidence
 from etcdscope.model.signal import (
@@ -31,10 +31,12 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.timeseries.measurements import Growth, Measurements
 from etcdscope.model.timeseries.series import Point, Series
-from etcdscope.model.timeseries.window import Window, cached_per_window
+from etcdscope.model.timeseries.window import Sample, Window, cached_per_window
 
 # Two scrapes closer together than this cannot show that heartbeats stopped.
 MIN_HEARTBEAT_GAP_SECONDS = 0.8
+# A peer that has received nothing for this long no longer hears the member.
+CEASED_SECONDS = 3.0
 # The normal scrape interval plus a margin.
 MAX_SCRAPE_GAP_SECONDS = 6.5
 # A message that was sent before a poll arrives a moment later.
@@ -72,9 +74,12 @@ def _reaches(window: Window, peer: str, member: str, since: float) -> bool | Non
     if active and active.at > since and active.value == 0:
         return False
     match = window.samples(peer, PROGRESS_MATCH, member, over=window.now - since)
-    if any(newer.value > older.value for older, newer in pairwise(match)):  # elections reset it
+    advanced = any(new.value > old.value for old, new in pairwise(match))  # elections reset it
+    received = window.samples(peer, PEER_RECEIVED_BYTES, member, over=window.now - since)
+    if _has_ceased(received):
+        return False if leader(window) in (member, peer) else None
+    if advanced:
         return True
-    received = window.points(peer, PEER_RECEIVED_BYTES, member, over=window.now - since)
     if len(received) >= 2:
         if received[-1].value != received[0].value:
             return True
@@ -82,6 +87,14 @@ def _reaches(window: Window, peer: str, member: str, since: float) -> bool | Non
         if heartbeats and received[-1].at - received[0].at >= MIN_HEARTBEAT_GAP_SECONDS:
             return False
     return None
+
+
+def _has_ceased(received: Sequence[Sample]) -> bool:
+    """Return whether bytes arrived at first, but no more. They were on their way at the failure."""
+    if not received or received[-1].value == received[0].value:
+        return False
+    since = next(one.at for one in received if one.value == received[-1].value)
+    return received[-1].at - since >= CEASED_SECONDS
 
 
 def _leaders(window: Window, since: float) -> set[str]:
