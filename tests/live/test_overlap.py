@@ -13,7 +13,7 @@ from tests.versions import CHOSEN
 pytestmark = [pytest.mark.live, pytest.mark.etcd]
 
 
-@pytest.mark.parametrize("seed", [5, 9, 11, 13])
+@pytest.mark.parametrize("seed", [5, 9, 11, 12])
 async def test_the_agent_and_check_report_what_clients_get(seed):
     with recorded() as evidence:
         setup = Setup(Path(sys.executable).parent)
