@@ -91,7 +91,9 @@ def rerank_by_recency(problems: list[RankedProblem], paste: PastedText) -> list[
             _demote_by_age(_exclude_recovered_peers(problem, paste), paste) for problem in problems
         ]
     problems = [_demote_old_crash(problem, paste) for problem in problems]
-    return [_demote_transient(problem, problems, paste) for problem in problems]
+    problems = [_demote_transient(problem, problems, paste) for problem in problems]
+    repaired = [problem for problem in problems if refusals_have_ended(problem, paste)]
+    return [_demote_before_repair(problem, repaired, paste) for problem in problems]
 
 
 def _is_resolved(problem: RankedProblem, paste: PastedText) -> bool:
@@ -217,12 +219,7 @@ def _demote_transient(
         return problem._replace(rank=min(problem.rank, RESOLVED_RANK))
     if course == _CONNECTION_NOISE and any(_dominates(other, problem, paste) for other in problems):
         return problem._replace(rank=min(problem.rank, ACTIONABLE_RANK))
-    is_delay = course in (_REQUEST_DELAY, _MEMBER_STALL)
-    if (is_delay or problem.rank <= SYMPTOM_RANK) and any(
-        _precedes_repaired_alarm(problem, other, paste) for other in problems
-    ):
-        return problem._replace(rank=min(problem.rank, RESOLVED_RANK - 1))
-    if not is_delay:
+    if course not in (_REQUEST_DELAY, _MEMBER_STALL):
         return problem
     recovery_tests = (while_leaderless, before_restart) if course == _REQUEST_DELAY else ()
     if any(test(problem.lines, paste) for test in recovery_tests):
@@ -241,14 +238,17 @@ def _demote_transient(
     )
 
 
-def _precedes_repaired_alarm(
-    symptom: RankedProblem, alarm: RankedProblem, paste: PastedText
-) -> bool:
-    """Return whether a symptom ended before a full database did, so that it is over too."""
-    if not refusals_have_ended(alarm, paste):
-        return False
-    ended = max(map(paste.last_number, alarm.lines))
-    return all(paste.last_number(line) < ended for line in symptom.lines)
+def _demote_before_repair(
+    problem: RankedProblem, alarms: list[RankedProblem], paste: PastedText
+) -> RankedProblem:
+    """Rank a delay or symptom below a repaired alarm that outlasted it, because it is over too."""
+    is_delay = problem.entry.course in (_REQUEST_DELAY, _MEMBER_STALL)
+    if not alarms or not (is_delay or problem.rank <= SYMPTOM_RANK):
+        return problem
+    ended = max(paste.last_number(line) for alarm in alarms for line in alarm.lines)
+    if any(paste.last_number(line) >= ended for line in problem.lines):
+        return problem
+    return problem._replace(rank=min(problem.rank, RESOLVED_RANK - 1))
 
 
 def _dominates(problem: RankedProblem, other: RankedProblem, paste: PastedText) -> bool:
