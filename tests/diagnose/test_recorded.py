@@ -25,7 +25,8 @@ PAGES = {
     "all-members-crash-in-a-loop": ["quorum-lost", "member-restarting"],
     "backlog-after-a-restart": [],
     "backlog-stops-raft-for-a-moment": ["quorum-lost"],
-    "busy-members-look-distant": ["split-brain"],
+    # Here and in removal-stalls-the-leader, the removal that ends the split stops all requests.
+    "busy-members-look-distant": ["split-brain", "clients-not-served"],
     "busy-members-look-lossy": ["link-one-way"],
     "busy-members-read-slowly": [],
     "certificates-end-together": ["certificate-expiring"],
@@ -35,7 +36,8 @@ PAGES = {
     "errors-after-an-alarm": ["alarm-corrupt"],
     "follower-still-names-the-dead-leader": ["member-down"],
     "forced-member-serves-alone": ["quorum-lost forced-single-voter"],
-    "forced-member-lacks-writes": ["quorum-lost revision-rewound forced-single-voter"],
+    # The two incidents are merged a second after the later one has opened.
+    "forced-member-lacks-writes": ["quorum-lost", "revision-rewound forced-single-voter"],
     "frozen-after-a-restart": ["member-frozen"],
     "frozen-leader-beside-a-learner": ["member-down quorum-lost", "member-frozen"],
     "gateway-watches-delay-a-shutdown": [],
@@ -68,10 +70,10 @@ PAGES = {
     # It begins with a node that has been unready for 50 s, for no reason that was recorded.
     "pods-of-a-frozen-leader": ["node-not-ready", "quorum-margin-zero member-frozen"],
     "pods-of-a-node-without-power": ["member-down"],
-    "pods-show-a-member-without-leader": ["member-isolated"],
+    "pods-show-a-member-without-leader": ["quorum-margin-zero member-isolated"],
     "pods-without-a-quorum": ["quorum-lost"],
     "quota-fills-then-a-kill": ["quota-near quota-exhausted", "member-down"],
-    "removal-stalls-the-leader": ["split-brain"],
+    "removal-stalls-the-leader": ["split-brain", "clients-not-served"],
     "removed-member-confirmed-a-list": [],
     "repaired-partition-looks-cut": ["member-isolated"],
     "replaced-at-the-same-url": [],

@@ -159,7 +159,8 @@ async def test_an_agent_that_is_started_while_no_api_server_answers_knows_where_
         else:
             await stack.aclose()
         async with configured(*words) as second:
-            await second.judged("ok")
+            # An API server that refuses connections is down; a silent one may be out of reach.
+            await second.judged("ok" if hangs else "critical")
             await second.run.until(lambda: blind(second.run.events("blind-spot"), "kubernetes"))
             checked = await second.check()
             await second.run.end()

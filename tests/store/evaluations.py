@@ -92,7 +92,9 @@ class Cluster:
     def counter(self, member: str, signal: Signal, key: str, step: float) -> float:
         """Return a counter, grown a little."""
         at = (member, signal, key)
-        self._counters[at] = self._counters.get(at, 0.0) + self.random.randint(0, 3) * step
+        # A running process always uses some CPU.
+        steps = max(self.random.randint(0, 3), signal is PROCESS_CPU)
+        self._counters[at] = self._counters.get(at, 0.0) + steps * step
         return self._counters[at]
 
     def histogram(self, member: str, signal: Signal, key: str) -> Histogram:

@@ -235,6 +235,7 @@ def slow_disk() -> Verdict:
 def leader_killed() -> Verdict:
     rows = members(leader=0)
     down = gone(rows[1], "10.0.0.2:2379 refuses connections: is etcd running there?")
+    down = replace(down, condition="down", serves="not at all")
     return replace(
         healthy(),
         level=Level.WARNING,
