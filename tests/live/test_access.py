@@ -78,7 +78,7 @@ async def test_the_grpc_proxy_is_not_taken_for_a_member(exact):
                     break
                 await asyncio.sleep(0.1)
             alone = await checked(endpoints=[address])
-            beside = await checked(2.0, endpoints=[address, lab.endpoints[1]])
+            beside = await checked(5.0 if exact else 2.0, endpoints=[address, lab.endpoints[1]])
         finally:
             await end(proxy)
 

@@ -76,7 +76,7 @@ def test_check_prints_the_worst_cluster_first(url):
 
     worst, vanished, sound = ran.out.splitlines()
     assert ran.code == 2
-    assert " c: Quorum lost" in worst
+    assert " c: No member completes requests. Quorum lost" in worst
     assert " b: Cluster state unknown" in vanished
     assert " a: Healthy" in sound
 
