@@ -153,7 +153,9 @@ def of_members(
 def of_unknown(window: Window, incidents: Sequence[Incident]) -> str:
     if up := sum(one.responds for one in statuses(window).values()):
         return f"Connecting: {up} of {len(window.members)} members answered so far."
-    return f"Cluster state unknown: {_explain_no_response(window, incidents)}"
+    reason = _explain_no_response(window, incidents)
+    unnamed = (m for m in failing_voters(window) if window.label(m) not in reason.split())
+    return f"Cluster state unknown: {reason}{_sentences(window, unnamed)}"
 
 
 def _of_all_up(

@@ -13,7 +13,7 @@ from etcdscope.detect.status.members import FOLLOWING, status
 from etcdscope.diagnose.causes import DISTURBING, OUTAGE, STOPS_WRITES, SYMPTOMS, subjects_overlap
 from etcdscope.diagnose.lifecycle.state import Tracking
 from etcdscope.diagnose.tracks import NO_DETECTOR
-from etcdscope.model.finding import CLUSTER, Finding, Severity
+from etcdscope.model.finding import CLUSTER, Finding, Severity, Subject
 from etcdscope.model.timeseries.window import Window
 
 _HARM_CLIENTS: Final = DISTURBING | OUTAGE | STOPS_WRITES | SYMPTOMS
@@ -35,8 +35,23 @@ def without_repetition(
         finding
         for finding in detected
         if finding.detector != NOT_SERVED
-        or not any(_reports(window, other, finding, catalog) for other in reported)
+        or not (
+            any(_reports(window, other, finding, catalog) for other in reported)
+            or _suffers_from_leader(window, finding, tracking)
+        )
     ]
+
+
+def _suffers_from_leader(window: Window, unserved: Finding, tracking: Tracking) -> bool:
+    """Every request passes through the leader, and reads show its fault for seconds longer."""
+    if status(window, unserved.subject.name).condition not in FOLLOWING:
+        return False
+    return any(
+        entry.incident.subject == Subject.member(leader(window))
+        and entry.incident.severity >= unserved.severity
+        and entry.incident.cause in DISTURBING - SYMPTOMS
+        for entry in tracking.open
+    )
 
 
 def _reported(findings: Sequence[Finding], tracking: Tracking) -> Iterator[Finding]:

@@ -20,6 +20,8 @@ PLANNED: Final = frozenset(
 )
 # If a member in one of these conditions fails its clients, the fault may be another member's.
 FOLLOWING: Final = frozenset({Condition.SERVING, Condition.CATCHING_UP})
+# A member that can be reached again has answered a read within this time, if it serves.
+_NEW_READ_SECONDS: Final = 3.0
 _NO_STATUS: Final = MemberStatus()
 _GONE: Final = frozenset({Condition.DOWN, Condition.FROZEN, Condition.STARTING})
 
@@ -84,7 +86,22 @@ def _served(window: Window, member: str, one: MemberStatus, quorum_lost_at: floa
     return ServiceSince(Service.NOT_AT_ALL, min(quorum_lost_at, window.now))
 
 
+def _failed_while_unreachable(
+    one: MemberStatus, before: MemberStatus, served: ServiceSince
+) -> bool:
+    """Return whether the failed reads are from a time in which only etcdscope was cut off."""
+    still_unknown = before.condition is one.condition and before.service is Service.UNKNOWN
+    return (
+        one.condition in FOLLOWING
+        and (before.condition is Condition.UNREACHABLE or still_unknown)
+        and served.since < one.since
+        and one.at - one.since < _NEW_READ_SECONDS
+    )
+
+
 def _with_service(one: MemberStatus, before: MemberStatus, served: ServiceSince) -> MemberStatus:
+    if _failed_while_unreachable(one, before, served):
+        served = ServiceSince(Service.UNKNOWN)
     now, since = one.at, served.since
     if before.condition in PLANNED or one.condition in PLANNED:
         since, impaired_since = now, inf

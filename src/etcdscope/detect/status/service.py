@@ -60,7 +60,9 @@ class Read(NamedTuple):
 
 def served_by(window: Window, member: str, one: MemberStatus) -> ServiceSince:
     """Return how a member in this condition serves its clients."""
-    if one.condition in _UNSEEN:
+    # The only member has no peer that could confirm what the failed scrapes show.
+    is_lost = window.through_prometheus and len(window.voters) == 1 and one.seen.heard is False
+    if one.condition in _UNSEEN and not is_lost:
         return ServiceSince(Service.UNKNOWN)
     if not one.responds:
         return ServiceSince(Service.NOT_AT_ALL, window.now - silent_seconds(window, member))
