@@ -164,7 +164,8 @@ def test_watch_does_not_repeat_the_runbook_while_the_cause_is_the_same() -> None
 def test_watch_does_not_say_that_a_member_leads_that_is_down() -> None:
     telling = EventPrinter(UTC)
     down = states.LEADER_DOWN
-    before = replace(states.leader_killed(), leader=states.IDS[1], term=14)
+    killed = replace(states.leader_killed(), leader=states.IDS[1], term=14)
+    before = states.with_condition(killed, states.IDS[1], "serving")
 
     def now(verdict: Verdict) -> str:
         reported = [states.event(EventKind.VERDICT, states.AT, verdict=verdict)]
