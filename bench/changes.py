@@ -28,10 +28,10 @@ from typing import NamedTuple
 
 from tests.etcd.bolt.written import Put, Written, history
 
-from bench.process_usage import cpu_seconds, peak_mb
 from bench.registry import ETCDSCOPE
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
+from etcdscope_lab.process_usage import cpu_seconds, peak_mb
 from etcdscope_lab.programs import find
 
 # The resource, its writer, how many objects it has, and its share of the writes.

@@ -44,9 +44,9 @@ from tests.etcd.servers import free_port
 from bench.capacity.fleet import SPEC, WARM_UP_SECONDS, enter_all, fleet_agent, real_clusters
 from bench.markdown import by_cause, table
 from bench.monitors import HERE, baseline, process, prometheus
-from bench.process_usage import cpu_seconds, proportional_mb, resident_mb, written_mb
 from etcdscope.model.records import replace
 from etcdscope_lab.cluster import Lab, LoadSpec
+from etcdscope_lab.process_usage import cpu_seconds, proportional_mb, resident_mb, written_mb
 
 THIS, BEFORE, PROMETHEUS = "this", "before", "Prometheus"
 ONE, FURTHER, ALL = "one cluster", "each further cluster", "all names"

@@ -27,8 +27,8 @@ from pathlib import Path
 
 from tests.etcd.writer import Writer
 
-from bench.process_usage import kb
 from etcdscope_lab.cluster import Lab, LabSpec
+from etcdscope_lab.process_usage import kb
 from etcdscope_lab.programs import find
 
 ETCDSCOPE = (str(Path(sys.executable).with_name("etcdscope")),)

@@ -37,7 +37,6 @@ from tests.monitoring_stacks.stores import (
     varint,
 )
 
-from bench.process_usage import cpu_seconds, resident_mb
 from etcdscope.cli.process.gc_tuning import collect
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State
@@ -52,6 +51,7 @@ from etcdscope.sources.prometheus.history import PrometheusHistory
 from etcdscope.sources.prometheus.live import WARM_UP_SECONDS, Poller
 from etcdscope.sources.prometheus.roster import ClusterRoster
 from etcdscope.sources.prometheus.selectors import Scope
+from etcdscope_lab.process_usage import cpu_seconds, resident_mb
 
 HERE = Path(__file__).parents[1]
 RECORDED = HERE / "tests/recorded/metrics/3.5.30"

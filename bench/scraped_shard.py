@@ -19,7 +19,6 @@ from pathlib import Path
 
 from tests.monitoring_stacks.stores import VICTORIA_METRICS, Paced, database, flush, send
 
-from bench.process_usage import cpu_seconds, resident_mb
 from bench.scraped import INTERVAL, Body, named
 from etcdscope.cli.process.gc_tuning import collect
 from etcdscope.detect.catalog import DETECTORS
@@ -32,6 +31,7 @@ from etcdscope.sources.prometheus.history import PrometheusHistory
 from etcdscope.sources.prometheus.live import WARM_UP_SECONDS, Poller
 from etcdscope.sources.prometheus.roster import DISCOVERY_INTERVAL_SECONDS, ClusterRoster
 from etcdscope.sources.prometheus.selectors import Scope
+from etcdscope_lab.process_usage import cpu_seconds, resident_mb
 
 SECONDS = round(DISCOVERY_INTERVAL_SECONDS) + INTERVAL
 COLUMNS = (

@@ -38,11 +38,17 @@ from bench.faults.score import Score, score
 from bench.faults.specs import cluster
 from bench.faults.table import FAULTS
 from bench.faults.trial import Schedule, Stand, take_before, warm_up
-from bench.process_usage import MOST_MB_PER_HOUR, SETTLED_SECONDS, mb_per_hour, peak_mb, resident_mb
 from bench.watcher import Line
 from etcdscope import __version__
 from etcdscope.etcd.logs.quantities import parse_go_duration
 from etcdscope_lab.cluster import Lab
+from etcdscope_lab.process_usage import (
+    MOST_MB_PER_HOUR,
+    SETTLED_SECONDS,
+    mb_per_hour,
+    peak_mb,
+    resident_mb,
+)
 from etcdscope_lab.spec import LabSpec
 
 # Each twice in a row: without the flood and with it.

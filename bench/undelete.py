@@ -18,8 +18,8 @@ from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from bench.backup import PUTS_PER_TRANSACTION, fill, measure
-from bench.operations import caller_of
 from etcdscope.etcd.mvcc import prefix_end
+from etcdscope_lab.access import caller_of
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.programs import find
 

@@ -32,8 +32,8 @@ from bench.capacity.fleet import WARM_UP_SECONDS, fleet_agent, real_clusters, re
 from bench.capacity.outage import ZONE_FAULTS, OutageResult, run_outage
 from bench.markdown import by_cause, outcome, row, table
 from bench.monitors import HERE, baseline
-from bench.process_usage import resident_mb
 from etcdscope_lab.cluster import Lab
+from etcdscope_lab.process_usage import resident_mb
 
 COLUMNS: Final = (
     "agent", "clusters", "state", "CPU, % of a core", "etcd's cores, % busy", "RSS, MB",

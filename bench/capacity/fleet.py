@@ -14,10 +14,10 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from bench.monitors import ETCDSCOPE
-from bench.process_usage import WITHOUT_PROC, cpu_seconds
 from bench.watcher import Line, Watcher
 from etcdscope_lab.children import leash
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
+from etcdscope_lab.process_usage import WITHOUT_PROC, cpu_seconds
 
 T = TypeVar("T")
 

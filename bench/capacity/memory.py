@@ -29,7 +29,7 @@ from bench.capacity.fleet import fleet_agent, real_clusters
 from bench.capacity.outage import ZONE_FAULTS, run_outage
 from bench.markdown import by_cause, outcome, row, table
 from bench.monitors import HERE
-from bench.process_usage import MOST_MB_PER_HOUR, SETTLED_SECONDS, mb_per_hour, resident_mb
+from etcdscope_lab.process_usage import MOST_MB_PER_HOUR, SETTLED_SECONDS, mb_per_hour, resident_mb
 
 FAULTS: Final = ("killed", "frozen", "quorum")
 SAMPLE_SECONDS: Final = 2.0

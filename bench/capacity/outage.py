@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from bench.capacity.fleet import FleetAgent, cluster_of
-from bench.process_usage import cpu_seconds, idle_seconds, resident_mb
 from bench.watcher import Line
 from etcdscope_lab.cluster import Fault
+from etcdscope_lab.process_usage import cpu_seconds, idle_seconds, resident_mb
 
 RECOVERY_TIMEOUT_SECONDS: Final = 60.0
 PAGE_GOAL_SECONDS: Final = 5.0

@@ -10,10 +10,10 @@ from typing import Any, Protocol
 
 from bench.faults.facts import Cost, Notice, Seen, Sighting
 from bench.faults.node_exporter import exporting
-from bench.process_usage import WITHOUT_PROC, cpu_seconds, resident_mb
 from bench.watcher import Line, Watcher, watching
 from etcdscope import __version__
 from etcdscope_lab.cluster import Lab
+from etcdscope_lab.process_usage import WITHOUT_PROC, cpu_seconds, resident_mb
 
 NAME = "etcdscope"
 # From far away, and on a busy machine. Of a cluster that is dead it may never come.

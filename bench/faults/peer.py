@@ -16,8 +16,8 @@ from urllib.parse import urlsplit
 import aiohttp
 from aiohttp import web
 
-from bench.faults.alertmanager import runnable
 from bench.faults.facts import Notice, Sighting
+from etcdscope_lab.alertmanager import runnable
 from etcdscope_lab.certificates import Certificates
 from etcdscope_lab.children import end, spawn
 from etcdscope_lab.programs import Program, find

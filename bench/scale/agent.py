@@ -13,12 +13,12 @@ import aiohttp
 from tests.sources.registry.test_source import WELL
 
 from bench.monitors import ETCDSCOPE, process
-from bench.process_usage import peak_mb
 from bench.scale.cluster import START_SECONDS, Cluster
 from etcdscope.etcd.call_counts import CallCounts
 from etcdscope.etcd.client import EtcdClient
 from etcdscope.model.values.keyspace import DAY_SECONDS, REGISTRY_ENDPOINT
 from etcdscope.sources.registry.source import SCAN_INTERVAL_SECONDS, RegistrySource
+from etcdscope_lab.process_usage import peak_mb
 
 # An agent that counts at once and at the pace of the command, instead of for five minutes.
 HURRIED = """

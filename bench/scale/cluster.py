@@ -13,15 +13,15 @@ from pathlib import Path
 from typing import Any
 
 from bench.monitors import ETCDSCOPE
-from bench.operations import caller_of
-from bench.process_usage import cpu_seconds
 from bench.scale.database import DELETED_KEYS, DELETED_PREFIX, Database, install
 from etcdscope.etcd.mvcc import prefix_end
 from etcdscope.runtime.clock import SystemClock
 from etcdscope.sources.registry.deleted_keys import KeyComparison
 from etcdscope.sources.registry.reader.member import MemberReader
 from etcdscope_lab import queries
+from etcdscope_lab.access import caller_of
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
+from etcdscope_lab.process_usage import cpu_seconds
 
 CORES = sorted(os.sched_getaffinity(0))
 ETCD_CORES, OWN_CORES = CORES[:-1] or CORES, CORES[-1:]

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
-from bench.operations import flags_of
 from bench.stops.states import ON_PROCESS, State, inflict
 from bench.stops.writer import Writer
+from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab, LabMember, LabSpec
 
 PROGRAM: Final = Path(sys.executable).with_name("etcdscope")

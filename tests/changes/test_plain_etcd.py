@@ -8,7 +8,6 @@ import time
 
 import pytest
 import pytest_asyncio
-from bench.operations import caller_of, flags_of, security_of
 from tests.changes.running import agent, changes, counts, load_view
 from tests.deadline import HANG_S
 from tests.e2e.commands import run, running
@@ -27,6 +26,7 @@ from etcdscope.sources.registry.changes import cluster, scopes
 from etcdscope.sources.registry.changes.cluster import HistoryScan
 from etcdscope.sources.registry.changes.times import RevisionTimes
 from etcdscope.sources.registry.reader.member import MemberReader
+from etcdscope_lab.access import caller_of, flags_of, security_of
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = [

@@ -7,7 +7,6 @@ from datetime import UTC, datetime
 
 import pytest
 import pytest_asyncio
-from bench.operations import caller_of, flags_of
 from tests.changes.running import agent, load_view
 
 from etcdscope.etcd.errors import EtcdError
@@ -23,6 +22,7 @@ from etcdscope.sources.registry.deletion_history import DeletionSearch
 from etcdscope.sources.registry.reader import old_values
 from etcdscope.sources.registry.reader.events import EventScan
 from etcdscope.sources.registry.reader.member import MemberReader
+from etcdscope_lab.access import caller_of, flags_of
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = [

@@ -7,7 +7,6 @@ from itertools import count
 
 import pytest
 import pytest_asyncio
-from bench.operations import flags_of
 from tests.changes.running import agent, changes, counts, load_view
 from tests.e2e.commands import run
 from tests.undelete.control_plane import control_plane
@@ -16,6 +15,7 @@ from tests.undelete.running import SECRET, kv, revision_of, save, undelete
 from etcdscope.model.signal_kubernetes import APISERVER_FLOW_SECONDS, APISERVER_LISTED_OBJECTS
 from etcdscope.sources.kubernetes.apiserver import _NAMES
 from etcdscope.sources.sums import StreamingParser
+from etcdscope_lab.access import flags_of
 
 pytestmark = [
     pytest.mark.etcd,

@@ -7,13 +7,13 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 
 import pytest
-from bench.process_usage import cpu_seconds, peak_mb
 from tests.app.hostile import hostile_member, idle_connections, keep_logging, twenty_clusters
 from tests.deadline import HANG_S
 from tests.e2e.agents import Agent, configured
 from tests.e2e.commands import assert_pages
 
 from etcdscope_lab.cluster import Lab, LabSpec
+from etcdscope_lab.process_usage import cpu_seconds, peak_mb
 
 pytestmark = [pytest.mark.live, pytest.mark.etcd]
 

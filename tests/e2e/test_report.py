@@ -1,11 +1,11 @@
 """A real outage, reported from the history of an agent that still runs."""
 
 import pytest
-from bench.operations import flags_of
 from tests.e2e.agents import configured
 from tests.e2e.commands import assert_pages, run, running
 from tests.e2e.history import until_sampled
 
+from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = pytest.mark.etcd

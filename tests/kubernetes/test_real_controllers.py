@@ -1,10 +1,10 @@
 """A damaged object under a real kube-controller-manager, which is the API server's only client."""
 
 import pytest
-from bench.operations import flags_of
 from tests.e2e.commands import run
 from tests.undelete.control_plane import control_plane
 
+from etcdscope_lab.access import flags_of
 from etcdscope_lab.gateway import encoded
 
 pytestmark = [pytest.mark.etcd, pytest.mark.live]

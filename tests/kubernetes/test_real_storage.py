@@ -7,11 +7,11 @@ from urllib.parse import urlsplit
 
 import pytest
 import pytest_asyncio
-from bench.operations import flags_of
 from tests.e2e.commands import run
 from tests.etcd.servers import serving
 from tests.undelete.control_plane import ETCD, control_plane
 
+from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.gateway import encoded
 from etcdscope_lab.relay_process import copy

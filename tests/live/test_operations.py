@@ -8,25 +8,17 @@ from itertools import count, pairwise
 
 import jsonschema
 import pytest
-from bench.operations import (
-    MB,
-    WRITTEN,
-    contents,
-    fill,
-    flags_of,
-    fragment,
-    steady_writes,
-    term_of,
-)
 from tests.e2e.commands import run, running
 from tests.kubernetes.stacked import kubelets, kubernetes, only_in_pods
 from tests.lab.looks import metric
 from tests.versions import ALL_SERIES, SERIES
 
 from etcdscope.surfaces.operation.objects import schema
+from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.faults.space import FILLER
 from etcdscope_lab.gateway import encoded
+from etcdscope_lab.writes import MB, WRITTEN, contents, fill, fragment, steady_writes, term_of
 
 pytestmark = pytest.mark.etcd
 QUOTA = 16 << 20

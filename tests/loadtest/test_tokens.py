@@ -3,10 +3,10 @@
 import base64
 
 import pytest
-from bench.operations import flags_of
 from tests.e2e.commands import run
 
 from etcdscope.loadtest.tokens import renewal_seconds
+from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.spec import SIGNING_KEY
 

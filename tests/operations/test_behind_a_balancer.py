@@ -7,12 +7,13 @@ import os
 from collections import Counter
 
 import pytest
-from bench.operations import fill, flags_of
 from tests.e2e.commands import run
 from tests.haproxy import haproxy
 from tests.live.test_operations import EVERY_MEMBER, alarms, spec
 
+from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab
+from etcdscope_lab.writes import fill
 
 pytestmark = pytest.mark.etcd
 ROUNDS = int(os.environ.get("BALANCER_ROUNDS", "1"))

@@ -4,13 +4,14 @@ import os
 import signal
 
 import pytest
-from bench.operations import fill, flags_of
 from tests.e2e.commands import run, running
 from tests.haproxy import haproxy
 from tests.live.test_operations import EVERY_MEMBER, alarms, defragmentations, followers, spec
 
+from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.gateway import encoded
+from etcdscope_lab.writes import fill
 
 pytestmark = pytest.mark.etcd
 

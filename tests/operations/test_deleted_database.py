@@ -5,11 +5,11 @@ import shlex
 import shutil
 
 import pytest
-from bench.operations import flags_of
 from tests.e2e.commands import run
 
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.operations.local_files import with_local_files
+from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.gateway import encoded
 from etcdscope_lab.programs import find

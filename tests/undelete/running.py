@@ -4,7 +4,6 @@ import shlex
 from contextlib import nullcontext
 
 import jsonschema
-from bench.operations import caller_of, flags_of, security_of
 from tests.deadline import HANG_S
 from tests.e2e.commands import run
 
@@ -15,6 +14,7 @@ from etcdscope.etcd.mvcc import prefix_end
 from etcdscope.etcd.settings import Access
 from etcdscope.model.commands.undelete import KeySelection, UndeleteRequest
 from etcdscope.surfaces.undelete import schema
+from etcdscope_lab.access import caller_of, flags_of, security_of
 
 SECRET = "hunter2-do-not-print"
 # Only a hang fails a check of the cluster's health; a busy machine does not.

@@ -11,7 +11,6 @@ from pathlib import Path
 
 import pytest
 import pytest_asyncio
-from bench.operations import caller_of, flags_of, security_of
 from tests.deadline import HANG_S
 from tests.e2e.commands import run, running
 from tests.undelete.running import (
@@ -36,6 +35,7 @@ from etcdscope.sources.registry.reader.member import FIRST_PAGE_KEYS
 from etcdscope.undelete.errors import UndeleteError
 from etcdscope.undelete.old_keys import KeyFilter
 from etcdscope.undelete.snapshot import read_snapshot
+from etcdscope_lab.access import caller_of, flags_of, security_of
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.programs import find
 

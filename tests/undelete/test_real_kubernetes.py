@@ -10,7 +10,6 @@ from hashlib import sha256
 
 import pytest
 import pytest_asyncio
-from bench.operations import flags_of
 from pyrage import x25519
 from tests.deadline import HANG_S
 from tests.e2e.commands import run, running
@@ -31,6 +30,7 @@ from tests.undelete.running import (
 from tests.undelete.specimens import SPECIMENS, content, create_specimens, stored_kinds
 
 from etcdscope.sources.registry.selection import means_resource
+from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.programs import find
 

@@ -10,7 +10,6 @@ from typing import Any
 
 import aiohttp
 import pytest
-from bench.faults.alertmanager import runnable
 from tests.deadline import HANG_S, until
 from tests.sinks.fakes import RealClock, changed, closed, incident, opened
 
@@ -19,6 +18,7 @@ from etcdscope.model.public.reshaping import parse_iso_time
 from etcdscope.sinks.http import Receiver
 from etcdscope.sinks.outbox import Outbox
 from etcdscope.sinks.receivers.alertmanager import AlertmanagerSettings, queues_for
+from etcdscope_lab.alertmanager import runnable
 from etcdscope_lab.programs import find
 
 pytestmark = pytest.mark.etcd

@@ -1,4 +1,4 @@
-"""The kernel's books: what a process has used."""
+"""The CPU, memory and disk writes that a process has used, as the kernel counts them."""
 
 import os
 import re
