@@ -1,8 +1,8 @@
 // A manual page, or the answer to a pasted text.
 import { html } from "../lib/dom.js";
-import { Command } from "./copy.js";
 import { Cause } from "./evidence.js";
 import { prose } from "./prose.js";
+import { Steps } from "./steps.js";
 
 const TITLES = [
   ["needs", "Needs"],
@@ -18,7 +18,7 @@ const CAUSES = [
 export function Manual({ page, heading = "h1" }) {
   const diagnosis = page.kind === "trouble"; // what is wrong and what to do come first
   const { "Runs in": place, Commands: assumed = place, ...facts } = page.facts ?? {};
-  const steps = page.runbook?.length > 0 && html`<section><h2>What to do</h2>${assumed && html`<p class="faint">${prose(assumed)}</p>`}<ol class="steps">${page.runbook.map((step, i) => html`<${Step} key=${i} ...${step} />`)}</ol></section>`;
+  const steps = page.runbook?.length > 0 && html`<section><h2>What to do</h2>${assumed && html`<p class="faint">${prose(assumed)}</p>`}<${Steps} steps=${page.runbook} /></section>`;
   return html`<article class="manual">
     <p class="faint">${[page.kind === "word" ? "term" : page.kind, page.family].filter(Boolean).join(" · ")}</p>
     <${heading} class="title"><code>${page.name}</code><//>
@@ -37,9 +37,4 @@ export function Manual({ page, heading = "h1" }) {
     ${Object.keys(page.instead ?? {}).length > 0 && html`<section><h2>Look-alikes</h2><dl class="manual-facts">${Object.entries(page.instead).map(([id, say]) => html`<div key=${id}><dt>${page.kind !== "cause" ? id : html`<${Cause} id=${id} />`}</dt><dd>${prose(say)}</dd></div>`)}</dl></section>`}
     ${!diagnosis && steps}
   </article>`;
-}
-
-/** A branch or a heading is the condition for the steps below it. */
-function Step({ say, run, branch, heading }) {
-  return html`<li class=${branch || heading ? "is-condition" : undefined}><p>${prose(say)}</p>${run && html`<${Command} run=${run} />`}</li>`;
 }
