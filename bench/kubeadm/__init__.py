@@ -1,1 +1,1 @@
-"""etcdscope beside a real Kubernetes: three control-plane nodes that kubeadm sets up."""
+"""Faults and repairs on three control-plane nodes that kubeadm sets up."""

@@ -15,9 +15,9 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
-from bench.kubeadm.cluster import kubeadm_cluster
 from bench.kubeadm.rows import ROWS, Row
 from bench.kubeadm.trial import OBSERVERS, observers, trial
+from etcdscope_lab.kubeadm.cluster import kubeadm_cluster
 from etcdscope_lab.spec import LabError
 
 

@@ -18,11 +18,11 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from bench.kubeadm.cluster import Cluster, kubeadm_cluster
-from bench.kubeadm.node import BALANCER, Node
 from bench.kubeadm.troubles import LOG, SNAPSHOT, TROUBLES, Follow, Trouble
 from etcdscope.model.incident import Step
 from etcdscope.surfaces.explain.answers import answer_text
+from etcdscope_lab.kubeadm.cluster import KubeadmCluster, kubeadm_cluster
+from etcdscope_lab.kubeadm.node import BALANCER, KubeadmNode
 from etcdscope_lab.programs import find
 from etcdscope_lab.spec import LabError
 
@@ -43,7 +43,7 @@ _ETCDCTL: Final = (
 )
 
 
-async def terminal(node: Node, command: str) -> str:
+async def terminal(node: KubeadmNode, command: str) -> str:
     """Return what a command prints on the node, whatever its exit code."""
     etcdutl, kubectl = find("etcdutl", "3.5").path.parent, find("kubectl", "1.36").path.parent
     async with asyncio.timeout(COMMAND_S):
@@ -55,7 +55,7 @@ async def terminal(node: Node, command: str) -> str:
         )
 
 
-async def texts(cluster: Cluster, hit: Node) -> dict[str, str]:
+async def texts(cluster: KubeadmCluster, hit: KubeadmNode) -> dict[str, str]:
     """Return what a person would paste, from the node that was hit and from another one."""
     other = _beside(cluster, hit)
     everyone = _endpoints(cluster.nodes)
@@ -76,7 +76,7 @@ async def texts(cluster: Cluster, hit: Node) -> dict[str, str]:
     return {name: await terminal(*one) for name, one in commands.items()}
 
 
-async def follow(cluster: Cluster, runbook: Sequence[Step], part: Follow, out: Path) -> None:
+async def follow(cluster: KubeadmCluster, runbook: Sequence[Step], part: Follow, out: Path) -> None:
     """Run a part of a runbook, and append the commands and what they print to a file."""
     alias = next((one.run for one in runbook if one.run.startswith("alias ")), "")
     printed = ""
@@ -91,7 +91,7 @@ async def follow(cluster: Cluster, runbook: Sequence[Step], part: Follow, out: P
                 await node.until("curl -fsm 2 http://127.0.0.1:2381/health")
 
 
-async def _persistently(node: Node, command: str) -> str:
+async def _persistently(node: KubeadmNode, command: str) -> str:
     """Try again, as a person would, if kubectl or etcd is not ready yet."""
     async with asyncio.timeout(COMMAND_S):
         while True:
@@ -110,7 +110,9 @@ def between(runbook: Sequence[Step], first: str, last: str) -> Sequence[Step]:
     return runbook[start : end + 1]
 
 
-async def _values(cluster: Cluster, node: Node, command: str, printed: str) -> dict[str, str]:
+async def _values(
+    cluster: KubeadmCluster, node: KubeadmNode, command: str, printed: str
+) -> dict[str, str]:
     """Return what a person would write for the placeholders, once an API server answers."""
     healthy = _beside(cluster, node)
     if "etcdctl " in command:
@@ -141,15 +143,15 @@ def _filled(command: str, values: Mapping[str, str]) -> str:
     return re.sub(rf"(?<!\w)(?:{names})(?!\w)", lambda found: values[found[0]], command)
 
 
-def _beside(cluster: Cluster, node: Node) -> Node:
+def _beside(cluster: KubeadmCluster, node: KubeadmNode) -> KubeadmNode:
     return next(one for one in cluster.nodes if one is not node)
 
 
-def _endpoints(nodes: Sequence[Node]) -> str:
+def _endpoints(nodes: Sequence[KubeadmNode]) -> str:
     return ",".join(f"https://{node.address}:2379" for node in nodes)
 
 
-async def repair(cluster: Cluster, trouble: Trouble, out: Path) -> bool:
+async def repair(cluster: KubeadmCluster, trouble: Trouble, out: Path) -> bool:
     """Lay a trouble, follow the answer, and print a row; return whether the cause was named.
 
     Raises LabError or TimeoutError if the cluster stays broken.

@@ -5,7 +5,7 @@ from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontext
 from dataclasses import dataclass
 from typing import Final
 
-from bench.kubeadm.cluster import Cluster
+from etcdscope_lab.kubeadm.cluster import KubeadmCluster
 
 MANIFESTS: Final = "/etc/kubernetes/manifests"
 PEERS: Final = (
@@ -13,7 +13,7 @@ PEERS: Final = (
     ("OUTPUT", "-p", "tcp", "-m", "multiport", "--ports", "2380", "-j", "DROP"),
 )
 
-Doing = Callable[[Cluster], AbstractAsyncContextManager[None]]
+Doing = Callable[[KubeadmCluster], AbstractAsyncContextManager[None]]
 
 
 @dataclass(frozen=True)
@@ -32,7 +32,7 @@ class Row:
 
 def frozen(count: int) -> Doing:
     @asynccontextmanager
-    async def doing(cluster: Cluster) -> AsyncIterator[None]:
+    async def doing(cluster: KubeadmCluster) -> AsyncIterator[None]:
         async with AsyncExitStack() as undo:
             for node in cluster.nodes[:count]:
                 await node.shell("kill -STOP $(pidof etcd)")
@@ -44,7 +44,7 @@ def frozen(count: int) -> Doing:
 
 def without(pod: str, count: int = 1) -> Doing:
     @asynccontextmanager
-    async def doing(cluster: Cluster) -> AsyncIterator[None]:
+    async def doing(cluster: KubeadmCluster) -> AsyncIterator[None]:
         async with AsyncExitStack() as undo:
             for node in cluster.nodes[:count]:
                 await node.shell(f"mv {MANIFESTS}/{pod}.yaml /root")
@@ -55,13 +55,13 @@ def without(pod: str, count: int = 1) -> Doing:
 
 
 @asynccontextmanager
-async def killed(cluster: Cluster) -> AsyncIterator[None]:
+async def killed(cluster: KubeadmCluster) -> AsyncIterator[None]:
     await cluster.nodes[0].shell("kill -KILL $(pidof etcd)")
     yield
 
 
 @asynccontextmanager
-async def isolated(cluster: Cluster) -> AsyncIterator[None]:
+async def isolated(cluster: KubeadmCluster) -> AsyncIterator[None]:
     node = cluster.nodes[0]
     await node.network.arm()
     await node.network.block(node.place, PEERS)
@@ -72,7 +72,7 @@ async def isolated(cluster: Cluster) -> AsyncIterator[None]:
 
 
 @asynccontextmanager
-async def slow_disk(cluster: Cluster) -> AsyncIterator[None]:
+async def slow_disk(cluster: KubeadmCluster) -> AsyncIterator[None]:
     node = cluster.nodes[0]
     calls = "fsync,fdatasync"
     inject = f"-e trace={calls} -e inject={calls}:delay_enter=300000"
@@ -84,7 +84,7 @@ async def slow_disk(cluster: Cluster) -> AsyncIterator[None]:
 
 
 @asynccontextmanager
-async def data_lost(cluster: Cluster) -> AsyncIterator[None]:
+async def data_lost(cluster: KubeadmCluster) -> AsyncIterator[None]:
     node = cluster.nodes[1]
     await node.shell("kill -KILL $(pidof etcd); mv /var/lib/etcd/member /var/lib/member")
     try:

@@ -11,9 +11,9 @@ from typing import Final
 from bench.faults.facts import Notice, still_open
 from bench.faults.observer import Etcdscope
 from bench.faults.score import first_pages
-from bench.kubeadm.cluster import Cluster
 from bench.kubeadm.rows import Row
 from bench.watcher import watching
+from etcdscope_lab.kubeadm.cluster import KubeadmCluster
 
 OBSERVERS: Final = ("kubeconfig", "certificate", "node")
 WARM_UP_S: Final = 20
@@ -47,7 +47,7 @@ class Outcome:
 
 @asynccontextmanager
 async def observers(
-    cluster: Cluster, names: Sequence[str], out: Path
+    cluster: KubeadmCluster, names: Sequence[str], out: Path
 ) -> AsyncIterator[Mapping[str, Etcdscope]]:
     """Watch with a kubeconfig alone, with a certificate too, and without flags on the last node."""
     node = cluster.nodes[-1]
@@ -68,7 +68,9 @@ async def observers(
         yield running
 
 
-async def trial(cluster: Cluster, row: Row, watch: Mapping[str, Etcdscope]) -> dict[str, Outcome]:
+async def trial(
+    cluster: KubeadmCluster, row: Row, watch: Mapping[str, Etcdscope]
+) -> dict[str, Outcome]:
     await cluster.healthy()
     if await cluster.lead(cluster.nodes[0]):
         await asyncio.sleep(10)

@@ -4,8 +4,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from bench.kubeadm.cluster import Cluster
 from bench.kubeadm.rows import MANIFESTS
+from etcdscope_lab.kubeadm.cluster import KubeadmCluster
 from etcdscope_lab.programs import find
 
 SNAPSHOT: Final = "/root/snapshot.db"
@@ -18,7 +18,7 @@ _DAMAGE_WAL: Final = (
     "printf damage | dd of=$(ls /var/lib/etcd/member/wal/*.wal | tail -1) bs=1 seek=40 conv=notrunc"
 )
 
-Lay = Callable[[Cluster], Awaitable[object]]
+Lay = Callable[[KubeadmCluster], Awaitable[object]]
 
 
 @dataclass(frozen=True)
@@ -51,7 +51,7 @@ class Trouble:
 
 
 def on(*nodes: int, script: str) -> Lay:
-    async def lay(cluster: Cluster) -> None:
+    async def lay(cluster: KubeadmCluster) -> None:
         for node in nodes:
             await cluster.nodes[node].shell(script)
 
@@ -66,36 +66,36 @@ def changed_manifest(sed: str) -> str:
     return f"sed '{sed}' {MANIFESTS}/etcd.yaml >/root/etcd.yaml; {_START}"
 
 
-def _etcdctl(cluster: Cluster) -> str:
+def _etcdctl(cluster: KubeadmCluster) -> str:
     """Return the command that asks a node's own member."""
     return " ".join((*find("etcdctl", "3.5").argv, *cluster.certificate_flags))
 
 
-async def removed(cluster: Cluster) -> None:
+async def removed(cluster: KubeadmCluster) -> None:
     first, _, last = cluster.nodes  # a member that removes itself does not answer
     await first.shell(f"{_etcdctl(cluster)} member remove {await cluster.member_id(last)}")
 
 
-async def founds_a_cluster(cluster: Cluster) -> None:
+async def founds_a_cluster(cluster: KubeadmCluster) -> None:
     """Empty the second node, and list only itself, as `kubeadm init phase etcd local` does."""
     alone = f"s|cluster=.*|cluster=cp-2=https://{cluster.nodes[1].address}:2380|"
     edit = f"sed -i '/initial-cluster-state/d; {alone}' /root/etcd.yaml"
     await while_stopped(1, script=f"rm -r /var/lib/etcd/member; {edit}")(cluster)
 
 
-async def all_damaged(cluster: Cluster) -> None:
+async def all_damaged(cluster: KubeadmCluster) -> None:
     first, *_ = cluster.nodes
     saved = cluster.folder / "snapshot.db"
     await first.shell(f"{_etcdctl(cluster)} snapshot save {saved}")
     await while_stopped(0, 1, 2, script=f"cp {saved} {SNAPSHOT}; {_DAMAGE_WAL}")(cluster)
 
 
-async def copied_certificates(cluster: Cluster) -> None:
+async def copied_certificates(cluster: KubeadmCluster) -> None:
     await cluster.nodes[0].shell(f"cp {_PKI}/peer.* {_PKI}/server.* {cluster.folder}")
     await while_stopped(1, script=f"cp {cluster.folder}/{{peer,server}}.* {_PKI}")(cluster)
 
 
-async def expired_certificates(cluster: Cluster) -> None:
+async def expired_certificates(cluster: KubeadmCluster) -> None:
     config = cluster.folder / "short-lived.yaml"
     config.write_text(
         "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\n"
@@ -105,7 +105,7 @@ async def expired_certificates(cluster: Cluster) -> None:
     await while_stopped(0, 1, 2, script=renew)(cluster)
 
 
-async def filled(cluster: Cluster) -> None:
+async def filled(cluster: KubeadmCluster) -> None:
     """Overwrite one key until the database has reached a small quota."""
     quota = changed_manifest(r"s/^\( *- \)etcd$/&\n\1--quota-backend-bytes=33554432/")
     for node in cluster.nodes:

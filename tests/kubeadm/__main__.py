@@ -13,12 +13,13 @@ import sys
 import tempfile
 from pathlib import Path
 
-from bench.kubeadm.sandbox import run_in_sandbox
 from tests.deploy.objects import ROOT
 from tests.kubeadm import image
 from tests.kubeadm.programs import link_programs
 from tests.kubeadm.three_nodes.disks import keep_logs
 from tests.kubeadm.three_nodes.situations import SITUATIONS
+
+from etcdscope_lab.kubeadm.sandbox import run_in_sandbox
 
 
 def arguments() -> argparse.Namespace:

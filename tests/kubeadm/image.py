@@ -11,12 +11,12 @@ import tempfile
 import zlib
 from pathlib import Path
 
-from bench.kubeadm.images import write_archive
 from tests.deploy.container import Build, Stage
 from tests.deploy.objects import DEPLOY, ROOT
 
 from etcdscope import __version__
 from etcdscope_lab.debian import PrivateApt, machine_source
+from etcdscope_lab.kubeadm.images import write_archive
 from etcdscope_lab.programs import cache_folder, finder, unpacking
 
 TAG = f"registry.example/etcdscope:{__version__}"  # as in docs/deploy.md

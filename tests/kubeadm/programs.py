@@ -5,10 +5,10 @@ import shutil
 import sysconfig
 from pathlib import Path
 
-from bench.kubeadm.node import runtime
 from tests import haproxy
 
 from etcdscope_lab import firewall
+from etcdscope_lab.kubeadm.node import runtime
 from etcdscope_lab.programs import cache_folder, find, unpacked_packages
 
 

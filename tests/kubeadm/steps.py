@@ -11,11 +11,11 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from bench.kubeadm.cluster import machines
 from tests.kubeadm.administrator import TOKEN, Administrator, Failed
 from tests.kubeadm.manual import blocks, replaced
 
 from etcdscope_lab.children import end, run, spawn
+from etcdscope_lab.kubeadm.cluster import machines
 from etcdscope_lab.spec import LabError
 
 KUBECTL = "kubectl -n etcdscope"

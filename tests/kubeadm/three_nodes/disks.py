@@ -5,9 +5,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from bench.kubeadm.cluster import Cluster, machines
-
 from etcdscope_lab.children import run
+from etcdscope_lab.kubeadm.cluster import KubeadmCluster, machines
 
 LAB_ID = "3-nodes"  # selects the addresses, which are in the certificates
 QUOTA_BYTES = 64 << 20
@@ -29,7 +28,7 @@ async def set_up(folder: Path, saved: Path, logs: Path) -> None:
 
 
 @asynccontextmanager
-async def started(folder: Path, saved: Path, logs: Path) -> AsyncIterator[Cluster]:
+async def started(folder: Path, saved: Path, logs: Path) -> AsyncIterator[KubeadmCluster]:
     await run(("cp", "--archive", str(saved), str(folder)))
     try:
         async with machines(folder, LAB_ID) as cluster:

@@ -3,10 +3,11 @@
 import asyncio
 import re
 
-from bench.kubeadm.node import Node
 from tests.kubeadm.manual import blocks
 from tests.kubeadm.three_nodes.on_call import OnCall
 from tests.kubeadm.three_nodes.planned_work import join
+
+from etcdscope_lab.kubeadm.node import KubeadmNode
 
 # The second agent would have repeated a message by then.
 DUPLICATE_S = 20
@@ -109,6 +110,6 @@ async def two_nodes_lost(person: OnCall) -> None:
     person.take_message("Update, warning: The cluster was forced down to one voter")
 
 
-async def _servers(node: Node) -> str:
+async def _servers(node: KubeadmNode) -> str:
     """Return the process ids and command lines of etcd and the API server."""
     return await node.shell("ps -ww -o pid,args -C etcd,kube-apiserver")

@@ -8,13 +8,13 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from typing import Any, TextIO
 
-from bench.kubeadm.cluster import Cluster
-from bench.kubeadm.node import Node
 from tests.kubeadm.administrator import TOKEN, Administrator
 from tests.kubeadm.receiver import receiver
 from tests.kubeadm.three_nodes.reports import ChatMessage, Check, Step, headline
 
 from etcdscope_lab.children import run
+from etcdscope_lab.kubeadm.cluster import KubeadmCluster
+from etcdscope_lab.kubeadm.node import KubeadmNode
 
 # Kubernetes needs 50 s to mark a node, and a warning waits another minute.
 MESSAGE_DEADLINE_S = 180
@@ -25,7 +25,7 @@ WORKSTATION = ("unshare", "--pid", "--kill-child", "--mount-proc")
 class OnCall:
     """Wrong answers are collected in `complaints`, so that a situation runs to its end."""
 
-    def __init__(self, cluster: Cluster, transcript: TextIO) -> None:
+    def __init__(self, cluster: KubeadmCluster, transcript: TextIO) -> None:
         self.cluster = cluster
         self.unread: list[ChatMessage] = []
         self.complaints: list[str] = []
@@ -35,7 +35,7 @@ class OnCall:
     def log(self, text: str) -> None:
         print(time.strftime("%T"), text, file=self._transcript, flush=True)
 
-    def at(self, node: Node | None = None) -> Administrator:
+    def at(self, node: KubeadmNode | None = None) -> Administrator:
         """Return a shell on that node, or on the oldest one that runs."""
         running = (one for one in self.cluster.nodes if one.is_on)
         return Administrator(node or min(running, key=lambda one: one.place), self._transcript)
@@ -86,7 +86,7 @@ class OnCall:
         command = f"KUBECONFIG={self.cluster.kubeconfig} kubectl etcdscope {arguments} || true"
         return await run((*WORKSTATION, "sh", "-c", command))
 
-    async def check(self, on: Node | None = None) -> Check:
+    async def check(self, on: KubeadmNode | None = None) -> Check:
         """Run the plugin's check, or `sudo etcdscope check` on a node."""
         output = on.shell("etcdscope check --json || true") if on else self.plugin("check --json")
         check = Check(json.loads(await output))
@@ -121,12 +121,12 @@ class OnCall:
                     output = await shell.run(interactive + step.run)
         return output
 
-    async def nodes_with_agents(self) -> list[Node]:
+    async def nodes_with_agents(self) -> list[KubeadmNode]:
         pods = "kubectl -n etcdscope get pods -o jsonpath='{.items[*].spec.nodeName}'"
         by_name = {node.name: node for node in self.cluster.nodes}
         return [by_name[name] for name in (await self.at().run(pods)).split()]
 
-    async def node_without_agent(self) -> Node:
+    async def node_without_agent(self) -> KubeadmNode:
         taken = await self.nodes_with_agents()
         return next(node for node in self.cluster.nodes if node not in taken)
 

@@ -3,10 +3,11 @@
 import asyncio
 import json
 
-from bench.kubeadm.images import REPOSITORY
-from bench.kubeadm.node import PAUSE, Node
 from tests.kubeadm.manual import blocks, replaced
 from tests.kubeadm.three_nodes.on_call import OnCall
+
+from etcdscope_lab.kubeadm.images import REPOSITORY
+from etcdscope_lab.kubeadm.node import PAUSE, KubeadmNode
 
 MANIFESTS = "/etc/kubernetes/manifests"
 LONGER_THAN_A_WARNING_WAITS_S = 70
@@ -102,7 +103,7 @@ async def reset_and_joined(person: OnCall) -> None:
     await join(person, await person.follow(check.steps("voters-even")), instead_of=node)
 
 
-async def join(person: OnCall, printed: str, instead_of: Node) -> None:
+async def join(person: OnCall, printed: str, instead_of: KubeadmNode) -> None:
     """Run the printed `kubeadm join` on a new machine, and check the cluster meanwhile."""
     (command,) = (line for line in printed.splitlines() if line.startswith("kubeadm join "))
     node = await person.cluster.new_machine(instead_of)

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from bench.kubeadm.images import REPOSITORY, write_image
-from bench.kubeadm.node import BALANCER, PAUSE, PLACES, Node
 from etcdscope_lab.children import end, run, spawn, which
+from etcdscope_lab.kubeadm.images import REPOSITORY, write_image
+from etcdscope_lab.kubeadm.node import BALANCER, PAUSE, PLACES, KubeadmNode
 from etcdscope_lab.network import Network, open_network
 from etcdscope_lab.programs import find, version_in
 from etcdscope_lab.spec import Distance, LabError
@@ -29,10 +29,10 @@ CORES: Final = 2  # the fewest that kubeadm accepts
 
 
 @dataclass(frozen=True)
-class Cluster:
+class KubeadmCluster:
     """`folder` has the administrator's kubeconfig, which names the load balancer, and the CAs."""
 
-    nodes: list[Node]
+    nodes: list[KubeadmNode]
     folder: Path
 
     @property
@@ -52,7 +52,7 @@ class Cluster:
         etcdctl = find("etcdctl", "3.5").argv
         return await run((*etcdctl, f"--endpoints={endpoints}", *self.certificate_flags, *words))
 
-    async def member_id(self, node: Node) -> str:
+    async def member_id(self, node: KubeadmNode) -> str:
         """Return the ID of the node's member; nothing if it is not listed, or nobody answers."""
         for other in (one for one in self.nodes if one is not node):
             asked = (f"--endpoints=https://{other.address}:2379", *self.certificate_flags)
@@ -70,7 +70,7 @@ class Cluster:
                 "curl -fskm 2 https://127.0.0.1:6443/readyz"
             )
 
-    async def lead(self, node: Node) -> bool:
+    async def lead(self, node: KubeadmNode) -> bool:
         """Make the node's member the leader; return whether it was not."""
         answers = json.loads(await self.etcdctl("endpoint", "status", "-w", "json"))
         status = answers[self.nodes.index(node)]["Status"]
@@ -79,7 +79,7 @@ class Cluster:
             await self.etcdctl("move-leader", f"{member:x}")
         return bool(member != status["leader"])
 
-    async def join(self, node: Node) -> None:
+    async def join(self, node: KubeadmNode) -> None:
         await node.shell(
             f"cd {self.folder}\ncp --parents pki/{{ca,sa,front-proxy-ca,etcd/ca}}.* /etc/kubernetes"
         )
@@ -109,12 +109,12 @@ class Cluster:
             await self.join(node)
         await self.healthy()
 
-    async def new_machine(self, instead_of: Node) -> Node:
+    async def new_machine(self, instead_of: KubeadmNode) -> KubeadmNode:
         """Start a machine with a new name and address, and destroy the other one."""
         await instead_of.power_off()
         shutil.rmtree(instead_of.folder / "containerd")
         place = max(node.place for node in self.nodes) + 1
-        node = Node(place, instead_of.network, self.folder / f"cp-{place}")
+        node = KubeadmNode(place, instead_of.network, self.folder / f"cp-{place}")
         self.nodes[self.nodes.index(instead_of)] = node
         await node.power_on()
         await node.import_images(*images_in(self.folder))
@@ -125,7 +125,7 @@ class Cluster:
 
 
 @asynccontextmanager
-async def machines(folder: Path, lab_id: str, count: int = 3) -> AsyncIterator[Cluster]:
+async def machines(folder: Path, lab_id: str, count: int = 3) -> AsyncIterator[KubeadmCluster]:
     """Start nodes from the disks in `folder`, or from empty ones. `lab_id` selects the addresses.
 
     Needs root, and `NEEDED` on PATH.
@@ -140,7 +140,8 @@ async def machines(folder: Path, lab_id: str, count: int = 3) -> AsyncIterator[C
             PODS_WEIGHT.parent.mkdir(exist_ok=True)
             stack.callback(PODS_WEIGHT.write_text, PODS_WEIGHT.read_text())
             PODS_WEIGHT.write_text(str(1024 * CORES * count))
-        cluster = Cluster([Node(n, network, folder / f"cp-{n}") for n in PLACES[:count]], folder)
+        nodes = [KubeadmNode(n, network, folder / f"cp-{n}") for n in PLACES[:count]]
+        cluster = KubeadmCluster(nodes, folder)
         stack.push_async_callback(cluster.power_off)
         for node in cluster.nodes:
             await node.power_on()
@@ -148,7 +149,7 @@ async def machines(folder: Path, lab_id: str, count: int = 3) -> AsyncIterator[C
 
 
 @asynccontextmanager
-async def kubeadm_cluster(folder: Path) -> AsyncIterator[Cluster]:
+async def kubeadm_cluster(folder: Path) -> AsyncIterator[KubeadmCluster]:
     """Set up three nodes with kubeadm's defaults."""
     async with machines(folder, os.urandom(4).hex()) as cluster:
         await cluster.install(settings={}, etcd_flags={})
@@ -191,7 +192,7 @@ def images_in(folder: Path) -> list[Path]:
     return sorted(folder.glob("*.tar"))
 
 
-async def _init(node: Node, settings: Mapping[str, object]) -> None:
+async def _init(node: KubeadmNode, settings: Mapping[str, object]) -> None:
     """Run `kubeadm init`. `settings` are added to its ClusterConfiguration."""
     first = {
         "kind": "InitConfiguration",
@@ -202,7 +203,7 @@ async def _init(node: Node, settings: Mapping[str, object]) -> None:
     await _kubeadm(node, "init", first, cluster, _kubelet())
 
 
-async def _kubeadm(node: Node, verb: str, *documents: Mapping[str, object]) -> None:
+async def _kubeadm(node: KubeadmNode, verb: str, *documents: Mapping[str, object]) -> None:
     config = node.folder / "kubeadm.yaml"
     version = {"apiVersion": "kubeadm.k8s.io/v1beta4"}
     config.write_text("\n---\n".join(json.dumps({**version, **one}) for one in documents))

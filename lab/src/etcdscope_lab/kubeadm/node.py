@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from bench.kubeadm.images import REPOSITORY
 from etcdscope_lab.children import end, run, spawn, which
+from etcdscope_lab.kubeadm.images import REPOSITORY
 from etcdscope_lab.network import Network
 from etcdscope_lab.programs import cache_folder, unpacked_packages
 from etcdscope_lab.spec import LabError
@@ -28,7 +28,7 @@ restrict_oom_score_adj = true
 
 
 @dataclass
-class Node:
+class KubeadmNode:
     """A node, whose disk is `folder`. `process` is the parent of its process 1."""
 
     place: int

@@ -12,8 +12,8 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
-from bench.kubeadm.cluster import CORES
 from etcdscope_lab.children import leash
+from etcdscope_lab.kubeadm.cluster import CORES
 
 CGROUPS: Final = Path("/sys/fs/cgroup")
 REMOVAL_SECONDS: Final = 60.0

@@ -1,0 +1,1 @@
+"""A real Kubernetes: control-plane nodes that kubeadm sets up, each in namespaces of its own."""
