@@ -28,7 +28,7 @@ from typing import NamedTuple
 
 from tests.etcd.bolt.written import Put, Written, history
 
-from bench.registry import ETCDSCOPE
+from bench.monitors import ETCDSCOPE
 from etcdscope.etcd.bolt.file import BoltFile
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.process_usage import cpu_seconds, peak_mb
@@ -199,7 +199,7 @@ async def main() -> None:
     async with Lab.start(spec) as lab:
         db_bytes = await fill(lab, asked.revisions)
         print(f"{db_bytes / 1e6:.0f} MB; load average {os.getloadavg()}")
-        ours = [*ETCDSCOPE, "registry", "changes", "--json", f"--endpoints={lab.endpoints[0]}"]
+        ours = [ETCDSCOPE, "registry", "changes", "--json", f"--endpoints={lab.endpoints[0]}"]
         if not asked.only_latency:
             await speed(lab, ours, asked.revisions)
         if asked.rounds:

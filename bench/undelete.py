@@ -17,7 +17,6 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from bench.backup import PUTS_PER_TRANSACTION, fill, measure
 from etcdscope.etcd.mvcc import prefix_end
 from etcdscope_lab.access import caller_of
 from etcdscope_lab.cluster import Lab, LabSpec
@@ -25,6 +24,8 @@ from etcdscope_lab.programs import find
 
 PREFIX = b"/lost/"
 VALUE_BYTES = 1000
+OTHER_VALUE_BYTES = 4000  # about the size of a Kubernetes object
+PUTS_PER_TRANSACTION = 125
 
 
 class Cost(NamedTuple):
@@ -33,8 +34,7 @@ class Cost(NamedTuple):
     peak_mb: float
 
 
-def undelete(python: str, *words: str) -> Cost:
-    command = (python, "-P", "-m", "etcdscope", "undelete", f"--prefix={PREFIX.decode()}", *words)
+def measure(*command: str | Path) -> Cost:
     began = time.monotonic()
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
         assert process.stdout
@@ -46,12 +46,17 @@ def undelete(python: str, *words: str) -> Cost:
     return Cost(time.monotonic() - began, cpu_seconds, usage.ru_maxrss * 1024 / 1e6)
 
 
-async def write_keys(lab: Lab, keys: int, value: bytes) -> None:
+def undelete(python: str, *words: str) -> Cost:
+    prefix = f"--prefix={PREFIX.decode()}"
+    return measure(python, "-P", "-m", "etcdscope", "undelete", prefix, *words)
+
+
+async def write_keys(lab: Lab, prefix: bytes, keys: int, value: bytes) -> None:
     async with caller_of(lab) as caller:
         for first in range(0, keys, PUTS_PER_TRANSACTION):
             numbers = range(first, min(first + PUTS_PER_TRANSACTION, keys))
-            puts = [{"request_put": {"key": PREFIX + b"%d" % n, "value": value}} for n in numbers]
-            await caller.once("KV", "Txn", success=puts)
+            puts = [{"request_put": {"key": prefix + b"%d" % n, "value": value}} for n in numbers]
+            await caller.once("KV", "Txn", deadline_seconds=60, success=puts)
 
 
 async def delete_keys(lab: Lab, expected: int, *, compact: bool) -> int:
@@ -66,8 +71,9 @@ async def delete_keys(lab: Lab, expected: int, *, compact: bool) -> int:
 
 async def compare(lab: Lab, snapshot: Path, arguments: argparse.Namespace) -> None:
     keys, value = arguments.keys, os.urandom(VALUE_BYTES // 2).hex()
-    await write_keys(lab, keys, value.encode())
-    await fill(lab.endpoints[0], arguments.megabytes - keys * VALUE_BYTES // 10**6)
+    await write_keys(lab, PREFIX, keys, value.encode())
+    other_keys = (arguments.megabytes * 10**6 - keys * VALUE_BYTES) // OTHER_VALUE_BYTES
+    await write_keys(lab, b"/pods/", other_keys, os.urandom(OTHER_VALUE_BYTES))
     target = f"--endpoints={lab.endpoints[0]}"
     etcdctl = (*find("etcdctl").argv, target)
     measure(*etcdctl, "snapshot", "save", snapshot)

@@ -1,8 +1,9 @@
 """A few of the seeded months."""
 
+from statistics import linear_regression
+
 import numpy as np
 import pytest
-from bench.forecast import predict_linear
 from bench.months.evaluation import findings, mixin_alerts
 from bench.months.generator import BEGIN, DAY, MINUTES, Month, draw
 
@@ -26,6 +27,12 @@ def test_the_forecast_warns_three_days_ahead_of_a_leak_and_not_without_one(seed)
         assert month.leak_begins < warnings[0] <= month.full - 3 * DAY
     else:
         assert not warnings
+
+
+def predict_linear(samples, at, ahead):
+    """PromQL's function: the least-squares line through the samples, `ahead` after `at`."""
+    line = linear_regression([time - at for time, _ in samples], [value for _, value in samples])
+    return line.intercept + line.slope * ahead
 
 
 def test_the_mixin_fires_ten_minutes_after_predict_linear_exceeds_the_quota():

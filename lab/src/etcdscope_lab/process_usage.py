@@ -31,12 +31,12 @@ def idle_seconds() -> float:
 
 def resident_mb(pid: int) -> float:
     """Return its resident memory in MB, 10^6 bytes."""
-    return kb(Path(f"/proc/{pid}/smaps_rollup").read_text(), "Rss")
+    return _megabytes(Path(f"/proc/{pid}/smaps_rollup").read_text(), "Rss")
 
 
 def proportional_mb(pid: int) -> float:
     """Return its PSS in MB: resident memory, with each shared page divided among its users."""
-    return kb(Path(f"/proc/{pid}/smaps_rollup").read_text(), "Pss")
+    return _megabytes(Path(f"/proc/{pid}/smaps_rollup").read_text(), "Pss")
 
 
 def written_mb(pid: int) -> float:
@@ -47,7 +47,7 @@ def written_mb(pid: int) -> float:
 
 def peak_mb(pid: int) -> float:
     """Return the most resident memory that it ever had, in MB, 10^6 bytes."""
-    return kb(Path(f"/proc/{pid}/status").read_text(), "VmHWM")
+    return _megabytes(Path(f"/proc/{pid}/status").read_text(), "VmHWM")
 
 
 def mb_per_hour(samples: Sequence[tuple[float, float]], since: float) -> float:
@@ -56,7 +56,7 @@ def mb_per_hour(samples: Sequence[tuple[float, float]], since: float) -> float:
     return 3600 * linear_regression(*zip(*later, strict=True)).slope if later[2:] else nan
 
 
-def kb(text: str, name: str) -> float:
+def _megabytes(text: str, name: str) -> float:
     """Return a line ``Name: 12 kB`` in MB, 10^6 bytes."""
     found = re.search(rf"^{name}:\s+(\d+) kB", text, re.MULTILINE)
     assert found
