@@ -1,5 +1,6 @@
 """`backup verify` on sound and damaged files."""
 
+import asyncio
 import gzip
 import hashlib
 import lzma
@@ -11,11 +12,10 @@ import zstandard
 from tests.etcd.bolt.written import Put, Written, history
 from tests.inputs.packings import PACKINGS
 from tests.sources.registry.recorded import HERE, expected
-from tests.sources.test_backups import put
+from tests.sources.test_backups import newest, put
 
 from etcdscope.cli import main
 from etcdscope.etcd.bolt.pages import HEADER, IS_FREELIST, IS_LEAF
-from etcdscope.sources.backups import checksum_problem
 from etcdscope.sources.registry.offline import count_file
 
 ENTRIES = history([*(Put(b"key-%d" % (n % 9), b"v" * n) for n in range(60)), Put(b"key-0", None)])
@@ -237,7 +237,7 @@ def test_unpacking_stops_soon_after_the_declared_size(verify, tmp_path):
     code, (report,) = verify(path)
 
     assert (code, report["problems"]) == (2, ["It is far longer than its meta pages declare."])
-    assert "far longer" in checksum_problem(path)
+    assert "far longer" in asyncio.run(newest(path)).why
 
 
 def test_a_restore_names_the_programs_that_it_needs(tmp_path, monkeypatch, capsys):

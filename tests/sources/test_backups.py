@@ -13,7 +13,7 @@ from tests.sources.fakes import value
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS
 from etcdscope.model.values.kubernetes import BackupSnapshot
-from etcdscope.sources.backups import BackupsSource, checksum_problem
+from etcdscope.sources.backups import BackupsSource
 
 PAGES = bytes(16) + bytes.fromhex("edda0ced") + b"\x01" * (2 * 4096 - 20)
 WHOLE = PAGES + hashlib.sha256(PAGES).digest()
@@ -28,7 +28,7 @@ def put(path: Path, body: bytes, at: float = 1000.0) -> Path:
 @pytest.mark.parametrize(
     ("body", "why"),
     [
-        pytest.param(WHOLE, "", id="as etcdctl writes it"),
+        pytest.param(SMALL, "", id="as etcdctl writes it"),
         pytest.param(WHOLE[:5000], "no checksum", id="cut off"),
         pytest.param(PAGES, "no checksum", id="copied from a member's directory"),
         pytest.param(WHOLE[:-1] + b"\x00", "a wrong checksum", id="a bit that flipped"),
@@ -36,9 +36,11 @@ def put(path: Path, body: bytes, at: float = 1000.0) -> Path:
         pytest.param(b"", "not an etcd database", id="empty"),
     ],
 )
-def test_a_file_says_itself_whether_it_is_whole(tmp_path: Path, body: bytes, why: str) -> None:
-    assert why in checksum_problem(put(tmp_path / "a.db", body))
-    assert bool(checksum_problem(tmp_path / "a.db")) == bool(why)
+async def test_a_file_says_itself_whether_it_is_whole(tmp_path, body, why):
+    backup = await newest(put(tmp_path / "a.db", body))
+
+    assert why in backup.why
+    assert bool(backup.why) == bool(why)
 
 
 async def test_the_newest_of_all_places_counts(tmp_path: Path) -> None:
@@ -82,11 +84,11 @@ async def test_a_place_that_cannot_be_looked_at_is_a_failure(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("pages", [PAGES, PAGES * 128, PAGES * 200], ids=len)
-def test_a_backup_in_gzip_is_checked_as_well(tmp_path: Path, pages: bytes) -> None:
+async def test_a_backup_in_gzip_is_checked_as_well(tmp_path: Path, pages: bytes) -> None:
     packed = gzip.compress(pages + hashlib.sha256(pages).digest())
 
-    assert checksum_problem(put(tmp_path / "a.db.gz", packed)) == ""
-    assert "cut off" in checksum_problem(put(tmp_path / "a.db.gz", packed[:-20]))
+    assert (await newest(put(tmp_path / "a.db.gz", packed))).why == ""
+    assert "cut off" in (await newest(put(tmp_path / "a.db.gz", packed[:-20]))).why
 
 
 async def newest(place):

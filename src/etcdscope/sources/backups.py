@@ -156,12 +156,7 @@ def _unopened(backup: BackupSnapshot, path: Path, reason: str) -> BackupSnapshot
     return replace(backup, why=f"was not verified: {reason}")
 
 
-def checksum_problem(path: Path) -> str:
-    """Return why a plain or packed snapshot fails its checksum; empty if it passes."""
-    return _check_file_trailer(path).problem
-
-
-def _check_file_trailer(path: Path, identities: Identities = ()) -> TrailerCheck:
+def _check_file_trailer(path: Path, identities: Identities) -> TrailerCheck:
     try:
         with path.open("rb") as file:
             if identities and packing_of(file.peek(HEAD_BYTES)) == "age":
