@@ -103,7 +103,7 @@ CHAPTERS = (
     Chapter(
         "Planned work",
         ("planned",),
-        "restarts, replacements and leader transfers; they never page",
+        "restarts, replacements and leader transfers; they send no message",
     ),
     Chapter(
         "etcdscope itself",

@@ -31,7 +31,7 @@ def main() -> None:
     parser.add_argument("port", type=int)
     port = parser.parse_args().port
     with HTTPServer(("127.0.0.1", port), Channel) as server, suppress(KeyboardInterrupt):
-        sys.stderr.write(f"Waiting for pages on http://127.0.0.1:{port}\n")
+        sys.stderr.write(f"Waiting for messages on http://127.0.0.1:{port}\n")
         server.serve_forever()
 
 

@@ -19,8 +19,7 @@ INTRODUCTION = """\
 
 `make docs` generates this document from `src/etcdscope/diagnose/`. Each evaluation groups
 the findings by their cause, and applies these lists. In each list, the first rule that applies
-decides. `etcdscope replay --verbose` prints its name. A *note* is an incident of severity info, and
-a *page* is a more severe one.
+decides. `etcdscope replay --verbose` prints its name. A *note* is an incident of severity info.
 [internals.md](internals.md#incidents) explains the result. The last three lists are the
 [notification policy](notifications.md), which applies to each receiver and is not replayed.
 """
@@ -30,7 +29,11 @@ LISTS: Sequence[tuple[str, str, Sequence[Rule]]] = (
     ("Is another finding confirmed?", "the finding", opening.BEFORE_JOINING),
     ("Does it join an open incident?", "the finding", (*joining.RULES, joining.surge_after_outage)),
     ("Does it open an incident?", "the finding", opening.AFTER_JOINING),
-    ("Does a change reach the receivers without waits?", "the agent", notifying.RULES),
+    (
+        "Is a change sent to the receivers that have no wait, such as webhooks?",
+        "the agent",
+        notifying.RULES,
+    ),
     ("Is a fault due for people?", "the agent", starting.RULES),
     ("Does a due fault update an open thread?", "the agent", updating.RULES),
     ("Does a thread get its end?", "the agent", ending.RULES),
@@ -52,7 +55,10 @@ def decisions(rule: Rule) -> Iterator[tuple[str, str]]:
 
 
 def holding_section() -> str:
-    rows = [f"| `{rule.__name__.replace('_', '-')}` | {rule.__doc__} |\n" for rule in HOLDING_RULES]
+    rows = [
+        f"| `{rule.__name__.replace('_', '-')}` | {' '.join((rule.__doc__ or '').split())} |\n"
+        for rule in HOLDING_RULES
+    ]
     return (
         "## Is a fault over that is no longer detected?\n\n"
         "It is, unless one of these rules holds it.\n\n"

@@ -51,12 +51,12 @@ TEXT = """\
 # When etcdscope polls and evaluates
 
 `make docs` generates this document from the rules in `src/etcdscope/scheduling/`.
-[internals.md](internals.md#the-heartbeat) explains the heartbeat and the process budget.
+[internals.md](internals.md#the-canary-read) explains the canary read and the process budget.
 
 ## Seconds between two polls
 
 The second figure is that of a fleet, which is a process with more than {few} clusters.
-A covered member also gets its heartbeat every second.
+A covered member also gets its canary read every second.
 [The scrape interval](connecting.md#scrape-interval) can be changed.
 
 {intervals}
@@ -124,7 +124,7 @@ def interval(schedule: ClusterSchedule, source: SourceName) -> str:
 
 
 def words(name: str) -> str:
-    return name.lower().replace("_", " ")
+    return name.lower().replace("_", " ").replace("heartbeat", "canary read")
 
 
 def transitions(pace: MemberPace) -> str:

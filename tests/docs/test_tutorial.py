@@ -99,7 +99,7 @@ async def test_the_tutorial_leads_from_a_page_to_a_post_mortem(clone, unused_tcp
         assert "quorum 2 of 3" in await first.run("etcdscope check", codes=(0, 1))
 
         pager.type("python3 tools/pager.py")
-        await wait_for(pager.output, "Waiting for pages")
+        await wait_for(pager.output, "Waiting for messages")
         await first.run("etcdscope serve")
         await wait_for(work / "agent.log", "(?i)healthy")
 

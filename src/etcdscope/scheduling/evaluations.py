@@ -130,7 +130,7 @@ def cause_unknown(waiting: Waiting) -> float | None:
 
 
 def without_heartbeat(waiting: Waiting) -> float | None:
-    """If no heartbeat would show a further failure, after the time since the last change."""
+    """If no canary read would show a further failure, after the time since the last change."""
     if waiting.schedule.has_member(MemberPace.COVERED):
         return None
     profile = waiting.schedule.profile

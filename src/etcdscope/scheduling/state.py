@@ -33,8 +33,8 @@ class ClusterPace(Enum):
 class MemberPace(Enum):
     """A member that is in triage or unresponsive is called *missing*."""
 
-    COVERED = "Its heartbeat replies as expected, and replaces the frequent polls."
-    RESPONDING = "It responds to polls, and has no heartbeat."
+    COVERED = "Its canary read is answered as expected, and replaces the frequent polls."
+    RESPONDING = "It responds to polls, and gets no canary read."
     IN_TRIAGE = "It has just stopped responding, and no incident says why."
     UNRESPONSIVE = "It still does not respond, and its triage is over."
 

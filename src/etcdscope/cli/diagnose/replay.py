@@ -88,7 +88,7 @@ def replay(
     login: Login = Login(),
     json: Json = False,
     verbose: Annotated[
-        bool, Parameter(help="Print on standard error why each finding paged, or did not.")
+        bool, Parameter(help="Print on standard error why each finding opened an incident, or not.")
     ] = False,
     config: Annotated[
         Path | None,

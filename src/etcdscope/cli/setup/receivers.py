@@ -54,7 +54,7 @@ def send_test(
 ) -> int:
     """Send the start and the end of an incident marked [TEST], and print each reply.
 
-    Matchers and silences do not apply, so this may page somebody. Exit code 1 if a receiver fails.
+    Matchers and silences do not apply, so this may wake somebody. Exit code 1 if a receiver fails.
     """
     file, seconds = read(config), parse_duration(open_for, "--for", allow_zero=True)
     link = external_url(agent_options(Agent(external_url=url), file, os.environ))

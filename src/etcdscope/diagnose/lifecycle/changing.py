@@ -77,7 +77,7 @@ def past_finding(case: Case) -> Decision | None:
 def too_brief_to_page(case: Case) -> Decision | None:
     due = is_due(case.group.root, case.inputs.catalog)
     if case.incident.severity is Severity.INFO and not due:
-        return Decision(Action.WAIT, "it has not lasted long enough to turn a note into a page")
+        return Decision(Action.WAIT, "it has not lasted long enough to make a note more severe")
     return None
 
 

@@ -60,7 +60,7 @@ def restored_fault_goes_on(case: Case) -> Decision | None:
     """
     has_paged = case.open.phase is Phase.RESTORED and case.incident.severity > Severity.INFO
     if has_paged and is_recurrence(case.finding, case.incident):
-        return Decision(Action.CHANGE, "it is the fault that paged before etcdscope restarted")
+        return Decision(Action.CHANGE, "it is the fault that was reported before the restart")
     return None
 
 

@@ -62,7 +62,7 @@ def reaches_another_member(update: Update) -> Decision | None:
         return None
     joined = any(cause == incident.cause for cause, _ in update.after.keys - update.before.keys)
     if joined and update.now - incident.opened_at > SAME_PAGE_SECONDS:
-        return Decision(Action.NOTIFY, "it has reached another member since the page")
+        return Decision(Action.NOTIFY, "it has reached another member since it was sent")
     return None
 
 

@@ -34,10 +34,13 @@ class HeartbeatOptions:
     )
     heartbeat_interval: str | None = field(
         default=None,
-        metadata={"help": f"Time between two heartbeats. Default: {DEFAULT_INTERVAL}."},
+        metadata={
+            "help": f"Time between two calls of the dead man's switch. Default: {DEFAULT_INTERVAL}."
+        },
     )
     heartbeat_method: str | None = field(
-        default=None, metadata={"help": "HTTP method of a heartbeat: POST (the default) or GET."}
+        default=None,
+        metadata={"help": "HTTP method for the dead man's switch: POST (the default) or GET."},
     )
     heartbeat_file: Path | None = field(
         default=None, metadata={"help": "File with URLs for --heartbeat, one per line."}

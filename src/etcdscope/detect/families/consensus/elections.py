@@ -43,7 +43,7 @@ REPORT_DURATION_SECONDS = 20.0
     ),
 )
 def timeouts_differ(window: Window, limits: Limits) -> Iterator[Finding]:
-    """Members have different heartbeat intervals or election timeouts.
+    """Members have different Raft heartbeat intervals or election timeouts.
 
     Signal:  the flags of the members' command lines; the default if a flag is missing.
     Source:  cmdline at /debug/vars. Members with a configuration file are left out.

@@ -103,9 +103,9 @@ def link_one_way(window: Window, limits: Limits) -> Iterator[Finding]:
              The finding names the blocked direction if the members' indexes show it: a follower
              that has more entries than the leader knows of cannot reach the leader.
     Next:    Between two followers detection takes ten seconds and a scrape, since they exchange a
-             heartbeat only every 1.7 s. If only connections that the leader dials are blocked, etcd
-             may switch to another one after ten seconds; raft then works, and only etcd's log shows
-             failing probes. A repaired link counts as healthy when raft gets messages in both
+             Raft heartbeat only every 1.7 s. If only connections that the leader dials are blocked,
+             etcd may switch to another one after ten seconds; raft then works, and only etcd's log
+             shows failing probes. A repaired link counts as healthy when raft gets messages in both
              directions, which TCP may delay by up to two minutes.
     """
     leader_id = leader(window)
