@@ -82,6 +82,29 @@ def test_objects_that_come_and_go_are_a_note_and_hide_no_loss(lost, routine, sev
     assert found(keys_deleted, compared(deletion)) == [("cluster", severity)]
 
 
+@pytest.mark.parametrize(
+    ("lost", "severity"),
+    [
+        pytest.param(700, "info", id="only those"),
+        pytest.param(720, "info", id="and a few others"),
+        pytest.param(775, "critical", id="and a quarter of the rest"),
+    ],
+)
+def test_what_filled_the_quota_is_a_note_and_hides_no_loss(lost, severity):
+    deletion = KeyDeletion(lost=lost, filler=700, keys_before=1000, keys_after=1000 - lost)
+
+    assert found(keys_deleted, compared(deletion)) == [("cluster", severity)]
+
+
+def test_after_the_compaction_no_step_needs_the_history():
+    (finding,) = keys_deleted(compared(compact_revision=4001))
+
+    commands = [step.run for step in keys_deleted.runbook_variants[finding.variant] if step.run]
+    assert commands
+    assert all("--from-snapshot" in one and "--from-revision" not in one for one in commands)
+    assert not keys_deleted(compared(compact_revision=4000))[0].variant
+
+
 def test_a_deletion_that_is_compacted_at_once_is_a_clean_up():
     assert found(keys_deleted, scraped(FALLS, compact_revision=101)) == [("cluster", "info")]
 

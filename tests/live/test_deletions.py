@@ -1,5 +1,6 @@
 """Keys are deleted from a real etcd."""
 
+import itertools
 import shlex
 from contextlib import asynccontextmanager
 
@@ -14,13 +15,14 @@ from etcdscope.etcd.settings import Access, Security
 from etcdscope.model.finding import Severity
 from etcdscope.model.signal import KEYS
 from etcdscope.model.source import SourceName
-from etcdscope.model.values.deletion import DeletedGroup
+from etcdscope.model.values.deletion import DELETIONS_ENDPOINT, DeletedGroup
 from etcdscope.runtime.clock import SystemClock
 from etcdscope.sources.registry import deleted_keys
 from etcdscope.sources.registry.deleted_keys import KeyComparison
 from etcdscope.sources.registry.reader.member import MemberReader
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.gateway import after, encoded
+from etcdscope_lab.spec import LabError
 
 pytestmark = pytest.mark.etcd
 
@@ -211,3 +213,63 @@ async def test_a_deletion_that_spreads_is_reported_with_a_wider_prefix():
             first, second = pages(watched.told())
             assert first.id == second.id
             assert "--prefix /app/ " in second.runbook[1].run
+
+
+async def fill_quota(lab, prefix):
+    """Create keys until etcd refuses, and return their number."""
+    value = encoded(b"x" * 20_000)
+    for number in itertools.count():
+        try:
+            await lab.call("kv/put", key=encoded(b"%s%05d" % (prefix, number)), value=value)
+        except LabError as error:
+            if "database space exceeded" not in str(error):
+                raise
+            return number
+    raise AssertionError
+
+
+@asynccontextmanager
+async def full_cluster(junk, other):
+    """Yield an agent that has blamed the keys under ``junk`` for NOSPACE."""
+    async with Lab.start(LabSpec(1, SERIES, "loopback", quota_bytes=8 * 2**20)) as lab:
+        await put(lab, other, 200)
+        async with agent(lab, None) as watched:
+            keys = 200 + await fill_quota(lab, junk)
+            member = lab.members[0].member_id
+            await reaches(watched, lambda state: state.window.number(member, KEYS) >= keys)
+            await reaches(watched, lambda state: state.window.persisted.fillers)
+            yield watched
+
+
+@pytest.mark.parametrize(
+    ("junk", "other"),
+    [
+        (b"/jobs/results/", b"/jobs/queue/"),
+        (b"/registry/configmaps/ci/", b"/registry/configmaps/shop/"),
+    ],
+)
+async def test_deleting_what_filled_the_quota_is_a_note_and_another_deletion_is_not(junk, other):
+    async with full_cluster(junk, other) as watched:
+        await delete(watched.lab, junk)
+        await reaches(watched, lambda _: pages(watched.told(notes=True)))
+
+        (note,) = pages(watched.told(notes=True))
+        assert note.severity is Severity.INFO
+        assert "had filled the quota" in note.summary
+
+        await delete(watched.lab, other)
+        await reaches(watched, lambda _: pages(watched.serious))
+
+
+async def test_a_clean_up_that_is_compacted_and_defragmented_at_once_is_a_note():
+    async with full_cluster(b"/jobs/", b"/users/") as watched:
+        lab = watched.lab
+        await delete(lab, b"/jobs/")
+        revision = (await lab.call("kv/range", key=encoded(b"none")))["header"]["revision"]
+        await lab.call("kv/compaction", revision=revision, physical=True)
+        await lab.call("maintenance/defragment")
+
+        target = SourceName.DELETIONS, DELETIONS_ENDPOINT
+        await reaches(watched, lambda state: target in state.window.targets)
+        await reaches(watched, lambda _: pages(watched.told(notes=True)))
+        assert not pages(watched.told())

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.traits import Trait
 from etcdscope.diagnose.causes import DISTURBING, STOPS_WRITES, UNREACHABLE
-from etcdscope.diagnose.load import LOUDEST_WRITER
+from etcdscope.diagnose.load import FILLS_QUOTA, LOUDEST_WRITER
 from etcdscope.diagnose.placeholders import (
     Values,
     evidence_values,
@@ -22,8 +22,6 @@ from etcdscope.model.incident import Incident, Step
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Remedy
 from etcdscope.model.text.formatting import join_with_and
-
-_FILLS_QUOTA = frozenset({"quota-exhausted", "quota-forecast", "quota-near"})
 
 # Renders a detector's runbook, given the values of its placeholders.
 RunbookRenderer = Callable[[tuple[Step, ...], Values], tuple[Step, ...]]
@@ -92,7 +90,7 @@ def describe_incident(
 def _with_writer(steps: tuple[Step, ...], root: Finding) -> tuple[Step, ...]:
     """Begin the manual steps for a full database with the writer that fills it, if it is known."""
     writer = next((e.value for e in root.evidence if e.signal == LOUDEST_WRITER), None)
-    if writer is None or root.detector not in _FILLS_QUOTA:
+    if writer is None or root.detector not in FILLS_QUOTA:
         return steps
     who = "the client that writes the keys in the summary" if writer == UNKNOWN_WRITER else writer
     stop = Step(f"Stop or throttle {who}, unless its writes are intended: they fill the database.")

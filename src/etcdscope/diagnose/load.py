@@ -29,11 +29,9 @@ from etcdscope.model.text.printable import one_line
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.logs import REQUEST_SLOW
 
+FILLS_QUOTA: Final = frozenset({"quota-exhausted", "quota-forecast", "quota-near"})
 WRITE_CAUSES: Final = frozenset(
-    {
-        *("quota-exhausted", "quota-forecast", "quota-near"),
-        *("events-flood", "registry-growing", "transaction-huge", "write-hotspot"),
-    }
+    {*FILLS_QUOTA, "events-flood", "registry-growing", "transaction-huge", "write-hotspot"}
 )
 READ_CAUSES: Final = frozenset({"list-storm"})
 LOUDEST_WRITER: Final = "loudest_writer"  # the name of the evidence

@@ -62,6 +62,7 @@ def persist(persisted: PersistedState, window: Window) -> PersistedState:
             -MAX_CHANGES:
         ],
         platform=current_platform(window, persisted.platform),
+        fillers=persisted.fillers,
     )
 
 

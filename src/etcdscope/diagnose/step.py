@@ -23,6 +23,7 @@ from etcdscope.diagnose.accepting import mark_accepted
 from etcdscope.diagnose.causes import LOSSY
 from etcdscope.diagnose.description import Context, render_plain_steps
 from etcdscope.diagnose.endings import with_endings
+from etcdscope.diagnose.fillers import updated_fillers
 from etcdscope.diagnose.holding.rules import present_faults
 from etcdscope.diagnose.holding.wrong_data import members_with_wrong_data
 from etcdscope.diagnose.impact import kubernetes_impact, writes_are_stopped
@@ -187,6 +188,8 @@ def diagnose(
     persisted = persist(_restored_state(readings) or window.persisted, window)
     grace = updated_grace(window, state.tracking, state.limits)
     window = replace(window, persisted=persisted, grace=grace)
+    if (fillers := updated_fillers(window, state.tracking)) != persisted.fillers:
+        window = replace(window, persisted=replace(persisted, fillers=fillers))
     since = unknown_since(state, window)
     return _evaluate(state, replace(window, unknown_since=since, statuses=statuses(window)), scope)
 

@@ -152,6 +152,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
         "platform": word,
         **_each(identifier, "home cluster"),
     },
+    persisted.QuotaFiller: {"prefix": key},
     logs.LogEvent: {
         "prefix": key,
         **_each(word, "kind level operation"),

@@ -46,6 +46,22 @@ class IdentityChange(Struct, frozen=True):
     key: str = ""
 
 
+class QuotaFiller(Struct, frozen=True):
+    """Keys that an incident about the quota has blamed.
+
+    ``prefix``: a Kubernetes resource, with or without a namespace, or the first directories of
+    other keys. It is empty for the keys without a directory. ``key_bytes``: their mean size.
+    ``peak_keys``, ``peak_bytes``: the most keys, and bytes in use, of the whole database.
+    ``seen_at``: when the quota was last a problem.
+    """
+
+    prefix: str
+    key_bytes: float = 0.0
+    peak_keys: float = 0.0
+    peak_bytes: float = 0.0
+    seen_at: float = 0.0
+
+
 class PersistedState(Struct, frozen=True):
     """The saved state of one cluster. ``home``: its id at first contact; ``cluster``: its id now.
 
@@ -62,6 +78,7 @@ class PersistedState(Struct, frozen=True):
     term: float = 0.0
     changes: tuple[IdentityChange, ...] = ()
     platform: str = ""
+    fillers: tuple[QuotaFiller, ...] = ()
 
     def member(self, member_id: str) -> KnownMember | None:
         return next((m for m in self.members if m.id == member_id), None)

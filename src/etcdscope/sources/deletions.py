@@ -10,6 +10,7 @@ from etcdscope.detect.facts.deletions import (
     KeyDrop,
     compacted_loss,
     compacted_revision,
+    filler_prefixes,
     is_data_loss,
     key_drop,
     last_deletion,
@@ -21,7 +22,7 @@ from etcdscope.model.incident import Incident
 from etcdscope.model.knowledge.version import version_of
 from etcdscope.model.protocols import Clock, Schedule
 from etcdscope.model.reading import Observation, Reading
-from etcdscope.model.signal import KEY_DELETION, KEYS, VERSION
+from etcdscope.model.signal import COMPACT_REVISION, KEY_DELETION, KEYS, VERSION
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.deletion import (
@@ -36,7 +37,7 @@ from etcdscope.model.values.deletion import (
 )
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.registry.places import is_kubernetes_key
-from etcdscope.sources.registry.reader.member import MemberReader
+from etcdscope.sources.registry.reader.member import COMPACTED, MemberReader
 from etcdscope.sources.registry.source import least_busy
 
 _REQUEST_TIMEOUT_SECONDS, _COMPARISON_TIMEOUT_SECONDS = 5.0, 20.0
@@ -131,10 +132,8 @@ class DeletionSource:
     def _is_new(self, drop: KeyDrop) -> bool:
         if self._compared_drop is None:
             return True
-        return (
-            self._compared_drop.after.keys - drop.after.keys
-            > _FURTHER_LOSS_RATIO * drop.before.keys
-        )
+        compared_keys = self._compared_drop.after.keys
+        return compared_keys - drop.after.keys > _FURTHER_LOSS_RATIO * compared_keys
 
     def _has_recovered(self, deletion: KeyDeletion) -> bool:
         window = self._window()
@@ -142,7 +141,8 @@ class DeletionSource:
         counts = [
             keys for m in window.members for keys in window.numbers(m.id, KEYS, over=age)[-1:]
         ]
-        return min(counts, default=0) - deletion.keys_after >= _RECOVERED_RATIO * deletion.lost
+        missed = deletion.lost - deletion.filler
+        return min(counts, default=0) - deletion.keys_after >= _RECOVERED_RATIO * missed
 
     async def _examine(self, drop: KeyDrop, earlier: KeyDeletion | None) -> KeyDeletion | None:
         compacted = compacted_revision(self._window())
@@ -154,11 +154,15 @@ class DeletionSource:
         try:
             deletion = await self._compare(drop, revision, is_new=earlier is None)
         except EtcdError as error:
+            if COMPACTED in error.code and self._window().fresh(drop.member, COMPACT_REVISION):
+                return None  # the next scrape shows the compaction, which may mean a clean-up
             deletion = drop.without_leases(f"The keys cannot be read: {error.detail.rstrip('.')}.")
         except TimeoutError:
             deletion = drop.without_leases("Reading the keys took too long.")
         if deletion.unread:
-            return None if earlier or compacted > drop.before.revision else deletion
+            # A defragmentation, which follows a compaction, can have blocked the comparison.
+            is_compacted = compacted_revision(self._window()) > drop.before.revision
+            return None if earlier or is_compacted else deletion
         self._compared_drop = drop
         if not deletion.lost:
             self._no_loss_until_revision = drop.after.revision
@@ -179,7 +183,8 @@ class DeletionSource:
         member = window.endpoints.get(endpoint, drop.member)
         version = version_of(window.string(member, VERSION, within=VERSION.keep))
         keys_only = version is None or version < _OMITS_LEASES_SINCE_VERSION
-        comparison = partial(KeyComparison, clock=self._clock, keys_only=keys_only)
+        fillers = filler_prefixes(window, drop)
+        comparison = partial(KeyComparison, clock=self._clock, keys_only=keys_only, fillers=fillers)
         async with self._connect(endpoint, _REQUEST_TIMEOUT_SECONDS) as client:
             reader = MemberReader(client, self._clock)
             async with asyncio.timeout(_COMPARISON_TIMEOUT_SECONDS):

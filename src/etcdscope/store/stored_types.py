@@ -47,6 +47,7 @@ from etcdscope.model.persisted import (
     IdentityChange,
     KnownMember,
     PersistedState,
+    QuotaFiller,
 )
 from etcdscope.model.reading import Failure, Histogram
 from etcdscope.model.remedy import Procedure, Remedy
@@ -151,6 +152,7 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "memory.Memory": PersistedState,
     "memory.Remembered": KnownMember,
     "persisted.EtcdLocation": EtcdLocation,
+    "persisted.QuotaFiller": QuotaFiller,
     "reading.Failure": Failure,
     "reading.Histogram": Histogram,
     "remedy.Procedure": Procedure,

@@ -22,7 +22,7 @@ from etcdscope.model.signal import (
     QUOTA_BYTES,
 )
 from etcdscope.model.timeseries.window import Window
-from etcdscope.model.values.deletion import DELETIONS_ENDPOINT, KeyDeletion
+from etcdscope.model.values.deletion import DELETIONS_ENDPOINT, HISTORY_COMPACTED, KeyDeletion
 
 # One minute, plus the scrapes before and after it.
 _LOOKBACK_SECONDS: Final = 70.0
@@ -35,6 +35,11 @@ _NEARLY_ALL_SHARE: Final = 0.9
 # compaction has already removed the deleted values.
 _LARGE_BYTES: Final = 100 * 2**20
 _DEFRAGMENT_WITHIN_SECONDS: Final = 45.0
+# For this long after the quota was a problem, deleting what filled it is a part of the repair.
+CLEANUP_SECONDS: Final = 1800.0
+# The deleted keys must account for this share of the database. It is low because a deletion is
+# examined once a quarter of the keys are gone, and small keys take thrice their size on disk.
+_FREED_SHARE: Final = 0.05
 
 
 class KeyScrape(NamedTuple):
@@ -90,9 +95,19 @@ def is_large(lost: float, keys: float, limits: Limits) -> bool:
 
 
 def is_data_loss(deletion: KeyDeletion, limits: Limits) -> bool:
-    """Return whether a deletion is large even without the objects that come and go."""
-    routine = deletion.routine
-    return is_large(deletion.lost - routine, deletion.keys_before - routine, limits)
+    """Return whether a deletion is large even without the keys that were cleaned up."""
+    expected = deletion.expected
+    return is_large(deletion.lost - expected, deletion.keys_before - expected, limits)
+
+
+def filler_prefixes(window: Window, drop: KeyDrop) -> tuple[str, ...]:
+    """Return the prefixes that filled the quota, if the missing keys can have taken much space."""
+    return tuple(
+        filler.prefix
+        for filler in window.persisted.fillers
+        if (max(filler.peak_keys, drop.before.keys) - drop.after.keys) * filler.key_bytes
+        >= _FREED_SHARE * filler.peak_bytes
+    )
 
 
 def key_drop(window: Window, limits: Limits) -> KeyDrop | None:
@@ -155,6 +170,8 @@ def compacted_loss(window: Window, drop: KeyDrop) -> KeyDeletion | None:
     """
     if compacted_revision(window) <= drop.before.revision or _was_compared(window, drop):
         return None
+    if filler_prefixes(window, drop):
+        return None
     if any(_reclaims_space(window, member.id, drop) for member in window.members):
         return None
     loss = drop.without_leases("Only an earlier snapshot shows which keys.")
@@ -192,3 +209,8 @@ def last_deletion(window: Window) -> KeyDeletion | None:
 
 def compacted_revision(window: Window) -> int:
     return int(max((window.number(m.id, COMPACT_REVISION) or 0 for m in window.members), default=0))
+
+
+def history_variant(window: Window, revision: int) -> str:
+    """Return the variant of the runbook for keys that last existed at this revision."""
+    return HISTORY_COMPACTED if compacted_revision(window) > revision else ""

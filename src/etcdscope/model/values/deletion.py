@@ -11,6 +11,7 @@ KEYS_LOST: Final = "keys_deleted"
 KEYS_BEFORE: Final = "keys_before"
 KEYS_AFTER: Final = "keys_after"
 COMMON_PREFIX: Final = "common_prefix"
+HISTORY_COMPACTED: Final = "compacted"  # the variant of a runbook for which that revision is gone
 SCOPES_ENDPOINT: Final = "scopes"  # the endpoint of the readings about namespaces and CRDs
 _NOTE_SECONDS, _PAGE_SECONDS = 60.0, 1800.0
 
@@ -27,8 +28,9 @@ class KeyDeletion(Struct, frozen=True, kw_only=True):
 
     ``keys_before``, ``keys_after``: the total number of keys.
     ``routine``: how many of the lost keys were objects that come and go, such as Pods and Jobs.
+    ``filler``: how many others were among the keys that had filled the quota.
     ``groups``, ``namespaces``: the ones that lost the most keys.
-    ``prefix``: the common prefix of all lost keys.
+    ``prefix``: the common prefix of the lost keys, without those that had filled the quota.
     ``estimated``: some keys were only counted, and not compared one by one.
     ``unread``: the reason if the keys could not be read, so that only metrics are available.
     """
@@ -44,6 +46,12 @@ class KeyDeletion(Struct, frozen=True, kw_only=True):
     estimated: bool = False
     unread: str = ""
     routine: int = 0
+    filler: int = 0
+
+    @property
+    def expected(self) -> int:
+        """Return how many of the lost keys are a clean-up, and no loss of data."""
+        return self.routine + self.filler
 
 
 class DeletedScope(Struct, frozen=True, kw_only=True):

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from os.path import commonprefix
 from typing import Final
 
@@ -65,15 +65,26 @@ class KeyComparison:
 
     It counts each resource in etcd's index, and then compares keys, where most are missing first.
     Raises EtcdError if the counts fail, for example because the old revision was compacted.
+
+    ``fillers``: the prefixes of the keys that had filled the quota.
     """
 
-    def __init__(self, reader: MemberReader, clock: Clock, *, keys_only: bool = True) -> None:
+    def __init__(
+        self,
+        reader: MemberReader,
+        clock: Clock,
+        *,
+        keys_only: bool = True,
+        fillers: Sequence[str] = (),
+    ) -> None:
+        self._fillers = [prefix.encode() for prefix in fillers]
         self._reader = reader
         self._clock = clock
         self._keys_only = keys_only
         self._old_revision = self._new_revision = 0
         self._prefixes = Counter[bytes]()
         self._namespaces = Counter[str]()
+        self._directories = Counter[bytes]()  # of the objects in a namespace
         self._estimated = False
         self._sampled_pages = 0
         self._started_at = clock.now()
@@ -88,13 +99,16 @@ class KeyComparison:
             self._old_revision = await self._recovery_revision(losses, keys_now)
             if self._old_revision != revision and self._elapsed() < _LAST_COUNT_SECONDS:
                 losses = await self._losses()
+        shrunk = await self._shrunk_fillers()  # before a compaction can make that impossible
         await self._compare(losses)
         prefixes = +self._prefixes
+        filler = self._deleted_fillers(shrunk)
         objects = Counter(
             {prefix: keys for prefix, keys in prefixes.items() if is_kubernetes_key(prefix)}
         )
         mostly_kubernetes = 2 * objects.total() > prefixes.total()
-        selected = list(objects if mostly_kubernetes else prefixes)
+        main = objects if mostly_kubernetes else prefixes
+        selected = list(main - filler or prefixes - filler or main)
         common = commonprefix(selected) or b""  # noqa: RUF071 - keys are not paths
         return KeyDeletion(
             revision=self._old_revision,
@@ -107,7 +121,29 @@ class KeyComparison:
             kubernetes=mostly_kubernetes,
             estimated=self._estimated,
             routine=sum(keys for prefix, keys in objects.items() if comes_and_goes(prefix)),
+            filler=filler.total(),
         )
+
+    async def _shrunk_fillers(self) -> dict[bytes, int]:
+        """Return by how many keys each filler that is only one namespace has shrunk."""
+        shrunk = {}
+        for prefix in self._fillers:
+            if key_prefix(prefix) != prefix:
+                end = prefix_end(prefix)
+                before = await self._reader.count(prefix, end, self._old_revision)
+                shrunk[prefix] = before - await self._reader.count(prefix, end, self._new_revision)
+        return shrunk
+
+    def _deleted_fillers(self, shrunk: Mapping[bytes, int]) -> Counter[bytes]:
+        """Return how many of the deleted keys of each resource or prefix had filled the quota."""
+        blamed = Counter[bytes]()
+        for prefix in self._fillers:
+            if not (is_kubernetes_key(prefix) and comes_and_goes(prefix)):
+                # A writer that goes on hides deleted keys from a count, but not from a comparison.
+                compared = self._directories[prefix]
+                lost = max(shrunk[prefix], compared) if prefix in shrunk else self._prefixes[prefix]
+                blamed[key_prefix(prefix)] += lost
+        return blamed & self._prefixes
 
     def _elapsed(self) -> float:
         return self._clock.now() - self._started_at
@@ -205,6 +241,7 @@ class KeyComparison:
             self._prefixes[key_prefix(key)] += 1
             if namespace := locate_key(key).namespace:
                 self._namespaces[namespace] += 1
+                self._directories[key[: key.rfind(b"/") + 1]] += 1
 
     async def _estimate(
         self, prefix: bytes, start: bytes, end: bytes, page: Sequence[KeyMetadata]

@@ -8,6 +8,7 @@ from etcdscope.detect.facts.deletions import (
     KeyDrop,
     compacted_loss,
     compacted_revision,
+    history_variant,
     is_data_loss,
     is_large,
     key_drop,
@@ -25,6 +26,7 @@ from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.deletion import (
     COMMON_PREFIX,
     DELETIONS_ENDPOINT,
+    HISTORY_COMPACTED,
     KEYS_AFTER,
     KEYS_BEFORE,
     KEYS_LOST,
@@ -39,6 +41,7 @@ MIN_DELETED_RATIO, MIN_DELETED_KEYS = 0.25, 50.0
 _MAX_LISTED_GROUPS: Final = 3
 _PRUNING_NOTE_SECONDS: Final = 60.0
 _METRICS_ONLY_REASON: Final = "A Prometheus has only the number of keys."
+_FILLED_QUOTA: Final = "filled the quota"  # a variant of the runbook
 
 
 @detector(
@@ -64,6 +67,21 @@ _METRICS_ONLY_REASON: Final = "A Prometheus has only the number of keys."
             " --endpoints {endpoints}",
         ),
     ),
+    runbook_variants={
+        HISTORY_COMPACTED: (
+            Step("Keep the snapshots from before the compaction. Only they still have the keys."),
+            Step(
+                "Unless the deletion was intended, stop whatever deletes, and bring the keys back"
+                " from the newest snapshot from before the deletion. This asks first, and"
+                " overwrites nothing. If Kubernetes encrypts Secrets, add"
+                " --encryption-config FILE.",
+                "etcdscope undelete --from-snapshot FILE --prefix {prefix} --endpoints {endpoints}",
+            ),
+        ),
+        _FILLED_QUOTA: (
+            Step("The deleted keys take up space until a compaction and a defragmentation."),
+        ),
+    },
 )
 def keys_deleted(window: Window, limits: Limits) -> Iterator[Finding | BlindSpot]:
     """A large share of the keys was deleted within a minute.
@@ -82,7 +100,8 @@ def keys_deleted(window: Window, limits: Limits) -> Iterator[Finding | BlindSpot
              still pages if 90 % of the keys went, unless a lease ended, the quota was near, or a
              database of over 100 MiB is defragmented within 45 s. Pods, Jobs, ReplicaSets, the runs
              of Tekton and Argo and the like come and go: their deletion is only info, unless a
-             large share of the other keys went too.
+             large share of the other keys went too. The same holds for the prefix, resource or
+             namespace that filled the quota, during that incident and for half an hour after it.
     """
     drop = key_drop(window, limits)
     cleaned_up = drop is not None and compacted_revision(window) > drop.before.revision
@@ -123,11 +142,12 @@ def _cleanup_finding(window: Window, drop: KeyDrop) -> Finding:
         f"{_describe_drop(drop)}, and the history was compacted at once, as in a"
         " deliberate clean-up",
         (window.evidence(drop.member, KEYS, drop.lost, name=KEYS_LOST),),
+        variant=HISTORY_COMPACTED,
     )
 
 
 def _is_recent_pruning(window: Window, deletion: KeyDeletion, limits: Limits) -> bool:
-    if not deletion.routine or not is_large(deletion.lost, deletion.keys_before, limits):
+    if not deletion.expected or not is_large(deletion.lost, deletion.keys_before, limits):
         return False
     compared_at = window.columns(DELETIONS_ENDPOINT, KEY_DELETION).newest.at
     return window.now - compared_at <= _PRUNING_NOTE_SECONDS
@@ -135,15 +155,24 @@ def _is_recent_pruning(window: Window, deletion: KeyDeletion, limits: Limits) ->
 
 def _pruning_finding(window: Window, deletion: KeyDeletion) -> Finding:
     revision = str(deletion.revision)
+    reasons = [
+        f"{count(keys)} of them {reason}"
+        for keys, reason in (
+            (deletion.filler, "had filled the quota"),
+            (deletion.routine, "are objects that come and go"),
+        )
+        if keys
+    ]
     return Finding(
         CLUSTER,
         Severity.INFO,
-        f"{_describe_deletion(deletion)}. {count(deletion.routine)} of them are objects that come"
-        " and go, so this is taken for a clean-up",
+        f"{_describe_deletion(deletion)}. {join_with_and(reasons)}, so this is taken for a"
+        " clean-up",
         (
             window.evidence("", KEY_DELETION, deletion.lost, name=KEYS_LOST, unit=Unit.COUNT),
             window.evidence("", KEY_DELETION, revision, name=LAST_REVISION, unit=Unit.NONE),
         ),
+        variant=_FILLED_QUOTA if deletion.filler else history_variant(window, deletion.revision),
     )
 
 
@@ -163,8 +192,8 @@ def _describe_deletion(deletion: KeyDeletion) -> str:
 
 def _deletion_finding(window: Window, deletion: KeyDeletion, limits: Limits) -> Finding:
     signal = KEYS if deletion.unread else KEY_DELETION
-    other_keys = deletion.keys_before - deletion.routine
-    threshold = deletion.routine + round(max(limits["least_keys"], limits["share"] * other_keys))
+    other_keys = deletion.keys_before - deletion.expected
+    threshold = deletion.expected + round(max(limits["least_keys"], limits["share"] * other_keys))
     no_leases = "no lease ended meanwhile" if deletion.unread else "these keys had no lease"
     prefix = window.evidence("", signal, deletion.prefix, name=COMMON_PREFIX, unit=Unit.NONE)
     return Finding(
@@ -183,6 +212,7 @@ def _deletion_finding(window: Window, deletion: KeyDeletion, limits: Limits) -> 
         ruled_out=(RuledOut("lease-expiry-storm", no_leases),),
         confidence=0.8 if deletion.unread else 0.95,
         next_test=deletion.unread and f"{deletion.unread} `undelete --dry-run` lists the keys.",
+        variant=history_variant(window, deletion.revision),
     )
 
 

@@ -5,14 +5,19 @@ from datetime import UTC
 from typing import Final
 
 from etcdscope.detect.detector import detector
-from etcdscope.detect.facts.deletions import compacted_revision
+from etcdscope.detect.facts.deletions import compacted_revision, history_variant
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import DELETED_SCOPES, Unit
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import clock
 from etcdscope.model.timeseries.window import Window
-from etcdscope.model.values.deletion import LAST_REVISION, SCOPES_ENDPOINT, DeletedScopes
+from etcdscope.model.values.deletion import (
+    HISTORY_COMPACTED,
+    LAST_REVISION,
+    SCOPES_ENDPOINT,
+    DeletedScopes,
+)
 
 _IMPACT: Final = (
     "Kubernetes deletes all its objects. etcd keeps them until a compaction, by default for 5 to 10"
@@ -36,11 +41,23 @@ def _runbook(selection: str) -> tuple[Step, ...]:
     )
 
 
+def _after_compaction(selection: str) -> dict[str, tuple[Step, ...]]:
+    undelete = Step(
+        "If that was an accident, bring the objects back from the newest snapshot from before the"
+        " deletion. This asks first, and overwrites nothing. If Kubernetes encrypts objects, add"
+        " --encryption-config FILE.",
+        f"etcdscope undelete {selection} --from-snapshot FILE --endpoints {{endpoints}}",
+    )
+    keep = Step("Keep the snapshots from before the compaction. Only they still have the objects.")
+    return {HISTORY_COMPACTED: (keep, undelete)}
+
+
 @detector(
     "namespace-deleted",
     independent_fault=True,
     impact=_IMPACT,
     runbook=_runbook("--namespace {namespace}"),
+    runbook_variants=_after_compaction("--namespace {namespace}"),
 )
 def namespace_deleted(window: Window, limits: Limits) -> Iterator[Finding]:
     """A namespace was deleted.
@@ -53,7 +70,12 @@ def namespace_deleted(window: Window, limits: Limits) -> Iterator[Finding]:
     return _deletions(window, "Namespace", "namespace")
 
 
-@detector("crd-deleted", impact=_IMPACT, runbook=_runbook("--resource {resource}"))
+@detector(
+    "crd-deleted",
+    impact=_IMPACT,
+    runbook=_runbook("--resource {resource}"),
+    runbook_variants=_after_compaction("--resource {resource}"),
+)
 def crd_deleted(window: Window, limits: Limits) -> Iterator[Finding]:
     """A CustomResourceDefinition was deleted.
 
@@ -85,6 +107,7 @@ def _deletions(window: Window, noun: str, kind: str) -> Iterator[Finding]:
                 window.evidence("", DELETED_SCOPES, scope.at, name="deleted_at", unit=Unit.UNIX),
             ),
             confidence=1.0,
+            variant=history_variant(window, scope.revision),
         )
 
 
