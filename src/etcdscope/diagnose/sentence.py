@@ -5,7 +5,6 @@ from collections.abc import Iterable, Sequence
 from math import inf
 
 from etcdscope.detect.catalog import DETECTORS
-from etcdscope.detect.causality import NOT_SERVED
 from etcdscope.detect.facts.apiservers import (
     APISERVER_LOOKBACK_SECONDS,
     SINGLE_OBJECT_OPERATIONS,
@@ -21,7 +20,6 @@ from etcdscope.detect.facts.scrapes import (
     unscraped_members,
 )
 from etcdscope.detect.facts.unknown import describe_unknown
-from etcdscope.detect.families.workload.clients import errors_rising
 from etcdscope.detect.status.cluster import (
     failing_voters,
     no_member_serves_well,
@@ -40,12 +38,11 @@ from etcdscope.diagnose.causes import (
     ABSENT,
     DISTURBING,
     NEEDS_MEMBERS_BACK,
-    STOPS_WRITES,
     UNREACHABLE,
 )
 from etcdscope.diagnose.service_level import service_level
+from etcdscope.diagnose.urgency import by_urgency
 from etcdscope.model.cluster import Member, tolerance
-from etcdscope.model.finding import Severity
 from etcdscope.model.incident import (
     Incident,
     Level,
@@ -245,22 +242,7 @@ def most_serious(incidents: Sequence[Incident]) -> str:
 
 def headline_incident(incidents: Sequence[Incident]) -> Incident:
     """Return the incident that the verdict names, and whose details stand beside it."""
-    return max(
-        incidents,
-        key=lambda i: (
-            i.severity,
-            _fails_requests(i),
-            i.cause in NEEDS_MEMBERS_BACK,
-            i.confidence,
-            -i.opened_at,
-        ),
-    )
-
-
-def _fails_requests(incident: Incident) -> bool:
-    causes = {incident.cause, *incident.effects}
-    critical = incident.severity is Severity.CRITICAL
-    return critical and not causes.isdisjoint((*STOPS_WRITES, errors_rising.id, NOT_SERVED))
+    return by_urgency(incidents)[0]
 
 
 def _describe_tolerance(window: Window, margin: int | None) -> str:

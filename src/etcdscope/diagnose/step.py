@@ -43,6 +43,7 @@ from etcdscope.diagnose.triage import (
     with_rationing_noted,
 )
 from etcdscope.diagnose.unserved import without_repetition
+from etcdscope.diagnose.urgency import by_urgency
 from etcdscope.diagnose.verdict import cluster_id, is_unobserved, unpolled_members, verdict
 from etcdscope.model.acceptance import AcceptedCauses
 from etcdscope.model.cluster import tolerance
@@ -118,13 +119,8 @@ class State(Struct, frozen=True):
 
     @property
     def incidents(self) -> tuple[Incident, ...]:
-        """Return the open incidents, worst first."""
-        return tuple(
-            sorted(
-                (f.shown for f in self.tracking.open),
-                key=lambda i: (-i.severity, i.opened_at, i.id),
-            )
-        )
+        """Return the open incidents, the most urgent first."""
+        return tuple(by_urgency(tracked.shown for tracked in self.tracking.open))
 
     def without_targets(self, dropped: Collection[TargetKey]) -> "State":
         """Return the state without the health of targets that are no longer polled."""

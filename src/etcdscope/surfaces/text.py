@@ -82,8 +82,8 @@ def check(
     lines += [*members, EMPTY] if (members := rows(verdict, incidents, width)) else []
     notes = [i for i in incidents if i.severity is Severity.INFO and not i.accepted]
     for section in (
-        [one for i in incidents if i.accepted for one in _accepted(i)],
         [_note(i) for i in notes],
+        [one for i in incidents if i.accepted for one in _accepted(i)],
         blind_spot_lines(blind_spots, verdict.names),
         [line("  note: ", notice) for notice in notices],
     ):

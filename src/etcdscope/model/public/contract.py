@@ -90,6 +90,7 @@ class IncidentLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     ``recovering``: the cause has ended, but its effects persist. ``merged_into``: the incident has
     closed, but its fault continues in the incident with this id. ``accepted``: the reason, if the
     user has accepted it. ``ended_by``: recovery, removal, threshold or timeout, if that is known.
+    ``urgency``: only in the API, and while it is open. Lower numbers are more urgent.
     """
 
     at: Moment
@@ -119,6 +120,7 @@ class IncidentLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     accepted: str | None = None
     accepted_until: Moment | None = None
     ended_by: str | None = None
+    urgency: int | None = None
 
 
 class BlindSpotLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -242,7 +244,11 @@ def line(event: Event, cluster_name: str = "") -> bytes:
     encoded = line_of(event)
     if cluster_name:
         encoded = replace(encoded, cluster_name=cluster_name)
-    return json_bytes(_encoder.encode(encoded))
+    return encode_line(encoded)
+
+
+def encode_line(one: Line) -> bytes:
+    return json_bytes(_encoder.encode(one))
 
 
 def line_of(event: Event) -> Line:

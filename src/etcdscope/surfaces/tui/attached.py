@@ -186,14 +186,16 @@ def _updated(
     state = contract.parse_check(body)
     at = parse_iso_time(state.at)
     now = received.incidents(state)
-    timeline.add_events(_changes(before, now, at))
+    timeline.add_events(_changes(timeline, before, now, at))
     spots = received.blind_spots(state)
     timeline.add(ClusterSnapshot(at, received.verdict(state), now, spots, traffic))
     timeline.clock_offset = time.time() - at
     return now
 
 
-def _changes(before: Sequence[Incident], now: Sequence[Incident], at: float) -> list[Event]:
+def _changes(
+    timeline: Timeline, before: Sequence[Incident], now: Sequence[Incident], at: float
+) -> list[Event]:
     old, new = {i.id: i for i in before}, {i.id: i for i in now}
     changes = []
     for ident, incident in new.items():
@@ -207,7 +209,11 @@ def _changes(before: Sequence[Incident], now: Sequence[Incident], at: float) -> 
     for ident, incident in old.items():
         if ident not in new:
             lasted = at - incident.since
-            over = replace(incident, closed_at=at, note=f"Over after {elapsed(lasted)}.")
+            # While an incident recovers, its summary describes another finding that outlasts it.
+            reported = timeline.events_of(ident, at)[-1:]
+            summary = reported[0].incident.summary if reported else incident.summary
+            note = f"Over after {elapsed(lasted)}."
+            over = replace(incident, summary=summary, recovering=False, closed_at=at, note=note)
             changes.append((EventKind.CLOSED, at, over))
     return [Event(kind, when, one.cluster, incident=one) for kind, when, one in changes]
 

@@ -5,6 +5,7 @@ from datetime import tzinfo
 
 from rich.text import Text
 
+from etcdscope.diagnose.urgency import by_urgency
 from etcdscope.model.incident import Incident, Level
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import clock, subject_label
@@ -14,7 +15,7 @@ from etcdscope.surfaces.symbols import BLIND, DIM
 from etcdscope.surfaces.text import grouped, unobserved
 from etcdscope.surfaces.tui import timebar, traffic
 from etcdscope.surfaces.tui.row import Row, plain
-from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline, worst_first
+from etcdscope.surfaces.tui.timeline import ClusterSnapshot, Timeline
 
 INCIDENT, MEMBER, BLIND_SPOTS = "incident ", "member ", "blind"
 
@@ -80,7 +81,7 @@ def members(snapshot: ClusterSnapshot, width: int) -> list[Row]:
 
 def incidents(cursor: Cursor, snapshot: ClusterSnapshot, words: str, width: int) -> list[Row]:
     """Return open incidents, then closed ones, then blind spots."""
-    known = [*worst_first(snapshot.incidents), *cursor.timeline.resolved(snapshot.at)]
+    known = [*by_urgency(snapshot.incidents), *cursor.timeline.resolved(snapshot.at)]
     rows = [
         Row(incident_row(i, cursor.at, width, cursor.zone), INCIDENT + i.id)
         for i in known

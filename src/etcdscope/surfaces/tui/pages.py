@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from rich.text import Text
 
+from etcdscope.diagnose.urgency import by_urgency
 from etcdscope.model.incident import EventKind, Incident, MemberState
 from etcdscope.model.text.formatting import clock, count, duration, host, share, size
 from etcdscope.surfaces import table
@@ -22,7 +23,7 @@ from etcdscope.surfaces.text import (
 from etcdscope.surfaces.tui import charts
 from etcdscope.surfaces.tui.cluster import INCIDENT, Cursor
 from etcdscope.surfaces.tui.row import Row, plain
-from etcdscope.surfaces.tui.timeline import ClusterSnapshot, IncidentEvent, worst_first
+from etcdscope.surfaces.tui.timeline import ClusterSnapshot, IncidentEvent
 
 COMMAND = "run "  # prefix of the row keys of commands; number and command follow
 # Longer lines are hard to read.
@@ -141,7 +142,7 @@ def member(
     rows = plain(cut(lead, width))
     rows += plain(*fold(_facts(shown), min(width - 2, READABLE)), Text())
     rows += plain(*_charts(cursor, snapshot, shown.id, span, width))
-    known = [*worst_first(snapshot.incidents), *cursor.timeline.resolved(snapshot.at)]
+    known = [*by_urgency(snapshot.incidents), *cursor.timeline.resolved(snapshot.at)]
     own = [i for i in known if i.subject.touches(shown.id)]
     if own:
         rows += plain(Text(), Text(" incidents", "bold"))

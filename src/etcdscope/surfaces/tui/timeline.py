@@ -135,7 +135,3 @@ def _without_numbers(snapshot: ClusterSnapshot) -> tuple[object, ...]:
     members = tuple((m.id, m.role, m.reachable) for m in snapshot.verdict.members)
     opened = tuple((i.id, i.cause, i.severity, i.accepted) for i in snapshot.incidents)
     return snapshot.verdict.level, snapshot.verdict.leader, members, opened
-
-
-def worst_first(incidents: Iterable[Incident]) -> list[Incident]:
-    return sorted(incidents, key=lambda i: (-i.severity, -i.confidence, i.opened_at))

@@ -15,7 +15,6 @@ from etcdscope.model.public.contract import (
     IncidentLine,
     blind_spot_line,
     data_agreed,
-    latest_line,
 )
 from etcdscope.model.public.reshaping import reshape
 from etcdscope.model.signal import (
@@ -28,6 +27,7 @@ from etcdscope.model.timeseries.trend import forecast_quota
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.vitals import VitalSign
 from etcdscope.surfaces.view.handle import ClusterHandle
+from etcdscope.surfaces.view.incident_lines import incident_line
 from etcdscope.surfaces.view.members import chips, links, members
 from etcdscope.surfaces.view.promises import promises
 from etcdscope.surfaces.view.shapes import (
@@ -261,7 +261,7 @@ def counts(incidents: Iterable[Incident]) -> CountsObject:
 
 
 def incident_lines(incidents: Iterable[Incident]) -> tuple[IncidentLine, ...]:
-    return tuple(map(latest_line, incidents))
+    return tuple(map(incident_line, incidents))
 
 
 def blind_spot_lines(state: State) -> tuple[BlindSpotLine, ...]:

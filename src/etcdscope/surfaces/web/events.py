@@ -16,9 +16,10 @@ import msgspec
 
 from etcdscope import __version__
 from etcdscope.model.incident import Event, EventKind
-from etcdscope.model.public.contract import line
+from etcdscope.model.public.contract import encode_line
 from etcdscope.model.records import replace
 from etcdscope.model.text.printable import json_bytes
+from etcdscope.surfaces.view.incident_lines import event_line
 from etcdscope.surfaces.view.shapes import HelloObject, LiveObject, ResetObject, SummaryObject
 
 MAX_RING_EVENTS: Final = 1_000
@@ -171,7 +172,8 @@ class Hub:
     def publish(self, key: str, events: Sequence[Event]) -> None:
         for event in events:
             name = _EVENT_NAMES.get(event.kind, "incident")
-            self.relay(key, name, b'{"key":%s,%s' % (self._encoder.encode(key), line(event)[1:]))
+            line = encode_line(event_line(event))
+            self.relay(key, name, b'{"key":%s,%s' % (self._encoder.encode(key), line[1:]))
 
     def relay(self, key: str, name: str, data: bytes) -> None:
         """Publish an encoded event of a cluster; with an empty ``key``, one for all clients."""

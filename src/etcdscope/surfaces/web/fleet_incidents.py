@@ -6,6 +6,7 @@ from typing import Final, Literal
 
 from msgspec import Struct, field
 
+from etcdscope.diagnose.urgency import Urgency, urgency
 from etcdscope.model.incident import Incident
 from etcdscope.model.incident_labels import AGENT_CAUSES
 from etcdscope.model.public.contract import SeverityWord, SubjectObject, subject_object
@@ -15,6 +16,12 @@ from etcdscope.surfaces.web.routes import Call, Moment, Presenters, Route
 
 MAX_INCIDENTS: Final = 2_000
 DEFAULT_SPAN_SECONDS: Final = 86_400.0
+# For the incidents of an agent that is too old to report their urgency.
+_BY_SEVERITY: Final = {
+    "critical": Urgency.CRITICAL,
+    "warning": Urgency.WARNING,
+    "info": Urgency.NOTE,
+}
 
 
 class FleetIncidentsQuery(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -28,6 +35,7 @@ class FleetIncident(Struct, frozen=True, kw_only=True):
     """An incident without its evidence and runbook. ``key``: of its cluster.
 
     ``of_agent``: it is about the agent itself, and only stored with that cluster.
+    ``urgency``: while it is open. Lower numbers are more urgent.
     """
 
     key: str
@@ -40,10 +48,11 @@ class FleetIncident(Struct, frozen=True, kw_only=True):
     until: float | None
     of_agent: bool
     accepted: str | None = None
+    urgency: int | None = None
 
 
 class FleetIncidentsObject(Struct, frozen=True, kw_only=True):
-    """Open incidents by severity, then closed ones; the newest first.
+    """Open incidents by urgency, then closed ones; the newest first.
 
     ``truncated``: there are more. ``failures``: of agents or workers behind this one.
     """
@@ -95,8 +104,9 @@ def most_important(
 
 
 def _sort_key(row: FleetIncident) -> tuple[int, float, str]:
-    state = row.severity if row.until is None else "closed"
-    return ("critical", "warning", "info", "closed").index(state), -row.since, row.key
+    if row.until is not None:
+        return max(Urgency) + 1, -row.since, row.key
+    return row.urgency or _BY_SEVERITY[row.severity], -row.since, row.key
 
 
 def _row(key: str, incident: Incident) -> FleetIncident:
@@ -109,4 +119,5 @@ def _row(key: str, incident: Incident) -> FleetIncident:
         subject=subject_object(incident.subject, incident.names),
         until=incident.closed_at,
         of_agent=incident.cause in AGENT_CAUSES,
+        urgency=int(urgency(incident)) if incident.open else None,
     )

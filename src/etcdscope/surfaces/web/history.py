@@ -12,7 +12,7 @@ import msgspec
 from msgspec import Meta, Struct, field
 
 from etcdscope.model.incident import Event, Incident
-from etcdscope.model.public.contract import evidence_object, latest_line, subject_object
+from etcdscope.model.public.contract import evidence_object, subject_object
 from etcdscope.model.public.reshaping import reshape
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
@@ -22,6 +22,7 @@ from etcdscope.surfaces.view import chart_data, ending, roles, story, time_trave
 from etcdscope.surfaces.view.charts import BY_ID, CHARTS, Chart, limit, of_incident
 from etcdscope.surfaces.view.cluster import ClusterPresenter, incident_lines
 from etcdscope.surfaces.view.incident_history import IncidentHistory
+from etcdscope.surfaces.view.incident_lines import incident_line
 from etcdscope.surfaces.view.shapes import (
     ChartObject,
     ChartsObject,
@@ -215,7 +216,7 @@ class HistoryHandlers:
         before = await history.incidents(max(incident.opened_at - YEAR, 0.0), incident.opened_at)
         logs = await _logs(presenter, incident)
         return StoryObject(
-            incident=latest_line(incident),
+            incident=incident_line(incident),
             story=story.moments(incident, events, verdicts),
             charts=tuple(
                 CropObject(chart=one, from_=incident.since - CROP_BEFORE, to=end + CROP_AFTER)

@@ -16,6 +16,7 @@ from etcdscope.detect.facts.deletions import (
 )
 from etcdscope.detect.facts.flags import flags
 from etcdscope.detect.facts.retention import observed_retention
+from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Limits, RuledOut, Severity
 from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Procedure, remedy
@@ -49,6 +50,7 @@ _FILLED_QUOTA: Final = "filled the quota"  # a variant of the runbook
     needs=(KEYS, CURRENT_REVISION),
     limits={"share": MIN_DELETED_RATIO, "least_keys": MIN_DELETED_KEYS},
     independent_fault=True,
+    traits=Trait.PAST_EVENT,
     impact="Clients act as if the deleted keys had never existed. etcd keeps their values until a"
     " compaction; after that only a snapshot has them.",
     runbook=(

@@ -62,6 +62,7 @@ _ALL_DATA_GONE = Advice(
 
 @detector(
     "revision-rewound",
+    traits=Trait.PAST_EVENT,
     closes_after=1.0,
     explains=(
         on_any_subject("identity-changed", "leader-changed"),

@@ -6,6 +6,7 @@ from typing import Final
 
 from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.deletions import compacted_revision, history_variant
+from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, BlindSpot, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.signal import DELETED_SCOPES, Unit
@@ -55,6 +56,7 @@ def _after_compaction(selection: str) -> dict[str, tuple[Step, ...]]:
 @detector(
     "namespace-deleted",
     independent_fault=True,
+    traits=Trait.PAST_EVENT,
     impact=_IMPACT,
     runbook=_runbook("--namespace {namespace}"),
     runbook_variants=_after_compaction("--namespace {namespace}"),
@@ -72,6 +74,7 @@ def namespace_deleted(window: Window, limits: Limits) -> Iterator[Finding]:
 
 @detector(
     "crd-deleted",
+    traits=Trait.PAST_EVENT,
     impact=_IMPACT,
     runbook=_runbook("--resource {resource}"),
     runbook_variants=_after_compaction("--resource {resource}"),

@@ -6,12 +6,15 @@ import { silenceOf, useSilences } from "../lib/silences.js";
 import { prose } from "./prose.js";
 import { Level } from "./sign.js";
 
-const RANK = { critical: 0, warning: 1, info: 2 };
+// For the incidents of an agent that is too old to report their urgency.
+const URGENCY = { critical: 3, warning: 6, info: 7 };
+const urgencyOf = (incident) => incident.urgency ?? URGENCY[levelOf(incident)];
+const byUrgency = (a, b) => urgencyOf(a) - urgencyOf(b) || b.confidence - a.confidence;
 
-/** Open ones first, by severity, then closed ones; the newest first. */
+/** Open ones first, by urgency, then closed ones; the newest first. */
 export function ordered(incidents) {
   return [...incidents].sort(
-    (a, b) => isOver(a) - isOver(b) || (isOver(a) ? 0 : RANK[levelOf(a)] - RANK[levelOf(b)]) || unix(b.since) - unix(a.since),
+    (a, b) => isOver(a) - isOver(b) || (isOver(a) ? 0 : byUrgency(a, b)) || unix(b.since) - unix(a.since),
   );
 }
 
