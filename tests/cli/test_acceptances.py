@@ -8,7 +8,7 @@ from etcdscope.cli.configuration.file import read
 from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.configuration.warnings import file_warnings
 from etcdscope.cli.flags.access import Cluster
-from etcdscope.diagnose.accepting import mark_accepted
+from etcdscope.diagnose.accepting import mark_accepted, unapplied_acceptances
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.verdict import is_unobserved
 from etcdscope.inputs.errors import SettingsError
@@ -79,6 +79,37 @@ def test_no_wildcard_accepts_a_critical_incident_without_a_quorum(config):
     assert mark_accepted(before, [], accepted_by(config(EVERYTHING)), verdict) == (before, [])
 
 
+@pytest.mark.parametrize("cause", ["keys-deleted", "revision-rewound", "certificate-expiring"])
+def test_an_unrelated_loss_of_the_quorum_does_not_end_an_acceptance(config, cause):
+    before = tracking_of(cause=cause, effects=(), **CRITICAL)
+    verdict = Verdict(Level.CRITICAL, "", margin=-1)
+
+    tracking, _ = mark_accepted(before, [], accepted_by(config(EVERYTHING)), verdict)
+
+    assert tracking.open[0].incident.accepted
+
+
+@pytest.mark.parametrize(
+    ("lines", "changes", "reason"),
+    [
+        ("", {}, ""),
+        ('matchers = "team=web"', CRITICAL, ""),
+        ("", CRITICAL, 'set severity = "critical"'),
+        ("", {"effects": ("member-down",)}, "it has led to member-down"),
+        ('until = "2020-01-01"', {}, "it ended at 2020-01-01"),
+        ('matchers = "member=m1"', {"failed_together": ("a2",)}, "the matchers leave out"),
+    ],
+)
+def test_a_table_that_matches_and_does_not_apply_is_explained(config, lines, changes, reason):
+    accepted = accepted_by(config(lines))
+    tracking, _ = mark_accepted(tracking_of(**changes), [], accepted, None)
+
+    notices = [*unapplied_acceptances(tracking, accepted, None)]
+
+    assert len(notices) == bool(reason)
+    assert all(one.startswith("accept.wal-fsync-slow ") and reason in one for one in notices)
+
+
 def test_the_start_and_the_end_of_an_acceptance_are_one_event_each(config):
     accepted, tracking = accepted_by(config("until = 2026-11-22T06:50:00Z")), tracking_of()
     seen = []
@@ -123,7 +154,11 @@ def test_a_reason_is_required(config):
 
 @pytest.mark.parametrize(
     ("line", "warning"),
-    [("until = 2020-01-01", "remove or extend"), ('matchers = "cluster=lap"', "lab may be meant")],
+    [
+        ('cause = "keys-deleted"', 'severity = "critical"'),
+        ("until = 2020-01-01", "remove or extend"),
+        ('matchers = "cluster=lap"', "lab may be meant"),
+    ],
 )
 def test_a_table_without_effect_gets_a_warning(config, line, warning):
     (given,) = file_warnings(read(config(line)))

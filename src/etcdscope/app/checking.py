@@ -140,7 +140,7 @@ async def check(
             with_caveat(verdict, state.window, seconds),
             incidents,
             (*state.judged.blind_spots, *_unfinished_polls(engine), *history),
-            (*engine.notices, *_other_ways(settings, state.window)),
+            (*engine.notices, *state.notices, *_other_ways(settings, state.window)),
             clock.now(),
             clock.now() - began,
         )

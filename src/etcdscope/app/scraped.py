@@ -148,7 +148,8 @@ async def _check(
     if state.verdict is None:
         lack = "too few scrapes so far" if scraped else "no scrape in the last ten minutes"
         return _unknown(why_never_scraped(settings.scraped) or f"Prometheus has {lack}.")
-    return Checked(state.verdict, state.incidents, state.judged.blind_spots, (), now, now - began)
+    spots = state.judged.blind_spots
+    return Checked(state.verdict, state.incidents, spots, state.notices, now, now - began)
 
 
 def _unknown(reason: str) -> Checked:

@@ -1,15 +1,17 @@
 """Marks the incidents that the user has accepted, for as long as they get no worse."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from math import inf
 
-from etcdscope.diagnose.causes import ABSENT, ISOLATED
+from etcdscope.diagnose.causes import ABSENT, ISOLATED, may_take_quorum
 from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.model.acceptance import Acceptance, AcceptedCauses
 from etcdscope.model.finding import Subject
-from etcdscope.model.incident import Event, EventKind, Incident, Verdict
+from etcdscope.model.incident import Event, EventKind, Incident, Verdict, needing_attention
 from etcdscope.model.incident_labels import built_in_labels, protected_causes
+from etcdscope.model.public.reshaping import moment
 from etcdscope.model.records import replace
+from etcdscope.model.text.formatting import join_with_and
 
 _MEMBER_LOST = ABSENT | ISOLATED
 
@@ -18,7 +20,7 @@ def mark_accepted(
     tracking: Tracking, events: Sequence[Event], accepted: AcceptedCauses, verdict: Verdict | None
 ) -> tuple[Tracking, list[Event]]:
     """Mark incidents and their events. The start and the end of an acceptance are events too."""
-    quorum_lost = verdict is not None and (verdict.margin or 0) < 0
+    quorum_lost = _lacks_quorum(verdict)
     incidents, marked_events = [], list(events)
     for before in tracking.open:
         acceptance = acceptance_of(
@@ -48,12 +50,9 @@ def acceptance_of(
     covering = []
     for cause in sorted(_causes_to_accept(incident, quorum_lost=quorum_lost)):
         for subject in subjects:
-            own = built_in_labels(replace(incident, subject=subject), accepted.cluster_name)
-            labels = {**accepted.labels, **own}
+            about = replace(incident, subject=subject)
             matching = [
-                one
-                for one in valid
-                if cause in one.causes and all(m.matches(labels) for m in one.matchers)
+                one for one in valid if cause in one.causes and _selects(one, about, accepted)
             ]
             if not matching:
                 return None
@@ -61,9 +60,44 @@ def acceptance_of(
     return min(covering, key=_end)
 
 
+def unapplied_acceptances(
+    tracking: Tracking, accepted: AcceptedCauses, verdict: Verdict | None
+) -> Iterator[str]:
+    """Explain why incidents count although an ``[accept]`` table has their cause and labels."""
+    for tracked in tracking.open:
+        incident = tracked.incident
+        for one in accepted.acceptances if needing_attention([incident]) else ():
+            if one.name and incident.cause in one.causes and _selects(one, incident, accepted):
+                why = _obstacle(one, incident, tracking.at, quorum_lost=_lacks_quorum(verdict))
+                yield f"accept.{one.name} does not apply to {incident.cause}: {why}."
+
+
+def _obstacle(acceptance: Acceptance, incident: Incident, now: float, *, quorum_lost: bool) -> str:
+    if now >= _end(acceptance):
+        return f"it ended at {moment(_end(acceptance))}"
+    if incident.severity > acceptance.severity:
+        return (
+            f"the table accepts at most {acceptance.severity}; to accept this incident too, set"
+            f' severity = "{incident.severity}"'
+        )
+    if others := _causes_to_accept(incident, quorum_lost=quorum_lost) - acceptance.causes:
+        return f"it has led to {join_with_and(sorted(others))}, which the table does not name"
+    return "it also affects a member that the matchers leave out"
+
+
+def _lacks_quorum(verdict: Verdict | None) -> bool:
+    return verdict is not None and (verdict.margin or 0) < 0
+
+
+def _selects(acceptance: Acceptance, incident: Incident, accepted: AcceptedCauses) -> bool:
+    labels = {**accepted.labels, **built_in_labels(incident, accepted.cluster_name)}
+    return all(matcher.matches(labels) for matcher in acceptance.matchers)
+
+
 def _causes_to_accept(incident: Incident, *, quorum_lost: bool) -> set[str]:
     """Return the cause, and the effects that accepting it does not include."""
-    causes = {incident.cause, *protected_causes(incident, quorum_lost=quorum_lost)}
+    is_involved = quorum_lost and may_take_quorum(incident.cause)
+    causes = {incident.cause, *protected_causes(incident, quorum_lost=is_involved)}
     # A known weakness that takes a member out has become worse, although both are warnings.
     if incident.cause not in _MEMBER_LOST:
         causes |= _MEMBER_LOST.intersection(incident.effects)

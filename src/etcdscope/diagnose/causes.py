@@ -92,6 +92,7 @@ def _rows() -> Iterator[Explanation]:
 TABLE = tuple(_rows())
 # Causes that take members out of Raft, or delay them.
 DISTURBING = frozenset(row.cause for row in TABLE if row.effect in (*LOSS, "apply-lag"))
+_ABOUT_QUORUM = (DISTURBING | SYMPTOMS | UNREACHABLE | OUTAGE) - PAST_EVENTS
 
 _BY_PAIR: defaultdict[tuple[str, str], list[Explanation]] = defaultdict(list)
 for _explanation in TABLE:
@@ -117,3 +118,8 @@ def subjects_overlap(first: Subject, second: Subject) -> bool:
     """Return whether two subjects have a member in common."""
     ends = (second.name, second.to)
     return CLUSTER in (first, second) or any(first.touches(end) for end in ends if end)
+
+
+def may_take_quorum(cause: str) -> bool:
+    """Return whether a lost quorum can be an effect of this cause, or be what it shows."""
+    return cause in _ABOUT_QUORUM

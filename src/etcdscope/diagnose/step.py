@@ -19,7 +19,7 @@ from etcdscope.detect.scrape_catalog import scrape_detectors
 from etcdscope.detect.status.cluster import failing_voters
 from etcdscope.detect.status.members import statuses
 from etcdscope.detect.status.voters import voters
-from etcdscope.diagnose.accepting import mark_accepted
+from etcdscope.diagnose.accepting import mark_accepted, unapplied_acceptances
 from etcdscope.diagnose.causes import LOSSY
 from etcdscope.diagnose.description import Context, render_plain_steps
 from etcdscope.diagnose.endings import with_endings
@@ -121,6 +121,11 @@ class State(Struct, frozen=True):
     def incidents(self) -> tuple[Incident, ...]:
         """Return the open incidents, the most urgent first."""
         return tuple(by_urgency(tracked.shown for tracked in self.tracking.open))
+
+    @property
+    def notices(self) -> tuple[str, ...]:
+        """Return what the user should know about the configuration, given the open incidents."""
+        return tuple(unapplied_acceptances(self.tracking, self.accepted, self.verdict))
 
     def without_targets(self, dropped: Collection[TargetKey]) -> "State":
         """Return the state without the health of targets that are no longer polled."""

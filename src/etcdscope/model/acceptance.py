@@ -16,6 +16,7 @@ class Acceptance(Struct, frozen=True, kw_only=True):
     """One ``[accept]`` table or ``--skip``.
 
     ``causes``: with wildcards expanded. ``severity``: the highest one that is accepted.
+    ``name``: of the table.
     """
 
     causes: frozenset[str]
@@ -23,6 +24,7 @@ class Acceptance(Struct, frozen=True, kw_only=True):
     severity: Severity = Severity.WARNING
     matchers: tuple[LabelCondition, ...] = ()
     until: float | None = None
+    name: str = ""
 
 
 class AcceptedCauses(Struct, frozen=True):

@@ -349,7 +349,8 @@ class ClusterWatcher:
         for publish in self._publishers:
             with bugs_logged():
                 publish(events, engine.state)
-        for notice in set(engine.notices) - self._logged_notices:
+        notices = {*engine.notices, *(engine.state.notices if events else ())}
+        for notice in notices - self._logged_notices:
             self._logged_notices.add(notice)
             log.warning("%s", notice if self._is_only_cluster else f"{self.name}: {notice}")
         events = tuple(map(self._with_cluster_name, events))

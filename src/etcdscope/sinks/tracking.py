@@ -8,6 +8,7 @@ from typing import Final
 import msgspec
 from msgspec import Struct, field
 
+from etcdscope.diagnose.causes import may_take_quorum
 from etcdscope.model.incident import Event, Incident, needing_attention
 from etcdscope.model.incident_labels import (
     AGENT_CAUSES,
@@ -78,7 +79,8 @@ class TrackedIncident(Struct):
 
     def protected_causes(self, *, quorum_lost: bool) -> frozenset[str]:
         """Return what a silence must name."""
-        return protected_causes(self.incident, quorum_lost=quorum_lost)
+        is_involved = quorum_lost and may_take_quorum(self.incident.cause)
+        return protected_causes(self.incident, quorum_lost=is_involved)
 
     def fault_key(self) -> str:
         """Return a key of cluster, cause and subject. Unlike the id, it contains no time."""

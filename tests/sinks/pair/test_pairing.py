@@ -15,6 +15,7 @@ from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.model.records import replace
 from etcdscope.sinks.deliver import ReceiverQueue
+from etcdscope.sinks.http import BusyError
 from etcdscope.sinks.matchers import LabelMatcher
 from etcdscope.sinks.outbox import Outbox
 from etcdscope.sinks.pair import log
@@ -190,6 +191,30 @@ async def test_the_second_sends_if_the_first_cannot_reach_the_chat():
         assert pair.thread == ["opened b"]
         await asyncio.sleep(70)
         assert pair.outboxes["a"].health()[0].pending == 0
+
+
+@pytest.mark.parametrize("error", [BusyError("429", 30.0), DeliveryError("500")])
+@simulated
+async def test_a_receiver_no_longer_fails_once_the_partner_has_delivered(error):
+    async with paired(a={"chat": Chat(lambda _: error)}) as pair:
+        await pair.sees("ab", opened, then=3)
+        assert pair.outboxes["a"].health()[0].failing_since
+
+        await asyncio.sleep(10)
+
+        assert pair.thread == ["opened b"]
+        assert pair.outboxes["a"].health()[0].failing_since is None
+
+
+@pytest.mark.parametrize(("name", "warnings"), [("ops", 0), ("team", 2)])
+@simulated
+async def test_each_agent_warns_once_if_the_partner_names_a_chat_differently(
+    name, warnings, caplog
+):
+    async with paired(a={"group": "ops"}, b={"group": name}):
+        await asyncio.sleep(20)
+
+    assert caplog.text.count("the partner has no receiver with the same name") == warnings
 
 
 @pytest.mark.parametrize(

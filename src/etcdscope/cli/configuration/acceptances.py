@@ -68,7 +68,9 @@ def _read(name: str, table: Table, earlier_matchers: int) -> Acceptance:
         severity = _severity(given.severity)
     with _at_key(name, "until"):
         end = _end(given.until) if given.until else None
-    return Acceptance(causes=causes, reason=reason, severity=severity, matchers=matchers, until=end)
+    return Acceptance(
+        causes=causes, reason=reason, severity=severity, matchers=matchers, until=end, name=name
+    )
 
 
 @contextmanager

@@ -11,6 +11,7 @@ from etcdscope.cli.configuration.file_sd import FILE_SD
 from etcdscope.cli.configuration.matcher_warnings import KnownCluster, matcher_warnings
 from etcdscope.cli.configuration.tables import Keys
 from etcdscope.cli.configuration.thresholds import threshold_warnings
+from etcdscope.diagnose.causes import PAST_EVENTS
 from etcdscope.model.finding import Severity
 from etcdscope.model.public.reshaping import moment
 from etcdscope.runtime.clock import SystemClock
@@ -50,6 +51,12 @@ def _acceptance_warnings(file: Configuration) -> Iterator[str]:
     for name, acceptance in file.acceptances.items():
         if acceptance.until is not None and acceptance.until <= time.time():
             yield f"accept.{name} ended at {moment(acceptance.until)}; remove or extend it."
+        if acceptance.severity < Severity.CRITICAL and acceptance.causes <= PAST_EVENTS:
+            yield (
+                f"accept.{name} has no effect on messages, because such an incident is either a"
+                ' note or critical. Set severity = "critical", or close single incidents with'
+                " `etcdscope silence close`."
+            )
         matchers = [one for one in acceptance.matchers if isinstance(one, LabelMatcher)]
         for warning in matcher_warnings(matchers, clusters or None):
             yield f"accept.{name}: {warning}"

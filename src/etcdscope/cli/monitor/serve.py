@@ -85,9 +85,19 @@ def serve(
         output.open_log("info")
         notice(*notices)
         if settings.data_dir is None and not settings.agents:
-            notice("without --data-dir a restart loses the history and undelivered notifications.")
+            notice(_without_data_dir(notifies=bool(settings.receivers)))
         run(run_agent(settings, printed, reloader=reloader), terminated=0)
     return 0
+
+
+def _without_data_dir(*, notifies: bool) -> str:
+    lost = "without --data-dir a restart loses the history and undelivered notifications."
+    if not notifies:
+        return lost
+    return (
+        f"warning: {lost} The agent then repeats the message about a fault that goes on, and never"
+        " sends the end of one that is over."
+    )
 
 
 def _unread() -> None:

@@ -31,8 +31,7 @@ class PairGate:
         if delivery.entries and not (stopping or partner.is_away):
             await partner.refresh()
         chat, now = chat_id(delivery), delivery.clock.now()
-        self._decoded = {(chat, one.seq): self._decode(chat, one) for one in delivery.entries}
-        self._skip_shown(chat)
+        self.skip_shown()
         due = (
             entry.seq
             for entry in delivery.entries
@@ -52,8 +51,11 @@ class PairGate:
             if outgoing and seq in sent:
                 self._threads.delivered(outgoing)
 
-    def _skip_shown(self, chat: str) -> None:
+    def skip_shown(self) -> None:
+        """Remove the queued messages that the partner has delivered. Not during a delivery."""
         delivery, shown, unsent_threads = self._delivery, [], set()
+        chat = chat_id(delivery)
+        self._decoded = {(chat, one.seq): self._decode(chat, one) for one in delivery.entries}
         for entry in delivery.entries:
             outgoing = self._decoded[chat, entry.seq]
             if outgoing is None or outgoing.thread in unsent_threads:
@@ -64,7 +66,7 @@ class PairGate:
                 unsent_threads.add(outgoing.thread)
         if shown:
             delivery.skip(shown)
-            if self._partner.goes_first and not delivery.entries:
+            if not delivery.entries:
                 delivery.failing_since = None  # it may never try this receiver again
 
     def _wait(self, chat: str, entry: QueueEntry) -> float:

@@ -1,5 +1,6 @@
 """Connects an agent's outbox with its partner."""
 
+import logging
 import socket
 from collections.abc import Sequence
 from itertools import chain
@@ -18,6 +19,8 @@ from etcdscope.sinks.pair.threads import SharedThreads
 from etcdscope.sinks.queue import Queue
 from etcdscope.sinks.routing import Router
 from etcdscope.sinks.uptime import AgentPresence, Uptime
+
+log = logging.getLogger(__name__)
 
 POLL_SECONDS: Final = 2.0
 # The agents may see the end of a fault this far apart without contradicting each other.
@@ -48,6 +51,7 @@ class Pairing:
         self._threads = SharedThreads(queue, self._log, self.partner)
         self._absence = Absence(queue)
         self._contradicted: set[str] = set()  # ids of the partner's messages
+        self._unshared: list[str] = []  # names of the chats that the partner lacks
 
     @property
     def _chats(self) -> list[Delivery]:
@@ -76,6 +80,7 @@ class Pairing:
             sending=frozenset(chat_id(one) for one in working if one.busy),
             messages=self._log.after(0 if is_new else known.messages),
             silences=tuple(silences.all()) if is_new or known.silences != silences.changes else (),
+            chats=frozenset(map(chat_id, self._chats)),
         )
 
     def presence(self) -> AgentPresence:
@@ -92,10 +97,33 @@ class Pairing:
             while True:
                 await self.partner.refresh()
                 self._measure_presence()
+                self._compare_chats()
+                self._relieve_failing_chats()
                 self._review_threads()
                 await self._clock.sleep(POLL_SECONDS)
         finally:
             await self.partner.client.close()
+
+    def _compare_chats(self) -> None:
+        """Warn once of chats that the partner does not have under the same name and address."""
+        status = self.partner.status
+        if status is None or status.chats is None:
+            return
+        chats = (chat for chat in self._chats if not chat.receiver.retired)
+        unshared = [chat.name for chat in chats if chat_id(chat) not in status.chats]
+        if unshared and unshared != self._unshared:
+            log.warning(
+                "the partner has no receiver with the same name and address as %s. If it has that"
+                " chat under another name, the chat gets every message twice.",
+                ", ".join(unshared),
+            )
+        self._unshared = unshared
+
+    def _relieve_failing_chats(self) -> None:
+        """A chat that waits for its next try would notice the partner's delivery only then."""
+        for chat in self._chats:
+            if chat.failures and not chat.busy and isinstance(chat.gate, PairGate):
+                chat.gate.skip_shown()
 
     def _measure_presence(self) -> None:
         partner, incidents = self.partner, self._router.open_incidents().values()

@@ -22,6 +22,7 @@ class PairStatus(Struct, frozen=True, kw_only=True):
 
     ``observed``: its latest runs. ``open_threads``: those whose end it will send. ``queued``:
     hashes of the working chats for which it has messages; ``sending``: with a request under way.
+    ``chats``: hashes of all its chats.
     """
 
     host: str
@@ -35,3 +36,4 @@ class PairStatus(Struct, frozen=True, kw_only=True):
     sending: frozenset[str]
     messages: tuple[LoggedMessage, ...]
     silences: tuple[Silence, ...]
+    chats: frozenset[str] | None = None
