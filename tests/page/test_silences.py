@@ -1,8 +1,11 @@
 """A silence is created and ended in Chromium, on a real agent with a real incident."""
 
+from urllib.parse import quote
+
 import pytest
 from tests.e2e.agents import agent, configured
 from tests.e2e.test_accepted import ACCEPT, EXPIRING, REASON, with_tls
+from tests.e2e.test_closing import deleted_keys
 from tests.e2e.test_on_call import THREE, sees_members
 from tests.page.conftest import PHONE
 
@@ -60,3 +63,20 @@ async def test_an_accepted_incident_is_shown_with_its_reason(pages, tmp_path):
 
             await look.sees("Accepted until", REASON)
             assert not await look.barriers()
+
+
+async def test_a_deletion_is_closed_as_intended_with_the_write_token(pages):
+    async with deleted_keys(ETCDSCOPE_WRITE_TOKEN="write") as (_, served):
+        (opened,) = served.run.events("opened", cause="keys-deleted")
+        address = f"{served.url}/#/c/default/incident/{quote(opened['incident'], safe='')}"
+        async with pages.at(address) as look:
+            page = look.page
+            await page.get_by_role("button", name="Close as intended").click()
+            await page.get_by_label("Why was it intended?").fill(COMMENT)
+            await page.get_by_role("button", name="Close the incident").click()
+            await page.get_by_label("Write token").fill("write")
+            assert not await look.barriers()
+            await page.get_by_role("button", name="Close the incident").click()
+
+            await look.sees(f"Closed as intended: {COMMENT}")
+            await page.get_by_role("button", name="Close as intended").wait_for(state="detached")

@@ -58,3 +58,14 @@ def test_a_gap_is_one_message_with_its_length(events, paired):
 @pytest.mark.parametrize("seed", [1])
 def test_no_message_is_lost(seed):
     assert lost_messages(run_pair(*draw(seed))) == []
+
+
+@pytest.mark.parametrize("away", [(), ("35s a stopped", "50s a started")], ids=["up", "down"])
+def test_a_restore_that_is_closed_at_one_agent_is_closed_at_both(away):
+    lines = [THREE, "8s all killed", "10s all restored to=200", "11s all started"]
+    lines += ["40s agent closes revision-rewound", "120s end"]
+
+    run = run_pair(lines, [*BOTH, *away])
+
+    assert kinds(run) == ["opened critical", "closed critical"]
+    assert run.chat[-1][1].about.ended_by == "closure"

@@ -17,6 +17,7 @@ from etcdscope.model.reading import Observation
 from etcdscope.model.records import replace
 from etcdscope.model.source import FLEET_SCRAPE_SECONDS, SourceName
 from etcdscope.monitoring.engine import Engine
+from etcdscope.monitoring.fleet import ClusterWatcher
 from etcdscope.sources.hashes import HashesSource
 from etcdscope.sources.liveness import LivenessSource
 
@@ -31,7 +32,12 @@ def connected_to(world: World) -> Iterator[None]:
     def connect(endpoint, _security):
         return SimLivenessConnection.connect(world, endpoint.url)
 
+    def watcher(**options):
+        world.watchers.append(ClusterWatcher(**options))
+        return world.watchers[-1]
+
     with (
+        patch("etcdscope.app.watcher_factory.ClusterWatcher", watcher),
         patch("etcdscope.etcd.clients.EtcdClient", partial(SimClient, world)),
         patch.object(EtcdRoute, "page_fetcher", lambda *_: SimHttpClient(world)),
         patch.multiple(

@@ -11,6 +11,9 @@ from tests.simulation.scenario import Scenario, ScenarioError, ScenarioEvent
 from tests.simulation.truth import Truth
 from tests.simulation.verbs import happen
 
+from etcdscope.diagnose.closures import new_closure
+from etcdscope.model.records import replace
+
 # An agent that lags for more than a second still runs this long between two stalls.
 MIN_RUN_SECONDS = 0.25
 # It leads to the member on whose host the agent runs.
@@ -22,6 +25,7 @@ class World:
 
     ``agent_stops``: the events that end the agent's process, for whoever runs it.
     ``polls``: the second, source and member of every poll.
+    ``watchers``: of the cluster, one for each start of an agent.
     """
 
     def __init__(self, scenario: Scenario) -> None:
@@ -45,6 +49,7 @@ class World:
         self.truth = Truth(self.cluster, scenario.settings.get("beside", ""), self.kubernetes)
         self.agent_stops: asyncio.Queue[ScenarioEvent] = asyncio.Queue()
         self.polls: list[tuple[float, str, str]] = []
+        self.watchers = []
         self._events = deque(scenario.events)
         self._waiters: list[tuple[Callable[[], object], asyncio.Future[None]]] = []
         self._steps = 0
@@ -84,11 +89,21 @@ class World:
             happen(self.cluster, event, self.kubernetes)
         elif event.verb == "stalls":
             self._stall(event.at, event.amount("for", "1s"))
+        elif event.verb == "closes":
+            self._close(*event.words)
         elif event.verb in ("restarts", "killed"):
             self.truth.agent_pauses(event.at, event.amount("down", "0s"))
             self.agent_stops.put_nowait(event)
         else:
             raise ScenarioError(f"the agent cannot be {event.verb!r}")
+
+    def _close(self, cause: str) -> None:
+        """Do what the API does, at the agent that has started last."""
+        watcher = self.watchers[-1]
+        state = watcher.state
+        (tracked,) = (one for one in state.tracking.open if one.incident.cause == cause)
+        closure = new_closure(state.window, state.tracking, tracked)
+        watcher.close_event(replace(closure, reason="planned", author="ana"))
 
     def _stall(self, at: float, seconds: float) -> None:
         """Block the event loop, as a paused machine or a lack of CPU does."""

@@ -32,6 +32,7 @@ from etcdscope.runtime.clock import SystemClock
 from etcdscope.sinks.notification import closing_event
 from etcdscope.sinks.relay import (
     ASSIGNMENT,
+    CLOSURES,
     HEALTH,
     PRESENCE,
     Relayed,
@@ -338,6 +339,8 @@ async def _deliver(outbox: "Outbox", workers: Sequence[WorkerProcess]) -> None:
         group.create_task(outbox.run())
         while True:
             for worker in workers:
+                if closures := outbox.closures():
+                    worker.send(CLOSURES + msgspec.msgpack.encode(closures))
                 if worker.assignment.settings.own_health:
                     worker.send(HEALTH + msgspec.msgpack.encode(outbox.health()))
                     worker.send(PRESENCE + msgspec.msgpack.encode(outbox.presence()))

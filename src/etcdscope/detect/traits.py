@@ -30,7 +30,7 @@ class Trait(Flag):
     EXPLAINS_SILENCE = auto()  # it explains why no member responds, even as a warning
     NEEDS_MEMBERS_BACK = auto()  # the advice is to start members, or to rebuild from a survivor
 
-    # It reports something that has happened, for a limited time. It does not hurt clients now.
+    # It reports something that has happened, for a limited time. A person may close it.
     PAST_EVENT = auto()
     # It often comes in short episodes, so its incident waits for the next one before it closes.
     EPISODIC = auto()

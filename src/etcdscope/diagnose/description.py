@@ -17,7 +17,7 @@ from etcdscope.diagnose.placeholders import (
 from etcdscope.diagnose.ranking import FindTest, no_test, rank_alternatives
 from etcdscope.diagnose.tracks import Group, detector_of
 from etcdscope.model.commands.change_wording import UNKNOWN_WRITER
-from etcdscope.model.finding import BlindSpot, Finding
+from etcdscope.model.finding import BlindSpot, Finding, Severity
 from etcdscope.model.incident import Incident, Step
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Remedy
@@ -81,6 +81,7 @@ def describe_incident(
         runbook=(
             *_wrong_data_warning(detector, context),
             *_with_writer(context.render(runbook, values), root),
+            *_how_to_close(detector, root),
         ),
         # Members that were removed meanwhile keep their names.
         names={**incident.names, **context.names},
@@ -96,6 +97,18 @@ def _with_writer(steps: tuple[Step, ...], root: Finding) -> tuple[Step, ...]:
     stop = Step(f"Stop or throttle {who}, unless its writes are intended: they fill the database.")
     position = 1 if steps and steps[0].offers_fix else 0
     return (*steps[:position], stop, *steps[position:])
+
+
+def _how_to_close(detector: Detector, root: Finding) -> tuple[Step, ...]:
+    """The step has no command to run, so that nobody pastes it together with the repair."""
+    if Trait.PAST_EVENT not in detector.traits or root.severity is Severity.INFO:
+        return ()
+    return (
+        Step(
+            "If this was intended, close the incident in the agent's web UI, or with"
+            f" `etcdscope silence close {detector.id} --comment REASON`."
+        ),
+    )
 
 
 def _wrong_data_warning(detector: Detector, context: Context) -> tuple[Step, ...]:

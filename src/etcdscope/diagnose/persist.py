@@ -63,6 +63,7 @@ def persist(persisted: PersistedState, window: Window) -> PersistedState:
         ],
         platform=current_platform(window, persisted.platform),
         fillers=persisted.fillers,
+        closures=persisted.closures,
     )
 
 

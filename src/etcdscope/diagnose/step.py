@@ -21,6 +21,7 @@ from etcdscope.detect.status.members import statuses
 from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.accepting import mark_accepted, unapplied_acceptances
 from etcdscope.diagnose.causes import LOSSY
+from etcdscope.diagnose.closures import close_incidents, updated_closures, without_closed
 from etcdscope.diagnose.description import Context, render_plain_steps
 from etcdscope.diagnose.endings import with_endings
 from etcdscope.diagnose.fillers import updated_fillers
@@ -189,8 +190,9 @@ def diagnose(
     persisted = persist(_restored_state(readings) or window.persisted, window)
     grace = updated_grace(window, state.tracking, state.limits)
     window = replace(window, persisted=persisted, grace=grace)
-    if (fillers := updated_fillers(window, state.tracking)) != persisted.fillers:
-        window = replace(window, persisted=replace(persisted, fillers=fillers))
+    fillers, closures = updated_fillers(window, state.tracking), updated_closures(window)
+    if (fillers, closures) != (persisted.fillers, persisted.closures):
+        window = replace(window, persisted=replace(persisted, fillers=fillers, closures=closures))
     since = unknown_since(state, window)
     return _evaluate(state, replace(window, unknown_since=since, statuses=statuses(window)), scope)
 
@@ -235,7 +237,8 @@ def _evaluate(state: State, window: Window, scope: EvaluationScope) -> tuple[Sta
     catalog = {d.id: d for d in detectors}
     visible = bool(window.members) or not missing_evidence(window)
     before = state.tracking if visible else _hold_restored_incidents(state.tracking, now)
-    found = with_load(window, before.tracks, results.findings)
+    before, closed = close_incidents(window, before)
+    found = with_load(window, before.tracks, without_closed(window, results.findings))
     findings, blind = present_faults(window, before, found, catalog)
     findings = without_repetition(window, findings, blind, before, catalog)
     kept = {finding.key for finding in findings}
@@ -261,7 +264,7 @@ def _evaluate(state: State, window: Window, scope: EvaluationScope) -> tuple[Sta
         events.append(
             Event(EventKind.VERDICT, now, context.cluster, verdict=current, names=context.names)
         )
-    return new, events + blind_spot_events
+    return new, closed + events + blind_spot_events
 
 
 def _hold_restored_incidents(tracking: Tracking, now: float) -> Tracking:

@@ -11,6 +11,7 @@ from etcdscope.masking import texts
 from etcdscope.masking.pseudonyms import Pseudonyms
 from etcdscope.masking.texts import address, endpoint, identifier, key, opaque, prose, word
 from etcdscope.model import cluster, persisted, signal, signal_kubernetes
+from etcdscope.model.closure import Closure
 from etcdscope.model.commands import changes
 from etcdscope.model.evaluation import Criteria, EvaluationScope
 from etcdscope.model.finding import SELF, Evidence, Limits, Subject
@@ -74,6 +75,7 @@ VALUE_RULES: Final[Mapping[signal.Signal, Rule | None]] = {
     signal.BASELINE: None,
     signal.CERTIFICATE: None,
     signal.CHANGES: None,
+    signal.CLOSURE: None,
     signal.CLUSTER_ID: identifier,
     signal.DATA_DIR: opaque,
     signal.DELETED_SCOPES: None,
@@ -119,6 +121,12 @@ VALUE_RULES: Final[Mapping[signal.Signal, Rule | None]] = {
 
 # The fields of records.
 FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
+    Closure: {
+        "cluster": identifier,
+        "cause": word,
+        "subject": Whole(_subject),
+        **_each(opaque, "reason author"),
+    },
     Criteria: {
         "acceptances": _EMPTIED,
         "labels": Whole(lambda _, __: {}),

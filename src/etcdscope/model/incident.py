@@ -6,6 +6,7 @@ from typing import Literal
 
 from msgspec import Struct, field
 
+from etcdscope.model.closure import Closure
 from etcdscope.model.cluster import Role
 from etcdscope.model.episode import FaultEpisode
 from etcdscope.model.finding import (
@@ -20,7 +21,7 @@ from etcdscope.model.finding import (
 )
 from etcdscope.model.vitals import VitalSign
 
-Ending = Literal["", "recovery", "removal", "threshold", "timeout"]
+Ending = Literal["", "recovery", "removal", "threshold", "timeout", "closure"]
 
 
 class StepRemark(Struct, frozen=True):
@@ -91,6 +92,7 @@ class Incident(Struct, frozen=True):
     ``ended_by``: what closed the incident, if that is known.
     ``outage_began_at``: when a warning turned into an outage, which is later than ``since``.
     ``episode``: the latest period in which the fault itself was a warning or critical.
+    ``closure``: set if a person has closed the incident as intended.
     """
 
     id: str
@@ -126,6 +128,7 @@ class Incident(Struct, frozen=True):
     ended_by: Ending = ""
     outage_began_at: float | None = None
     episode: FaultEpisode | None = None
+    closure: Closure | None = None
 
     @property
     def fault(self) -> tuple[str, Subject]:

@@ -2,6 +2,7 @@
 
 from msgspec import Struct, field
 
+from etcdscope.model.closure import Closure
 from etcdscope.model.cluster import Certificate
 
 
@@ -79,6 +80,7 @@ class PersistedState(Struct, frozen=True):
     changes: tuple[IdentityChange, ...] = ()
     platform: str = ""
     fillers: tuple[QuotaFiller, ...] = ()
+    closures: tuple[Closure, ...] = ()
 
     def member(self, member_id: str) -> KnownMember | None:
         return next((m for m in self.members if m.id == member_id), None)

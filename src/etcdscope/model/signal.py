@@ -440,6 +440,7 @@ SINK_DROPPED = _self(NUMBER, "sink_dropped", by="sink")
 PERSISTED = _self(FACT, "memory")
 # The time of a start, and the incidents that the agent continues from its previous run.
 RESUMED = _self(FACT, "resumed")
+CLOSURE = _self(FACT, "closure", keep=3600.0)
 STORE_FAILING = _self(SECONDS, "store_failing")
 MONITORING_GAP = _self(SECONDS, "monitoring_gap", by="partner")
 PARTNER_ABSENT = _self(SECONDS, "partner_absent", by="partner")

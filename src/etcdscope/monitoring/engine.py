@@ -15,7 +15,7 @@ from etcdscope.model.incident import Event
 from etcdscope.model.protocols import Evaluation, KeepsConnections, LoopClock, Source
 from etcdscope.model.reading import CONNECTION_FAILURES, Failure, Observation, Reading
 from etcdscope.model.records import replace
-from etcdscope.model.signal import LOOP_LAG
+from etcdscope.model.signal import CLOSURE, LOOP_LAG
 from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
 from etcdscope.monitoring.endpoints import PolledEndpoints
 from etcdscope.monitoring.guarded_poll import failed_by_bug, poll_once
@@ -231,6 +231,9 @@ class Engine:
         self._inbox.append(
             Reading(SourceName.SELF, "", self._clock.now(), observations=observations)
         )
+        if any(one.signal is CLOSURE for one in observations):  # a person waits for the result
+            self._has_unusual_reading = True
+            self._timers.state_changed.set()
 
     def _adapt_to_lag(self) -> None:
         if self.schedule.profile is not CHECK:  # which lags only while it starts

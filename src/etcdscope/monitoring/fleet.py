@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING, Final, Protocol
 from etcdscope.diagnose.lifecycle.flapping import SOON_SECONDS
 from etcdscope.diagnose.step import State, step
 from etcdscope.diagnose.unavailable import failed_start, unavailable_state
+from etcdscope.model.closure import Closure
 from etcdscope.model.evaluation import EvaluationScope
 from etcdscope.model.incident import Event, Incident, warnings_and_critical
 from etcdscope.model.protocols import Evaluation, LoopClock
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
-from etcdscope.model.signal import PERSISTED, RESUMED
+from etcdscope.model.signal import CLOSURE, PERSISTED, RESUMED
 from etcdscope.model.source import SourceName
 from etcdscope.monitoring.criteria import criteria_of
 from etcdscope.monitoring.engine import Deliver
@@ -138,6 +139,7 @@ class ClusterWatcher:
         self._closed: tuple[Incident, ...] = ()
         self._claimed: tuple[str, ...] = ()
         self._logged_notices: set[str] = set()
+        self._taken_closures: set[Closure] = set()
         self._past_events: PastEvents | None = None  # until an engine has reached the present
 
     @property
@@ -183,6 +185,21 @@ class ClusterWatcher:
         """Also continue these incidents, which the history may lack; call before ``run``."""
         by_id = {one.id: self._named(one) for one in (*self.incidents, *incidents)}
         self.incidents = tuple(by_id.values())
+
+    def close_event(self, closure: Closure) -> bool:
+        """Pass a closure to the next evaluation. Return False if no engine runs."""
+        if self._engine:
+            self._engine.receive(Observation(CLOSURE, closure))
+        return self._engine is not None
+
+    def _take_closures(self, outbox: "Outbox | Relay") -> None:
+        """Apply what a person has closed at the other agent of a pair."""
+        name = "" if self._is_only_cluster else self.name
+        for one in outbox.closures():
+            is_ours = (one.name, one.closure.cluster) == (name, self._cluster())
+            if is_ours and one.closure not in self._taken_closures:
+                self._taken_closures.add(one.closure)
+                self.close_event(one.closure)
 
     def inherit_members(self, previous: "ClusterWatcher") -> None:
         """Continue with the members that the stopped watcher of the same cluster knew."""
@@ -357,6 +374,7 @@ class ClusterWatcher:
         if shared.outbox:
             with bugs_logged():
                 self._notify(shared.outbox, evaluation.now, events)
+                self._take_closures(shared.outbox)
         if shared.history:
             with bugs_logged():
                 self._persisted_states.keep(engine.state.window)

@@ -7,6 +7,7 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
+from etcdscope.model.closure import ClusterClosure
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
@@ -75,6 +76,10 @@ class Outbox:
     def presence(self) -> AgentPresence:
         source = self.pairing or self.uptime
         return source.presence() if source else AgentPresence()
+
+    def closures(self) -> tuple[ClusterClosure, ...]:
+        """Return what people have recently closed at either agent of a pair."""
+        return self.pairing.closures.all() if self.pairing else ()
 
     def _delivery(self, receiver: ReceiverQueue) -> Delivery:
         return Delivery(receiver, self.queue, self.queue.clock, receipts=self.receipts)
@@ -151,6 +156,8 @@ class Outbox:
         """Queue events without waiting."""
         for event in events:
             self.router.follow(event)
+            if self.pairing:
+                self.pairing.closures.follow(event)
             self._wakeup.set()
 
     def refresh(self, incidents: Sequence[Incident]) -> None:

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
+from etcdscope.model.closure import ClusterClosure
 from etcdscope.model.incident import Event, Incident
 from etcdscope.sinks.deliver import SinkHealth, encode_event
 from etcdscope.sinks.outbox import FLUSH_SECONDS
@@ -26,7 +27,7 @@ class StillOpen(msgspec.Struct, frozen=True):
 
 Relayed = Event | bytes | StillOpen | ClusterLabels
 # The first byte of a frame from the agent, and of one from a worker.
-HEALTH, PRESENCE, ASSIGNMENT = b"h", b"p", b"a"
+HEALTH, PRESENCE, ASSIGNMENT, CLOSURES = b"h", b"p", b"a", b"c"
 _EVENT, _HISTORY, _RESUMED, _EVALUATED, _CLUSTER = b"e", b"h", b"r", b"o", b"c"
 _DECODE: Final[Mapping[bytes, Callable[[bytes], Any]]] = {
     _EVENT: msgspec.msgpack.Decoder(Event).decode,
@@ -36,6 +37,7 @@ _DECODE: Final[Mapping[bytes, Callable[[bytes], Any]]] = {
     _RESUMED: msgspec.msgpack.Decoder(tuple[Incident, ...]).decode,
 }
 _health_decoder: Final = msgspec.msgpack.Decoder(tuple[SinkHealth, ...])
+_closures_decoder: Final = msgspec.msgpack.Decoder(tuple[ClusterClosure, ...])
 _LENGTH_PREFIX_BYTES: Final = 4
 
 
@@ -59,6 +61,7 @@ class Relay:
         self._reports = reports
         self._receivers: tuple[SinkHealth, ...] = ()
         self._presence = AgentPresence()
+        self._closures: tuple[ClusterClosure, ...] = ()
 
     def resume(self, incidents: Sequence[Incident]) -> None:
         """Pass on the incidents that are still open since the previous run."""
@@ -87,6 +90,9 @@ class Relay:
     def presence(self) -> AgentPresence:
         return self._presence
 
+    def closures(self) -> tuple[ClusterClosure, ...]:
+        return self._closures
+
     async def run(self) -> None:
         """Pass on events and take reports until cancelled. Errors: ``AgentGone``."""
         releasing = asyncio.create_task(self._release_when_written())
@@ -96,6 +102,8 @@ class Relay:
                     self.assignments.put_nowait(report[1:])
                 elif report.startswith(PRESENCE):
                     self._presence = msgspec.msgpack.decode(report[1:], type=AgentPresence)
+                elif report.startswith(CLOSURES):
+                    self._closures = _closures_decoder.decode(report[1:])
                 else:
                     self._receivers = _health_decoder.decode(report[1:])
         finally:

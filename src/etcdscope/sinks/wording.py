@@ -16,7 +16,12 @@ MAX_SCOPE_CHARACTERS: Final = 200
 # A long name of a cluster makes the title longer, and not the headline useless.
 _MIN_HEADLINE_CHARACTERS: Final = 40
 RESOLVED: Final = "Resolved"
-_END_LABELS: Final = {"removal": "Removed", "threshold": "Threshold changed", "timeout": "Closed"}
+_END_LABELS: Final = {
+    "removal": "Removed",
+    "threshold": "Threshold changed",
+    "timeout": "Closed",
+    "closure": "Closed as intended",
+}
 
 
 def title(message: Notification) -> str:

@@ -6,6 +6,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, Self
 
+from etcdscope.detect.facts.closures import closures_of, covers
 from etcdscope.detect.facts.deletions import (
     KeyDrop,
     compacted_loss,
@@ -15,6 +16,7 @@ from etcdscope.detect.facts.deletions import (
     key_drop,
     last_deletion,
 )
+from etcdscope.detect.families.database.deletions import keys_deleted
 from etcdscope.etcd.client import EtcdClient
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.finding import Limits
@@ -127,7 +129,16 @@ class DeletionSource:
 
     def _unresolved_deletion(self) -> KeyDeletion | None:
         deletion = last_deletion(self._window())
-        return deletion if deletion and is_data_loss(deletion, self._limits()) else None
+        if deletion is None or not is_data_loss(deletion, self._limits()):
+            return None
+        closures = closures_of(self._window(), keys_deleted.id)
+        is_closed = any(covers(one, deletion.revision, deletion.lost) for one in closures)
+        return None if is_closed else deletion
+
+    def _closed_revision(self) -> int:
+        """Return the revision up to which a person has called the deletions intended."""
+        closures = closures_of(self._window(), keys_deleted.id)
+        return max((one.revision for one in closures), default=0)
 
     def _is_new(self, drop: KeyDrop) -> bool:
         if self._compared_drop is None:
@@ -147,9 +158,8 @@ class DeletionSource:
     async def _examine(self, drop: KeyDrop, earlier: KeyDeletion | None) -> KeyDeletion | None:
         compacted = compacted_revision(self._window())
         # A deletion that lasts for minutes is always compared with the revision before it began.
-        start = (
-            earlier.revision if earlier else max(drop.before.revision, self._no_loss_until_revision)
-        )
+        settled = max(self._no_loss_until_revision, self._closed_revision())
+        start = earlier.revision if earlier else max(drop.before.revision, settled)
         revision = max(start, compacted)
         try:
             deletion = await self._compare(drop, revision, is_new=earlier is None)
@@ -198,6 +208,7 @@ class DeletionSource:
             with suppress(EtcdError, TimeoutError):
                 async with asyncio.timeout(_SEARCH_TIMEOUT_SECONDS):
                     began = await start_of_deletion(reader, revision, keys_only=keys_only)
+                    began = began and max(began, self._closed_revision())
                     if began is not None and began != found.revision:
                         whole = await comparison(reader).since(began, exact=True)
                         if is_data_loss(whole, self._limits()):

@@ -75,4 +75,4 @@ class PersistedStates:
 def _lasting(persisted: PersistedState) -> object:
     """Return the parts of the state that do not change with every write to etcd."""
     members = tuple((m.id, m.name, m.version, m.certificates) for m in persisted.members)
-    return persisted.cluster, members, persisted.changes, persisted.endpoints
+    return persisted.cluster, members, persisted.changes, persisted.endpoints, persisted.closures

@@ -8,6 +8,7 @@ be stored, and a file cannot make etcdscope create one. A new field needs a defa
 from collections.abc import Mapping
 from typing import Any, Final
 
+from etcdscope.model.closure import Closure
 from etcdscope.model.cluster import Alarm, Certificate, Hashed, Member, MemberList, Role
 from etcdscope.model.commands.changes import (
     ChangedKey,
@@ -98,6 +99,7 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "changes.ChangeSummary": ChangeSummary,
     "changes.ChangeTotal": ChangeTotal,
     "changes.DeletionBurst": DeletionBurst,
+    "closure.Closure": Closure,
     "cluster.Alarm": Alarm,
     "cluster.Certificate": Certificate,
     "cluster.Hashed": Hashed,

@@ -1,4 +1,4 @@
-"""silence add, list, expire and run."""
+"""silence add, list, expire, run and close."""
 
 import getpass
 import shutil
@@ -17,6 +17,7 @@ from cyclopts import App, Parameter
 from etcdscope.cli import FAILED
 from etcdscope.cli.configuration.matcher_warnings import KnownCluster, matcher_warnings
 from etcdscope.cli.flags.agent_client import AgentFlags
+from etcdscope.cli.monitor.closing import close_at_agent
 from etcdscope.cli.monitor.configured_agent import ConfiguredAgent
 from etcdscope.cli.process.running import run
 from etcdscope.cli.terminal.columns import aligned
@@ -164,6 +165,38 @@ def run_silenced(
         _expire(agent, created.silences[0].id)
 
 
+@silence.command
+def close(
+    incident: Annotated[
+        str, Parameter(help="The cause of the open incident, such as keys-deleted, or its id.")
+    ],
+    /,
+    *,
+    comment: Annotated[str, Parameter(name=("--comment", "-c"), help="Why it was intended.")],
+    cluster: Annotated[
+        str | None, Parameter(help="The cluster's name, if several have such an incident.")
+    ] = None,
+    author: Annotated[
+        str | None,
+        Parameter(name=("--author", "-a"), help="Who closes it. Default: your user name."),
+    ] = None,
+    json: AsJson = False,
+    agent: ConfiguredAgent = LOCAL_AGENT,
+) -> int:
+    """Close one incident about a deletion or a restore that was intended.
+
+    The next such event is reported again. A fault that is still present cannot be closed.
+    """
+    result = run(close_at_agent(agent, incident, cluster, comment, _author(author)))
+    if json:
+        write_json(result)
+    else:
+        _print([f"{result.summary}.", result.note])
+    if not result.closed:
+        notice("the incident closes with the agent's next evaluation.")
+    return 0
+
+
 def _run_child(command: Sequence[str], seconds: float | None) -> int:
     with subprocess.Popen(command) as child:
         interrupt = signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C reaches the child itself
@@ -187,10 +220,16 @@ def _normalized(words: Sequence[str]) -> tuple[str, ...]:
 def _new(words: Sequence[str], comment: str, author: str | None, duration: str) -> NewSilence:
     if not (matchers := _normalized(words)):
         raise SettingsError("Give at least one matcher, such as cluster=prod.")
-    with suppress(KeyError, OSError):  # a container's user may have no name
-        author = author or getpass.getuser()
     seconds = parse_duration(duration, "--for")
-    return NewSilence(matchers=matchers, comment=comment, created_by=author or "", seconds=seconds)
+    return NewSilence(
+        matchers=matchers, comment=comment, created_by=_author(author), seconds=seconds
+    )
+
+
+def _author(given: str | None) -> str:
+    with suppress(KeyError, OSError):  # a container's user may have no name
+        return given or getpass.getuser()
+    return ""
 
 
 def _start(text: str, now: float) -> float:

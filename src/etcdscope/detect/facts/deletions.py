@@ -87,6 +87,7 @@ class KeyDrop(NamedTuple):
             keys_before=self.before.keys,
             keys_after=self.after.keys,
             unread=unread_reason,
+            compared_revision=self.after.revision,
         )
 
 

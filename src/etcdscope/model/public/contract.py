@@ -89,8 +89,11 @@ class IncidentLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     ``recovering``: the cause has ended, but its effects persist. ``merged_into``: the incident has
     closed, but its fault continues in the incident with this id. ``accepted``: the reason, if the
-    user has accepted it. ``ended_by``: recovery, removal, threshold or timeout, if that is known.
-    ``urgency``: only in the API, and while it is open. Lower numbers are more urgent.
+    user has accepted it. ``ended_by``: recovery, removal, threshold, timeout or closure (by a
+    person), if that is known.
+
+    Only the API gives an open incident ``urgency``, whose lower numbers are more urgent, and
+    ``closable``, if it is about a past event.
     """
 
     at: Moment
@@ -121,6 +124,7 @@ class IncidentLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     accepted_until: Moment | None = None
     ended_by: str | None = None
     urgency: int | None = None
+    closable: bool = False
 
 
 class BlindSpotLine(Struct, frozen=True, kw_only=True, omit_defaults=True):

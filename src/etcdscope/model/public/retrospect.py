@@ -39,6 +39,7 @@ def at_its_worst(versions: Sequence[Incident]) -> Incident:
         note=_DURATION_IN_NOTE.sub(f"Over after {elapsed(lasted(last, last.since))}", last.note),
         merged_into=last.merged_into,
         ended_by=last.ended_by,
+        closure=last.closure,
         accepted=last.accepted,
         accepted_until=last.accepted_until,
         episodes=last.episodes,

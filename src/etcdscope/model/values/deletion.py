@@ -26,6 +26,7 @@ class DeletedGroup(Struct, frozen=True):
 class KeyDeletion(Struct, frozen=True, kw_only=True):
     """Keys that existed at ``revision`` and were deleted, excluding Events and leased keys.
 
+    ``compared_revision``: the revision at which they were missing; 0 if it is unknown.
     ``keys_before``, ``keys_after``: the total number of keys.
     ``routine``: how many of the lost keys were objects that come and go, such as Pods and Jobs.
     ``filler``: how many others were among the keys that had filled the quota.
@@ -47,6 +48,7 @@ class KeyDeletion(Struct, frozen=True, kw_only=True):
     unread: str = ""
     routine: int = 0
     filler: int = 0
+    compared_revision: int = 0
 
     @property
     def expected(self) -> int:

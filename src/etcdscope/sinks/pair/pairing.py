@@ -10,6 +10,7 @@ from etcdscope.diagnose.policy.starting import present_severity
 from etcdscope.model.records import replace
 from etcdscope.sinks.deliver import Delivery
 from etcdscope.sinks.pair.absence import Absence
+from etcdscope.sinks.pair.closures import SharedClosures
 from etcdscope.sinks.pair.content import LEVELS
 from etcdscope.sinks.pair.gate import PairGate, chat_id
 from etcdscope.sinks.pair.log import ChatThread, NotificationLog
@@ -50,6 +51,7 @@ class Pairing:
         self.partner = Partner(client, queue.clock, self._log, router.silences)
         self._threads = SharedThreads(queue, self._log, self.partner)
         self._absence = Absence(queue)
+        self.closures = SharedClosures(queue)
         self._contradicted: set[str] = set()  # ids of the partner's messages
         self._unshared: list[str] = []  # names of the chats that the partner lacks
 
@@ -81,6 +83,7 @@ class Pairing:
             messages=self._log.after(0 if is_new else known.messages),
             silences=tuple(silences.all()) if is_new or known.silences != silences.changes else (),
             chats=frozenset(map(chat_id, self._chats)),
+            closures=self.closures.all(),
         )
 
     def presence(self) -> AgentPresence:
@@ -96,6 +99,7 @@ class Pairing:
         try:
             while True:
                 await self.partner.refresh()
+                self.closures.merge(self.partner.status.closures if self.partner.status else ())
                 self._measure_presence()
                 self._compare_chats()
                 self._relieve_failing_chats()

@@ -4,6 +4,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from etcdscope.model.closure import ClusterClosure
 from etcdscope.sinks.pair.log import LoggedMessage
 from etcdscope.sinks.silences import Silence
 from etcdscope.sinks.uptime import ObservedPeriod
@@ -22,7 +23,7 @@ class PairStatus(Struct, frozen=True, kw_only=True):
 
     ``observed``: its latest runs. ``open_threads``: those whose end it will send. ``queued``:
     hashes of the working chats for which it has messages; ``sending``: with a request under way.
-    ``chats``: hashes of all its chats.
+    ``chats``: hashes of all its chats. ``closures``: those of the last hour.
     """
 
     host: str
@@ -37,3 +38,4 @@ class PairStatus(Struct, frozen=True, kw_only=True):
     messages: tuple[LoggedMessage, ...]
     silences: tuple[Silence, ...]
     chats: frozenset[str] | None = None
+    closures: tuple[ClusterClosure, ...] = ()

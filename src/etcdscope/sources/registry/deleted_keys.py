@@ -122,6 +122,7 @@ class KeyComparison:
             estimated=self._estimated,
             routine=sum(keys for prefix, keys in objects.items() if comes_and_goes(prefix)),
             filler=filler.total(),
+            compared_revision=self._new_revision,
         )
 
     async def _shrunk_fillers(self) -> dict[bytes, int]:

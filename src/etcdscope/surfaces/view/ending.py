@@ -47,7 +47,7 @@ def what_ended(
     """Return one sentence for each change; none for a note, or an incident that goes on."""
     if incident.closed_at is None or incident.merged_into or incident.severity is Severity.INFO:
         return ()
-    if incident.ended_by in ("threshold", "timeout"):
+    if incident.ended_by in ("threshold", "timeout", "closure"):
         return (incident.note,)
     begin = max(incident.since, incident.closed_at - RECENT_SECONDS)
     started, compacted, sizes, quotas = (_changes(chart, begin) for chart in charts)

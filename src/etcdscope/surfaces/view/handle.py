@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from etcdscope.diagnose.step import State
+from etcdscope.model.closure import Closure
 from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
 from etcdscope.model.commands.report import ReportRequest
 from etcdscope.store.bench_records import BenchRecords
@@ -24,6 +25,7 @@ class ClusterHandle:
 
     ``key``: its name in URLs. ``stored_as``: its names in the history, the newest first.
     ``trouble``: why it cannot be monitored; empty while it can.
+    ``close_event``: passes a closure to the next evaluation, and returns whether there will be one.
     """
 
     key: str
@@ -39,3 +41,4 @@ class ClusterHandle:
     changes: Callable[[ChangeQuery], Awaitable[ChangeSummary]] | None = None
     report: Callable[[ReportRequest], str] | None = None  # it blocks
     former_names: tuple[str, ...] = ()
+    close_event: Callable[[Closure], bool] = lambda _: False

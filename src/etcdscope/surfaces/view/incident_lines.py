@@ -1,5 +1,6 @@
 """Incidents as the API gives them: the lines of `watch --json`, and what the web UI must know."""
 
+from etcdscope.diagnose.causes import PAST_EVENTS
 from etcdscope.diagnose.urgency import urgency
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.public.contract import IncidentLine, Line, latest_line, line_of
@@ -20,4 +21,4 @@ def event_line(event: Event) -> Line:
 def _completed(line: IncidentLine, incident: Incident) -> IncidentLine:
     if not incident.open:
         return line
-    return replace(line, urgency=int(urgency(incident)))
+    return replace(line, urgency=int(urgency(incident)), closable=incident.cause in PAST_EVENTS)

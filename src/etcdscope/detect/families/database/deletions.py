@@ -138,12 +138,16 @@ def _describe_drop(drop: KeyDrop) -> str:
 
 
 def _cleanup_finding(window: Window, drop: KeyDrop) -> Finding:
+    revision = str(drop.before.revision)
     return Finding(
         CLUSTER,
         Severity.INFO,
         f"{_describe_drop(drop)}, and the history was compacted at once, as in a"
         " deliberate clean-up",
-        (window.evidence(drop.member, KEYS, drop.lost, name=KEYS_LOST),),
+        (
+            window.evidence(drop.member, KEYS, drop.lost, name=KEYS_LOST),
+            window.evidence("", KEYS, revision, name=LAST_REVISION, unit=Unit.NONE),
+        ),
         variant=HISTORY_COMPACTED,
     )
 

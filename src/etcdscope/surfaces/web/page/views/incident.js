@@ -15,6 +15,7 @@ import { isOver, levelOf } from "../parts/incidents.js";
 import { Notified } from "../parts/notified.js";
 import { prose } from "../parts/prose.js";
 import { Level } from "../parts/sign.js";
+import { CloseButton } from "../parts/close.js";
 import { SilenceButton } from "../parts/silence.js";
 import { Failed, Loading } from "../parts/states.js";
 import { Num } from "../parts/tip.js";
@@ -74,6 +75,7 @@ function Head({ incident, cluster, at }) {
       </p>
       <p class="headline-do"><a class="button" href=${link(["c", cluster], { at: at ?? since.toFixed(1) })}>Show the cluster at that time</a>
         ${!over && !incident.accepted && html`<${SilenceButton} cluster=${cluster} incident=${incident} />`}
+        <${CloseButton} key=${`close ${incident.incident}`} cluster=${cluster} incident=${incident} />
         <${ExportButton} key=${incident.incident} cluster=${cluster} incident=${incident} /></p>
     </div>
   </header>`;
