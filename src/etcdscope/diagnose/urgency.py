@@ -24,7 +24,7 @@ _RISKS: Final = frozenset(
 _HURTS_CLIENTS: Final = (_FAILS_REQUESTS | DISTURBING | SYMPTOMS) - PAST_EVENTS - _RISKS
 
 
-class Urgency(IntEnum):
+class UrgencyRank(IntEnum):
     """The most urgent first. What hurts clients now ranks above what has happened earlier."""
 
     MEMBERS_MISSING = auto()  # requests fail until members are back
@@ -37,22 +37,22 @@ class Urgency(IntEnum):
     ACCEPTED = auto()
 
 
-def urgency(incident: Incident) -> Urgency:
+def urgency(incident: Incident) -> UrgencyRank:
     if incident.accepted:
-        return Urgency.ACCEPTED
+        return UrgencyRank.ACCEPTED
     if incident.severity is Severity.INFO:
-        return Urgency.NOTE
+        return UrgencyRank.NOTE
     causes = {incident.cause, *incident.effects}
     is_critical = incident.severity is Severity.CRITICAL
     if is_critical and causes & _FAILS_REQUESTS:
         needs_members = incident.cause in NEEDS_MEMBERS_BACK
-        return Urgency.MEMBERS_MISSING if needs_members else Urgency.REQUESTS_FAIL
+        return UrgencyRank.MEMBERS_MISSING if needs_members else UrgencyRank.REQUESTS_FAIL
     if incident.cause in PAST_EVENTS:
-        return Urgency.PAST_EVENT
+        return UrgencyRank.PAST_EVENT
     if is_critical:
-        return Urgency.CRITICAL
+        return UrgencyRank.CRITICAL
     hurts = causes & _HURTS_CLIENTS and not incident.recovering
-    return Urgency.HURTS_CLIENTS if hurts else Urgency.WARNING
+    return UrgencyRank.HURTS_CLIENTS if hurts else UrgencyRank.WARNING
 
 
 def by_urgency(incidents: Iterable[Incident]) -> list[Incident]:

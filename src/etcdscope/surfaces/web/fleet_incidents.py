@@ -6,7 +6,7 @@ from typing import Final, Literal
 
 from msgspec import Struct, field
 
-from etcdscope.diagnose.urgency import Urgency, urgency
+from etcdscope.diagnose.urgency import UrgencyRank, urgency
 from etcdscope.model.incident import Incident
 from etcdscope.model.incident_labels import AGENT_CAUSES
 from etcdscope.model.public.contract import SeverityWord, SubjectObject, subject_object
@@ -18,9 +18,9 @@ MAX_INCIDENTS: Final = 2_000
 DEFAULT_SPAN_SECONDS: Final = 86_400.0
 # For the incidents of an agent that is too old to report their urgency.
 _BY_SEVERITY: Final = {
-    "critical": Urgency.CRITICAL,
-    "warning": Urgency.WARNING,
-    "info": Urgency.NOTE,
+    "critical": UrgencyRank.CRITICAL,
+    "warning": UrgencyRank.WARNING,
+    "info": UrgencyRank.NOTE,
 }
 
 
@@ -105,7 +105,7 @@ def most_important(
 
 def _sort_key(row: FleetIncident) -> tuple[int, float, str]:
     if row.until is not None:
-        return max(Urgency) + 1, -row.since, row.key
+        return max(UrgencyRank) + 1, -row.since, row.key
     return row.urgency or _BY_SEVERITY[row.severity], -row.since, row.key
 
 
