@@ -133,7 +133,10 @@ def test_the_samples_of_an_agent_date_plain_keys_and_a_restore_discards_them():
         ),
         (
             [(b"/registry/pods/n%d/p" % n, stored(("op", n, "x"))) for n in range(9)],
-            "op creates 9 Pods in 9 namespaces, 60 a minute: 100 % of the bytes written",
+            (
+                "op has created 9 Pods in 9 namespaces within 8 s, 60 a minute: 100 % of the bytes"
+                " written"
+            ),
         ),
         (
             [(b"/a/\x1b[2J", b"")] * 3,

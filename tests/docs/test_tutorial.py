@@ -109,7 +109,7 @@ async def test_the_tutorial_leads_from_a_page_to_a_post_mortem(clone, unused_tcp
 
         await first.run("etcdscope lab heal")
         assert "Compact the history" in await first.run("etcdscope fix", suffix=" --yes")
-        await wait_for(pager.output, "Resolved.*refuses writes")
+        await wait_for(pager.output, "Resolved.*size limit")
 
         await first.run("etcdscope report")
         report = await first.run("cat post-mortem.md")

@@ -172,6 +172,7 @@ def test_opened_incident_as_json() -> None:
             {"say": "Move the leader.", "run": "etcdctl move-leader a1"},
             {"say": "Replace the disk."},
         ],
+        "title": "m1's disk is slow",
     }
 
 
@@ -193,7 +194,7 @@ def test_the_order_of_properties_is_stable() -> None:
     assert list(json.loads(contract.line(closed))) == [
         "at", "event", "incident", "cluster", "cause", "severity", "subject", "summary",
         "confidence", "since", "until", "seconds", "note", "evidence", "effects", "ruled_out",
-        "impact", "runbook", "next_test",
+        "impact", "runbook", "next_test", "title",
     ]  # fmt: skip
 
 

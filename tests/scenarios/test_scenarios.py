@@ -7,6 +7,7 @@ from tests.simulation.rules import DIAGNOSIS_RULES, violations
 from tests.simulation.run import run_scenario
 from tests.simulation.scenario import SCENARIOS, SEPARATOR, named, read
 from tests.simulation.truth import is_known
+from tests.simulation.wording_rules import wording_violations
 
 # `make test` runs these, and `make test-slow` the others.
 SAMPLE = {"leader-killed", "monitor-restarted", "scraped-leader-killed", "wal-fsync-slow-follower"}
@@ -34,6 +35,7 @@ def test_the_scenario_gives_its_accepted_output(path, request):
     run = run_scenario(scenario)
 
     assert not run.errors
+    assert not [*wording_violations(run)]
     if is_known(scenario) and path.stem not in BEYOND_THE_RULES:
         assert not violations(run, DIAGNOSIS_RULES)
     if request.config.getoption("--rewrite"):

@@ -10,6 +10,8 @@ from tests.simulation.scenario import SCENARIOS
 from tests.sinks.fakes import changed, closed, incident, opened
 
 from etcdscope.detect.catalog import DETECTORS
+from etcdscope.diagnose.titles.effects import ClusterService
+from etcdscope.diagnose.titles.wording import title_of
 from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.records import replace
 from etcdscope.model.timeseries.window import Window
@@ -22,7 +24,6 @@ PAGE = re.compile(
     r"(?:opened|changed) (\S+) \S+ (?:warning|critical): (.*?)(?: \(explains.*)?$", re.MULTILINE
 )
 THREAD = NotificationThread(cluster="prod-eu-1", url="https://example.com/incident")
-TWO_LINES_OF_A_PHONE = 88
 
 
 @cache
@@ -44,13 +45,14 @@ def incidents_of(detector):
     ]
     for one, summary in product(advice, summaries):
         runbook = fit_to(Window(), one.runbook, {"member": "m1"})
-        yield incident(
+        described = incident(
             cause=one.id,
             severity=Severity.CRITICAL,
             summary=summary,
             impact=one.impact,
             runbook=runbook,
         )
+        yield replace(described, title_parts=title_of(described, ClusterService()))
 
 
 def chat(event):
@@ -75,45 +77,6 @@ def test_a_message_has_cluster_fault_impact_one_step_and_link(detector):
         assert len(message) < 1000
         titles = {title(replace(kind(one), thread=THREAD)) for kind in (opened, changed, closed)}
         assert len(titles) == 3
-        assert max(map(len, titles)) <= TWO_LINES_OF_A_PHONE
-
-
-@pytest.mark.parametrize(
-    ("name", "headline"),
-    [
-        ("m1", "m1 is down: its host answers neither etcdscope nor its peers"),
-        ("ip-10-1-200-12.eu-central-1.compute.internal", "ip-10-1-200-12 is down"),
-        ("m" * 200, "member-down"),
-    ],
-)
-def test_a_headline_ends_with_a_clause_whatever_the_member_is_called(name, headline):
-    summary = f"{name} is down: its host answers neither etcdscope nor its peers"
-    down = incident(cause="member-down", summary=summary, names={incident().subject.name: name})
-
-    assert title(replace(opened(down), thread=THREAD)) == f"[prod-eu-1] warning: {headline}"
-
-
-@pytest.mark.parametrize(
-    ("summary", "headline"),
-    [
-        (
-            "API server cp-3 cannot reach its member at 127.0.0.1:2379, which is healthy",
-            "API server cp-3 cannot reach its member at 127.0.0.1:2379",
-        ),
-        (
-            "41000 keys of acme.io/widgets (1.0 GiB) have no CustomResourceDefinition",
-            "41000 keys of acme.io/widgets have no CustomResourceDefinition",
-        ),
-        (
-            "m2 is frozen: it accepts connections, but neither Prometheus nor a peer gets a reply",
-            "m2 is frozen",
-        ),
-    ],
-)
-def test_a_shortened_headline_keeps_its_meaning(summary, headline):
-    message = replace(opened(incident(summary=summary)), thread=THREAD)
-
-    assert title(message) == f"[prod-eu-1] warning: {headline}"
 
 
 if __name__ == "__main__":

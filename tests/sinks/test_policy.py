@@ -20,6 +20,7 @@ from etcdscope.sinks.matchers import parse_matchers
 from etcdscope.sinks.notification import closing_event
 from etcdscope.sinks.outbox import Outbox
 from etcdscope.sinks.tracking import ClusterLabels
+from etcdscope.sinks.wording import brief_details
 from etcdscope.surfaces.report.short_episodes import ShortFaults, short_faults
 
 CATALOG = {detector.id: detector for detector in DETECTORS}
@@ -212,7 +213,9 @@ def test_the_end_of_an_outage_names_a_member_that_is_still_missing():
 
     chat.sees(70, DOWN).sees(20, DOWN, HUNG).sees(200, DOWN)
 
-    assert chat.messages[-1].about.note.endswith("Still open: member-down m1.")
+    assert brief_details(chat.messages[-1])[-2] == (
+        "Still open: etcd can survive fewer failures: member m1 is down."
+    )
 
 
 def test_no_reminder_pages_for_an_outage_that_is_over():

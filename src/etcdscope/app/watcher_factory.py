@@ -93,8 +93,9 @@ class WatcherFactory:
         if self.shared.outbox:
             from etcdscope.sinks.tracking import ClusterLabels
 
+            context = one.kubernetes.context if one.kubernetes else ""
             self.shared.outbox.describe(
-                ClusterLabels(one.name, one.labels, self.alone, one.former_names)
+                ClusterLabels(one.name, one.labels, self.alone, one.former_names, context)
             )
 
     def build(self, one: Settings) -> "tuple[ClusterWatcher, Logs | None]":

@@ -1,4 +1,4 @@
-"""Fills in an incident's evidence, effects, alternatives, impact and runbook."""
+"""Fills in an incident's title, evidence, effects, alternatives, impact and runbook."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -15,6 +15,8 @@ from etcdscope.diagnose.placeholders import (
     subject_values,
 )
 from etcdscope.diagnose.ranking import FindTest, no_test, rank_alternatives
+from etcdscope.diagnose.titles.effects import ClusterService
+from etcdscope.diagnose.titles.wording import title_of
 from etcdscope.diagnose.tracks import Group, detector_of
 from etcdscope.model.commands.change_wording import UNKNOWN_WRITER
 from etcdscope.model.finding import BlindSpot, Finding, Severity
@@ -48,6 +50,7 @@ class Context:
     has_quorum: bool = True  # enough voters are known to be up
     # Returns a finding's impact on Kubernetes. It depends on the other fields only.
     also: Callable[[Finding], str] = field(default=lambda _: "", compare=False)
+    service: Callable[[], ClusterService] = field(default=ClusterService, compare=False)
     render: RunbookRenderer = field(default=render_plain_steps, compare=False)
     find_test: FindTest = field(default=no_test, compare=False)
     # Returns for how many seconds the fault of a finding is known to have existed.
@@ -57,7 +60,7 @@ class Context:
 def describe_incident(
     incident: Incident, group: Group, catalog: Mapping[str, Detector], context: Context
 ) -> Incident:
-    """Return the incident with evidence, effects, alternatives, impact and runbook."""
+    """Return the incident with title, evidence, effects, alternatives, impact and runbook."""
     root = group.root.finding
     detector = detector_of(group.root, catalog).about(root.subject)
     values = subject_values(root.subject, context.blanks)
@@ -68,7 +71,7 @@ def describe_incident(
     test = ranking.test and replace(ranking.test, run=ranking.test.run.format_map(shell_values))
     runbook = detector.runbook_variants.get(root.variant, detector.runbook)
     effects = tuple(sorted({f.detector for f in others}))
-    return replace(
+    described = replace(
         incident,
         cause_summary=root.summary,
         evidence=(*root.evidence, *ranking.against),
@@ -86,6 +89,7 @@ def describe_incident(
         # Members that were removed meanwhile keep their names.
         names={**incident.names, **context.names},
     )
+    return replace(described, title_parts=title_of(described, context.service()))
 
 
 def _with_writer(steps: tuple[Step, ...], root: Finding) -> tuple[Step, ...]:

@@ -88,7 +88,8 @@ def _removal(incident: Incident, window: Window) -> str:
         return ""
     voters = len(window.voters)
     failures = plural(tolerance(voters), "failure") if tolerance(voters) else "no failure"
-    return f"{removed[0]} was removed. With {plural(voters, 'voter')}, etcd tolerates {failures}."
+    left = plural(voters, "voting member")
+    return f"{removed[0]} was removed. That left {left}, with which etcd tolerates {failures}."
 
 
 def _changed_threshold(

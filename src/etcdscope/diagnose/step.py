@@ -39,6 +39,7 @@ from etcdscope.diagnose.persist import persist
 from etcdscope.diagnose.placeholders import placeholder_values
 from etcdscope.diagnose.ranking import FindTest, no_test
 from etcdscope.diagnose.runner import run_detectors
+from etcdscope.diagnose.titles.effects import cluster_service
 from etcdscope.diagnose.triage import (
     run_affected_detectors,
     with_rationing_noted,
@@ -380,6 +381,7 @@ def _context(window: Window, state: State, findings: Sequence[Finding]) -> Conte
         writes_stopped=stopped,
         has_quorum=len(voters(window).available) >= window.quorum,
         also=partial(kubernetes_impact, window, writes_stopped=stopped),
+        service=partial(cluster_service, window, writes_stopped=stopped),
         render=partial(state.fit_to, window),
         find_test=state.find_test,
         fault_age=partial(fault_age, window),

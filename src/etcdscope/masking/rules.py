@@ -211,7 +211,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
     },
     Incident: {
         "subject": Whole(_subject),
-        "test": Whole(lambda _, __: None),
+        **_each(Whole(lambda _, __: None), "test title_parts"),
         "cluster_name": opaque,
         "names": address,
         **_each(texts.incident_id, "id merged_into"),

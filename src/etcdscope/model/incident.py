@@ -19,6 +19,7 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
+from etcdscope.model.title import Title
 from etcdscope.model.vitals import VitalSign
 
 Ending = Literal["", "recovery", "removal", "threshold", "timeout", "closure"]
@@ -93,6 +94,7 @@ class Incident(Struct, frozen=True):
     ``outage_began_at``: when a warning turned into an outage, which is later than ``since``.
     ``episode``: the latest period in which the fault itself was a warning or critical.
     ``closure``: set if a person has closed the incident as intended.
+    ``title_parts``: None in the data of earlier releases.
     """
 
     id: str
@@ -129,6 +131,17 @@ class Incident(Struct, frozen=True):
     outage_began_at: float | None = None
     episode: FaultEpisode | None = None
     closure: Closure | None = None
+    title_parts: Title | None = None
+
+    @property
+    def worded(self) -> Title:
+        """Return the parts of the title, or else the first sentence of the summary."""
+        return self.title_parts or Title.of_text(self.summary.partition(". ")[0].removesuffix("."))
+
+    @property
+    def title(self) -> str:
+        """Return the effect and the cause in one sentence, in the past once it is closed."""
+        return self.worded.present if self.open else self.worded.past
 
     @property
     def fault(self) -> tuple[str, Subject]:

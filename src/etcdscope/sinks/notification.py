@@ -10,14 +10,17 @@ from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.incident_labels import UNNAMED
 from etcdscope.model.records import replace
 from etcdscope.model.thread_state import ThreadState
+from etcdscope.sinks.alert_identity import AlertIdentity
+from etcdscope.sinks.present import Present
 
 
 class NotificationThread(Struct, frozen=True):
     """What stays the same from the start of an incident to its end, at one receiver.
 
     ``key``: the same for every agent that reports this fault. ``cluster``: the configured name, or
-    else the id. ``summary``, ``at``: of the first notification. ``name``: the configured name
-    only. ``location``: where the member runs. ``agent``: its host, if the agent itself has failed.
+    else the id. ``summary``, ``at``: the title and time of the first notification. ``name``: the
+    configured name only. ``location``: where the member runs. ``agent``: its host, if the agent
+    itself has failed. ``alias``: what people read instead of the id.
     """
 
     key: str = ""
@@ -29,18 +32,22 @@ class NotificationThread(Struct, frozen=True):
     name: str = ""
     location: Mapping[str, str] = field(default_factory=dict)
     agent: str = ""
+    alias: str = ""
 
 
 class Notification(Event, frozen=True):
     """A queued event. Those that version 0.1 queued have an empty ``thread``.
 
     ``reminder``: nothing has changed, but the incident is still open. ``state``: what the
-    notification policy remembers after this message.
+    notification policy remembers after this message. ``present``: of the cluster. ``alert``: the
+    cause and subject in the labels of its alert.
     """
 
     thread: NotificationThread = NotificationThread()
     reminder: bool = False
     state: ThreadState = ThreadState()
+    present: Present = Present()
+    alert: AlertIdentity | None = None
 
     @classmethod
     def of(cls, event: Event, thread: NotificationThread) -> "Notification":
@@ -58,6 +65,12 @@ class Notification(Event, frozen=True):
 
     @property
     def cluster_title(self) -> str:
+        """Return what people call the cluster."""
+        return self.thread.alias or self.cluster_key
+
+    @property
+    def cluster_key(self) -> str:
+        """Return the configured name or the id, which is the same for every agent."""
         return self.thread.cluster or self.about.cluster_name or self.about.cluster
 
 

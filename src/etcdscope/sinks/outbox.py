@@ -154,6 +154,9 @@ class Outbox:
 
     def put(self, events: Iterable[Event]) -> None:
         """Queue events without waiting."""
+        events = [*events]
+        for event in events:  # a verdict follows the incidents, whose messages quote it
+            self.router.note_verdict(event)
         for event in events:
             self.router.follow(event)
             if self.pairing:

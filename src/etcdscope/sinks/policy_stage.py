@@ -22,7 +22,7 @@ from etcdscope.diagnose.policy.thread import (
 )
 from etcdscope.model.decision import Action, Decision
 from etcdscope.model.finding import Severity
-from etcdscope.model.incident import EventKind, Incident
+from etcdscope.model.incident import EventKind, Incident, Verdict
 from etcdscope.model.records import replace
 from etcdscope.model.thread_state import ThreadState
 from etcdscope.sinks import withheld
@@ -42,6 +42,7 @@ class Routes(Protocol):
     def group_was_sent(self, tracked: TrackedIncident, name: str) -> bool: ...
     def first_message(self, tracked: TrackedIncident, name: str, at: float) -> Notification: ...
     def url_of(self, tracked: TrackedIncident) -> str: ...
+    def verdict_of(self, tracked: TrackedIncident) -> Verdict | None: ...
     def send(self, tracked: TrackedIncident, name: str, message: Notification) -> None: ...
     def send_end(self, tracked: TrackedIncident, name: str, message: Notification) -> None: ...
     def withhold(
@@ -133,6 +134,7 @@ class PolicyStage:
             due=due,
             brief=brief,
             in_chat=self.receiver.summarizes,
+            beside_another=owner is not tracked and owner.incident.fault_is_present,
             changed_at=tracked.event.at,
             has_news=self.name in tracked.behind,
             others=others,
@@ -179,14 +181,20 @@ class PolicyStage:
             ),
             merged=owner.incident.merged_into in reported,
             goes_on=goes_on,
+            half_replaced=self.receiver.summarizes and self._is_half_replaced(owner),
             now=self.now,
         )
         if decide(ending.RULES, end).action is Action.SEND:
-            others = [one.incident for one in self.incidents if one is not owner]
-            content = last_message(end.thread, others, self.now, merged=end.merged)
+            content = last_message(end.thread, self.now, merged=end.merged)
             self.routes.send_end(
                 owner, self.name, self._next_in_thread(owner, EventKind.CLOSED, content)
             )
+
+    def _is_half_replaced(self, owner: TrackedIncident) -> bool:
+        """Return whether a member has just been removed, and no other one votes in its place."""
+        verdict = self.routes.verdict_of(owner)
+        causes = {one.incident.cause for one in self.incidents if one.incident.open}
+        return "membership-changing" in causes and verdict is not None and verdict.voters % 2 == 0
 
     def _owner_for(self, tracked: TrackedIncident) -> TrackedIncident | None:
         owners = {one.incident.id: one for one in self.incidents if self.name in one.sent}
@@ -197,12 +205,19 @@ class PolicyStage:
         incident = tracked.incident
         if incident.id == thread.latest.merged_into or incident.fault == thread.told.fault:
             return thread.has_same_fault(incident)
-        in_outage = self.receiver.summarizes and thread.has_same_outage(incident, self.now)
+        joins = self._joins_outages(thread.told, incident)
+        in_outage = joins and thread.has_same_outage(incident, self.now)
         return (in_outage or thread.has_same_fault(incident)) and self._is_routed(tracked)
 
+    def _joins_outages(self, *incidents: Incident) -> bool:
+        """A chat gets all lost members in one thread, and a pager as soon as clients suffer."""
+        is_critical = any(one.severity is Severity.CRITICAL for one in incidents)
+        has_alerts = self.receiver.pages or self.receiver.alerts
+        return self.receiver.summarizes or (has_alerts and is_critical)
+
     def _rest_of_outage(self, tracked: TrackedIncident) -> tuple[Incident, ...]:
-        """Return the other present causes of an outage, which a chat gets in the same message."""
-        if not (self.receiver.summarizes and is_part_of_outage(tracked.incident)):
+        """Return the other present causes of an outage, which go into the same message."""
+        if not (self._joins_outages(tracked.incident) and is_part_of_outage(tracked.incident)):
             return ()
         return tuple(
             one.incident

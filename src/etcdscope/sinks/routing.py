@@ -12,12 +12,14 @@ from typing import Final
 
 from etcdscope.diagnose.policy.thread import accepted_end, is_no_longer_critical
 from etcdscope.model.finding import Severity
-from etcdscope.model.incident import Event, EventKind, Incident, MemberState
+from etcdscope.model.incident import Event, EventKind, Incident, MemberState, Verdict
 from etcdscope.model.incident_labels import GAP_CAUSE, UNNAMED
 from etcdscope.model.records import replace
 from etcdscope.model.text.printable import truncate_middle
 from etcdscope.sinks import withheld
 from etcdscope.sinks.agent_routes import agent_routes
+from etcdscope.sinks.alert_identity import AlertIdentity, is_same_alert
+from etcdscope.sinks.alias import alias_of
 from etcdscope.sinks.deliver import ReceiverQueue, encode_event
 from etcdscope.sinks.episode_log import EpisodeLog
 from etcdscope.sinks.location import location_of
@@ -29,6 +31,7 @@ from etcdscope.sinks.notification import (
     incident_url,
 )
 from etcdscope.sinks.policy_stage import PolicyStage
+from etcdscope.sinks.present import present_at_end, present_during
 from etcdscope.sinks.queue import Queue
 from etcdscope.sinks.receipts import ReceiptStore
 from etcdscope.sinks.reminders import due_reminders, persists
@@ -54,7 +57,8 @@ class Router:
         self._receivers: Mapping[str, ReceiverQueue] = {}
         self._tracked = queue.load_records(_RECORD, TrackedIncident)
         self._labels: dict[str, Mapping[str, str]] = {}
-        self._members: dict[str, Sequence[MemberState]] = {}
+        self._verdicts: dict[str, Verdict] = {}
+        self._contexts: dict[str, str] = {}
         self._only_cluster = ""
         self._without_quorum: set[str] = set()
         self._applied_silences: list[Silence] = []
@@ -82,6 +86,8 @@ class Router:
 
     def describe(self, cluster: ClusterLabels) -> None:
         self._labels[cluster.name], self._outdated = cluster.labels, True
+        if cluster.context:
+            self._contexts[cluster.name] = cluster.context
         if cluster.alone:
             self._only_cluster = cluster.name
         for name in cluster.former_names:
@@ -90,7 +96,7 @@ class Router:
     def _rename(self, old: str, new: str) -> None:
         """Continue the incidents of a renamed cluster, in the threads that receivers know."""
         self._labels.pop(old, None)
-        self._members.pop(old, None)
+        self._verdicts.pop(old, None)
         self.episodes.rename(old, new)
         if old in self._without_quorum:
             self._without_quorum = self._without_quorum - {old} | {new}
@@ -159,6 +165,16 @@ class Router:
             clusters.add(tracked.cluster)
         self._apply_policy(clusters)
 
+    def note_verdict(self, event: Event) -> None:
+        if event.verdict:
+            self._verdicts[event.cluster_name or self._only_cluster] = event.verdict
+
+    def verdict_of(self, tracked: TrackedIncident) -> Verdict | None:
+        return self._verdicts.get(tracked.cluster)
+
+    def _members_of(self, tracked: TrackedIncident) -> Sequence[MemberState]:
+        return verdict.members if (verdict := self.verdict_of(tracked)) else ()
+
     def follow(self, event: Event) -> None:
         """Queue an event for the receivers that are to get it now."""
         cluster = event.cluster_name or self._only_cluster
@@ -170,8 +186,6 @@ class Router:
                 self._assume_sent(new)
             self._advance(self._tracked.setdefault(new.record_key, new), event)
             return
-        if event.verdict:
-            self._members[cluster] = event.verdict.members
         if event.verdict and (event.verdict.margin or 0) < 0:
             self._without_quorum.add(cluster)
             self._outdated = True
@@ -312,6 +326,8 @@ class Router:
             self._receipts.withhold(tracked.event.cluster_name, tracked.incident.id, name, reason)
 
     def send(self, tracked: TrackedIncident, name: str, message: Notification) -> None:
+        message = _with_alert_identity(message, tracked.sent.get(name))
+        message = replace(message, present=present_during(message.about, self.verdict_of(tracked)))
         self._queue.put(name, encode_event(message))
         self._start_was_queued |= message.kind is EventKind.OPENED
         tracked.sent[name] = message
@@ -326,13 +342,16 @@ class Router:
         thread = NotificationThread(
             key=key,
             cluster=tracked.cluster or incident.cluster,
-            summary=incident.summary,
+            summary=incident.title,
             at=at,
             labels=self._labels.get(tracked.cluster, {}),
             url=self.url_of(tracked),
             name=tracked.cluster,
-            location=location_of(incident, self._members.get(tracked.cluster, ())),
+            location=location_of(incident, self._members_of(tracked)),
         )
+        if not (tracked.cluster or tracked.agent):
+            alias = self._contexts.get(tracked.cluster) or alias_of(self._members_of(tracked))
+            thread = replace(thread, alias=alias)
         if host := tracked.agent:
             thread = replace(thread, cluster=f"agent {host}", agent=host, name="", labels={})
         event = replace(tracked.event, kind=EventKind.OPENED, at=at, incident=incident)
@@ -355,6 +374,11 @@ class Router:
         self.send_end(tracked, name, _in_thread_of(last, event))
 
     def send_end(self, tracked: TrackedIncident, name: str, message: Notification) -> None:
+        message = replace(message, alert=tracked.sent[name].alert)
+        if not (tracked.agent or message.about.merged_into):
+            of_cluster = (one for one in self._open if one.cluster == tracked.cluster)
+            others = [one.incident for one in of_cluster if one is not tracked and not one.agent]
+            message = replace(message, present=present_at_end(self.verdict_of(tracked), others))
         # A gap was over when it was reported. Only a receiver with alerts needs its end.
         if not (message.about.cause == GAP_CAUSE and self._receivers[name].summarizes):
             self._queue.put(name, encode_event(message))
@@ -416,6 +440,11 @@ def _in_thread_of(last: Notification, event: Event) -> Notification:
     message = Notification.of(event, last.thread)
     incident = replace(message.about, id=last.about.id, since=last.about.since)
     return replace(message, incident=incident, state=last.state)
+
+
+def _with_alert_identity(message: Notification, last: Notification | None) -> Notification:
+    kept = last and is_same_alert(last.about, message.about) and last.alert
+    return replace(message, alert=kept or AlertIdentity(*message.about.fault))
 
 
 def _diagnosis(incident: Incident) -> tuple[object, ...]:

@@ -86,7 +86,7 @@ def versions(summary: Summary, command: str) -> Iterator[list[str]]:
             lines += (*_introduction(group), *_names(group, max_names))
             if with_examples:
                 lines += _example(group, command)
-        return [one_line(line) for line in lines]
+        return [one_line(line) for line in lines if line]
 
     yield version(all_names, with_examples=True)
     yield version(all_names, with_examples=False)
@@ -101,7 +101,7 @@ def full_details(summary: Summary, command: str) -> list[str]:
     for group in _groups(summary):
         lines += (*_introduction(group), *_example(group, command), "")
         for one in group.latest:
-            lines.append(f"• {one.cluster_title}: {one.about.summary}")
+            lines.append(f"• {one.cluster_title}: {wording.headline(one)}")
             if one.thread.url:
                 lines.append(f"  {one.thread.url}")
         lines.append("")
@@ -170,11 +170,12 @@ def _example(group: _Group, command: str) -> Iterator[str]:
     first = group.latest[0]
     if group.severity is not None:
         prefix = f"For example {first.cluster_title}: " if len(group.latest) > 1 else ""
-        yield f"{prefix}{first.about.summary}"
+        yield f"{prefix}{wording.headline(first)}"
+        yield wording.summary(first)
         if first.about.impact:
             yield f"Impact: {first.about.impact}"
         yield from wording.first_step(first.about, command)
     elif group.state is _State.CLOSED:
         yield f"{first.cluster_title}: {first.about.note}"
     elif len(group.latest) == 1:
-        yield f"{wording.state(first)}: {first.about.summary}"
+        yield f"{wording.state(first)}: {wording.headline(first)}"

@@ -23,12 +23,16 @@ _GROUPED_CAUSE: Final = "cluster-unobserved"
 
 
 class ClusterLabels(Struct, frozen=True):
-    """A monitored cluster. ``alone``: it is the only one, so that its events have no name."""
+    """A monitored cluster. ``alone``: it is the only one, so that its events have no name.
+
+    ``context``: the kubeconfig's context through which it is reached, if the user has named one.
+    """
 
     name: str
     labels: Mapping[str, str] = field(default_factory=dict)
     alone: bool = False
     former_names: tuple[str, ...] = ()
+    context: str = ""
 
 
 class TrackedIncident(Struct):

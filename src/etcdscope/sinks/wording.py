@@ -4,17 +4,18 @@ from collections.abc import Iterable, Iterator
 from datetime import UTC
 from typing import Final
 
+from etcdscope.diagnose.lifecycle.wording import RECOVERING
 from etcdscope.model.incident import EventKind, Incident, Step
 from etcdscope.model.remedy import MANUAL_STEPS_FOLLOW
 from etcdscope.model.text.formatting import elapsed, format_evidence, moment, numbered_steps
 from etcdscope.model.text.printable import one_line
-from etcdscope.sinks.headline import MAX_TITLE_CHARACTERS, headline
 from etcdscope.sinks.notification import Notification
 
 MAX_CONTEXT_CHARACTERS: Final = 300
 MAX_SCOPE_CHARACTERS: Final = 200
-# A long name of a cluster makes the title longer, and not the headline useless.
-_MIN_HEADLINE_CHARACTERS: Final = 40
+# Only a summary from an earlier release, which stands in for a title, can be longer.
+MAX_HEADLINE_CHARACTERS: Final = 200
+MAX_STILL_OPEN: Final = 3
 RESOLVED: Final = "Resolved"
 _END_LABELS: Final = {
     "removal": "Removed",
@@ -25,10 +26,32 @@ _END_LABELS: Final = {
 
 
 def title(message: Notification) -> str:
-    """Return the cluster, the state of the incident, and what is broken."""
-    start = f"[{one_line(message.cluster_title, MAX_SCOPE_CHARACTERS)}] {state(message)}: "
-    max_length = max(MAX_TITLE_CHARACTERS - len(start), _MIN_HEADLINE_CHARACTERS)
-    return start + headline(message.about, max_length)
+    """Return the cluster, the state of the incident, and one sentence that is never cut."""
+    cluster = one_line(message.cluster_title, MAX_SCOPE_CHARACTERS)
+    return f"[{cluster}] {state(message)}: {headline(message)}"
+
+
+def headline(message: Notification) -> str:
+    """Return the effect and the cause. An end begins with the present, if that is known."""
+    incident, present = message.about, message.present
+    parts = incident.worded
+    if not _is_over(message):
+        sentence = parts.present
+    elif incident.title_parts is None or incident.ended_by not in ("recovery", "removal"):
+        sentence = parts.past
+    elif present.healthy:
+        sentence = f"etcd is healthy again; {parts.cause.past}"
+    elif present.still_open:
+        sentence = f"Another problem remains; {parts.cause.past}"
+    else:
+        sentence = parts.past
+    return one_line(sentence) if len(sentence) <= MAX_HEADLINE_CHARACTERS else incident.cause
+
+
+def _is_over(message: Notification) -> bool:
+    """An end can also be due to a setting, while the fault is still there."""
+    incident = message.about
+    return message.resolved and not incident.accepted and incident.ended_by != "threshold"
 
 
 def state(message: Notification) -> str:
@@ -48,10 +71,10 @@ def state(message: Notification) -> str:
 def brief_details(message: Notification, command: str = "{}") -> list[str]:
     """Return the lines below the title in a chat: what is broken, the impact, and one step."""
     incident = message.about
-    summary = _summary(message)
     if message.kind is EventKind.CLOSED:
-        return _with_context(message, [_ending(incident), summary and f"It was: {summary}"])
-    return _with_context(message, [summary, _impact(incident), *first_step(incident, command)])
+        return _with_context(message, [_ending(incident), _past(message), *_present(message)])
+    lines = [summary(message), _impact(incident), *first_step(incident, command)]
+    return _with_context(message, lines)
 
 
 def versions(message: Notification, command: str) -> Iterator[list[str]]:
@@ -69,14 +92,38 @@ def full_details(message: Notification, command: str) -> list[str]:
     if message.kind is not EventKind.OPENED:
         return brief_details(message, command)
     steps = numbered_steps(incident.runbook, command)
-    lines = [_summary(message), _impact(incident), *reasons(incident), *steps]
+    lines = [summary(message), _impact(incident), *reasons(incident), *steps]
     return _with_context(message, lines)
 
 
-def _summary(message: Notification) -> str:
+def summary(message: Notification) -> str:
     """Return the whole summary, unless the title has it."""
-    summary = one_line(message.about.summary)
-    return "" if title(message).endswith(summary) else f"{summary.removesuffix('.')}."
+    text = one_line(message.about.summary).removesuffix(".")
+    if message.kind is EventKind.OPENED:  # its reader has not heard of the fault yet
+        text = text.replace(RECOVERING, "")
+    if unnamed := message.present.unnamed:
+        text += f". Also: {one_line(', '.join(unnamed))}"
+    return "" if title(message).endswith(text) else f"{text}."
+
+
+def _past(message: Notification) -> str:
+    """The numbers in the summary of a fault that is over would read like the present."""
+    incident = message.about
+    if not (_is_over(message) and incident.title_parts):
+        return summary(message) and f"It was: {summary(message)}"
+    effect = incident.title_parts.effect
+    if effect is None or title(message).endswith(incident.title_parts.past):
+        return ""
+    return f"In that time, {effect.past}."
+
+
+def _present(message: Notification) -> Iterator[str]:
+    present = message.present
+    yield from (f"Still open: {one}." for one in present.still_open[:MAX_STILL_OPEN])
+    if (more := len(present.still_open) - MAX_STILL_OPEN) > 0:
+        yield f"Still open: {more} more."
+    if present.verdict:
+        yield f"Now: {present.verdict}"
 
 
 def _impact(incident: Incident) -> str:
@@ -99,7 +146,8 @@ def _with_context(message: Notification, lines: Iterable[str]) -> list[str]:
     if incident.outage_began_at:
         started += f", the outage {utc_time(incident.outage_began_at)}"
     labels = (f"{name}={value}" for name, value in message.thread.labels.items())
-    context = ", ".join((f"cause={incident.cause}", *labels))
+    cluster_id = [f"cluster_id={incident.cluster}"] if message.thread.alias else []
+    context = ", ".join((f"cause={incident.cause}", *cluster_id, *labels))
     return [
         *(one_line(line) for line in lines if line),
         one_line(f"{started} · {context}", MAX_CONTEXT_CHARACTERS),

@@ -53,6 +53,7 @@ from etcdscope.model.persisted import (
 from etcdscope.model.reading import Failure, Histogram
 from etcdscope.model.remedy import Procedure, Remedy
 from etcdscope.model.source import SourceName
+from etcdscope.model.title import Clause, Title
 from etcdscope.model.values.baseline import Baseline, DiskLatency, SlowGrowth
 from etcdscope.model.values.deletion import DeletedGroup, DeletedScope, DeletedScopes, KeyDeletion
 from etcdscope.model.values.keyspace import (
@@ -160,6 +161,8 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "remedy.Procedure": Procedure,
     "remedy.Remedy": Remedy,
     "source.SourceName": SourceName,
+    "title.Clause": Clause,
+    "title.Title": Title,
     "vitals.VitalSign": VitalSign,
 }
 # Names that an earlier release wrote. They are only read.

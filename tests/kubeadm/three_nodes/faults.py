@@ -106,8 +106,8 @@ async def two_nodes_lost(person: OnCall) -> None:
     await person.expect_message("Resolved: ")
     # Whether these stages of the recovery last long enough for an update depends on the machine.
     person.take_message("Update, critical: No etcd member answers")
-    person.take_message("Update, critical: The cluster was forced down to one voter")
-    person.take_message("Update, warning: The cluster was forced down to one voter")
+    person.take_message("Update, critical: The cluster was forced down to one member")
+    person.take_message("Update, warning: The cluster was forced down to one member")
 
 
 async def _servers(node: KubeadmNode) -> str:

@@ -27,6 +27,8 @@ from etcdscope.model.finding import (
 from etcdscope.model.incident import Event, Step
 from etcdscope.model.protocols import DeliveryError
 from etcdscope.model.public.reshaping import moment
+from etcdscope.model.records import replace
+from etcdscope.sinks.alert_identity import AlertIdentity
 from etcdscope.sinks.http import Receiver, RefusedError
 from etcdscope.sinks.receivers.alertmanager import (
     AlertmanagerSettings,
@@ -176,6 +178,17 @@ async def test_a_new_cause_resolves_the_alert_and_creates_another(
         ("leader-flapping", "warning", moment(AT)),
         ("wal-fsync-slow", "warning", ALIVE),
     ]
+
+
+async def test_an_outage_keeps_its_labels(alertmanager: FakeAlertmanager) -> None:
+    first = AlertIdentity(*incident().fault)
+    later = incident(cause="disk-hung", subject=CLUSTER)
+
+    (before,) = await alertmanager.publish(replace(opened(incident()), alert=first))
+    (after,) = await alertmanager.publish(replace(changed(later), alert=first))
+
+    assert after["labels"] == before["labels"]
+    assert after["annotations"]["cause"] == "disk-hung"
 
 
 async def test_new_annotations_update_the_alert(alertmanager: FakeAlertmanager) -> None:
@@ -355,6 +368,8 @@ def test_annotations_contain_evidence_and_runbook() -> None:
 
     assert annotations(seen) == {
         "summary": "m1's disk is slow",
+        "description": "m1's disk is slow",
+        "cause": "wal-fsync-slow",
         "why": "m1: WAL fsync p99 412 ms (limit 100 ms); leader lost, the leader lost m1",
         "ruled_out": "cpu-starved: the CPU is idle",
         "alternatives": "disk-shared (5 %): others may use the disk",

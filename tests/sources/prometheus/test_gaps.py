@@ -142,8 +142,8 @@ def test_members_without_series_stay_and_the_state_is_unknown(lost, since, warni
 @pytest.mark.parametrize(
     ("removed", "since", "says"),
     [
-        (0, 0, "2 voters tolerate no"),
-        (-900, -900, "2 voters tolerate no"),
+        (0, 0, "2 members tolerate no"),
+        (-900, -900, "2 members tolerate no"),
         (NEVER, 0, "2 of 3 members up, leader m1. Prometheus has no recent scrape of m3."),
     ],
 )

@@ -170,7 +170,7 @@ def leader_missing(window: Window, limits: Limits) -> Iterator[Finding]:
     yield Finding(
         CLUSTER,
         Severity.CRITICAL,
-        f"No leader: {len(up)} of {len(window.voters)} voters answer, none has a leader"
+        f"No leader: {len(up)} of {len(window.voters)} members answer, none has a leader"
         + (f" (last leader {window.label(last)})" if last else ""),
         tuple(_no_leader_evidence(window, m) for m in up),
         confidence=0.9,

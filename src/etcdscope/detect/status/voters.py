@@ -154,6 +154,6 @@ def read_proves_quorum(window: Window) -> bool:
 def quorum_loss_summary(window: Window, missing: Sequence[str]) -> str:
     """Return the sentence that names the voters without which the quorum is lost."""
     return (
-        f"Quorum lost: {len(missing)} of {len(window.voters)} voters"
+        f"Quorum lost: {len(missing)} of {len(window.voters)} members"
         f" {'is' if len(missing) == 1 else 'are'} unreachable ({window.labels(missing)})"
     )

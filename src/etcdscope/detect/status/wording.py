@@ -34,6 +34,10 @@ def describe(window: Window, members: Iterable[str]) -> list[str]:
     return [f"{window.labels(ids)} {forms[len(ids) > 1]}" for forms, ids in alike.items()]
 
 
+def describe_condition(name: str, condition: Condition) -> str:
+    return f"{name} {_PREDICATES[condition][0]}"
+
+
 def _predicate(one: MemberStatus) -> tuple[str, str]:
     if one.indication is Indication.HEARS_NOBODY:
         return "is cut off from its peers", "are cut off from each other"

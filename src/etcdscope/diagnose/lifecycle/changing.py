@@ -31,7 +31,12 @@ from etcdscope.diagnose.lifecycle.rules import (
 )
 from etcdscope.diagnose.lifecycle.severity import next_severity
 from etcdscope.diagnose.lifecycle.state import OpenIncident
-from etcdscope.diagnose.lifecycle.wording import as_worsened, with_extent, with_failing_requests
+from etcdscope.diagnose.lifecycle.wording import (
+    as_worsened,
+    with_extent,
+    with_failing_requests,
+    with_graver_title,
+)
 from etcdscope.diagnose.tracks import Group, Key, current_key, explains, is_due
 from etcdscope.model.decision import Action, Decision
 from etcdscope.model.finding import Severity
@@ -157,6 +162,7 @@ def with_cause(case: Case) -> tuple[OpenIncident, Decision]:
         severe_at=severe_at,
         reported_causes=reported,
         earlier_writers=case.open.named_writers,
+        worst=with_graver_title(case.open.worst, incident),
     )
     return _recovering_if_over(tracked, case), decision
 

@@ -10,6 +10,8 @@ from etcdscope.detect.families.workload.clients import errors_rising
 from etcdscope.detect.status.wording import MOST_REQUESTS_FAIL, NO_MEMBER_SERVES
 from etcdscope.diagnose.causes import STOPS_WRITES
 from etcdscope.diagnose.lifecycle.flapping import FLAP_SECONDS
+from etcdscope.diagnose.titles.effects import Effect
+from etcdscope.diagnose.titles.wording import effect_clause, graver
 from etcdscope.diagnose.tracks import Group, Track, is_due
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Incident
@@ -17,20 +19,29 @@ from etcdscope.model.public.retrospect import lasted
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import elapsed, join_with_and
 
+RECOVERING: Final = "Recovering: "
 # The impact of the cause, such as that writes fail, no longer applies.
 RECOVERING_IMPACT: Final = (
     "The cause is no longer seen. The incident closes once its effects are over."
 )
 
 
-def as_recovering(incident: Incident, remaining_effect: str) -> Incident:
-    summary = f"Recovering: {remaining_effect}"
+def as_recovering(
+    incident: Incident, remaining_effect: str, effect: Effect = Effect.NOT_NORMAL
+) -> Incident:
+    incident, summary = _after_cause(incident, effect), f"{RECOVERING}{remaining_effect}"
     return replace(incident, summary=summary, impact=RECOVERING_IMPACT, recovering=True)
 
 
 def as_continuing(incident: Incident, state: str) -> Incident:
     """The signs of the cause have ended, but clients are still not served."""
+    incident = _after_cause(incident, Effect.STILL_UNSERVED)
     return replace(incident, summary=f"{state}. Before: {incident.cause_summary}", recovering=False)
+
+
+def _after_cause(incident: Incident, effect: Effect) -> Incident:
+    title = incident.title_parts
+    return replace(incident, title_parts=title and title.after_cause(effect_clause(effect)))
 
 
 def as_flapping(incident: Incident) -> Incident:
@@ -40,7 +51,8 @@ def as_flapping(incident: Incident) -> Incident:
     course = "is intermittent" if incident.hold_seconds else "has ended, but may return"
     closes = f"this resolves after {elapsed(incident.hold_seconds or FLAP_SECONDS)} without it"
     times = f" ({incident.episodes} times so far)" if incident.episodes > 1 else ""
-    return as_recovering(incident, f"{incident.cause}{where} {course}{times}; {closes}")
+    state = f"{incident.cause}{where} {course}{times}; {closes}"
+    return as_recovering(incident, state, Effect.MAY_RETURN)
 
 
 def with_extent(incident: Incident, last_seen: float) -> Incident:
@@ -57,14 +69,23 @@ def with_extent(incident: Incident, last_seen: float) -> Incident:
 
 
 def with_worst_summary(incident: Incident, worst: Incident | None) -> Incident:
-    """Restore the summary and evidence of the most severe notification.
+    """Restore the title, summary and evidence of the most severe notification.
 
     The latest ones are less useful, because they usually describe a partly repaired fault.
     Receivers know an incident by its last cause, so the summary of another one is not restored.
     """
     if worst is None or worst.severity is Severity.INFO or worst.cause != incident.cause:
         return incident
-    return replace(incident, summary=worst.summary, evidence=worst.evidence)
+    return replace(
+        incident, summary=worst.summary, evidence=worst.evidence, title_parts=worst.title_parts
+    )
+
+
+def with_graver_title(worst: Incident | None, present: Incident) -> Incident | None:
+    """What clients get can worsen without an event, and the closed incident is to say so."""
+    if worst is None or (worst.cause, worst.severity) != (present.cause, present.severity):
+        return worst
+    return replace(worst, title_parts=graver(worst.title_parts, present.title_parts))
 
 
 def with_failing_requests(

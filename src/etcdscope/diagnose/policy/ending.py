@@ -18,13 +18,14 @@ class ThreadEnd(Struct, frozen=True, kw_only=True):
     """A thread whose incident is over.
 
     ``merged``: into one that has its own thread. ``goes_on``: an open incident without a thread
-    belongs to the same problem.
+    belongs to the same problem. ``half_replaced``: a chat waits for a new member to vote.
     """
 
     thread: Thread
     recurrence: Recurrence
     merged: bool
     goes_on: bool
+    half_replaced: bool = False
     now: float
 
     @property
@@ -42,6 +43,12 @@ def merged(end: ThreadEnd) -> Decision | None:
 def problem_goes_on(end: ThreadEnd) -> Decision | None:
     if end.goes_on:
         return Decision(Action.WAIT, "another incident of this fault or outage is open")
+    return None
+
+
+def replacement_under_way(end: ThreadEnd) -> Decision | None:
+    if end.half_replaced and end.thread.latest.ended_by == "removal":
+        return Decision(Action.WAIT, "its member was removed, and the new one does not vote yet")
     return None
 
 
@@ -78,6 +85,7 @@ def over(_: ThreadEnd) -> Decision:
 RULES: Final = (
     merged,
     problem_goes_on,
+    replacement_under_way,
     ended_by_people,
     may_return,
     may_hover,

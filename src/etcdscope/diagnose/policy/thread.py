@@ -14,7 +14,7 @@ from etcdscope.diagnose.load import loudest_writers
 from etcdscope.diagnose.policy.kinds import is_part_of_outage
 from etcdscope.diagnose.policy.recurrence import Recurrence
 from etcdscope.model.finding import Severity
-from etcdscope.model.incident import Incident, warnings_and_critical
+from etcdscope.model.incident import Incident
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import clock, elapsed
 from etcdscope.model.thread_state import ThreadState
@@ -118,9 +118,7 @@ def accepted_end(told: Incident, left: Incident) -> Incident:
     return replace(left, note=note, summary=f"{left.summary} ({_improvement(told, [left])})")
 
 
-def last_message(
-    thread: Thread, others: Sequence[Incident], now: float, *, merged: bool
-) -> Incident:
+def last_message(thread: Thread, now: float, *, merged: bool) -> Incident:
     """Return the end of what was reported. The incident may have had other causes since."""
     told, latest = thread.told, thread.latest
     ended_at = thread.state.quiet_since or now
@@ -132,7 +130,7 @@ def last_message(
     elif merged or not has_recovered(latest):
         note = latest.note
     else:
-        note = f"Over after {elapsed(ended_at - told.since)}.{_still_open(told, others)}"
+        note = f"Over after {elapsed(ended_at - told.since)}."
     return replace(
         told,
         summary=_UPDATE_REMARK.sub("", told.summary),
@@ -143,14 +141,6 @@ def last_message(
         outage_ended_at=latest.outage_ended_at,
         ended_by=latest.ended_by,
     )
-
-
-def _still_open(told: Incident, others: Sequence[Incident]) -> str:
-    """Name the rest of an outage, which a matcher, silence or acceptance keeps out of a thread."""
-    if not is_part_of_outage(told):
-        return ""
-    present = (one for one in warnings_and_critical(others) if one.fault_is_present)
-    return "".join(f" Still open: {one.summary}." for one in present if is_part_of_outage(one))
 
 
 def has_recovered(incident: Incident) -> bool:

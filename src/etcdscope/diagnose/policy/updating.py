@@ -20,12 +20,14 @@ class ThreadUpdate(Struct, frozen=True, kw_only=True):
 
     ``brief``: it is due only because it keeps returning. ``changed_at``: the time of its last
     event. ``has_news``: that event was not considered yet. ``others``: the rest of its outage.
+    ``beside_another``: the thread is that of another fault, which is still present.
     """
 
     thread: Thread
     due: Incident
     brief: bool
     in_chat: bool
+    beside_another: bool = False
     changed_at: float
     has_news: bool
     others: tuple[Incident, ...]
@@ -92,7 +94,7 @@ def unsettled(update: ThreadUpdate) -> Decision | None:
 
 
 def keeps_alert_current(update: ThreadUpdate) -> Decision | None:
-    if not update.in_chat:
+    if not (update.in_chat or update.beside_another):
         return Decision(Action.SEND, "the receiver is no chat, and updates its alert in place")
     return None
 

@@ -3,7 +3,7 @@
 from typing import Final
 
 from etcdscope.model.commands.changes import ChangeRow, ChangeSummary, DeletionBurst
-from etcdscope.model.text.formatting import count, join_with_and, share
+from etcdscope.model.text.formatting import count, elapsed, join_with_and, share
 from etcdscope.model.text.printable import one_line
 
 UNKNOWN_WRITER: Final = "unknown"
@@ -33,8 +33,8 @@ def change_headline(summary: ChangeSummary) -> str:
     stopped = (summary.until or 0) - (row.last_at or 0) > _ACTIVE_SECONDS
     rate = None if stopped else row.per_second
     if 2 * row.created > row.writes:
-        action = "creates" if rate else "created"
-        pace = ", {} {}".format(*_frequency(rate)) if rate else ""
+        action = "has created" if rate else "created"
+        pace = _period(summary) + (", {} {}".format(*_frequency(rate)) if rate else "")
     else:
         action = "rewrites" if rate else "rewrote"
         number, unit = _frequency(rate) if rate else (row.writes, "")
@@ -44,6 +44,12 @@ def change_headline(summary: ChangeSummary) -> str:
         f" {share(row.bytes, summary.bytes)} of the bytes written"
         f"{'' if summary.complete else ' in the part that was read'}"
     )
+
+
+def _period(summary: ChangeSummary) -> str:
+    """The count is that of the period which was read, and not all that the writer has created."""
+    since, until = summary.since, summary.until
+    return f" within {elapsed(until - since)}" if since and until else ""
 
 
 def describe_keys(row: ChangeRow) -> str:

@@ -91,6 +91,7 @@ class IncidentLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     closed, but its fault continues in the incident with this id. ``accepted``: the reason, if the
     user has accepted it. ``ended_by``: recovery, removal, threshold, timeout or closure (by a
     person), if that is known.
+    ``title``: the effect on users and then the cause, in the past tense once it has closed.
 
     Only the API gives an open incident ``urgency``, whose lower numbers are more urgent, and
     ``closable``, if it is about a past event.
@@ -125,6 +126,7 @@ class IncidentLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     ended_by: str | None = None
     urgency: int | None = None
     closable: bool = False
+    title: str = ""
 
 
 class BlindSpotLine(Struct, frozen=True, kw_only=True, omit_defaults=True):

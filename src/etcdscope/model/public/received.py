@@ -5,6 +5,7 @@ from etcdscope.model.finding import SELF, BlindSpot, Evidence, Severity, Subject
 from etcdscope.model.incident import Incident, Level, MemberState, Verdict
 from etcdscope.model.public.contract import CheckObject, IncidentLine, MemberObject, SubjectObject
 from etcdscope.model.public.reshaping import parse_iso_time, reshape
+from etcdscope.model.title import Title
 
 
 def verdict(data: CheckObject) -> Verdict:
@@ -63,6 +64,7 @@ def incident(data: IncidentLine, names: dict[str, str]) -> Incident:
         closed_at=None if data.until is None else parse_iso_time(data.until),
         accepted_until=parse_iso_time(data.accepted_until) if data.accepted_until else None,
         names=names,
+        title_parts=None if data.summary.startswith(data.title) else Title.of_text(data.title),
     )
 
 

@@ -31,7 +31,7 @@ class ChatThread(Struct, frozen=True):
 
     @classmethod
     def of(cls, message: Notification, receiver: str) -> "ChatThread":
-        scope, thread = digest(receiver, message.cluster_title), message.thread
+        scope, thread = digest(receiver, message.cluster_key), message.thread
         return cls(scope, thread.key, message.about.id, thread.summary, thread.at)
 
     @property

@@ -3,9 +3,9 @@
 Alertmanager identifies an alert by its labels. They describe the fault and its subject, not the
 agent, so that several agents that watch one cluster create one alert. ``cluster`` is etcd's cluster
 id. ``cluster_name`` is the user's name for it; all agents must use the same names. A failure of the
-agent itself has the label ``agent`` instead. When cause, severity or subject of an incident
-changes, the labels change: one request resolves the old alert and creates the new one, and the
-annotations ``became`` and ``was`` link them.
+agent itself has the label ``agent`` instead. One outage keeps its labels, and
+``alert_identity.py`` says when they change. One request then resolves the old alert and creates the
+new one, and the annotations ``became`` and ``was`` link them.
 
 An alert expires four resend intervals after it was last sent. It therefore survives a restart of
 the agent, and resolves by itself if the agent is gone. Alertmanager forgets alerts when it
@@ -27,6 +27,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import format_evidence, numbered_steps, share
 from etcdscope.model.text.labels import prometheus_labels
 from etcdscope.model.text.printable import one_line
+from etcdscope.sinks.alert_identity import AlertIdentity
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import Post, Receiver, RefusedError, named_by_host, receivers_at
 from etcdscope.sinks.notification import Notification, NotificationThread
@@ -113,6 +114,7 @@ class AlertmanagerSink:
         self._open: dict[str, Incident] = {}
         self._ended: dict[str, Incident] = {}
         self._threads: dict[str, NotificationThread] = {}
+        self._identities: dict[str, AlertIdentity | None] = {}
         self._previous_names: dict[str, str] = {}
         self._sent: dict[Labels, Incident] = {}
         self._resumed: tuple[float, frozenset[str]] | None = None
@@ -121,6 +123,7 @@ class AlertmanagerSink:
         """Continue with these incidents. Queued events of other incidents resolve their alerts."""
         incidents = [last.about for last in sent]
         self._threads |= {last.about.id: last.thread for last in sent}
+        self._identities |= {last.about.id: last.alert for last in sent}
         self._resumed = (self.clock.now(), frozenset(i.id for i in incidents))
         self._open |= {i.id: i for i in incidents if i.severity >= self.settings.min_severity}
         self._sent |= {self._labels(i): i for i in self._open.values()}
@@ -143,6 +146,7 @@ class AlertmanagerSink:
 
     def _update(self, event: Notification, incident: Incident) -> None:
         self._threads[incident.id] = event.thread
+        self._identities[incident.id] = event.alert
         is_over = event.kind is EventKind.CLOSED or self._is_from_previous_run(event, incident)
         if is_over or incident.severity < self.settings.min_severity:
             self._open.pop(incident.id, None)
@@ -185,19 +189,21 @@ class AlertmanagerSink:
         self._sent = dict(firing)
         self._previous_names = {k: v for k, v in self._previous_names.items() if k in self._open}
         self._threads = {k: v for k, v in self._threads.items() if k in self._open}
+        self._identities = {k: v for k, v in self._identities.items() if k in self._open}
         self._ended.clear()
 
     def _labels(self, incident: Incident) -> Labels:
         """Return the labels. All agents use the same ones for the same fault."""
-        subject = msgspec.to_builtins(subject_object(incident.subject, incident.names))
         thread = self._threads[incident.id]
+        alert = self._identities[incident.id] or AlertIdentity(*incident.fault)
+        subject = msgspec.to_builtins(subject_object(alert.subject, incident.names))
         cluster = {
             "cluster": incident.cluster,
             "cluster_name": incident.cluster_name or thread.name,
         }
         labels = {
             **prometheus_labels(thread.labels),
-            "alertname": incident.cause,
+            "alertname": alert.cause,
             "job": "etcdscope",
             "severity": str(incident.severity),
             **({"agent": thread.agent} if thread.agent else cluster),
@@ -225,7 +231,9 @@ class AlertmanagerSink:
 def annotations(incident: Incident, *, was: str = "", became: str = "") -> dict[str, str]:
     """Return the texts for humans, which do not identify the alert."""
     texts = {
-        "summary": incident.summary,
+        "summary": incident.title,
+        "description": incident.summary,
+        "cause": incident.cause,
         "why": "; ".join(format_evidence(e, incident.names) for e in incident.evidence if e.for_),
         "ruled_out": "; ".join(f"{r.cause}: {r.by}" for r in incident.ruled_out),
         "alternatives": "; ".join(

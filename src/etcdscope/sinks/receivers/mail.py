@@ -210,7 +210,8 @@ class EmailSink:
 def _add_thread_headers(mail: EmailMessage, message: Notification) -> None:
     thread = message.thread
     # Some mail clients begin a new thread when the subject changes.
-    subject = header_text(f"[etcd {message.cluster_title}] {thread.summary}", _MAX_SUBJECT)
+    cluster = message.cluster_title.removeprefix("etcd ")
+    subject = header_text(f"[etcd {cluster}] {thread.summary}", _MAX_SUBJECT)
     if message.kind is not EventKind.OPENED:
         first = _message_id(thread.key, message.about.id, EventKind.OPENED, thread.at)
         mail["In-Reply-To"] = mail["References"] = first

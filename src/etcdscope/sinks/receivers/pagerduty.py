@@ -148,14 +148,15 @@ def _event(message: Notification) -> dict[str, Any]:
         **({"client_url": thread.url} if thread.url else {}),
         "links": [{"href": thread.url, "text": "Incident in etcdscope"}] if thread.url else [],
         "payload": {
-            "summary": one_line(f"{message.cluster_title}: {incident.summary}", MAX_SUMMARY),
-            "source": one_line(message.cluster_title, 255),
+            "summary": one_line(f"{message.cluster_title}: {incident.title}", MAX_SUMMARY),
+            "source": one_line(message.cluster_key, 255),
             "severity": str(incident.severity),
             "timestamp": moment(incident.since),
             "component": "etcd",
             "class": incident.cause,
             "custom_details": {
                 "cause": incident.cause,
+                "summary": one_line(incident.summary, _MAX_TEXT),
                 "impact": one_line(incident.impact),
                 "evidence": _bounded(reasons(incident)),
                 "steps": _bounded(numbered_steps(incident.runbook, "$ {}")),

@@ -76,7 +76,7 @@ def test_voter_that_answers_is_not_called_unreachable() -> None:
     seen = window({"m1": LEADS, "m2": CLOSED, "m3": LEADERLESS}, away={"m2": refused()})
 
     assert [one.summary for one in quorum_lost(seen)] == [
-        "Quorum lost: 1 of 3 voters is unreachable (m2), and m3 lost the leader"
+        "Quorum lost: 1 of 3 members is unreachable (m2), and m3 lost the leader"
     ]
 
 

@@ -103,7 +103,7 @@ def _rolling_change_possible(window: Window) -> bool:
     # long.
     limits={"info": 5.0},
     opens_after=2.0,
-    impact="None while the leader works. When it fails, writes and linearizable reads wait until"
+    impact="None while the leader works. When it fails, writes and most reads wait until"
     " the election timeout is over.",
     runbook=(
         Step("Measure the round trips between the hosts of all members, with ping."),

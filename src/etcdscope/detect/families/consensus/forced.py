@@ -89,7 +89,7 @@ def forced_single_voter(window: Window, limits: Limits) -> Iterator[Finding]:
         yield Finding(
             CLUSTER,
             Severity.WARNING,
-            f"The cluster was forced down to one voter: {name} restarted without {change.before}"
+            f"The cluster was forced down to one member: {name} restarted without {change.before}"
             + lost_writes_note,
             (window.evidence(change.member, MEMBER_LIST, name, says="the only voter"),),
             ruled_out=(RuledOut("membership-changing", f"the list changed while {name} was down"),),

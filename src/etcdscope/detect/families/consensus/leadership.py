@@ -49,7 +49,7 @@ FLAPPING_RESOLVE_SECONDS = 12.0
         on_any_subject(*SLOW_REQUESTS, within=15),
     ),
     kubernetes="writes stop",
-    impact="All writes and linearizable reads wait or fail.",
+    impact="All writes and most reads wait or fail.",
     runbook=(
         Step(
             "Check which members answer, and their raft terms.",
@@ -78,7 +78,7 @@ def leader_missing(window: Window, limits: Limits) -> Iterator[Finding]:
     yield Finding(
         CLUSTER,
         Severity.CRITICAL if certain else Severity.WARNING,
-        f"No leader: {len(reachable)} of {len(window.voters)} voters answer, none has a leader"
+        f"No leader: {len(reachable)} of {len(window.voters)} members answer, none has a leader"
         + (f" (last leader {window.label(previous_leader)})" if previous_leader else "")
         + (f"; {window.labels(unseen)} cannot be asked, and may have one" if unseen else ""),
         tuple(

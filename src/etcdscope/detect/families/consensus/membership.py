@@ -108,7 +108,7 @@ def member_never_started(window: Window, limits: Limits) -> Iterator[Finding]:
             (
                 f"{member.label} at {url} has never joined the cluster: quorum is"
                 if is_first
-                else f"Voter at {url} was added but has not started yet: quorum is now"
+                else f"The member at {url} was added but has not started yet: quorum is now"
             )
             + f" {window.quorum} of {len(window.voters)}",
             (window.evidence(member.id, MEMBER_LIST, "never", name="started", says=missing),),
@@ -404,10 +404,10 @@ def learners_at_maximum(window: Window, limits: Limits) -> Iterator[Finding]:
         on_any_subject("membership-changing"),
     ),
     kubernetes="no membership changes",
-    impact="etcd refuses to add, remove or promote members until all voters are connected. This"
+    impact="etcd refuses to add, remove or promote members until all of them are connected. This"
     " protects the quorum.",
     runbook=(
-        Step("Bring the missing voter back, or remove it: etcd allows that."),
+        Step("Bring the missing member back, or remove it: etcd allows that."),
         Step("Wait five seconds after its return: etcd requires it to be connected for that long."),
     ),
 )

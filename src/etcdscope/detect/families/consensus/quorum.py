@@ -95,9 +95,9 @@ _RECONNECT = (
         on_any_subject(*SLOW_REQUESTS, within=15),
     ),
     kubernetes="writes stop",
-    impact="All writes and linearizable reads fail. Serializable reads may return old data. In"
+    impact="All writes and most reads fail. A read that succeeds may return old data. In"
     " Kubernetes: running pods keep running, but nothing can be deployed or rescheduled.",
-    etcd_impact="All writes and linearizable reads fail. Serializable reads may return old data.",
+    etcd_impact="All writes and most reads fail. A read that succeeds may return old data.",
     runbook=(
         Step(
             "Start one of the missing members. If its disk is intact, this is enough. If it is"
@@ -420,12 +420,12 @@ def _all_members_unresponsive(window: Window) -> bool:
     opens_after=3.0,
     closes_after=1.5,
     kubernetes="no margin",
-    impact="If one more voter fails, the quorum is lost.",
+    impact="If one more member fails, the quorum is lost.",
     impact_if={"the cluster serves": "Clients are not affected yet."},
     runbook=(
         Step("Stop all maintenance on the remaining members."),
         Step(
-            "Bring the missing voter back, or remove it if it will not come back.",
+            "Bring the missing member back, or remove it if it will not come back.",
             "etcdctl --endpoints {endpoints} member list -w table",
         ),
     ),
@@ -460,7 +460,7 @@ def quorum_margin_zero(window: Window, limits: Limits) -> Iterator[Finding]:
     yield Finding(
         CLUSTER,
         Severity.WARNING,
-        f"Cluster tolerates no more failures: {len(voter_states.available)} of {total} voters up"
+        f"Cluster tolerates no more failures: {len(voter_states.available)} of {total} members up"
         f" ({window.labels(missing)} missing)",
         (
             Evidence("margin", tolerated, "count", 1.0, "all sources", says=note),
@@ -480,10 +480,10 @@ _HAS_LEARNER = "has-learner"
     "voters-even",
     closes_after=1.0,
     opens_after=2.0,
-    impact="The last voter adds no fault tolerance, but is one more that can fail.",
+    impact="The last member adds no fault tolerance, but is one more that can fail.",
     runbook=(
         Step(
-            "Add a voter. Remove one only if at least three remain.",
+            "Add a member. Remove one only if at least three remain.",
             "etcdctl --endpoints {endpoints} member list -w table",
         ),
     ),
@@ -518,10 +518,10 @@ def voters_even(window: Window, limits: Limits) -> Iterator[Finding]:
     yield Finding(
         CLUSTER,
         Severity.INFO if total > 2 or is_scaling_up else Severity.WARNING,
-        f"{total} voters tolerate {tolerated} failure{'s' if tolerated != 1 else ''}, as"
+        f"{total} members tolerate {tolerated} failure{'s' if tolerated != 1 else ''}, as"
         f" {total - 1} would"
         if total > 2
-        else "2 voters tolerate no failure: if either fails, all writes stop",
+        else "2 members tolerate no failure: if either fails, all writes stop",
         (Evidence("voters", float(total), "count", None, MEMBER_LIST.source, says="even number"),),
         confidence=1.0,
         variant=_HAS_LEARNER if has_learner else detect_platform(window),
@@ -534,7 +534,7 @@ def voters_even(window: Window, limits: Limits) -> Iterator[Finding]:
     limits={"info": float(thresholds.MAX_VOTERS)},
     opens_after=2.0,
     closes_after=1.0,
-    impact="Writes are slower: each one waits for a majority of all voters.",
+    impact="Writes are slower: each one waits for a majority of all members.",
     runbook=(
         Step(
             "Remove members until five are left, one at a time.",
@@ -555,7 +555,7 @@ def voters_too_many(window: Window, limits: Limits) -> Iterator[Finding]:
         yield Finding(
             CLUSTER,
             Severity.INFO,
-            f"{total} voters slow down writes; 5 already tolerate 2 failures",
+            f"{total} members slow down writes; 5 already tolerate 2 failures",
             (Evidence("voters", float(total), "count", limits["info"], MEMBER_LIST.source),),
             confidence=1.0,
         )

@@ -58,7 +58,7 @@ FAILURE_LOOKBACK_SECONDS = 3.0
         on_same_subject("proposals-failing"),
     ),
     kubernetes="reads wait",
-    impact="Linearizable reads through this member wait. Past 5,000 entries it refuses writes.",
+    impact="Most reads through this member wait. Past 5,000 entries it refuses writes.",
     runbook=(
         Step(
             "Check for a running defragmentation or compaction.",
@@ -237,10 +237,10 @@ def _commit_rate(window: Window) -> float:
     opens_after=5.0,
     closes_after=1.0,
     kubernetes="reads wait",
-    impact="Linearizable reads through this member wait or fail. Kubernetes uses them for gets.",
+    impact="Most reads through this member wait or fail, including those of Kubernetes.",
     runbook=(
         Step(
-            "Compare a linearizable with a serializable read.",
+            "Compare a normal read with one that does not ask the leader.",
             "time etcdctl --endpoints {endpoint} get x; "
             "time etcdctl --endpoints {endpoint} get x --consistency=s",
         ),
@@ -287,7 +287,7 @@ def read_index_slow(window: Window, limits: Limits) -> Iterator[Finding]:
         yield Finding(
             Subject.member(member),
             Severity.WARNING,
-            f"Linearizable reads through {window.label(member)} "
+            f"Reads through {window.label(member)} "
             + ("time out" if timed_out else f"wait {wait * 1000:.0f} ms")
             + leader_note,
             (

@@ -140,7 +140,7 @@ def revision_rewound(window: Window, limits: Limits) -> Iterator[Finding]:
     advice_by_subject={CLUSTER.kind: _ALL_DATA_GONE},
     kubernetes="data differ",
     impact="Clients of this endpoint read an empty database, and their writes never reach the"
-    " cluster. The cluster has one voter less.",
+    " cluster. The cluster has one member less.",
     runbook=(
         Step("Stop this etcd. Check that its volume is mounted and --data-dir points to it."),
         remedy(

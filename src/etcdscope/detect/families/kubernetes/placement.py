@@ -200,7 +200,7 @@ def node_without_member(window: Window, limits: Limits) -> Iterator[Finding]:
             Severity.WARNING,
             f"Control-plane node {node.name} has no etcd member:"
             f" {len(_expected_etcd_nodes(known_nodes))} nodes,"
-            f" {voter_count} voters, tolerates"
+            f" {voter_count} members, tolerates"
             f" {_describe_fault_tolerance(voter_count, len(_expected_etcd_nodes(known_nodes)))}",
             (
                 kubernetes_evidence(

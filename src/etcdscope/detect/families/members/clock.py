@@ -34,7 +34,7 @@ MAX_SAMPLE_AGE_SECONDS = 42.0
     limits={"info": 1.0, "warning": 2.0},
     opens_after=4.0,
     closes_after=12.0,
-    impact="None for raft. New certificates may be rejected as not yet valid, and tokens as"
+    impact="None for etcd itself. New certificates may be rejected as not yet valid, and tokens as"
     " expired. Logs and Kubernetes events show wrong times.",
     runbook=(
         Step("Check clock synchronisation.", "timedatectl; chronyc tracking"),

@@ -162,7 +162,7 @@ def write_hotspot(window: Window, limits: Limits) -> Iterator[Finding]:
     opens_after=3.0,
     closes_after=6.0,
     kubernetes="overload",
-    impact="None for other clients yet. Clients retry, and raft replicates every attempt.",
+    impact="None for other clients yet. Clients retry, and etcd replicates every attempt.",
     runbook=(
         Step("Make the clients back off with jitter, or let them use separate keys."),
         Step(

@@ -1,0 +1,45 @@
+"""The title of an incident: what users notice, and then why, in words that assume no Raft."""
+
+from msgspec import Struct
+
+
+class Clause(Struct, frozen=True):
+    """One statement in two tenses, such as "member m2 is down" and "member m2 was down"."""
+
+    present: str
+    past: str
+
+
+class Title(Struct, frozen=True):
+    """A note has no ``effect``, so that its cause is the whole sentence."""
+
+    cause: Clause
+    effect: Clause | None = None
+
+    @property
+    def present(self) -> str:
+        if self.effect is None:
+            return self.cause.present
+        return f"{capitalized(self.effect.present)}: {self.cause.present}"
+
+    @property
+    def past(self) -> str:
+        if self.effect is None:
+            return self.cause.past
+        return f"{capitalized(self.effect.past)}: {self.cause.past}"
+
+    @classmethod
+    def of_text(cls, text: str) -> "Title":
+        """Return a title that is known only as a whole, in one tense."""
+        return cls(Clause(text, text))
+
+    def after_cause(self, effect: Clause) -> "Title":
+        """Return the title for the time in which the cause is over, but this effect is not."""
+        return Title(Clause(self.cause.past, self.cause.past), self.effect and effect)
+
+
+def capitalized(text: str) -> str:
+    """Begin a sentence. Names keep their case: etcd, etcdscope, m1, kube-apiserver."""
+    first_word, _, _ = text.partition(" ")
+    is_name = first_word.startswith("etcd") or not first_word.isalpha()
+    return text if is_name else text[:1].upper() + text[1:]

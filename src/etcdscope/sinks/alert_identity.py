@@ -1,0 +1,28 @@
+"""The cause and subject in the labels of an alert, which stay while one outage lasts."""
+
+from msgspec import Struct
+
+from etcdscope.diagnose.causes import ONE_INCIDENT_PER_CLUSTER
+from etcdscope.diagnose.policy.kinds import is_part_of_outage, urgent_causes
+from etcdscope.model.finding import Severity, Subject
+from etcdscope.model.incident import Incident
+
+
+class AlertIdentity(Struct, frozen=True):
+    """To Alertmanager, other labels are the end of one alert and the start of another."""
+
+    cause: str
+    subject: Subject
+
+
+def is_same_alert(told: Incident, present: Incident) -> bool:
+    """Another severity, or new damage to the data, must be routed anew, and pass old silences."""
+    if told.severity != present.severity or urgent_causes(present) - urgent_causes(told):
+        return False
+    is_critical = present.severity is Severity.CRITICAL
+    if told.cause == present.cause and present.cause in ONE_INCIDENT_PER_CLUSTER:
+        return True
+    is_same_problem = told.cause == present.cause or (
+        is_part_of_outage(told) and is_part_of_outage(present)
+    )
+    return is_same_problem and (is_critical or told.subject == present.subject)

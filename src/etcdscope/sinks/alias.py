@@ -1,0 +1,28 @@
+"""What messages call a cluster that has no name, since nobody recognizes its hexadecimal id."""
+
+import socket
+from collections.abc import Sequence
+from typing import Final
+
+from etcdscope.model.incident import MemberState
+from etcdscope.model.text.addresses import host_of, is_loopback, split_url
+
+_CLIENT_PORT: Final = 2379
+
+
+def alias_of(members: Sequence[MemberState]) -> str:
+    """Return "etcd at" and the host of its first member; empty if no address is known."""
+    endpoints = [one.endpoint for one in sorted(members, key=lambda m: m.name) if one.endpoint]
+    if not endpoints:
+        return ""
+    remote = next((host for host in map(host_of, endpoints) if not is_loopback(host)), "")
+    return f"etcd at {remote or socket.gethostname() + _unusual_port(endpoints[0])}"
+
+
+def _unusual_port(endpoint: str) -> str:
+    """Several clusters on the agent's own host differ only in their ports."""
+    try:
+        port = split_url(endpoint).port
+    except ValueError:
+        return ""
+    return "" if port in (None, _CLIENT_PORT) else f":{port}"
