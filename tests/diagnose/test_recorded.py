@@ -32,9 +32,11 @@ PAGES = {
     "certificates-end-together": ["certificate-expiring"],
     "crash-loop-far-away": ["member-down member-restarting"],
     "disk-hangs-between-two-writes": ["disk-hung"],
+    "disk-hangs-during-an-election": ["disk-hung", "link-one-way", "disk-hung"],
     "disk-stalls-on-a-busy-host": ["disk-hung"],
     "errors-after-an-alarm": ["alarm-corrupt"],
     "follower-still-names-the-dead-leader": ["member-down"],
+    "followers-are-cut-beside-other-faults": ["link-one-way", "member-down", "link-one-way"],
     "forced-member-serves-alone": ["quorum-lost forced-single-voter"],
     # The two incidents are merged a second after the later one has opened.
     "forced-member-lacks-writes": ["quorum-lost", "revision-rewound forced-single-voter"],
@@ -42,6 +44,7 @@ PAGES = {
     "frozen-leader-beside-a-learner": ["member-down quorum-lost", "member-frozen"],
     "gateway-watches-delay-a-shutdown": [],
     "heavy-loss-stops-a-follower": ["member-isolated link-lossy"],
+    "host-is-lost-with-the-leader": ["member-frozen", "member-down"],
     "hung-requests-end-after-a-restart": [],
     "isolated-after-a-restart": ["member-isolated"],
     "large-packets-vanish": ["link-lossy"],
@@ -70,7 +73,7 @@ PAGES = {
     # It begins with a node that has been unready for 50 s, for no reason that was recorded.
     "pods-of-a-frozen-leader": ["node-not-ready", "quorum-margin-zero member-frozen"],
     "pods-of-a-node-without-power": ["member-down"],
-    "pods-show-a-member-without-leader": ["quorum-margin-zero member-isolated"],
+    "pods-show-a-member-without-leader": ["member-isolated"],
     "pods-without-a-quorum": ["quorum-lost"],
     "quota-fills-then-a-kill": ["quota-near quota-exhausted", "member-down"],
     "removal-stalls-the-leader": ["split-brain", "clients-not-served"],
@@ -148,3 +151,20 @@ def test_a_frozen_voter_does_not_count_for_the_bytes_that_were_on_their_way():
             margins.add(replayer.state.verdict.margin)
 
     assert margins == {0}
+
+
+@pytest.mark.parametrize(
+    ("name", "said"),
+    [
+        ("no-login-finishes", ("New clients cannot log in", "No answer from 198.18.151.2:2379.")),
+        ("silent-host-beside-a-starved-leader", ("No member completes", "No answer from m2.")),
+    ],
+)
+def test_check_names_a_silent_member_although_nothing_shows_why(name, said):
+    replayer = Replayer({})
+    for evaluation in open_recording(RECORDED / f"{name}.recording"):
+        replayer.evaluate(evaluation)
+    verdict = replayer.state.verdict
+
+    assert verdict.exit_code() == 2
+    assert [words for words in said if words not in verdict.sentence] == []

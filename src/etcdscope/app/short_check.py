@@ -10,6 +10,7 @@ from typing import Final
 from etcdscope.detect.facts.apiserver_storage import awaits_members
 from etcdscope.detect.facts.follower_links import link_in_doubt
 from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.logins import seconds_without_login
 from etcdscope.detect.facts.nodes import apiservers
 from etcdscope.detect.facts.replication import count_lag_episodes, replication_lag
 from etcdscope.detect.families.agent.unseen import vital_sign_unknown
@@ -71,6 +72,8 @@ KUBERNETES_NEED_SECONDS: Final[Mapping[float, tuple[str, ...]]] = {
 SYMPTOM_TIMEOUT, MEMBER_LISTS_TIMEOUT = 12.0, 20.0
 # Packet loss comes in bursts, and a follower must fall behind several times.
 UNSERVED_TIMEOUT: Final = 25.0
+# On slow disks a login takes seconds. It is tried three times within this time.
+LOGIN_TIMEOUT: Final = 16.0
 # TCP resends a lost packet after 0.2 s at the earliest. One such read may be chance.
 _DELAYED_READ_SECONDS, _DELAYED_READS = 0.18, 2
 # A disk is judged on two scrapes, and the next confirms it.
@@ -84,6 +87,8 @@ _FAR_AHEAD_REVISIONS: Final = 1000.0
 def symptom_timeout(state: State, observe: float) -> float | None:
     """Return how long to look for the cause of a symptom that the polls so far show, if any."""
     window = state.window
+    if seconds_without_login(window) is not None and not needing_attention(state.incidents):
+        return LOGIN_TIMEOUT
     responding = [voter.id for voter in window.voters if status(window, voter.id).responds]
     named = {cause for one in state.incidents for cause in (one.cause, *one.effects)}
     explained = named & {"member-list-stale", "membership-diverged", "cluster-id-mixed"}

@@ -12,6 +12,7 @@ from etcdscope.detect.facts.apiservers import (
     kubernetes_only_reasons,
 )
 from etcdscope.detect.facts.health import missing_evidence
+from etcdscope.detect.facts.logins import silent_endpoints
 from etcdscope.detect.facts.nodes import apiservers, uses_kine
 from etcdscope.detect.facts.out_of_reach import is_out_of_reach
 from etcdscope.detect.facts.scrapes import (
@@ -61,6 +62,8 @@ _EXPLAIN_ABSENCE = (
     DISTURBING | UNREACHABLE | {d.id for d in DETECTORS if d.planned and not d.momentary}
 )
 _NO_LEADER = NEEDS_MEMBERS_BACK | {"leader-missing"}
+# One poll that has timed out is not worth a sentence.
+_SILENT_SECONDS = 2.0
 _OF_ALL = (NO_MEMBER_SERVES, MOST_REQUESTS_FAIL, NO_MEMBER_SERVES_WELL)
 
 
@@ -98,11 +101,30 @@ def _others_failing(window: Window, incidents: Sequence[Incident]) -> str:
     serious = needing_attention(_as_of_now(window, incidents))
     headline = headline_incident(serious) if serious else None
     unnamed = [m for m in failing_voters(window) if not _names(window, headline, m)]
+    silent = _unexplained_silence(window, headline)
     if not no_member_serves_well(window):
-        return _sentences(window, unnamed)
+        return _sentences(window, unnamed) + silent
     own = (m for m in unnamed if status(window, m).condition not in FOLLOWING)
     is_said = outage_since(window) < inf or (headline and headline.summary.startswith(_OF_ALL))
-    return _sentences(window, own) + ("" if is_said else f" {NO_MEMBER_SERVES_WELL}.")
+    return _sentences(window, own) + silent + ("" if is_said else f" {NO_MEMBER_SERVES_WELL}.")
+
+
+def _unexplained_silence(window: Window, headline: Incident | None) -> str:
+    """Name who does not answer, although nothing shows yet whether its clients are served."""
+    silent = [
+        window.label(voter.id)
+        for voter in window.voters
+        if (one := status(window, voter.id)).condition is Condition.SILENT
+        and not one.fails_clients
+        and window.now - one.since >= _SILENT_SECONDS
+    ]
+    said = headline.summary if headline else ""
+    unnamed = [one for one in (*silent, *silent_endpoints(window)) if not _mentions(said, one)]
+    return f" No answer from {join_with_and(sorted(unnamed))}." if unnamed else ""
+
+
+def _mentions(text: str, name: str) -> bool:
+    return re.search(rf"(?<![\w-]){re.escape(name)}(?![\w-])", text) is not None
 
 
 def _sentences(window: Window, members: Iterable[str]) -> str:
@@ -119,10 +141,7 @@ def _names(window: Window, incident: Incident | None, member: str) -> bool:
     concerned = member in (incident.subject.name, incident.subject.to, *incident.failed_together)
     is_left_out = one.condition is Condition.ISOLATED and "cut off" not in incident.summary
     listed = incident.cause in NEEDS_MEMBERS_BACK and not is_left_out
-    mentioned = re.search(
-        rf"(?<![\w-]){re.escape(window.label(member))}(?![\w-])", incident.summary
-    )
-    return (concerned or listed) and mentioned is not None
+    return (concerned or listed) and _mentions(incident.summary, window.label(member))
 
 
 def of_members(

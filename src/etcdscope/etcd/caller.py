@@ -27,6 +27,7 @@ from etcdscope.etcd.proto import Message, Method, method
 from etcdscope.etcd.settings import Security
 from etcdscope.etcd.streams import MessageStream
 from etcdscope.etcd.triage import diagnose_connection
+from etcdscope.model.knowledge.login import LOGIN_STALLS
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.text.redact import without_secrets
@@ -319,7 +320,7 @@ class Caller:
         if not login.stalled:
             return await self._call_after_login(attempt)
         reason = "etcd needs a quorum to check a password"
-        detail = f"{self._endpoint.address} answers, but the login does not finish: {reason}."
+        detail = f"{self._endpoint.address} answers, but {LOGIN_STALLS}: {reason}."
         raise EtcdError(Failure.REJECTED, detail, code)
 
     async def _check_connection(self) -> None:

@@ -8,13 +8,20 @@ from etcdscope.detect.facts.recovery import was_unresponsive
 from etcdscope.detect.facts.replication import was_behind
 from etcdscope.detect.facts.streams import (
     KEEPALIVE_SENDER_ID,
+    MIN_SILENCE_SECONDS,
     SCRAPE_TOLERANCE_SECONDS,
     StreamCounters,
     follower_links,
     rate_span,
 )
 from etcdscope.model.margin import Link, links_among
-from etcdscope.model.signal import PEER_RECEIVED_BYTES, PEER_SENT_BYTES, RAFT_LEAD, Signal
+from etcdscope.model.signal import (
+    ACTIVE_PEERS,
+    PEER_RECEIVED_BYTES,
+    PEER_SENT_BYTES,
+    RAFT_LEAD,
+    Signal,
+)
 from etcdscope.model.source import FLEET_SCRAPE_SECONDS
 from etcdscope.model.timeseries.measurements import Measurements
 from etcdscope.model.timeseries.window import Window, cached_per_window
@@ -59,7 +66,22 @@ def cut_follower_links(window: Window) -> frozenset[Link]:
     }
     # Count only these members' heartbeats as due: another one may have failed within the span.
     cut = follower_links(scrapes, len(following)).cut
+    cut |= {link for link in links_among(scrapes) if _both_gave_up(window, link)}
     return frozenset(link for link in cut if recovering.isdisjoint(link))
+
+
+def _both_gave_up(window: Window, link: Link) -> bool:
+    """Return whether each end counts the other as inactive. No third member can blur that."""
+    reports = (
+        window.samples(member, ACTIVE_PEERS, peer, over=rate_span(window))
+        for member, peer in (link, link[::-1])
+    )
+    return all(
+        points
+        and points[-1].at - points[0].at >= MIN_SILENCE_SECONDS
+        and not any(point.value for point in points)
+        for points in reports
+    )
 
 
 def _all_polled_at(window: Window) -> float:

@@ -5,7 +5,8 @@ WAL writes, ticks, messages to peers and the indexes of Maintenance.Status share
 """
 
 from collections.abc import Sequence
-from math import ceil
+from itertools import pairwise
+from math import ceil, floor
 
 from msgspec import Struct
 
@@ -74,7 +75,8 @@ def blocked_raft_loop(
     waiting = ahead[-1].value - applied if _polls_span(window, ahead, min_seconds) else 0.0
     waiting = waiting or _unsent_entries(window, member, applied, since)
     raft_leader = _other_leader(window, member, since)
-    if not (waiting or raft_leader or _missed_election_timeout(window, member)):
+    overdue = waiting or raft_leader or _missed_election_timeout(window, member)
+    if not (overdue or _ignores_heartbeats(window, member, since)):
         return None
     if _has_other_explanation(window, member, since) or not _fsyncs_stopped(window, member, since):
         return None
@@ -132,6 +134,30 @@ def _waits_for(window: Window, peer: str, leader_id: str, since: float) -> bool:
         )
         return bool(alive) and window.number(peer, ACTIVE_PEERS, leader_id) == 1
     return window.held_seconds(peer, RAFT_LEAD, leader_id) > window.now - since
+
+
+def _ignores_heartbeats(window: Window, member: str, since: float) -> bool:
+    """Return whether a follower hears its leader, but sends nothing back except keepalives.
+
+    After a change of the leader this is the only sign, because the new one sends it no entries.
+    On a link that is cut in one direction the follower still counts the replies that it sends.
+    """
+    leader_id = window.string(member, RAFT_LEAD)
+    if not leader_id or leader_id == member:
+        return False
+    over = min(window.held_seconds(member, RAFT_LEAD, leader_id), window.now - since)
+    sent = window.samples(member, PEER_SENT_BYTES, leader_id, over=over)
+    if len(sent) < 2 or (seconds := sent[-1].at - sent[0].at) < RAFT_HANG_SECONDS:
+        return False
+    keepalives = sent[-1].value - sent[0].value
+    received = window.samples(member, PEER_RECEIVED_BYTES, leader_id, over=over)
+    return (
+        keepalives >= KEEP_ALIVE_BYTES * floor(seconds / KEEP_ALIVE_INTERVAL_SECONDS)
+        and _only_keepalives_sent(sent)
+        and len(received) == len(sent)
+        and all(new.value > old.value for old, new in pairwise(received))
+        and received[-1].value - received[0].value > 2 * keepalives
+    )
 
 
 def _only_keepalives_sent(sent: Sequence[Sample]) -> bool:

@@ -86,7 +86,16 @@ def _reaches(window: Window, peer: str, member: str, since: float) -> bool | Non
         heartbeats = not _leaders(window, since).isdisjoint((member, peer))
         if heartbeats and received[-1].at - received[0].at >= MIN_HEARTBEAT_GAP_SECONDS:
             return False
-    return None
+    return False if not received and _has_never_heard(window, peer, member, since) else None
+
+
+def _has_never_heard(window: Window, peer: str, member: str, since: float) -> bool:
+    """Return whether a new leader has no counter for the member, which its first reply creates."""
+    led_for = window.held_seconds(peer, leader_signal(window, peer), peer)
+    if led_for < CEASED_SECONDS or member in window.keys(peer, PEER_RECEIVED_BYTES):
+        return False
+    scrapes = _scrape_times(window, peer)
+    return bool(scrapes) and scrapes[-1] > max(since, window.now - led_for + CEASED_SECONDS)
 
 
 def _has_ceased(received: Sequence[Sample]) -> bool:

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from etcdscope.detect.causality import LOSS, SLOW_REQUESTS, on_any_subject, on_same_subject
 from etcdscope.detect.detector import detector, without_none
 from etcdscope.detect.facts.health import missing_evidence
-from etcdscope.detect.facts.leader import has_quorum, leader, quorum_excluding
+from etcdscope.detect.facts.leader import has_quorum, leader, leader_reported_by, quorum_excluding
 from etcdscope.detect.facts.links import LINK_RECONNECT_SECONDS, TEST_MTU
 from etcdscope.detect.facts.liveness import (
     SILENCE_THRESHOLD_SECONDS,
@@ -31,7 +31,7 @@ from etcdscope.detect.status.voters import voters
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Alternative, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.signal import LEADER, RAFT_LEAD, RAFT_STATE
+from etcdscope.model.signal import LEADER, PEER_RECEIVED_BYTES, RAFT_LEAD, RAFT_STATE
 from etcdscope.model.source import SourceName
 from etcdscope.model.status import Condition, Indication
 from etcdscope.model.timeseries.window import Window
@@ -57,7 +57,7 @@ STEP_DOWN_SECONDS = 6.0
         on_same_subject("apply-lag", within=30),
     ),
     kubernetes="one API server",
-    impact="Writes and linearizable reads through this member fail.",
+    impact="Writes and most reads through this member fail.",
     impact_if={"the cluster serves": "The other members have a quorum."},
     runbook=(
         Step("Test its peer port from another member.", "nc -vz {peer_host} {peer_port}"),
@@ -72,14 +72,18 @@ def member_isolated(window: Window, limits: Limits) -> Iterator[Finding]:
     Signal:  the member answers etcdscope, and its raft has no leader or still calls itself leader,
              while the others agree on another leader that has reached a quorum since. No peer
              receives anything from the member, or they receive its messages again and it has no
-             leader yet.
+             leader yet. If no leader has a quorum: it receives nothing, but two others do.
     Source:  raft.status at /debug/vars of every member; received bytes; linearizable reads.
              Through pods: Status and /metrics, which do not show how many links are cut.
     Means:   The member answers only serializable reads, with stale data.
     Not:     the first second after a leader was cut off, in which some members still follow it. It
              answers no linearizable read, and nobody acknowledges its entries.
     """
-    if not (leader_id := leader(window)):
+    leader_id = leader(window)
+    followers = sum(leader_reported_by(window, voter.id) == leader_id for voter in window.voters)
+    if not leader_id or followers < window.quorum:
+        yield from _isolated_without_leader(window)
+    if not leader_id:
         return
     isolated = dict(_isolated_members(window, leader_id))
     for member, peers in isolated.items():
@@ -88,6 +92,23 @@ def member_isolated(window: Window, limits: Limits) -> Iterator[Finding]:
         is_isolated = status(window, voter.id).is_observed(Condition.ISOLATED)
         if is_isolated and (others := quorum_excluding(window, voter.id)):
             yield _leaderless_finding(window, voter.id, leader_id, others)
+
+
+def _isolated_without_leader(window: Window) -> Iterator[Finding]:
+    """Yield the voters that hear nobody, if others hear each other and still elect no leader."""
+    responding = [m.id for m in window.voters if status(window, m.id).responds]
+    deaf = [m for m in responding if status(window, m).indication is Indication.HEARS_NOBODY]
+    others = [member for member in responding if member not in deaf]
+    for member in deaf if len(others) > 1 else ():
+        name = window.label(member)
+        yield Finding(
+            Subject.member(member),
+            Severity.WARNING,
+            f"{name} is cut off from its peers: it receives nothing from any of them",
+            (window.evidence(member, PEER_RECEIVED_BYTES, 0.0, says="not even keepalives"),),
+            ruled_out=(RuledOut("member-down", f"{name} answers etcdscope"),),
+            confidence=0.8,
+        )
 
 
 def _leaderless_finding(

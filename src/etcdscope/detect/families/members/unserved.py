@@ -12,6 +12,7 @@ from etcdscope.detect.causality import (
 )
 from etcdscope.detect.detector import Advice, detector
 from etcdscope.detect.facts.flags import election_timeout
+from etcdscope.detect.facts.logins import seconds_without_login
 from etcdscope.detect.facts.scrapes import diagnosis_delay
 from etcdscope.detect.status.cluster import (
     failing_voters,
@@ -47,6 +48,7 @@ _STATUS = Step(
     limits={
         "failing": 25.0,  # seconds for which a member has not served well
         "outage": 4.0,  # seconds without any completed request; at least three election timeouts
+        "login": 8.0,  # seconds for which no login finishes; etcd gives up on a write after 7
     },
     closes_after=5.0,
     explains=(
@@ -67,7 +69,7 @@ _STATUS = Step(
     ),
     advice_by_subject={
         CLUSTER.kind: Advice(
-            "Writes and linearizable reads stall or fail, whichever member a client uses.",
+            "Writes and most reads stall or fail, whichever member a client uses.",
             (
                 _STATUS,
                 Step(
@@ -85,12 +87,17 @@ def clients_not_served(window: Window, limits: Limits) -> Iterator[Finding]:
     Signal:  the members' status. A member does not serve if it is down, frozen, cut off or without
              a leader, or if its last two linearizable reads have failed. It serves badly if three
              of its last ten have failed or stalled, and not all in one past event. A read has
-             stalled if it took 0.2 s longer than the fastest one, or half a second.
+             stalled if it took 0.2 s longer than the fastest one, or half a second. Where the
+             members cannot be listed without a login, it counts that no login finishes.
     Source:  etcdscope's reads; all sources of the status.
     Means:   Clients get timeouts. Faults that overlap, and heavy packet loss, can hide their own
              signs. The incident takes the cause as soon as a detector finds it.
     Not:     an ordinary election, or a member that is stopped gracefully.
     """
+    if (seconds := seconds_without_login(window)) and seconds >= limits["login"]:
+        summary = f"New clients cannot log in: no login has finished for {seconds:.0f} s"
+        waited = Evidence("login_seconds", seconds, Unit.SECONDS, limits["login"], "Authenticate")
+        yield Finding(CLUSTER, Severity.CRITICAL, f"{summary}; {_CAUSE_UNKNOWN}", (waited,))
     if not (failing := failing_voters(window)):
         return
     delay = diagnosis_delay(window)
