@@ -16,6 +16,7 @@ from etcdscope.model.commands import changes
 from etcdscope.model.evaluation import Criteria, EvaluationScope
 from etcdscope.model.finding import SELF, Evidence, Limits, Subject
 from etcdscope.model.incident import Incident
+from etcdscope.model.title import Clause
 from etcdscope.model.values import baseline, deletion, keyspace, kubernetes, logs
 
 TextRule = Callable[[Pseudonyms, str], str]
@@ -209,6 +210,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
         "says": prose,
         **_each(word, "signal unit source"),
     },
+    Clause: _each(prose, "present past"),
     Incident: {
         "subject": Whole(_subject),
         **_each(Whole(lambda _, __: None), "test title_parts"),
