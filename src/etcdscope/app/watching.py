@@ -130,7 +130,7 @@ async def open_engine(
                 large_at=settings.compare_data_at,
             ),
         )
-        auxiliary = _auxiliary(settings, route, logs, counted, window, stack, liveness=liveness)
+        auxiliary = _auxiliary(settings, route, logs, window, stack, liveness=liveness)
         deletions = DeletionSource(
             None if route.through else clients.separate,
             clock,
@@ -141,6 +141,13 @@ async def open_engine(
         direct = None if route.through else clients
         changed = change_sources(settings, direct, clock, lambda: engine.state) if changes else dict
         alarms = _alarms(route, clients, window, stack)
+
+        def count_when_needed() -> Mapping[str, Source]:
+            if counted is None:
+                return {}
+            counted.observe(engine.state.judged.findings)
+            return {REGISTRY_ENDPOINT: counted}
+
         engine: Engine = Engine(
             phase=phase + next(_SHIFTS) * FLEET_SCRAPE_SECONDS,
             clock=clock,
@@ -154,7 +161,13 @@ async def open_engine(
             shown=shown,
             budget=budget,
             heartbeat=HeartbeatSource(clients),
-            auxiliary=lambda: {**auxiliary(), **deletions.when_needed(), **changed(), **alarms()},
+            auxiliary=lambda: {
+                **auxiliary(),
+                **count_when_needed(),
+                **deletions.when_needed(),
+                **changed(),
+                **alarms(),
+            },
             extra_time=_extra_time(route.access),
         )
         clients.use_profiles(lambda endpoint: member_profile(window(), endpoint))
@@ -213,7 +226,6 @@ def _auxiliary(
     settings: Settings,
     route: EtcdRoute,
     logs: "Logs | None",
-    counted: "RegistrySource | None",
     window: Callable[[], Window],
     stack: AsyncExitStack,
     *,
@@ -232,7 +244,6 @@ def _auxiliary(
         **(logs.sources if logs else {}),
         **(route.kubernetes.sources() if route.kubernetes else {}),
         **files,
-        **({REGISTRY_ENDPOINT: counted} if counted else {}),
     }
 
 

@@ -1,13 +1,15 @@
 """The resources that fill the database, according to the latest keyspace count."""
 
 from collections.abc import Mapping
+from datetime import UTC
 from functools import lru_cache
 
 from msgspec import Struct
 
+from etcdscope.detect.facts.database import size_history
 from etcdscope.model.finding import Evidence
-from etcdscope.model.signal import REGISTRY
-from etcdscope.model.text.formatting import size
+from etcdscope.model.signal import DB_IN_USE_BYTES, REGISTRY
+from etcdscope.model.text.formatting import day, moment, size
 from etcdscope.model.timeseries.window import Window, cached_per_window
 from etcdscope.model.values.grower import Grower, fastest_grower
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, Cell, CountHistory, KeyspaceCount
@@ -18,6 +20,8 @@ HOUR_SECONDS = 3600.0
 GROWTH_SPANS_SECONDS = (24 * HOUR_SECONDS, 6 * HOUR_SECONDS, HOUR_SECONDS)
 # Counts are only roughly an hour apart, so a slightly shorter span is accepted.
 MIN_SPAN_RATIO = 0.95
+# A count is outdated if this share of the size in use was added after it.
+_OUTDATED_RATIO = 0.25
 
 
 @cached_per_window
@@ -96,6 +100,34 @@ def _growth(history: CountHistory, last: KeyspaceCount) -> Difference | None:
     return None
 
 
+def counted_at(window: Window, count: KeyspaceCount, *, of_objects: bool = False) -> str:
+    """Return how old the sizes of a count are: "counted at 17:20 UTC".
+
+    The text has a time and no age, because an incident stores it.
+    ``of_objects``: for single objects, which are known from the last time that values were read.
+    """
+    at = (count.sized_at or count.at) if of_objects else count.at
+    verb = "estimated" if count.sized_at and not of_objects else "counted"
+    date = "" if day(at, UTC) == day(window.now, UTC) else f" on {day(at, UTC)}"
+    return f"{verb}{date} at {moment(at, UTC):%H:%M} UTC"
+
+
+@cached_per_window
+def growth_since_count(window: Window) -> float:
+    """Return the bytes in use that were added since the last count, or 0 if it still fits."""
+    counts = keyspace_digest(window)
+    if counts is None:
+        return 0.0
+    began = counts.last.at - counts.last.seconds
+    for member in window.members:
+        before = [s for s in size_history(window, member.id, DB_IN_USE_BYTES) if s.at <= began]
+        if before and (in_use := window.number(member.id, DB_IN_USE_BYTES)):
+            # The sample may be some seconds older than the count.
+            growth = in_use - max(before[-1].value, counts.total.bytes)
+            return growth if growth > _OUTDATED_RATIO * in_use else 0.0
+    return 0.0
+
+
 def top_resource_evidence(window: Window) -> tuple[Evidence, ...]:
     """Return the resource with the most live data, and the one that grew most, as evidence."""
     keys = keyspace_digest(window)
@@ -104,12 +136,16 @@ def top_resource_evidence(window: Window) -> tuple[Evidence, ...]:
     row = max(keys.rows.values(), key=lambda cell: cell.bytes)
     total = keys.total.bytes or 1
     description = f"{row.bytes / total:.0%} of {size(total)} of live data"
+    description += f", {counted_at(window, keys.last)}"
+    if growth := growth_since_count(window):
+        description += f"; the database has grown by {size(growth)} since then"
     largest = Evidence("registry_owner", row.resource, source=REGISTRY.source, says=description)
     change = keys.growth
     fastest_growing = max(change.resources, key=lambda c: c.bytes, default=None) if change else None
     if not change or not fastest_growing or fastest_growing.bytes <= 0:
         return (largest,)
     description = f"by {size(fastest_growing.bytes)} in {change.seconds / HOUR_SECONDS:.0f} h"
+    description += f", {counted_at(window, keys.last)}"
     return largest, Evidence(
         "registry_grew", fastest_growing.name, source=REGISTRY.source, says=description
     )

@@ -232,6 +232,8 @@ MAX_NEWEST_CELLS, MAX_SUMMARY_ROWS = 1_000, 60
 MAX_SUMMARY_CELLS = 10
 HOURLY_RETENTION_SECONDS, DAILY_RETENTION_SECONDS = 26 * 3600.0, 15 * 86400.0
 DAY_SECONDS = 86400.0
+# While space runs out, keys are counted more often. Older counts are thinned to about one an hour.
+MIN_SPACING_SECONDS = 3300.0
 
 
 class CountHistory(Struct, frozen=True):
@@ -242,6 +244,8 @@ class CountHistory(Struct, frozen=True):
     def extended(self, keyspace: KeyspaceCount) -> "CountHistory":
         """Add a count and drop the expired ones."""
         old = [c if c is not self.last else c.slim(MAX_SUMMARY_ROWS) for c in self.keyspaces]
+        if len(old) > 1 and keyspace.at - old[-2].at < MIN_SPACING_SECONDS:
+            old.pop()
         kept: list[KeyspaceCount] = []
         for count in reversed(old):  # for older days, keep only the last count
             age = keyspace.at - count.at

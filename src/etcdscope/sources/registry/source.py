@@ -1,7 +1,7 @@
-"""Counts the keys of a watched cluster once an hour, on its least busy follower."""
+"""Counts the keys of a watched cluster on its least busy follower."""
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractAsyncContextManager
 from statistics import median
 
@@ -9,6 +9,7 @@ from etcdscope.detect.facts.leader import leader, leader_reported_by
 from etcdscope.detect.facts.liveness import responds
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.etcd.mvcc import prefix_end
+from etcdscope.model.finding import Finding
 from etcdscope.model.protocols import Clock, Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace
@@ -23,16 +24,18 @@ from etcdscope.model.values.keyspace import (
     CountHistory,
     KeyspaceCount,
 )
+from etcdscope.runtime.clock import TimedEvent
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.registry import recount
 from etcdscope.sources.registry.live import Scan
 from etcdscope.sources.registry.reader.member import PageReader
 from etcdscope.sources.registry.reader.pace import ReadLimits
+from etcdscope.sources.registry.shortage import Shortage
 from etcdscope.sources.registry.tally import DEFINITIONS
 
 SCAN_INTERVAL_SECONDS = 3600.0
 # The delay lets the members' latencies be measured first, and keeps a crash-looping agent from
-# scanning repeatedly.
+# scanning repeatedly. Only a small database that runs out of space is counted earlier.
 FIRST_SCAN_DELAY_SECONDS = 60.0
 # The pause after a failure.
 RETRY_SECONDS = 900.0
@@ -70,7 +73,8 @@ def least_busy(window: Window) -> str:
 class RegistrySource:
     """Counts all keys once an hour, starting after ``use_window`` has been called.
 
-    Most counts read only etcd's index; ``recount`` decides which values are read.
+    Most counts read only etcd's index; ``recount`` decides which values are read. ``Shortage`` asks
+    for further counts while space runs out.
 
     ``open_client``: opens a client for an endpoint.
     ``scan_slots``: limits how many clusters are scanned at once.
@@ -101,13 +105,25 @@ class RegistrySource:
         self._measured = last  # without what was extrapolated since
         self._values_paused_until = 0.0
         self._unfinished: KeyspaceCount | None = None
-        self._due = max(
-            clock.now() + FIRST_SCAN_DELAY_SECONDS, last.at + SCAN_INTERVAL_SECONDS if last else 0.0
-        )
+        self._first_scan_at = clock.now() + FIRST_SCAN_DELAY_SECONDS
+        self._due = max(self._first_scan_at, last.at + SCAN_INTERVAL_SECONDS if last else 0.0)
+        self._shortage = Shortage(clock.now())
+        self._due_early = TimedEvent(clock)
 
     def use_window(self, window: Callable[[], Window]) -> None:
         """Set the window from which the least busy member is chosen."""
         self._window = window
+
+    def observe(self, findings: Iterable[Finding]) -> None:
+        """Begin the next count now if these findings show that space runs out."""
+        self._shortage.observe(self._window(), findings)
+        if self._is_due_early():
+            self._due_early.set()
+
+    def _is_due_early(self) -> bool:
+        due, now = self._shortage.due_at(), self._clock.now()
+        may_scan = now >= self._first_scan_at or self._shortage.is_small
+        return due is not None and now >= due and may_scan
 
     def restored(self) -> tuple[Reading, ...]:
         """Return the previous run's last count as a reading with its original timestamp."""
@@ -120,37 +136,47 @@ class RegistrySource:
     async def read(self, endpoint: str, at: float) -> Reading:  # noqa: ARG002 - it waits first
         """Wait until the next scan is due, then run it."""
         while True:
-            await self._clock.sleep(max(self._due - self._clock.now(), MIN_SLEEP_SECONDS))
-            if self._clock.now() >= self._due:
+            self._due_early.clear()
+            await self._due_early.wait(until=self._due)
+            if self._clock.now() >= self._due or self._is_due_early():
                 async with self._scan_slots:
                     if member := least_busy(self._window()):
                         return await self._read(member)
+            await self._clock.sleep(MIN_SLEEP_SECONDS)
 
     async def _read(self, endpoint: str) -> Reading:
         poll = Poll(self.name, REGISTRY_ENDPOINT, self._clock.now())
         self._due = self._clock.now() + RETRY_SECONDS
+        is_short = self._shortage.needs_all_values(self._clock.now())
+        self._shortage.count_begins()
         try:
             async with self._open_client(endpoint) as client:
                 if not await _has_kubernetes_keys(client):
                     self._due = self._clock.now() + SCAN_INTERVAL_SECONDS
                     return poll.result(())
-                keyspace = await self._count(client, endpoint)
+                keyspace = await self._count(client, endpoint, is_short=is_short)
         except EtcdError as error:
             return poll.failed(error)
+        finally:
+            self._shortage.count_ends(self._clock.now())
         if not keyspace.complete:
             return poll.failure(Failure.CLOSED, " ".join(keyspace.notes))
         self._due = self._clock.now() + SCAN_INTERVAL_SECONDS
         self.count_history = self.count_history.extended(keyspace)
         return poll.result(_observations(self.count_history))
 
-    async def _count(self, client: PageReader, endpoint: str) -> KeyspaceCount:
+    async def _count(self, client: PageReader, endpoint: str, *, is_short: bool) -> KeyspaceCount:
         last, now = self.count_history.last, self._clock.now()
         is_paused = now < self._values_paused_until
-        if last and self._measured and (is_paused or not recount.needs_all_values(last, now)):
+        needs_values = is_short or last is None or recount.needs_all_values(last, now)
+        if last and self._measured and (is_paused or not needs_values):
             return await self._count_in_index(client, endpoint, last, self._measured)
         if is_paused and self._unfinished:
             return self._unfinished
-        return await self._read_all_values(client, endpoint, last.revision if last else 0)
+        keyspace = await self._read_all_values(client, endpoint, last.revision if last else 0)
+        if is_short:
+            self._shortage.spend(now, keyspace.total.bytes)
+        return keyspace
 
     async def _read_all_values(
         self, client: PageReader, endpoint: str, since: int

@@ -56,7 +56,7 @@ def _last(window: Window) -> KeyspaceCount:
     if target is None:
         raise NotCounted(
             "There is no count yet. etcdscope counts the keys on a healthy member one minute after"
-            " the start, then once an hour."
+            " the start, then once an hour, and whenever space runs out."
         )
     if target.failure is not None:
         raise NotCounted(f"Counting the keys failed: {target.detail or target.failure}")

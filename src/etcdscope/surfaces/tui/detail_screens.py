@@ -158,7 +158,7 @@ class RegistryScreen(Commands):
         return (*(copy if self._known and self._known.run else ()), BACK, HELP, QUIT)
 
     def body(self) -> list[Row]:
-        return keys_page(self._known, self.width, self.zone)
+        return keys_page(self._known, self.cursor().now, self.width, self.zone)
 
     def on_mount(self) -> None:
         super().on_mount()

@@ -9,7 +9,7 @@ from rich.cells import cell_len
 from rich.text import Text
 
 from etcdscope.model.public.reshaping import parse_iso_time
-from etcdscope.model.text.formatting import count, duration, moment, share, size
+from etcdscope.model.text.formatting import ago, count, moment, share, size
 from etcdscope.model.values.keyspace import KeySize
 from etcdscope.surfaces.headline import cut
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, command_line, fold, indented, line
@@ -27,13 +27,15 @@ WIDE = 150
 AnyRow = TypeVar("AnyRow", bound=RowObject)
 
 
-def page(known: KeyspaceStatus | None, width: int, zone: tzinfo | None = None) -> list[Row]:
+def page(
+    known: KeyspaceStatus | None, now: float, width: int, zone: tzinfo | None = None
+) -> list[Row]:
     if known is None:
         return plain(Text("   Loading …", DIM))
     if known.counted is None:
         return _uncounted(known, width)
     counted = known.counted
-    rows = plain(*fold(_lead(counted, known.grown, zone), min(width - 2, READABLE)), Text())
+    rows = plain(*fold(_lead(counted, known.grown, now, zone), min(width - 2, READABLE)), Text())
     rows += plain(*_tables(counted, known.grown, width))
     rows += plain(*_named(counted.largest, "largest values", width))
     rows += plain(*_named(counted.rewritten, "written most often", width))
@@ -52,15 +54,15 @@ def _uncounted(known: KeyspaceStatus, width: int) -> list[Row]:
 
 
 def _lead(
-    counted: RegistryObject, grown: DiffObject | None, zone: tzinfo | None
+    counted: RegistryObject, grown: DiffObject | None, now: float, zone: tzinfo | None
 ) -> list[WrappedLine]:
     """Return the largest resource, the growth, and when the keys were counted."""
     lines = [line(" ", (counted.headline, "bold"))]
     if grown:
         lines.append(line(" ", grown.headline))
-    parts = [counted.of, f"revision {count(counted.revision)}"]
-    parts.append(f"{moment(parse_iso_time(counted.at), zone):%Y-%m-%d %H:%M}")
-    parts.append(f"counted in {duration(counted.seconds)}")
+    at = parse_iso_time(counted.at)
+    parts = [f"counted {ago(now - at)}", f"{moment(at, zone):%Y-%m-%d %H:%M}", counted.of]
+    parts.append(f"revision {count(counted.revision)}")
     lines.append(line(" ", (" · ".join(parts), DIM)))
     return lines + [line(" △ ", (note, "yellow")) for note in counted.notes]
 

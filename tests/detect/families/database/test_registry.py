@@ -1,5 +1,7 @@
 """What fills the database, by its keys."""
 
+from datetime import UTC, datetime
+
 import pytest
 from tests.detect.windows import NOW, ago, window
 from tests.surfaces.registry.states import cell, key
@@ -16,7 +18,7 @@ from etcdscope.detect.families.database.space import quota_near
 from etcdscope.model.finding import BlindSpot, Finding, Severity, Subject
 from etcdscope.model.reading import Failure, TargetHealth
 from etcdscope.model.records import replace
-from etcdscope.model.signal import DB_BYTES, QUOTA_BYTES, REGISTRY
+from etcdscope.model.signal import DB_BYTES, DB_IN_USE_BYTES, QUOTA_BYTES, REGISTRY
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import (
@@ -33,6 +35,7 @@ HOUR, MIB = 3600.0, 2**20
 NAMESPACES = cell("namespaces", "", 30, 12_000)
 PODS = cell("pods", "shop", 3000, 20 * MIB)
 INFO, WARNING = Severity.INFO, Severity.WARNING
+COUNTED = f"counted at {datetime.fromtimestamp(NOW - 60.0, UTC):%H:%M} UTC"
 
 
 def keyspace(*cells: Cell, age: float = 0.0, **more: object) -> KeyspaceCount:
@@ -105,7 +108,7 @@ def test_a_flood_names_its_namespace() -> None:
     (found,) = events_flood(counted(*hours(900, 1000, 1100), one))
     assert found.summary == (
         "30100 events take 61% of the live data (31 MiB), 30 times the usual number, 100% in"
-        " namespace ci"
+        f" namespace ci ({COUNTED})"
     )
 
 
@@ -232,8 +235,30 @@ def test_an_owner_is_named_with_his_share_and_growth() -> None:
     reported = {
         e.signal: (e.value, e.says) for e in top_resource_evidence(counted(*growing(*STEADY)))
     }
-    assert reported["registry_owner"] == ("configmaps", "100% of 270 MiB of live data")
-    assert reported["registry_grew"] == ("configmaps", "by 125 MiB in 6 h")
+    assert reported["registry_owner"] == ("configmaps", f"100% of 270 MiB of live data, {COUNTED}")
+    assert reported["registry_grew"] == ("configmaps", f"by 125 MiB in 6 h, {COUNTED}")
+
+
+@pytest.mark.parametrize(
+    ("in_use", "remark"), [(22, ""), (64, "; the database has grown by 43 MiB since then")]
+)
+def test_a_count_that_the_database_has_outgrown_says_so(in_use, remark):
+    history = CountHistory((keyspace(PODS),))
+    sizes = {DB_IN_USE_BYTES: ago((70.0, 21 * MIB), (0.5, in_use * MIB))}
+    seen = window({REGISTRY_ENDPOINT: {REGISTRY: ago((60.0, history))}, "m1": sizes})
+
+    (owner,) = top_resource_evidence(seen)
+
+    assert owner.says == f"100% of 20 MiB of live data, {COUNTED}{remark}"
+
+
+def test_sizes_from_the_index_are_called_estimates_and_objects_have_their_own_time():
+    giant = key("/registry/configmaps/shop/a", MAX_REQUEST_BYTES)
+    seen = counted(keyspace(PODS, largest=(giant,), sized_at=NOW - 60.0 - 24 * HOUR))
+    yesterday = datetime.fromtimestamp(NOW - 60.0 - 24 * HOUR, UTC)
+
+    assert top_resource_evidence(seen)[0].says.endswith(COUNTED.replace("counted", "estimated"))
+    assert f"(counted on {yesterday:%F at %H:%M} UTC)" in objects_giant(seen)[0].summary
 
 
 def test_a_quota_incident_names_the_owner_once() -> None:

@@ -6,7 +6,13 @@ from statistics import median
 
 from etcdscope.detect.causality import UNLIMITED_SECONDS, on_same_subject
 from etcdscope.detect.detector import detector, without_none
-from etcdscope.detect.facts.keyspace import HOUR_SECONDS, MIN_SPAN_RATIO, Digest, keyspace_digest
+from etcdscope.detect.facts.keyspace import (
+    HOUR_SECONDS,
+    MIN_SPAN_RATIO,
+    Digest,
+    counted_at,
+    keyspace_digest,
+)
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Procedure, remedy
@@ -16,7 +22,7 @@ from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import EVENTS, MAX_REQUEST_BYTES, OTHER, Cell, KeyspaceCount
 
 MIB = 2.0**20
-# Keys are counted once an hour, so a finding cannot flap and may close at once.
+# Keys are usually counted once an hour, so a finding cannot flap and may close at once.
 CLOSE_AFTER_SECONDS = 1.0
 
 
@@ -75,7 +81,7 @@ def events_flood(window: Window, limits: Limits) -> Iterator[Finding]:
         Subject("resource", EVENTS),
         Severity.WARNING if dominates else Severity.INFO,
         f"{events.keys} events take {share:.0%} of the live data ({mib(events.bytes)}){comparison}"
-        f"{_namespace_suffix(counts.last, EVENTS)}",
+        f"{_namespace_suffix(counts.last, EVENTS)} ({counted_at(window, counts.last)})",
         without_none(
             _count_evidence("event_keys", events.keys, "count", limits["keys"]),
             _count_evidence("event_share", round(share, 3), "ratio", limits["share"]),
@@ -135,13 +141,15 @@ def keys_orphaned(window: Window, limits: Limits) -> Iterator[Finding]:
              all.
     """
     counts = keyspace_digest(window)
-    for orphan in (counts.last.orphans if counts and counts.kubernetes else None) or ():
+    if counts is None or not counts.kubernetes:
+        return
+    for orphan in counts.last.orphans or ():
         is_large = orphan.keys >= limits["keys"] or orphan.bytes >= limits["bytes"]
         yield Finding(
             Subject("resource", orphan.resource),
             Severity.WARNING if is_large else Severity.INFO,
             f"{orphan.keys} keys of {orphan.resource} ({mib(orphan.bytes)}) have no"
-            " CustomResourceDefinition",
+            f" CustomResourceDefinition ({counted_at(window, counts.last, of_objects=True)})",
             (
                 _count_evidence("orphaned_keys", orphan.keys, "count", limits["keys"]),
                 _count_evidence("orphaned_bytes", orphan.bytes, "B", limits["bytes"]),
@@ -199,7 +207,7 @@ def objects_giant(window: Window, limits: Limits) -> Iterator[Finding]:
     yield Finding(
         CLUSTER,
         Severity.WARNING if largest.value_bytes > limits["warning"] else Severity.INFO,
-        f"{summary}: {examples}",
+        f"{summary} ({counted_at(window, last, of_objects=True)}): {examples}",
         (
             _count_evidence(
                 "largest_value", largest.value_bytes, "B", limits["warning"], largest.key
@@ -269,7 +277,8 @@ def _growth_finding(
         Severity.WARNING if is_urgent else Severity.INFO,
         f"{after.resource} grew by {mib(gained)} and {after.keys - before.keys} keys in"
         f" {rough_duration(seconds)}, to"
-        f" {mib(after.bytes)}{_namespace_suffix(last, after.resource)}{suffix}",
+        f" {mib(after.bytes)}{_namespace_suffix(last, after.resource)}"
+        f" ({counted_at(window, last)}){suffix}",
         without_none(
             _count_evidence("resource_grew", gained, "B", limits["bytes"], after.resource),
             _count_evidence("resource_bytes", after.bytes, "B", None),

@@ -2,8 +2,9 @@
 import { html, names, useMemo, useState } from "../lib/dom.js";
 import { path } from "../lib/api.js";
 import { count, moment, share, size, unix } from "../lib/format.js";
-import { useLoad } from "../lib/load.js";
+import { useEvery, useLoad } from "../lib/load.js";
 import { ask } from "../lib/route.js";
+import { Age } from "../parts/age.js";
 import { prose } from "../parts/prose.js";
 import { Level } from "../parts/sign.js";
 import { Sortable } from "../parts/sortable.js";
@@ -12,6 +13,7 @@ import { Treemap } from "../parts/treemap.js";
 
 const BY = [["bytes", "size"], ["keys", "keys"], ["churn", "writes"]];
 const DAY = 86_400;
+const REFRESH_SECONDS = 15;
 const COLUMNS = [
   ["keys", "keys", count, true],
   ["size", "bytes", size, true],
@@ -21,13 +23,14 @@ const COLUMNS = [
 
 export function View({ params, query }) {
   const key = params.cluster;
-  const { data, error } = useLoad(path(["clusters", key, "registry"]));
+  const { data, error } = useLoad(path(["clusters", key, "registry"]), useEvery(REFRESH_SECONDS));
   if (error && !data) return html`<div class="wrap">${error.status === 404 ? html`<${NotCounted} why=${error.message} />` : html`<${Failed} error=${error} />`}</div>`;
   if (!data) return html`<div class="wrap"><${Loading} rows=${7} what="Loading the registry" /></div>`;
+  const remarks = [...(data.notes ?? []), ...(data.remarks ?? [])];
   return html`<div class="wrap registry">
     <header class="registry-head"><h1 class="title">${data.headline}</h1>
-      <p class="faint tnum">Counted ${moment(unix(data.at))} at revision ${count(data.revision)}${data.complete ? "" : ", incomplete"}${data.sized ? "" : ", without sizes"}</p>
-      ${data.remarks?.length > 0 && html`<ul class="remarks">${data.remarks.map((say) => html`<li key=${say}><${Level} level="info" size=${13} quiet /><span>${prose(say)}</span></li>`)}</ul>`}
+      <p class="faint tnum">Counted <${Age} since=${data.at} /> ago, ${moment(unix(data.at))}, at revision ${count(data.revision)}${data.complete ? "" : ", incomplete"}${data.sized ? "" : ", without sizes"}</p>
+      ${remarks.length > 0 && html`<ul class="remarks">${remarks.map((say) => html`<li key=${say}><${Level} level="info" size=${13} quiet /><span>${prose(say)}</span></li>`)}</ul>`}
     </header>
     <${Map} data=${data} query=${query} />
     <${Diff} cluster=${key} at=${unix(data.at)} />
