@@ -65,10 +65,11 @@ def test_summary_of_a_cluster() -> None:
     assert row.judged_at == BEGAN + 30
 
 
-def test_all_surfaces_list_members_by_name_and_mark_them_by_id() -> None:
+def test_all_surfaces_list_members_by_name_with_their_own_marks() -> None:
     verdict = healthy()
-    named = zip(verdict.members, ("m1", "m3", "m2"), strict=True)
-    verdict = replace(verdict, members=tuple(replace(m, name=name) for m, name in named))
+    named = enumerate(zip(verdict.members, ("m1", "m3", "m2"), strict=True))
+    members = tuple(replace(m, name=name, mark=mark) for mark, (m, name) in named)
+    verdict = replace(verdict, members=members)
     api = presenter(replace(WELL, verdict=verdict))
 
     for shown in (api.summary(), api.live(), api.whole()):

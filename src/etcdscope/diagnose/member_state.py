@@ -75,6 +75,7 @@ def member_state(window: Window, member: Member) -> MemberState:
         condition=one.condition.value,
         condition_since=one.since,
         serves=one.service.value,
+        mark=window.roster()[member.id].mark,
     )
 
 

@@ -13,6 +13,7 @@ from etcdscope.model import signal as signals
 from etcdscope.model.cluster import Certificate, Member
 from etcdscope.model.persisted import HighWaterMark, IdentityChange, KnownMember, PersistedState
 from etcdscope.model.records import replace
+from etcdscope.model.roster import updated_roster
 from etcdscope.model.signal import Signal
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.window import Window
@@ -64,6 +65,7 @@ def persist(persisted: PersistedState, window: Window) -> PersistedState:
         platform=current_platform(window, persisted.platform),
         fillers=persisted.fillers,
         closures=persisted.closures,
+        roster=updated_roster(persisted.roster, window.members),
     )
 
 

@@ -16,6 +16,7 @@ from etcdscope.model.commands import changes
 from etcdscope.model.evaluation import Criteria, EvaluationScope
 from etcdscope.model.finding import SELF, Evidence, Limits, Subject
 from etcdscope.model.incident import Incident
+from etcdscope.model.roster import RosterEntry
 from etcdscope.model.title import Clause
 from etcdscope.model.values import baseline, deletion, keyspace, kubernetes, logs
 
@@ -162,6 +163,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
         **_each(identifier, "home cluster"),
     },
     persisted.QuotaFiller: {"prefix": key},
+    RosterEntry: {"id": identifier, **_each(address, "name peer_urls")},
     logs.LogEvent: {
         "prefix": key,
         **_each(word, "kind level operation"),

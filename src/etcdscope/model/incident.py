@@ -211,6 +211,7 @@ class MemberState(Struct, frozen=True):
     condition: str = ""  # of its status, as is the next field; empty in earlier releases' data
     serves: str = ""
     condition_since: float | None = None
+    mark: int | None = None  # selects its colour and shape; see model/roster.py
 
 
 class Verdict(Struct, frozen=True):
@@ -244,6 +245,12 @@ class Verdict(Struct, frozen=True):
     def names(self) -> dict[str, str]:
         """Return the members' names by hex id."""
         return {member.id: member.name for member in self.members}
+
+    @property
+    def marks(self) -> dict[str, int]:
+        """Return the members' marks by hex id. Those of earlier releases are numbered by name."""
+        members = enumerate(self.members_by_name)
+        return {m.id: place if m.mark is None else m.mark for place, m in members}
 
     @property
     def members_by_name(self) -> list[MemberState]:

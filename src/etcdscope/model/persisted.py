@@ -4,6 +4,7 @@ from msgspec import Struct, field
 
 from etcdscope.model.closure import Closure
 from etcdscope.model.cluster import Certificate
+from etcdscope.model.roster import RosterEntry
 
 
 class HighWaterMark(Struct, frozen=True):
@@ -67,7 +68,7 @@ class PersistedState(Struct, frozen=True):
     """The saved state of one cluster. ``home``: its id at first contact; ``cluster``: its id now.
 
     ``endpoints``: the polled URLs. ``term``: the highest of all members. ``platform``: the last one
-    that was recognized, as in ``model/knowledge/place.py``.
+    that was recognized, as in ``model/knowledge/place.py``. ``roster``: also has former members.
     """
 
     home: str = ""
@@ -81,6 +82,7 @@ class PersistedState(Struct, frozen=True):
     platform: str = ""
     fillers: tuple[QuotaFiller, ...] = ()
     closures: tuple[Closure, ...] = ()
+    roster: tuple[RosterEntry, ...] = ()
 
     def member(self, member_id: str) -> KnownMember | None:
         return next((m for m in self.members if m.id == member_id), None)

@@ -52,6 +52,7 @@ from etcdscope.model.persisted import (
 )
 from etcdscope.model.reading import Failure, Histogram
 from etcdscope.model.remedy import Procedure, Remedy
+from etcdscope.model.roster import RosterEntry
 from etcdscope.model.source import SourceName
 from etcdscope.model.title import Clause, Title
 from etcdscope.model.values.baseline import Baseline, DiskLatency, SlowGrowth
@@ -160,6 +161,7 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "reading.Histogram": Histogram,
     "remedy.Procedure": Procedure,
     "remedy.Remedy": Remedy,
+    "roster.RosterEntry": RosterEntry,
     "source.SourceName": SourceName,
     "title.Clause": Clause,
     "title.Title": Title,

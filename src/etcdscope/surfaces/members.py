@@ -48,7 +48,7 @@ def service_of(member: MemberState) -> str:
 
 def rows(verdict: Verdict, incidents: Sequence[Incident], width: int | None) -> list[WrappedLine]:
     """Return one row a member. During an incident, healthy members share the last line."""
-    signs = marks(verdict.names)
+    signs = marks(verdict)
     ordered = verdict.members_by_name
     subjects = [incident.subject for incident in warnings_and_critical(incidents)]
     involved = [m for m in ordered if not _healthy(m) or any(s.touches(m.id) for s in subjects)]

@@ -1,12 +1,12 @@
 """Symbols and colours. Every state and member has both, so that colour is never the only cue."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
 from msgspec import Struct
 
 from etcdscope.model.cluster import Role
 from etcdscope.model.finding import Severity
-from etcdscope.model.incident import Incident, Level
+from etcdscope.model.incident import Incident, Level, Verdict
 
 
 class Sign(Struct, frozen=True):
@@ -67,9 +67,9 @@ ASCII: Mapping[str, str] = {
 }
 
 
-def marks(members: Iterable[str]) -> Mapping[str, Sign]:
-    """Return every member's symbol. The order of the ids makes it the same in every view."""
-    return {member: MARKS[i % len(MARKS)] for i, member in enumerate(sorted(members))}
+def marks(verdict: Verdict) -> Mapping[str, Sign]:
+    """Return every member's symbol, by id."""
+    return {member: MARKS[mark % len(MARKS)] for member, mark in verdict.marks.items()}
 
 
 def incident_sign(incident: Incident) -> Sign:

@@ -68,7 +68,7 @@ def heading(width: int) -> Text:
 def rows(verdict: Verdict, width: int) -> Iterator[tuple[MemberState, Text]]:
     """Yield each member with its row, by name."""
     down = down_members(verdict)
-    signs = marks(verdict.names)
+    signs = marks(verdict)
     for member in verdict.members_by_name:
         row = _row(member, signs[member.id], down.get(member.id, ""), width)
         if width >= ENDPOINT and member.reachable:

@@ -152,6 +152,7 @@ class MemberObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     ``seen_by_peers``: present if it has no address to poll, but its peers show that it works.
     ``condition``: what it is doing, since ``condition_since`` or longer.
     ``serves``: what its clients get.
+    ``mark``: selects its colour and shape. It stays the same, and a replacement inherits it.
     """
 
     name: str
@@ -177,6 +178,7 @@ class MemberObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     condition: Condition | None = None
     condition_since: Moment | None = None
     serves: Service | None = None
+    mark: int | None = None
 
 
 class DataAgreedObject(Struct, frozen=True, kw_only=True):

@@ -21,6 +21,7 @@ from etcdscope.model.finding import Evidence
 from etcdscope.model.knowledge.grace import Grace
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.reading import TargetHealth, Value
+from etcdscope.model.roster import RosterEntry, updated_roster
 from etcdscope.model.signal import (
     POD_POLL_INTERVAL,
     REVISION,
@@ -133,6 +134,11 @@ class Window(Struct, frozen=True):
     def labels(self, member_ids: Iterable[str]) -> str:
         """Return the labels for a sentence: ``m1, m2 and m3``."""
         return join_with_and(sorted(map(self.label, member_ids)))
+
+    @cached_per_window
+    def roster(self) -> Mapping[str, RosterEntry]:
+        """Return the names and marks of the present and former members, by id."""
+        return {entry.id: entry for entry in updated_roster(self.persisted.roster, self.members)}
 
     # --- values --------------------------------------------------------------------------------
 

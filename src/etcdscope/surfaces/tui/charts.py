@@ -7,17 +7,19 @@ from rich.text import Text
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.model.incident import MemberState, Verdict
+from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import count, duration
 from etcdscope.surfaces import table
 from etcdscope.surfaces.headline import cut
 from etcdscope.surfaces.sparklines import Axis, SparkPoint, bars, latest, role_chart, slowest
-from etcdscope.surfaces.symbols import DIM, marks
+from etcdscope.surfaces.symbols import DIM, Sign, marks
 from etcdscope.surfaces.tui.timeline import ClusterSnapshot
 
 # Periods of the charts in seconds; + and - switch between them.
 SPANS = (60.0, 300.0, 900.0, 3600.0)
 _NAME_COLUMNS = 11  # columns of the members' names
 _GAP = 2
+_Ids = frozenset[str]  # of the members that share a row
 
 
 class Measure(NamedTuple):
@@ -56,14 +58,38 @@ def rows_from(first: int, width: int) -> list[Sequence[Measure]]:
     return [ordered[start : start + per_row] for start in range(0, len(ordered), per_row)]
 
 
+class Lane(NamedTuple):
+    """The row of a member. ``ids``: its own, and those of the members that it has replaced."""
+
+    member: MemberState
+    sign: Sign
+    ids: _Ids
+
+
+def lanes(snapshots: Sequence[ClusterSnapshot], verdict: Verdict) -> list[Lane]:
+    """Return the rows of the present members, and of those that have left during the snapshots."""
+    newest: dict[str, Lane] = {}
+    for earlier in (verdict, *(snapshot.verdict for snapshot in reversed(snapshots))):
+        for member in earlier.members:
+            if member.id not in newest:
+                is_gone = earlier is not verdict
+                shown = replace(member, reachable=False, seen_by_peers=False) if is_gone else member
+                newest[member.id] = Lane(shown, marks(earlier)[member.id], frozenset({member.id}))
+    rows: dict[tuple[str, Sign], Lane] = {}
+    for lane in newest.values():
+        key = lane.member.name, lane.sign
+        rows[key] = rows[key]._replace(ids=rows[key].ids | lane.ids) if key in rows else lane
+    return sorted(rows.values(), key=lambda lane: (lane.member.name, lane.member.id))
+
+
 def charts(
-    snapshots: Sequence[ClusterSnapshot], verdict: Verdict, measures: Sequence[Measure], end: float,
-    span: float, width: int,
+    snapshots: Sequence[ClusterSnapshot], rows: Sequence[Lane], measures: Sequence[Measure],
+    end: float, span: float, width: int,
 ) -> Iterator[Text]:  # fmt: skip
-    """Yield a heading, then a row for each member."""
+    """Yield a heading, then each row."""
     chart_width = (width - _NAME_COLUMNS - 1 - _GAP * len(measures)) // (len(measures) + 1)
     axis = Axis(end, span, max(min(chart_width, int(span)), 1))
-    members = [m.id for m in verdict.members]
+    members = [lane.ids for lane in rows]
     sparklines = [_sparklines(snapshots, members, measure, axis) for measure in measures]
     last = f"LAST {duration(span)}"
     heading = Text(
@@ -74,17 +100,16 @@ def charts(
             f"{measure.name} ≤ {measure.format(scale)}"[:chart_width].ljust(axis.columns + _GAP)
         )
     yield cut(heading.append("ROLES"), width)
-    symbols = marks(verdict.names)
-    for member in verdict.members_by_name:
-        row = table.marked(member, symbols[member.id])
+    for lane in rows:
+        row = table.marked(lane.member, lane.sign)
         for _, lines in sparklines:
-            row.append_text(lines[member.id]).append(" " * _GAP)
-        yield cut(row.append_text(roles(snapshots, member.id, axis)), width)
+            row.append_text(lines[lane.ids]).append(" " * _GAP)
+        yield cut(row.append_text(roles(snapshots, lane.ids, axis)), width)
 
 
 def _sparklines(
-    snapshots: Sequence[ClusterSnapshot], members: Sequence[str], measure: Measure, axis: Axis
-) -> tuple[float, dict[str, Text]]:
+    snapshots: Sequence[ClusterSnapshot], members: Sequence[_Ids], measure: Measure, axis: Axis
+) -> tuple[float, dict[_Ids, Text]]:
     """Return the highest value, and each member's bars on the same scale."""
     values_by_member = {m: slowest(points(snapshots, m, measure.value_of), axis) for m in members}
     scale = max(
@@ -105,24 +130,25 @@ def of_member(
 ) -> Iterator[Text]:
     """Yield a member's role, then its measures. ``prefix``: text before the first row."""
     indent = " " * prefix.cell_len
-    yield prefix.append_text(roles(snapshots, member, axis)).append("  role", DIM)
+    ids = frozenset({member})
+    yield prefix.append_text(roles(snapshots, ids, axis)).append("  role", DIM)
     for measure in measures:
-        scale, lines = _sparklines(snapshots, [member], measure, axis)
+        scale, lines = _sparklines(snapshots, [ids], measure, axis)
         label = f"  {measure.name} ≤ {measure.format(scale)}"
-        yield Text(indent).append_text(lines[member]).append(label, DIM)
+        yield Text(indent).append_text(lines[ids]).append(label, DIM)
 
 
-def roles(snapshots: Sequence[ClusterSnapshot], member: str, axis: Axis) -> Text:
-    return role_chart(latest(points(snapshots, member, lambda m: str(m.role)), axis))
+def roles(snapshots: Sequence[ClusterSnapshot], ids: _Ids, axis: Axis) -> Text:
+    return role_chart(latest(points(snapshots, ids, lambda m: str(m.role)), axis))
 
 
 def points(
     snapshots: Sequence[ClusterSnapshot],
-    member: str,
+    ids: _Ids,
     value_of: Callable[[MemberState], float | str | None],
 ) -> Iterator[SparkPoint]:
     """Yield one value of a member over time, except while it was unreachable."""
     for snapshot in snapshots:
         for state in snapshot.verdict.members:
-            if state.id == member and state.reachable:
+            if state.id in ids and state.reachable:
                 yield SparkPoint(snapshot.at, value_of(state))

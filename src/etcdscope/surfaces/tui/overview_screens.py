@@ -157,7 +157,8 @@ class ClusterScreen(Filtered):
         """Show the members' charts; a tall screen also gets the traffic and all other charts."""
         verdict, span, rule = snapshot.verdict, self.top.span, self.separator(width)
         snapshots = self.timeline.between(snapshot.at - span, snapshot.at)
-        height, room = len(verdict.members) + 2, room - LEAST - 2
+        lanes = charts.lanes(snapshots, verdict)
+        height, room = len(lanes) + 2, room - LEAST - 2
         lines: list[Text] = []
         if verdict.members and height <= room:
             above = [*traffic.charts(snapshots, snapshot, span, width), rule] if room > TALL else []
@@ -166,7 +167,7 @@ class ClusterScreen(Filtered):
             spare = (room // 2 if snapshot.incidents else room) - len(lines)
             rows = charts.rows_from(self._first, width)[: max(spare // height, 1)]
             for measures in rows:
-                drawn = charts.charts(snapshots, verdict, measures, snapshot.at, span, width)
+                drawn = charts.charts(snapshots, lanes, measures, snapshot.at, span, width)
                 lines += [*drawn, rule]
         panel = self.query_one("#charts", Rows)
         panel.show(plain(*lines))

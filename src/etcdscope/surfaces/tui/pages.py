@@ -93,7 +93,7 @@ def _evidence_charts(cursor: Cursor, shown: Incident, width: int) -> list[Text]:
     span = max(end - begin, 10.0)
     axis = Axis(end, span, max(min(width - 45, int(span), 80), 10))
     head = Text(f"  {clock(begin, cursor.zone)} to {clock(end, cursor.zone)}", DIM)
-    signs = marks(snapshot.verdict.names)
+    signs = marks(snapshot.verdict)
     rows = list[Text]()
     for member in concerned:
         name = Text(" ").append_text(table.marked(member, signs[member.id]))
@@ -135,7 +135,7 @@ def member(
     cursor: Cursor, snapshot: ClusterSnapshot, shown: MemberState, span: float, width: int
 ) -> list[Row]:
     """Return a member: its state, charts, incidents and blind spots."""
-    sign = marks(snapshot.verdict.names)[shown.id]
+    sign = marks(snapshot.verdict)[shown.id]
     lead = Text(" ").append(f"{sign.shape} {shown.name}", style=f"bold {sign.style}")
     silence = "not reachable from here" if shown.seen_by_peers else "no response"
     lead.append(f"  {role(shown) if shown.reachable else silence}", style="bold")

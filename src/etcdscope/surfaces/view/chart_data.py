@@ -17,7 +17,6 @@ from etcdscope.store.reader import HistoryReader
 from etcdscope.store.sampler import SLOT
 from etcdscope.store.series import How, Points, of_histogram, reduced
 from etcdscope.surfaces.view.charts import Chart, limit
-from etcdscope.surfaces.view.members import marks
 from etcdscope.surfaces.view.shapes import LineObject, RangeObject
 
 # The lines of a chart by method, each with the gRPC methods that begin so.
@@ -92,8 +91,12 @@ class Drawn:
 
 def names_of(state: State) -> dict[str, str]:
     """Return the names of current and former members by id."""
-    former = {m.id: m.name or m.id for m in state.window.persisted.members}
-    return {**former, **{m.id: m.label for m in state.window.members}}
+    return {member: entry.name or member for member, entry in state.window.roster().items()}
+
+
+def marks_of(state: State) -> dict[str, int]:
+    """Return the marks of current and former members by id."""
+    return {member: entry.mark for member, entry in state.window.roster().items()}
 
 
 def _wanted(charts: Iterable[Chart], known: Iterable[Wanted]) -> list[Wanted]:
@@ -229,9 +232,10 @@ def _recent(window: Window, one: Wanted, span: TimeSpan) -> Points:
 
 def shown(drawn: Drawn, state: State) -> RangeObject:
     """Return a chart for the API, with values rounded to six digits."""
-    mark = marks(m.id for m in state.window.members)
+    mark = marks_of(state)
     if drawn.chart.by == "method":
         mark = {method: number for number, method in enumerate(METHODS)}
+    unused = max(mark.values(), default=-1) + 1
     return RangeObject(
         id=drawn.chart.id,
         unit=drawn.chart.unit,
@@ -241,7 +245,7 @@ def shown(drawn: Drawn, state: State) -> RangeObject:
             LineObject(
                 member=member,
                 name=drawn.names.get(member, member),
-                mark=mark.get(member, len(mark)),
+                mark=mark.get(member, unused),
                 key=drawn.names.get(key, key) or None,
                 values=tuple(None if isnan(v) else v for v in _short(values).tolist()),
             )

@@ -69,15 +69,10 @@ WRITES_OVER = 10.0
 TRAFFIC_OVER = 15.0
 
 
-def marks(members: Iterable[str]) -> Mapping[str, int]:
-    """Return a stable number per member, by sorted id; it selects colour and shape."""
-    return {member: mark for mark, member in enumerate(sorted(members))}
-
-
 def chips(verdict: Verdict | None) -> tuple[ChipObject, ...]:
     """Return the members for the list of clusters, sorted by name."""
     states = verdict.members_by_name if verdict else []
-    mark = marks(s.id for s in states)
+    mark = verdict.marks if verdict else {}
     return tuple(
         ChipObject(
             id=s.id,

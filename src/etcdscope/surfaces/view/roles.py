@@ -1,25 +1,27 @@
 """Raft roles over time, with elections, incidents and planned work."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from math import inf
 
 from etcdscope.diagnose.step import State
 from etcdscope.model.cluster import Role
-from etcdscope.model.incident import Event, Incident
+from etcdscope.model.incident import Event, Incident, Verdict
 from etcdscope.model.records import replace
 from etcdscope.model.signal import RAFT_STATE
 from etcdscope.model.timeseries.series import Series
 from etcdscope.store.reader import HistoryReader
 from etcdscope.store.sampler import SLOT
 from etcdscope.store.series import Run
-from etcdscope.surfaces.view.chart_data import names_of
+from etcdscope.surfaces.view.chart_data import marks_of, names_of
 from etcdscope.surfaces.view.cluster import PLANNED
-from etcdscope.surfaces.view.members import marks
 from etcdscope.surfaces.view.shapes import LaneObject, LanesObject, MarkObject, RunObject
 
 # Causes that duplicate the elections in the verdicts.
 ELECTIONS = frozenset({"leader-changed"})
 # Seconds between two values of the same run; a longer gap starts a new run.
 MAX_GAP = 10.0
+# Seconds within which all members learn the result of an election.
+SAME_ELECTION_SECONDS = 10.0
 
 
 async def lanes(
@@ -31,8 +33,7 @@ async def lanes(
     span: tuple[float, float],
 ) -> LanesObject:
     """Return the roles of every member, and the marks. ``verdicts``: oldest first."""
-    names = names_of(state)
-    mark = marks(names)
+    names, mark = names_of(state), marks_of(state)
     found = []
     for member in sorted(names, key=lambda m: (names[m], m)):
         runs = await _runs(state, archive, stored_as, member, span)
@@ -67,21 +68,40 @@ def _leads(run: RunObject) -> bool:
     return run.role == Role.LEADER
 
 
-def elections(verdicts: Iterable[Event], names: Mapping[str, str]) -> Iterator[MarkObject]:
-    """Yield a mark for each new leader and each new term."""
-    leader, term = "", None
+def elections(verdicts: Iterable[Event], names: Mapping[str, str]) -> list[MarkObject]:
+    """Return a mark for each new leader and each new term. No term gets two leaders.
+
+    Members are polled at different times, so a verdict may pair a leader with the wrong term.
+    """
+    found: list[MarkObject] = []
+    leader, term, reelected_at = "", None, -inf
     for event in verdicts:
         now = event.verdict
-        if now is None or not now.leader:
+        if now is None or not now.leader or _has_stepped_down(now):
             continue
-        later = term is not None and now.term is not None and now.term > term
-        if leader and (now.leader != leader or later):
+        is_new, known_term = now.leader != leader, now.term
+        is_later = term is not None and now.term is not None and now.term > term
+        if is_new and term is not None and now.term == term:
+            if event.at - reelected_at < SAME_ELECTION_SECONDS:
+                found.pop()  # the former leader had only heard of its successor's term
+            else:
+                known_term = None  # it is still that of the former leader
+        if leader and (is_new or is_later):
             name = event.names.get(now.leader) or names.get(now.leader, now.leader)
-            say = f"{name} was elected leader" + (f" in term {now.term}" if now.term else "")
-            yield MarkObject(
-                at=event.at, end=event.at, kind="election", id=None, say=say, severity="info"
+            say = f"{name} was elected leader" + (f" in term {known_term}" if known_term else "")
+            found.append(
+                MarkObject(
+                    at=event.at, end=event.at, kind="election", id=None, say=say, severity="info"
+                )
             )
-        leader, term = now.leader, now.term
+            reelected_at = -inf if is_new else event.at
+        leader, term = now.leader, known_term
+    return found
+
+
+def _has_stepped_down(verdict: Verdict) -> bool:
+    """Return whether the member that the others still call leader says that it follows."""
+    return any(m.id == verdict.leader and m.role is Role.FOLLOWER for m in verdict.members)
 
 
 async def _runs(

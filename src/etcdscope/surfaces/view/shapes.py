@@ -48,7 +48,10 @@ class QuotaFullObject(Struct, frozen=True, kw_only=True):
 
 
 class ChipObject(Struct, frozen=True, kw_only=True):
-    """A member in the list of clusters. ``mark``: its index by sorted id, for colour and shape."""
+    """A member in the list of clusters.
+
+    ``mark``: selects its colour and shape. It stays the same, and a replacement inherits it.
+    """
 
     id: str
     name: str

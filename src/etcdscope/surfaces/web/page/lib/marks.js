@@ -1,4 +1,4 @@
-// The colour and shape of each member; the agent numbers the members by sorted id.
+// The colour and shape of each member; the agent gives each member a number, its mark.
 
 // SVG paths within -10…10.
 const SHAPES = [

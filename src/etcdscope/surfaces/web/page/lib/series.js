@@ -22,7 +22,7 @@ export class Series {
 
   /** Identifies the set of lines. */
   get names() {
-    return this.lines.map(keyOf).join();
+    return this.lines.map((line) => `${keyOf(line)} ${line.name} ${line.mark}`).join();
   }
 
   /** Loads a time range. */
@@ -53,7 +53,10 @@ export class Series {
     }
     const fresh = new Map(data.lines.map((line) => [keyOf(line), line]));
     for (const line of this.lines) {
-      line.values.push(...(fresh.get(keyOf(line))?.values ?? data.at.map(() => null)));
+      // An added member gets its name only when it starts.
+      const { name, mark, values } = fresh.get(keyOf(line)) ?? { ...line, values: data.at.map(() => null) };
+      Object.assign(line, { name, mark });
+      line.values.push(...values);
     }
     this.at.push(...data.at);
   }

@@ -6,6 +6,8 @@ import { when } from "./format.js";
 const TOGETHER_MS = 40;
 // Maximum closed incidents and elections per cluster; the agent has all.
 const MOST_KEPT = 200;
+// Seconds within which all members learn the result of an election.
+const SAME_ELECTION_SECONDS = 10;
 
 export const state = {
   /** waiting, live, lost or denied; `since` when it became so. */
@@ -99,7 +101,10 @@ export function takeCluster(summary) {
   const key = summary.key;
   const before = state.clusters.get(key);
   const next = { ...before, ...summary, stale: false };
-  if (before?.term && next.term > before.term) {
+  // The former leader may hear of a new term before the others name its successor.
+  const noted = state.marks.get(key)?.find((one) => one.id === `term-${next.term}`);
+  const corrected = noted && next.leader && next.leader !== before?.leader && next.judged_at - noted.at < SAME_ELECTION_SECONDS;
+  if ((before?.term && next.term > before.term) || corrected) {
     const leads = next.members?.find((member) => member.id === next.leader)?.name;
     note(key, {
       id: `term-${next.term}`,

@@ -25,22 +25,22 @@ export function useWidth() {
   return [ref, width];
 }
 
-export const Lanes = memo(({ cluster, members, data, from, to, at }) => {
+export const Lanes = memo(({ cluster, members: present, data, from, to, at }) => {
+  const members = rowsOf(present, data?.lanes ?? [], from);
   const [ref, width] = useWidth();
   const height = HEAD + members.length * ROW + FOOT;
   const x = (time) => ((Math.min(Math.max(time, from), to) - from) / (to - from)) * width;
   const marks = (data?.marks ?? []).filter((mark) => unix(mark.end ?? mark.at) >= from - 1 && unix(mark.at) <= to);
-  const byMember = new Map((data?.lanes ?? []).map((lane) => [lane.member, lane.runs]));
   return html`<div class="lanes">
-    <div class="lane-names" aria-hidden="true"><span class="lane-events">events</span>${members.map((member) => html`<span key=${member.id}><${Mark} mark=${member.mark} /><b>${short(member.name, 16)}</b></span>`)}</div>
+    <div class="lane-names" aria-hidden="true"><span class="lane-events">events</span>${members.map((member) => html`<span key=${member.id} class=${names(member.absent && "faint")}><${Mark} mark=${member.mark} /><b>${short(member.name, 16)}</b></span>`)}</div>
     <div class="lane-box" ref=${ref}>
-      ${width > 0 && html`<svg width=${width} height=${height} role="group" aria-label=${description(members, byMember, marks)}>
+      ${width > 0 && html`<svg width=${width} height=${height} role="group" aria-label=${description(members, marks)}>
         <${Hatch} />
         ${ticks(from, to, width).map((tick) => html`<g key=${tick.at} class="tick" transform="translate(${x(tick.at)} 0)"><path d="M0 ${HEAD}V${height - FOOT}" /><text y=${height - 5}>${tick.text}</text></g>`)}
         ${marks.map((mark) => html`<${Shade} key=${mark.id} mark=${mark} x=${x} to=${to} height=${height} />`)}
         ${members.map((member, i) => html`<g key=${member.id} transform="translate(0 ${HEAD + i * ROW})" style=${{ color: colour(member.mark) }}>
           <rect class="absent" x="0" y="9" width=${width} height="4" />
-          ${(byMember.get(member.id) ?? []).map((run) => html`<${Run} key=${run.begin} run=${run} x=${x} member=${member} />`)}
+          ${member.runs.map((run) => html`<${Run} key=${run.begin} run=${run} x=${x} member=${member} />`)}
         </g>`)}
         ${worstLast(marks).map((mark) => html`<${Sign} key=${mark.id} mark=${mark} x=${x} to=${to} cluster=${cluster} width=${width} />`)}
         ${at && html`<path class="moment" d="M${x(at)} 0V${height - FOOT}" />`}
@@ -48,6 +48,17 @@ export const Lanes = memo(({ cluster, members, data, from, to, at }) => {
     </div>
   </div>`;
 });
+
+/** A row for each member, also if it has left. A replacement continues the row of its namesake. */
+function rowsOf(present, lanes, from) {
+  const rows = present.map((member) => ({ ...member, runs: [] }));
+  for (const { member: id, name, mark, runs } of lanes) {
+    const row = rows.find((one) => one.id === id) ?? rows.find((one) => one.name === name && one.mark === mark);
+    if (row) row.runs.push(...runs);
+    else if (runs.some((run) => unix(run.end) > from)) rows.push({ id, name, mark, runs: [...runs], absent: true });
+  }
+  return rows;
+}
 
 export function LanesLegend({ at }) {
   const keys = ["leader", "follower", "no data", "election", "incident", "planned work"];
@@ -95,8 +106,8 @@ function Sign({ mark, x, to, cluster, width }) {
   return html`<a class=${`inc-sign sev-${mark.severity}`} data-mark="incident" href=${link(["c", cluster, "incident", mark.id])} aria-label=${label} ...${tip}>${bar}</a>`;
 }
 
-function description(members, byMember, marks) {
-  const led = members.filter((member) => byMember.get(member.id)?.some((run) => run.role === "leader")).map((member) => member.name);
+function description(members, marks) {
+  const led = members.filter((member) => member.runs.some((run) => run.role === "leader")).map((member) => member.name);
   const of = (kind) => marks.filter((mark) => mark.kind === kind).length;
   return `Roles over time. Leaders: ${led.join(", ") || "unknown"}. ${of("election")} elections, ${of("incident")} incidents, ${of("planned")} planned changes`;
 }
