@@ -1,6 +1,5 @@
 """A replacement changes nobody's colour, shape or name, and no term has two leaders."""
 
-import msgspec
 import pytest
 from tests.surfaces.states import AT, IDS, event, healthy
 from tests.surfaces.watching import BEGAN, MEMBERS, URLS, readings
@@ -79,7 +78,7 @@ def test_a_restarted_agent_has_the_same_names_and_marks():
 
 
 def test_top_shows_the_marks_of_the_agent_and_the_past_of_a_replaced_member():
-    sent = msgspec.json.encode(contract.check_object(STATE.verdict, (), (), AT))
+    sent = contract.check_object(STATE.verdict, (), (), AT)
     attached = received.verdict(contract.parse_check(sent))
 
     assert [row.plain[1:5] for _, row in table.rows(attached, 80)] == ["◆ m0", "● m1", "■ m2"]

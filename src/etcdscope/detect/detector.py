@@ -126,10 +126,12 @@ class Detector(Struct, frozen=True):
         self, window: Window, limits: Limits | None = None
     ) -> Iterator[Finding | BlindSpot]:
         """Evaluate the members that have fresh values of all needed signals."""
-        for result in self.function(
-            _with_evaluable_members(window, self.needs), limits or self.limits
-        ):
+        for result in self.function(self.evaluable(window), limits or self.limits):
             yield replace(result, detector=self.id)
+
+    def evaluable(self, window: Window) -> Window:
+        """Return the window as the detector's function gets it."""
+        return _with_evaluable_members(window, self.needs)
 
     def __call__(self, window: Window, limits: Limits | None = None) -> list[Finding]:
         """Return the findings without the blind spots."""

@@ -31,6 +31,7 @@ from etcdscope.diagnose.causes import (
     VITAL_SIGN_OF,
 )
 from etcdscope.diagnose.cluster_state import voting
+from etcdscope.diagnose.high_values import high_values
 from etcdscope.diagnose.member_state import member_state, role
 from etcdscope.diagnose.service_level import service_level
 from etcdscope.model.cluster import Member, Role
@@ -38,10 +39,12 @@ from etcdscope.model.finding import Limits, Severity
 from etcdscope.model.incident import (
     Incident,
     Level,
+    MemberState,
     Verdict,
     needing_attention,
     warnings_and_critical,
 )
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     CLUSTER_ID,
     RAFT_LEAD,
@@ -82,7 +85,7 @@ def verdict(
     ignored = _ABOUT_UNKNOWNS if missing else {vital_sign_unknown.id}
     incidents = [incident for incident in incidents if incident.cause not in ignored]
     signs = _vital_signs(window, incidents, limits or {})
-    states = tuple(member_state(window, m) for m in window.members)
+    states = tuple(_member(window, m, incidents, limits or {}) for m in window.members)
     responding = any(s.reachable for s in states)
     leader_id = _leader(window) if responding else ""
     level = _LEVELS[max((i.severity for i in needing_attention(incidents)), default=Severity.INFO)]
@@ -119,6 +122,14 @@ def verdict(
         data_agreed_at=agreed_at,
         data_agreed_revision=agreed_revision,
     )
+
+
+def _member(
+    window: Window, member: Member, incidents: Sequence[Incident], limits: Mapping[str, Limits]
+) -> MemberState:
+    state = member_state(window, member)
+    high = tuple(high_values(window, state, incidents, limits))
+    return replace(state, high_values=high) if high else state
 
 
 def _is_outage(window: Window, level: Level) -> bool:

@@ -19,6 +19,7 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
+from etcdscope.model.high_value import HighValue
 from etcdscope.model.title import Title
 from etcdscope.model.vitals import VitalSign
 
@@ -212,6 +213,7 @@ class MemberState(Struct, frozen=True):
     serves: str = ""
     condition_since: float | None = None
     mark: int | None = None  # selects its colour and shape; see model/roster.py
+    high_values: tuple[HighValue, ...] = ()
 
 
 class Verdict(Struct, frozen=True):

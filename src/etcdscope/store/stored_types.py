@@ -32,6 +32,7 @@ from etcdscope.model.finding import (
     Severity,
     Subject,
 )
+from etcdscope.model.high_value import HighValue
 from etcdscope.model.incident import (
     Event,
     EventKind,
@@ -128,6 +129,7 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "finding.RuledOut": RuledOut,
     "finding.Severity": Severity,
     "finding.Subject": Subject,
+    "high_value.HighValue": HighValue,
     "incident.Event": Event,
     "incident.EventKind": EventKind,
     "incident.Incident": Incident,

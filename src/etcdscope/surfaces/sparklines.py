@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import groupby
+from itertools import groupby, repeat
 from operator import itemgetter
 from typing import NamedTuple, TypeVar
 
@@ -58,19 +58,17 @@ def latest(points: Iterable[SparkPoint], axis: Axis) -> list[str]:
     return words
 
 
-def bars(values: Sequence[float | None], tallest: float, limits: Sequence[float] = ()) -> Text:
-    """Return one bar a column, coloured if it exceeds a limit; gaps mean no data."""
+def bars(values: Sequence[float | None], tallest: float, styles: Sequence[str] = ()) -> Text:
+    """Return one bar a column, each in its style; gaps mean no data."""
     began = next((i for i, v in enumerate(values) if v is not None), len(values))
     return _joined(
-        _bar(value, tallest, limits) if value is not None else (GAP if i > began else " ", DIM)
-        for i, value in enumerate(values)
+        (GAP if i > began else " ", DIM) if value is None else (_bar(value, tallest), style)
+        for i, (value, style) in enumerate(zip(values, styles or repeat(""), strict=False))
     )
 
 
-def _bar(value: float, tallest: float, limits: Sequence[float]) -> tuple[str, str]:
-    height = BARS[min(int(value / tallest * len(BARS)), len(BARS) - 1)]
-    crossed = sum(value > limit for limit in limits)
-    return height, ("", "yellow", "red")[min(crossed, 2)]
+def _bar(value: float, tallest: float) -> str:
+    return BARS[min(int(value / tallest * len(BARS)), len(BARS) - 1)]
 
 
 def role_chart(words: Sequence[str]) -> Text:

@@ -6,7 +6,8 @@ from msgspec import Struct
 
 from etcdscope.model.cluster import Role
 from etcdscope.model.finding import Severity
-from etcdscope.model.incident import Incident, Level, Verdict
+from etcdscope.model.high_value import Measure
+from etcdscope.model.incident import Incident, Level, MemberState, Verdict
 
 
 class Sign(Struct, frozen=True):
@@ -70,6 +71,14 @@ ASCII: Mapping[str, str] = {
 def marks(verdict: Verdict) -> Mapping[str, Sign]:
     """Return every member's symbol, by id."""
     return {member: MARKS[mark % len(MARKS)] for member, mark in verdict.marks.items()}
+
+
+def number_style(member: MemberState, measure: Measure | None) -> str:
+    """Return the style of a member's number. It has a colour only while an incident reports it."""
+    high = next((one for one in member.high_values if one.measure == measure), None)
+    if high is None:
+        return ""
+    return "bold" if high.level == "ok" else LEVELS[Level(high.level)].style
 
 
 def incident_sign(incident: Incident) -> Sign:

@@ -6,11 +6,12 @@ from typing import NamedTuple
 from rich.text import Text
 
 from etcdscope.model.cluster import Role
+from etcdscope.model.high_value import Measure
 from etcdscope.model.incident import MemberState, Verdict
 from etcdscope.model.text.formatting import count, duration, host, share, size
 from etcdscope.surfaces.headline import cut
 from etcdscope.surfaces.members import down_members, role
-from etcdscope.surfaces.symbols import DIM, Sign, marks
+from etcdscope.surfaces.symbols import DIM, Sign, marks, number_style
 
 NAME, ROLE = 9, 10  # columns
 
@@ -20,6 +21,7 @@ class Column(NamedTuple):
     width: int
     cell: Callable[[MemberState], str]
     min_screen_width: int = 0
+    measure: Measure | None = None
 
 
 def _number(number: int | None, width: int = 4) -> str:
@@ -44,11 +46,11 @@ COLUMNS = (  # with name and role 79 columns; the last ones need a wider screen
     Column("TERM", 4, lambda m: _number(m.term)),
     Column("INDEX", 8, lambda m: _number(m.committed_index, 8)),
     Column("LAG", 4, lambda m: _number(m.lag_entries)),
-    Column("FSYNC", 7, lambda m: _known(m.fsync_p99, duration)),
-    Column("COMMIT", 7, lambda m: _known(m.commit_p99, duration)),
+    Column("FSYNC", 7, lambda m: _known(m.fsync_p99, duration), measure="fsync_p99"),
+    Column("COMMIT", 7, lambda m: _known(m.commit_p99, duration), measure="commit_p99"),
     Column("RTT", 7, lambda m: _known(m.peer_rtt, duration)),
     Column("DB", 8, lambda m: _known(m.db_bytes, size)),
-    Column("QUOTA", 5, _quota),
+    Column("QUOTA", 5, _quota, measure="quota"),
     Column("RESPONSE", 8, lambda m: _known(m.answer_seconds, duration), 89),
     Column("IN USE", 8, lambda m: _known(m.db_in_use_bytes, size), 120),
     Column("APPLIED", 13, lambda m: _number(m.applied_index, 13), 140),
@@ -94,7 +96,8 @@ def _row(member: MemberState, sign: Sign, down: str, width: int) -> Text:
         row.append(f"{_role(member):{ROLE}} ", style="bold" if member.role is Role.LEADER else "")
     for column in COLUMNS:
         if column.min_screen_width <= width:
-            row.append(f"{column.cell(member):>{column.width}} ", style=DIM if down else "")
+            style = DIM if down else number_style(member, column.measure)
+            row.append(f"{column.cell(member):>{column.width}} ", style=style)
     return row
 
 

@@ -1,5 +1,6 @@
 """Whether a member's fsyncs are slow because of the disk, or because the machine is busy."""
 
+from enum import Enum, auto
 from statistics import median
 
 from etcdscope.detect.facts.cpu import (
@@ -33,6 +34,21 @@ BUSY_GRACE_SECONDS = 10.0
 SIMILAR_LATENCY_FACTOR = 2.0
 # Response times that may be too long by more than this cannot rule out CPU starvation.
 MAX_TIMING_ERROR_SECONDS = 1.0
+
+
+class Doubt(Enum):
+    """Why a detector does not report a member's slow writes."""
+
+    FEW_SAMPLES = auto()
+    P90_FAST = auto()
+    FAST_AGAIN = auto()
+    FEW_SLOW = auto()
+    CATCHING_UP = auto()
+    BUSY_HOST = auto()
+    IMPRECISE = auto()
+    OTHERS_SLOW = auto()
+    WAL_SLOW = auto()
+    DEFRAGMENTING = auto()
 
 
 def recent_quantile(

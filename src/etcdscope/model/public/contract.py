@@ -23,6 +23,7 @@ from etcdscope.model.finding import (
     Share,
     Subject,
 )
+from etcdscope.model.high_value import HighValue
 from etcdscope.model.incident import Event, EventKind, Incident, MemberState, Step, Verdict
 from etcdscope.model.public.json_schemas import schema_of
 from etcdscope.model.public.reshaping import Moment, moment, reshape
@@ -179,6 +180,7 @@ class MemberObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     condition_since: Moment | None = None
     serves: Service | None = None
     mark: int | None = None
+    high_values: tuple[HighValue, ...] = ()
 
 
 class DataAgreedObject(Struct, frozen=True, kw_only=True):

@@ -5,14 +5,14 @@ from typing import NamedTuple
 
 from rich.text import Text
 
-from etcdscope.detect.catalog import DETECTORS
+from etcdscope.model import high_value
 from etcdscope.model.incident import MemberState, Verdict
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import count, duration
 from etcdscope.surfaces import table
 from etcdscope.surfaces.headline import cut
 from etcdscope.surfaces.sparklines import Axis, SparkPoint, bars, latest, role_chart, slowest
-from etcdscope.surfaces.symbols import DIM, Sign, marks
+from etcdscope.surfaces.symbols import DIM, Sign, marks, number_style
 from etcdscope.surfaces.tui.timeline import ClusterSnapshot
 
 # Periods of the charts in seconds; + and - switch between them.
@@ -25,23 +25,19 @@ _Ids = frozenset[str]  # of the members that share a row
 class Measure(NamedTuple):
     """A measurement. ``min_scale``: keeps small values small.
 
-    ``detector``: the one whose limits colour the bars.
+    ``high``: the high value whose incident colours the bars.
     """
 
     name: str
     value_of: Callable[[MemberState], float | None]
     min_scale: float
     format: Callable[[float], str] = duration
-    detector: str = ""
-
-    def limits(self) -> tuple[float, ...]:
-        values = next((d.limits.values for d in DETECTORS if d.id == self.detector), {})
-        return tuple(values[name] for name in ("warning", "critical") if name in values)
+    high: high_value.Measure | None = None
 
 
 MEASURES = (
-    Measure("WAL FSYNC p99", lambda m: m.fsync_p99, 0.02, detector="wal-fsync-slow"),
-    Measure("BACKEND COMMIT p99", lambda m: m.commit_p99, 0.05, detector="backend-commit-slow"),
+    Measure("WAL FSYNC p99", lambda m: m.fsync_p99, 0.02, high="fsync_p99"),
+    Measure("BACKEND COMMIT p99", lambda m: m.commit_p99, 0.05, high="commit_p99"),
     Measure("RESPONSE TIME", lambda m: m.answer_seconds, 0.02),
     Measure("LAG", lambda m: m.lag_entries, 100.0, count),
     Measure("RTT FROM LEADER", lambda m: m.peer_rtt, 0.01),
@@ -115,10 +111,19 @@ def _sparklines(
     scale = max(
         [measure.min_scale, *(v for row in values_by_member.values() for v in row if v is not None)]
     )
-    limits = measure.limits()
     return scale, {
-        member: bars(values, scale, limits) for member, values in values_by_member.items()
+        ids: bars(values, scale, _styles(snapshots, ids, measure, axis))
+        for ids, values in values_by_member.items()
     }
+
+
+def _styles(
+    snapshots: Sequence[ClusterSnapshot], ids: _Ids, measure: Measure, axis: Axis
+) -> Sequence[str]:
+    """Return the style of each column: that of the last high value in it."""
+    if measure.high is None:
+        return ()
+    return latest(points(snapshots, ids, lambda m: number_style(m, measure.high) or None), axis)
 
 
 def of_member(

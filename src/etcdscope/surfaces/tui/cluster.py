@@ -1,16 +1,18 @@
 """The text of the cluster view. Pure functions."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
 
 from rich.text import Text
 
 from etcdscope.diagnose.urgency import by_urgency
-from etcdscope.model.incident import Incident, Level
+from etcdscope.model.incident import Incident, Level, MemberState
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import clock, subject_label
 from etcdscope.surfaces import table
 from etcdscope.surfaces.headline import cut, heading, headline, incident_row
+from etcdscope.surfaces.lines import fold, line
 from etcdscope.surfaces.symbols import BLIND, DIM
 from etcdscope.surfaces.text import grouped, unobserved
 from etcdscope.surfaces.tui import timebar, traffic
@@ -76,7 +78,14 @@ def members(snapshot: ClusterSnapshot, width: int) -> list[Row]:
         return plain(Text("   No member has responded yet.", style=DIM))
     listed = table.rows(snapshot.verdict, width)
     rows = [Row(Text(t.plain, DIM) if snapshot.stale else t, MEMBER + m.id) for m, t in listed]
-    return [*plain(table.heading(width)), *rows]
+    explained = () if snapshot.stale else high_values(snapshot.verdict.members_by_name, width)
+    return [*plain(table.heading(width)), *rows, *explained]
+
+
+def high_values(states: Sequence[MemberState], width: int) -> list[Row]:
+    """Return why the high numbers of these members are no incident."""
+    sentences = (one.say for member in states for one in member.high_values if one.say)
+    return plain(*fold([line(" ○ ", (say, DIM)) for say in sentences], width - 1))
 
 
 def incidents(cursor: Cursor, snapshot: ClusterSnapshot, words: str, width: int) -> list[Row]:

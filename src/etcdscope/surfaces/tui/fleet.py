@@ -125,7 +125,7 @@ def _margin(verdict: Verdict) -> Text:
     if verdict.margin < 0:
         return Text(f"{'none':8}", "red")
     full = max(verdict.voters - verdict.quorum, verdict.margin)
-    style = "" if verdict.margin else "yellow"
+    style = "" if verdict.margin or verdict.level is Level.OK else "yellow"
     return Text(f"{'●' * verdict.margin + '○' * (full - verdict.margin):8.8}", style)
 
 

@@ -21,7 +21,7 @@ from etcdscope.surfaces.text import (
     grouped,
 )
 from etcdscope.surfaces.tui import charts
-from etcdscope.surfaces.tui.cluster import INCIDENT, Cursor
+from etcdscope.surfaces.tui.cluster import INCIDENT, Cursor, high_values
 from etcdscope.surfaces.tui.row import Row, plain
 from etcdscope.surfaces.tui.timeline import ClusterSnapshot, IncidentEvent
 
@@ -142,6 +142,7 @@ def member(
     rows = plain(cut(lead, width))
     rows += plain(*fold(_facts(shown), min(width - 2, READABLE)), Text())
     rows += plain(*_charts(cursor, snapshot, shown.id, span, width))
+    rows += high_values([shown], width)
     known = [*by_urgency(snapshot.incidents), *cursor.timeline.resolved(snapshot.at)]
     own = [i for i in known if i.subject.touches(shown.id)]
     if own:

@@ -82,6 +82,7 @@ def chips(verdict: Verdict | None) -> tuple[ChipObject, ...]:
             learner=s.is_learner,
             reachable=s.reachable,
             seen_by_peers=s.seen_by_peers,
+            high_values=s.high_values,
         )
         for s in states
     )

@@ -9,6 +9,7 @@ from typing import Literal
 import msgspec
 from msgspec import Struct
 
+from etcdscope.model.high_value import HighValue
 from etcdscope.model.public.contract import (
     BlindSpotLine,
     DataAgreedObject,
@@ -60,6 +61,7 @@ class ChipObject(Struct, frozen=True, kw_only=True):
     learner: bool
     reachable: bool
     seen_by_peers: bool = False
+    high_values: tuple[HighValue, ...] = ()
 
 
 class TrafficObject(Struct, frozen=True, kw_only=True):

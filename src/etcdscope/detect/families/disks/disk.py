@@ -21,6 +21,7 @@ from etcdscope.detect.facts.disk import (
     MIN_FSYNC_SAMPLES,
     SLOW_FSYNC_SECONDS,
     SUSTAINED_STALL_SECONDS,
+    Doubt,
     cpu_ruled_out,
     has_slow_fsyncs,
     is_attributed_to_cpu,
@@ -149,43 +150,73 @@ def wal_fsync_slow(window: Window, limits: Limits) -> Iterator[Finding]:
     Source:  etcd_disk_wal_fsync_duration_seconds.
     Means:   The disk is slow or shared. On the leader it slows down every write.
     """
-    p90s = {
+    p90s = _recent_p90s(window, limits)
+    for member, p90 in p90s.items():
+        severity = limits.severity_for(p90.value)
+        if severity and not _doubt(window, member, p90s, limits):
+            others = _fsyncs_of_others(window, member, p90s)
+            yield _slow_disk_finding(window, member, severity, p90, others, limits["warning"])
+
+
+def doubt_about_disk(window: Window, member: str, limits: Limits) -> Doubt | None:
+    """Return why ``wal_fsync_slow`` does not report the member, or None if it does."""
+    p90s = _recent_p90s(window, limits)
+    if member not in p90s:
+        return Doubt.FEW_SAMPLES if member in window.evaluable_members else Doubt.IMPRECISE
+    if limits.severity_for(p90s[member].value) is None:
+        return Doubt.P90_FAST
+    return _doubt(window, member, p90s, limits)
+
+
+def _recent_p90s(window: Window, limits: Limits) -> Mapping[str, Quantile]:
+    return {
         m: q
         for m in window.evaluable_members
         if (q := recent_quantile(window, m, WAL_FSYNC, 0.9, limits["warning"]))
         and q.count >= MIN_FSYNC_SAMPLES
     }
-    for member, p90 in p90s.items():
-        severity = limits.severity_for(p90.value)
-        if severity is None or not scrapes_are_aligned(window, member):
-            continue
-        if is_fast_again(window, member, WAL_FSYNC, limits["warning"]):
-            continue
-        view = observed(window, member)
-        if view.is_catching_up and is_new(window, member):
-            continue  # it saves the whole log in large batches
-        # These checks only prevent a new finding. An existing one must not end just because the
-        # machine has become busy as well.
-        uncertain = not view.is_timed_within(MAX_TIMING_ERROR_SECONDS) or is_single_outlier(
-            window, member, WAL_FSYNC, limits["warning"]
-        )
-        if not limits.hysteresis_applied and (
-            uncertain
-            or _cpu_explains_slow_fsyncs(window, member, p90.value)
-            or _p90_is_outlier(window, member, p90)
-        ):
-            continue
-        # Include the newest fsyncs. On a member with many earlier fast fsyncs, a stall takes longer
-        # to show in the p90.
-        others = [
-            max(q.value, latest_quantile(window, m, WAL_FSYNC, 0.5) or 0.0)
-            for m, q in p90s.items()
-            if m != member
-        ]
-        if others and p90.value < limits["times_others"] * median(others):
-            # The other disks are slow too, which points to a busy machine or shared storage.
-            continue
-        yield _slow_disk_finding(window, member, severity, p90, others, limits["warning"])
+
+
+def _doubt(
+    window: Window, member: str, p90s: Mapping[str, Quantile], limits: Limits
+) -> Doubt | None:
+    """Return why a p90 above the threshold does not prove that the member's disk is slow."""
+    if not scrapes_are_aligned(window, member):
+        return Doubt.IMPRECISE
+    if is_fast_again(window, member, WAL_FSYNC, limits["warning"]):
+        return Doubt.FAST_AGAIN
+    if observed(window, member).is_catching_up and is_new(window, member):
+        return Doubt.CATCHING_UP  # it saves the whole log in large batches
+    # An existing finding must not end just because the machine has become busy as well.
+    if not limits.hysteresis_applied and (
+        doubt := _doubt_about_new_finding(window, member, p90s[member], limits["warning"])
+    ):
+        return doubt
+    others = _fsyncs_of_others(window, member, p90s)
+    # If the other disks are slow too, that points to a busy machine or shared storage.
+    are_alike = others and p90s[member].value < limits["times_others"] * median(others)
+    return Doubt.OTHERS_SLOW if are_alike else None
+
+
+def _doubt_about_new_finding(
+    window: Window, member: str, p90: Quantile, threshold: float
+) -> Doubt | None:
+    if not observed(window, member).is_timed_within(MAX_TIMING_ERROR_SECONDS):
+        return Doubt.IMPRECISE
+    if is_single_outlier(window, member, WAL_FSYNC, threshold) or _p90_is_outlier(
+        window, member, p90
+    ):
+        return Doubt.FEW_SLOW
+    return Doubt.BUSY_HOST if _cpu_explains_slow_fsyncs(window, member, p90.value) else None
+
+
+def _fsyncs_of_others(window: Window, member: str, p90s: Mapping[str, Quantile]) -> list[float]:
+    """Include the newest fsyncs: after many fast ones, a stall takes longer to show in the p90."""
+    return [
+        max(q.value, latest_quantile(window, m, WAL_FSYNC, 0.5) or 0.0)
+        for m, q in p90s.items()
+        if m != member
+    ]
 
 
 def _p90_is_outlier(window: Window, member: str, p90: Quantile) -> bool:

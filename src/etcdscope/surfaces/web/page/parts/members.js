@@ -2,22 +2,19 @@
 import { html, memo, names, useRef } from "../lib/dom.js";
 import { count, duration, known, millis, rate, share, size } from "../lib/format.js";
 import { link } from "../lib/route.js";
+import { HighValues, toneOf } from "./high_values.js";
 import { filled } from "./ring.js";
 import { Name, Role } from "./sign.js";
 import { Num } from "./tip.js";
 
-// Seconds from which etcd's documentation calls the disk slow.
-const SLOW_FSYNC = 0.1;
-const SLOW_COMMIT = 0.25;
-
-/** Column: title, tooltip, field, format, when to highlight. */
+/** Column: title, tooltip, field, format, the name of its high value. */
 const COLUMNS = [
   ["term", "raft term", "term", count],
   ["index", "committed index", "index", count],
   ["lag", "entries behind the highest committed index", "lag", lag],
   ["response", "response time of Status", "answers_in", duration],
-  ["fsync p99", "WAL fsync, 99th percentile of 15 s", "wal_fsync_p99", millis, (v) => v > SLOW_FSYNC],
-  ["commit p99", "backend commit, 99th percentile of 15 s", "backend_commit_p99", millis, (v) => v > SLOW_COMMIT],
+  ["fsync p99", "WAL fsync, 99th percentile of 15 s", "wal_fsync_p99", millis, "fsync_p99"],
+  ["commit p99", "backend commit, 99th percentile of 15 s", "backend_commit_p99", millis, "commit_p99"],
   ["writes", "committed entries per second", "writes_per_s", rate],
 ];
 
@@ -33,7 +30,7 @@ export const Members = memo(({ cluster, time }) => {
       <thead><tr><th scope="col">member</th><th scope="col">role</th>${COLUMNS.map(([head]) => html`<th scope="col" class="is-number" key=${head}>${head}</th>`)}<th scope="col" class="is-number">database</th></tr></thead>
       <tbody>${members.map((member, i) => html`<${Row} first=${i === 0} key=${member.id} member=${member} cluster=${cluster.key} judged=${cluster.judged_at} time=${time} />`)}</tbody>
     </table>
-  </div>`;
+  </div><${HighValues} members=${cluster.stale ? [] : members} />`;
 });
 
 /** Arrow keys move between the numbers; Tab leaves the table. */
@@ -52,20 +49,20 @@ function Row({ member, cluster, judged, time, first }) {
   return html`<tr class=${names(dead && "is-dead")} data-member=${member.id}>
     <th scope="row"><${Name} member=${member} href=${link(["c", cluster, "member", member.id], time)} /></th>
     <td><${Role} member=${member} /></td>
-    ${COLUMNS.map(([head, what, field, say, bad], i) => html`<td class="is-number" key=${head} data-head=${head}>
+    ${COLUMNS.map(([head, what, field, say, measure], i) => html`<td class="is-number" key=${head} data-head=${head}>
       ${head === "lag" && html`<i class="lag-bar" aria-hidden="true"><i style=${{ width: `${filled(member.lag) * 100}%` }}></i></i>`}
-      <${Figure} member=${member} judged=${judged} what=${what} field=${field} say=${say} bad=${bad} entry=${first && i === 0} />
+      <${Figure} member=${member} judged=${judged} what=${what} field=${field} say=${say} measure=${measure} entry=${first && i === 0} />
     </td>`)}
     <td class="is-number" data-head="database"><${Quota} member=${member} judged=${judged} /></td>
   </tr>`;
 }
 
-function Figure({ member, judged, what, field, say, bad, entry }) {
+function Figure({ member, judged, what, field, say, measure, entry }) {
   const number = member[field];
   const source = member.sources?.[field];
   const text = known(number) ? say(number) : "–";
   const why = known(number) ? "" : (member.why ?? "no data");
-  return html`<${Num} text=${text} skipped=${!entry} what=${`${member.name}: ${what}`} source=${source?.source} at=${source && judged ? judged - (source.age ?? 0) : undefined} why=${why} tone=${known(number) && bad?.(number) ? "is-bad" : ""} />`;
+  return html`<${Num} text=${text} skipped=${!entry} what=${`${member.name}: ${what}`} source=${source?.source} at=${source && judged ? judged - (source.age ?? 0) : undefined} why=${why} tone=${toneOf([member], measure)} />`;
 }
 
 function Quota({ member, judged }) {
@@ -73,7 +70,7 @@ function Quota({ member, judged }) {
   const source = member.sources?.quota ?? member.sources?.db_size;
   const part = known(whole) && quota ? ` · ${share(whole / quota)}` : "";
   const text = known(whole) ? `${size(whole)}${part}` : "–";
-  const tone = whole / quota >= 0.8 ? "is-bad" : "";
+  const tone = toneOf([member], "quota");
   return html`<${Num} text=${text} skipped what=${`${member.name}: database size${quota ? `, share of the quota of ${size(quota)}` : ""}`} source=${source?.source} at=${source && judged ? judged - (source.age ?? 0) : undefined} tone=${tone} />`;
 }
 

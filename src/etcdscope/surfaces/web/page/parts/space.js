@@ -6,6 +6,7 @@ import { day, elapsed, known, moment, size } from "../lib/format.js";
 import { useEvery, useLoad } from "../lib/load.js";
 import { Bar } from "./bar.js";
 import { Forecast } from "./forecast.js";
+import { toneOf } from "./high_values.js";
 
 const PAST_SECONDS = 6 * 3600;
 // A forecast from a trend of days is drawn after two weeks, by the hour.
@@ -35,7 +36,7 @@ export const Space = memo(({ cluster, at, refuses }) => {
       <p class="space-say">${say}</p>
       ${picture
         ? html`<${Forecast} past=${points} quota=${cluster.quota} full=${full} now=${to} say=${say} />`
-        : html`<${Bar} part=${cluster.db_size} inside=${cluster.db_in_use} whole=${cluster.quota} what="of the quota" source="Status of the largest member" at=${cluster.judged_at} />`}
+        : html`<${Bar} part=${cluster.db_size} inside=${cluster.db_in_use} whole=${cluster.quota} tone=${toneOf(cluster.members, "quota")} what="of the quota" source="Status of the largest member" at=${cluster.judged_at} />`}
     </div>
   </section>`;
 });

@@ -8,6 +8,7 @@ import { Age } from "../parts/age.js";
 import { Bar } from "../parts/bar.js";
 import { Cause } from "../parts/evidence.js";
 import { Announced } from "../parts/headline.js";
+import { toneOf } from "../parts/high_values.js";
 import { Pips } from "../parts/pips.js";
 import { prose } from "../parts/prose.js";
 import { byLevel, Level, worstLevel } from "../parts/sign.js";
@@ -168,7 +169,7 @@ const Row = memo(({ cluster, silenced }) => {
     </div>
     <${Pips} cluster=${cluster} small />
     <span class="row-leader tnum">${leader ? html`<span title=${leader.name}>${short(leader.name, 12)}</span> <${Age} since=${cluster.leader_since} />` : html`<span class="faint">no leader</span>`}</span>
-    <span class="row-quota"><${Bar} part=${cluster.db_size} inside=${cluster.db_in_use} whole=${cluster.quota} still what=${`database: ${known(cluster.db_size) ? size(cluster.db_size) : "unknown"} of its quota`} source="Status of the largest member" at=${cluster.judged_at} />${cluster.quota_full ? html`<span class="row-full tnum" title=${`The quota is full around ${day(fullAt(cluster))}`}>${elapsed(fullAt(cluster) - cluster.judged_at)} left</span>` : ""}</span>
+    <span class="row-quota"><${Bar} part=${cluster.db_size} inside=${cluster.db_in_use} whole=${cluster.quota} tone=${toneOf(cluster.members ?? [], "quota")} still what=${`database: ${known(cluster.db_size) ? size(cluster.db_size) : "unknown"} of its quota`} source="Status of the largest member" at=${cluster.judged_at} />${cluster.quota_full ? html`<span class="row-full tnum" title=${`The quota is full around ${day(fullAt(cluster))}`}>${elapsed(fullAt(cluster) - cluster.judged_at)} left</span>` : ""}</span>
     <span class="row-latency tnum"><${Spark} values=${cluster.latency} label="Latency of linearizable reads" />${known(latency) ? millis(latency) : "–"}</span>
     <span class="row-version tnum">${cluster.version}</span>
   </li>`;

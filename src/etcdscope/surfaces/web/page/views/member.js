@@ -9,6 +9,7 @@ import { link } from "../lib/route.js";
 import { timeOf, windowOf } from "../lib/span.js";
 import { Bar } from "../parts/bar.js";
 import { Chart } from "../parts/chart.js";
+import { HighValues, toneOf } from "../parts/high_values.js";
 import { IncidentList, isOver, ordered } from "../parts/incidents.js";
 import { Mark, Name, Role } from "../parts/sign.js";
 import { Empty, Failed, Loading } from "../parts/states.js";
@@ -53,8 +54,9 @@ export function View({ params, query }) {
     ${own.some((one) => !isOver(one)) && html`<section class="open-incidents" aria-label="Incidents"><${IncidentList} incidents=${own.filter((one) => !isOver(one))} cluster=${key} at=${at} label="Open incidents of this member" /></section>`}
     <section aria-labelledby="h-now"><h2 id="h-now">${at ? "Then" : "Now"}</h2>
       <dl class="facts">${FACTS.map(([what, field, say]) => html`<${Fact} key=${field} what=${what} value=${member[field]} say=${say} source=${member.sources?.[field]} judged=${cluster.judged_at} why=${member.why} />`)}
-        <div><dt>quota usage</dt><dd><${Bar} part=${member.db_size} inside=${member.db_in_use} whole=${member.quota} what=${`of ${known(member.quota) ? size(member.quota) : "the quota"}`} source=${member.sources?.db_size?.source} at=${cluster.judged_at} /></dd></div>
+        <div><dt>quota usage</dt><dd><${Bar} part=${member.db_size} inside=${member.db_in_use} whole=${member.quota} tone=${toneOf([member], "quota")} what=${`of ${known(member.quota) ? size(member.quota) : "the quota"}`} source=${member.sources?.db_size?.source} at=${cluster.judged_at} /></dd></div>
       </dl>
+      <${HighValues} members=${cluster.stale ? [] : [member]} />
     </section>
     ${cluster.members.length > 1 && html`<${Links} cluster=${cluster} member=${member} time=${timeOf(query)} />`}
     <${Charts} cluster=${key} member=${member.id} from=${live ? 0 : shown.from} to=${live ? 0 : shown.to} live=${live} seconds=${seconds} at=${at} />
