@@ -1,7 +1,7 @@
 """The auxiliary sources: logs, backups, changes, and the keys once an hour."""
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -10,6 +10,7 @@ from etcdscope.app.settings import Settings
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.clients import Clients
 from etcdscope.etcd.errors import EtcdError
+from etcdscope.model.finding import Finding
 from etcdscope.model.protocols import Clock, Source
 from etcdscope.model.reading import Failure
 from etcdscope.model.timeseries.window import Window
@@ -75,6 +76,7 @@ def change_sources(
     from etcdscope.app.changes import NO_CONNECTION, READ_SECONDS
     from etcdscope.sources.registry.changes.scopes import ScopeDeletionSource
     from etcdscope.sources.registry.changes.source import ChangesSource
+    from etcdscope.sources.registry.changes.writers import WritersSource
 
     def connect(endpoint: str) -> Caller:
         if clients is None:
@@ -84,9 +86,14 @@ def change_sources(
     def window() -> Window:
         return state().window
 
-    summaries = ChangesSource(connect, clock, window, lambda: state().judged.findings)
+    def findings() -> Sequence[Finding]:
+        return state().judged.findings
+
+    summaries = ChangesSource(connect, clock, window, findings)
+    writers = WritersSource(connect, clock, window, findings)
+    for_history = writers.when_needed if clients and settings.data_dir else dict
     scopes = ScopeDeletionSource(connect, clock, window, settings.protected_namespaces)
-    return lambda: {SCOPES_ENDPOINT: scopes, **summaries.when_needed()}
+    return lambda: {SCOPES_ENDPOINT: scopes, **summaries.when_needed(), **for_history()}
 
 
 async def count_keys(

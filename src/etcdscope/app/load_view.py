@@ -10,7 +10,7 @@ from typing import Final
 from etcdscope.app.changes import member_callers
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.errors import EtcdError
-from etcdscope.model.commands.changes import ChangeQuery, ChangeSummary
+from etcdscope.model.commands.changes import MAX_REVISIONS_BACK, ChangeQuery, ChangeSummary
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import count
@@ -25,7 +25,6 @@ from etcdscope.sources.registry.reader.member import COMPACTED, MemberReader
 from etcdscope.sources.registry.reader.pace import ReadLimits
 
 _LIMITS: Final = ReadLimits(rate=50e6)
-_MAX_REVISIONS: Final = 50_000
 _MAX_CHANGES: Final = 120_000
 _KEPT_SECONDS: Final = 60.0  # after the last request
 _ABANDONED_SECONDS: Final = 15.0  # a read ends this long after the last request
@@ -93,7 +92,7 @@ class RecentChanges:
         start = self._start_of(since)
         context = min(tail.last - start, CONTEXT_REVISIONS)
         revision_bytes = max(tail.expected_bytes(tail.last - 1), 1.0)
-        affordable = min(_MAX_REVISIONS, int(MAX_WATCHED_BYTES / revision_bytes))
+        affordable = min(MAX_REVISIONS_BACK, int(MAX_WATCHED_BYTES / revision_bytes))
         # Each step costs a whole scan, which a few more revisions at the limit are not worth.
         is_full = 2 * _size(tail) > _MAX_CHANGES or tail.last - tail.first >= 0.9 * affordable
         if tail.first <= start or is_full or tail.reaches(since):
@@ -156,7 +155,7 @@ class RecentChanges:
         last, read_at = await reader.current_revision(), time.time()
         oldest = await reader.oldest_revision(last, max(self._oldest - 1, 0))
         tail = self._tail
-        if tail is None or not max(oldest, last - _MAX_REVISIONS) <= tail.last <= last:
+        if tail is None or not max(oldest, last - MAX_REVISIONS_BACK) <= tail.last <= last:
             # After a restore, the history may reach further back than before.
             oldest = await reader.oldest_revision(last)
             tail = HistoryTail(reader, last)

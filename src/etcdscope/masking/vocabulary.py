@@ -12,7 +12,7 @@ from etcdscope.detect.facts.scrapes import DELAYED, PARTIAL
 from etcdscope.detect.families.kubernetes.static_pods import PER_NODE_FLAGS
 from etcdscope.etcd.logs.traces import STAGE_EXPLANATIONS
 from etcdscope.model.cluster import CLIENT_AUTH, SERVER_AUTH, Role
-from etcdscope.model.commands.changes import CHANGES_ENDPOINT
+from etcdscope.model.commands.changes import CHANGES_ENDPOINT, WRITERS_ENDPOINT
 from etcdscope.model.knowledge.grpc_codes import BY_METRIC_NAME, MEMBER_FAULT_ERRORS
 from etcdscope.model.knowledge.place import PLATFORM_BY_PATH
 from etcdscope.model.reading import Failure
@@ -26,7 +26,7 @@ from etcdscope.sources.raft_status import KEPT_FLAGS, NOTED_FLAGS
 
 FIXED_ENDPOINTS: Final = frozenset({
     BACKUPS, CHANGES_ENDPOINT, DELAYED, deletion.DELETIONS_ENDPOINT, KUBERNETES, PARTIAL,
-    BASELINE_ENDPOINT, REGISTRY_ENDPOINT, deletion.SCOPES_ENDPOINT,
+    BASELINE_ENDPOINT, REGISTRY_ENDPOINT, deletion.SCOPES_ENDPOINT, WRITERS_ENDPOINT,
 })  # fmt: skip
 # Flags whose value is a number, a duration or a switch.
 TUNING_FLAGS: Final = KEPT_FLAGS | {

@@ -1,10 +1,11 @@
 """What the page and a restarted agent read of the history, wherever it is stored."""
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
 from typing import Protocol
 
 from etcdscope.model.incident import Event, Incident
 from etcdscope.model.protocols import Evaluation
+from etcdscope.model.source import SourceName
 from etcdscope.store.charts import Wanted
 from etcdscope.store.series import Points, Run
 
@@ -13,7 +14,14 @@ class HistoryReader(Protocol):
     """``Archive`` reads a data directory, ``RemoteArchive`` a Prometheus. Errors: StoreError."""
 
     async def clusters(self) -> list[str]: ...
-    def evaluations(self, cluster: str, begin: float, end: float) -> AsyncIterator[Evaluation]: ...
+    def evaluations(
+        self,
+        cluster: str,
+        begin: float,
+        end: float,
+        *,
+        sources: Collection[SourceName] | None = None,
+    ) -> AsyncIterator[Evaluation]: ...
     async def charts(
         self, cluster: str, wanted: Sequence[Wanted], begin: float, end: float, step: float
     ) -> list[Points]: ...

@@ -42,7 +42,7 @@ class RemoteArchive:
         return sorted({one.get("cluster", "") for one in await self._series(f"{PREFIX}db_bytes")})
 
     async def evaluations(
-        self, cluster: str, begin: float, end: float
+        self, cluster: str, begin: float, end: float, *, sources: object = None
     ) -> AsyncIterator[Evaluation]:
         """Yield nothing."""
         for _ in ():

@@ -15,17 +15,17 @@ from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT, CountHistory
 from etcdscope.surfaces.registry.objects import schema
-from etcdscope.surfaces.registry.view import NotCounted, compared, latest, tree
+from etcdscope.surfaces.registry.view import NotCounted, compared, counts_of, latest, tree
 
 HOUR = 3600.0
 
 
-def counted(hours: int) -> Window:
+def counted(hours: int) -> CountHistory:
     count_history = CountHistory()
     for hour in range(hours):
         at = NOW - 60 - (hours - 1 - hour) * HOUR
         count_history = count_history.extended(replace(LIVE, at=at, revision=1000 + hour))
-    return window({REGISTRY_ENDPOINT: {REGISTRY: ago((60.0, count_history))}})
+    return counts_of(window({REGISTRY_ENDPOINT: {REGISTRY: ago((60.0, count_history))}}))
 
 
 def test_last_count_matches_the_schema() -> None:
@@ -77,9 +77,8 @@ def test_counts_are_compared(before: float | None, after: float | None, revision
     ],
 )
 def test_missing_count_is_explained(looked: Window, says: str) -> None:
-    for ask in (latest, tree, compared):
-        with pytest.raises(NotCounted, match=says):
-            ask(looked)
+    with pytest.raises(NotCounted, match=says):
+        counts_of(looked)
 
 
 def test_count_before_the_first_is_explained() -> None:

@@ -11,6 +11,9 @@ from msgspec import Struct
 from etcdscope.model.commands.undelete import KeySelection
 
 CHANGES_ENDPOINT: Final = "changes"  # the endpoint of the readings
+WRITERS_ENDPOINT: Final = "writers"  # of the summaries that are made only for the history
+# The agent reads no further back in etcd's history.
+MAX_REVISIONS_BACK: Final = 50_000
 
 
 class ChangeQuery(Struct, frozen=True, kw_only=True):

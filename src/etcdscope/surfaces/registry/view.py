@@ -6,7 +6,6 @@ from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import (
     REGISTRY_ENDPOINT,
     CountHistory,
-    KeyspaceCount,
     NotCounted,
     last_count,
 )
@@ -19,27 +18,28 @@ from etcdscope.surfaces.registry.objects import (
 )
 from etcdscope.surfaces.registry.treemap import Tile, treemap
 
-__all__ = ["NotCounted", "compared", "latest", "tree"]
+__all__ = ["NotCounted", "compared", "counts_of", "latest", "tree"]
 
 
-def latest(window: Window) -> RegistryObject:
-    """Return the last count. Errors: NotCounted."""
-    return registry_object(_last(window))
+def latest(counts: CountHistory) -> RegistryObject:
+    """Return the last count."""
+    return registry_object(counts.keyspaces[-1])
 
 
-def tree(window: Window) -> Tile:
-    """Return the treemap of the last count. Errors: NotCounted."""
-    return treemap(_last(window))
+def tree(counts: CountHistory) -> Tile:
+    """Return the treemap of the last count."""
+    return treemap(counts.keyspaces[-1])
 
 
-def compared(window: Window, before: float | None = None, after: float | None = None) -> DiffObject:
+def compared(
+    counts: CountHistory, before: float | None = None, after: float | None = None
+) -> DiffObject:
     """Compare the last counts at or before two times, in unix seconds. Errors: NotCounted.
 
     ``after`` defaults to the newest count, ``before`` to the oldest of the last day.
     """
-    last = _last(window)
-    known = (count_history(window) or CountHistory()).keyspaces
-    new = last if after is None else last_count(known, after)
+    known = counts.keyspaces
+    new = known[-1] if after is None else last_count(known, after)
     if before is not None:
         return diff_object(difference(last_count(known, before), new))
     day = [keyspace for keyspace in known if new.at - 24.5 * 3600.0 <= keyspace.at < new.at]
@@ -48,10 +48,11 @@ def compared(window: Window, before: float | None = None, after: float | None = 
     return diff_object(difference(day[0], new))
 
 
-def _last(window: Window) -> KeyspaceCount:
+def counts_of(window: Window) -> CountHistory:
+    """Return the present counts, at least one. Errors: NotCounted."""
     known = count_history(window)
     if known is not None and known.last is not None:
-        return known.last
+        return known
     target = window.targets.get((SourceName.REGISTRY, REGISTRY_ENDPOINT))
     if target is None:
         raise NotCounted(

@@ -6,6 +6,7 @@ from typing import ClassVar
 from rich.text import Text
 from textual.binding import Binding, BindingType
 
+from etcdscope.model.public.reshaping import parse_iso_time
 from etcdscope.surfaces.explain import explain, page
 from etcdscope.surfaces.tui import foot, keyspace, pages
 from etcdscope.surfaces.tui.cluster import INCIDENT, find
@@ -144,7 +145,7 @@ class ExplainScreen(TextScreen):
 
 
 class RegistryScreen(Commands):
-    """Key counts by resource and namespace. Always the latest ones, also during time travel."""
+    """Key counts by resource and namespace. Only the latest count is known."""
 
     BINDINGS: ClassVar[list[BindingType]] = [Binding("g", "back", show=False)]
     place = "registry"
@@ -158,7 +159,10 @@ class RegistryScreen(Commands):
         return (*(copy if self._known and self._known.run else ()), BACK, HELP, QUIT)
 
     def body(self) -> list[Row]:
-        return keys_page(self._known, self.cursor().now, self.width, self.zone)
+        cursor, known = self.cursor(), self._known
+        if cursor.when and known and known.counted and parse_iso_time(known.counted.at) > cursor.at:
+            known = keyspace.KeyspaceStatus(why=keyspace.COUNTED_LATER)
+        return keys_page(known, cursor.at, self.width, self.zone)
 
     def on_mount(self) -> None:
         super().on_mount()

@@ -11,6 +11,10 @@ NOT_COUNTED = (
     "Keys are not counted here. An agent counts them once an hour; top --agent URL shows its"
     " counts. This command counts them once, slowly enough not to disturb etcd:"
 )
+COUNTED_LATER = (
+    "top has only the latest count of the keys, which is from after the selected time. The web UI"
+    " has earlier ones."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,10 +35,11 @@ def latest_count(window: Window | None, command: str) -> KeyspaceStatus:
     if window is None:
         return KeyspaceStatus(why=NOT_COUNTED, run=command)
     try:
-        latest = view.latest(window)
+        counts = view.counts_of(window)
     except view.NotCounted:  # its message is only right for an agent
         return KeyspaceStatus(why=NOT_COUNTED, run=command)
+    latest = view.latest(counts)
     try:
-        return KeyspaceStatus(latest, view.compared(window))
+        return KeyspaceStatus(latest, view.compared(counts))
     except view.NotCounted:
         return KeyspaceStatus(latest)

@@ -6,13 +6,20 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.keyspace import CountHistory
 from etcdscope.surfaces.registry import view
+from etcdscope.surfaces.view import past_keys
 from etcdscope.surfaces.web.answers import Refusal
-from etcdscope.surfaces.web.routes import Call, Moment, NoQuery, Presenters, Route, find_cluster
+from etcdscope.surfaces.web.routes import Call, Moment, Presenters, Route, find_cluster
 
 
-class DiffQuery(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+class CountQuery(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """``at``: unix seconds; use the counts that the agent had at that time."""
+
+    at: Moment | None = None
+
+
+class DiffQuery(CountQuery, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """``a``, ``b``: unix seconds; compares the last counts at or before these times."""
 
     a: Moment
@@ -20,23 +27,26 @@ class DiffQuery(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
 
 
 def routes(presenters: Presenters) -> Iterator[Route]:
-    def window(key: str) -> Window:
-        return find_cluster(presenters, key).watched.state().window
-
-    async def registry(call: Call[NoQuery]) -> bytes:
-        current = window(call.names["cluster"])
+    async def counts(key: str, at: float | None) -> CountHistory:
+        watched = find_cluster(presenters, key).watched
         try:
-            counted = msgspec.to_builtins(view.latest(current))
-            return msgspec.json.encode({**counted, "treemap": view.tree(current)})
-        except view.NotCounted as error:
+            if at is None:
+                return view.counts_of(watched.state().window)
+            return await past_keys.counts_at(watched, at)
+        except (view.NotCounted, past_keys.NothingRecorded) as error:
             raise Refusal(404, str(error)) from None
+
+    async def registry(call: Call[CountQuery]) -> bytes:
+        known = await counts(call.names["cluster"], call.query.at)
+        counted = msgspec.to_builtins(view.latest(known))
+        return msgspec.json.encode({**counted, "treemap": view.tree(known)})
 
     async def diff(call: Call[DiffQuery]) -> bytes:
+        known = await counts(call.names["cluster"], call.query.at)
         try:
-            changed = view.compared(window(call.names["cluster"]), call.query.a, call.query.b)
+            return msgspec.json.encode(view.compared(known, call.query.a, call.query.b))
         except view.NotCounted as error:
             raise Refusal(404, str(error)) from None
-        return msgspec.json.encode(changed)
 
     path, missing = "/clusters/{cluster}/registry", "There is no count yet."
     yield Route(
@@ -44,6 +54,7 @@ def routes(presenters: Presenters) -> Iterator[Route]:
         "The output of `etcdscope registry --json`, and a treemap.",
         registry,
         dict[str, Any],
+        CountQuery,
         missing=missing,
     )
     difference = "The difference between two counts."

@@ -35,18 +35,18 @@ export function useEvery(seconds, on = true) {
   return count;
 }
 
-/** Like `useLoad`, and again `seconds` after each response, so that a slow agent can finish it. */
+/** Like `useLoad`, and again `seconds` after each response, so that a slow agent can finish it; null: no more. */
 export function usePolled(path, seconds) {
   const [round, setRound] = useState(0);
   const found = useLoad(path, round);
   useEffect(() => {
-    if (found.loading) return undefined;
+    if (found.loading || !seconds) return undefined;
     const timer = setInterval(() => {
       if (document.visibilityState !== "visible") return;
       clearInterval(timer);
       setRound((n) => n + 1);
     }, seconds * 1000);
     return () => clearInterval(timer);
-  }, [found.data, found.error, found.loading]);
+  }, [found.data, found.error, found.loading, seconds]);
   return found;
 }

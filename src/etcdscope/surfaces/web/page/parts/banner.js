@@ -9,11 +9,22 @@ import { useStore } from "../lib/store.js";
 const linkOf = (state) => state.link;
 const loadedOf = (state) => state.loaded;
 
-export function Banner({ at }) {
+/** `past`: whether the view shows the time `at`. */
+export function Banner({ at, past }) {
   const agent = useStore(linkOf);
   const loaded = useStore(loadedOf);
   if (agent.state === "lost") return html`<${Lost} since=${agent.since} loaded=${loaded} />`;
-  return at ? html`<${Past} at=${Number(at)} />` : null;
+  return at ? html`<${past ? Past : NoPast} at=${Number(at)} />` : null;
+}
+
+function NoPast({ at }) {
+  return html`<div class="banner is-past" role="status">
+    <div class="wrap">
+      <strong>This view shows the present.</strong>
+      <span class="tnum">It has no state of ${when(at)}.</span>
+      <button type="button" class="button" onClick=${backToNow} aria-keyshortcuts="n">Back to now</button>
+    </div>
+  </div>`;
 }
 
 function Lost({ since, loaded }) {

@@ -32,7 +32,7 @@ export function Page() {
   const only = useStore(onlyOf);
   const found = find(route.parts);
   const cluster = found?.params.cluster;
-  const past = Boolean(route.query.at);
+  const past = Boolean(route.query.at && found?.view.past);
 
   // Links in earlier notifications have the former name of a renamed cluster.
   const newKey = useStore(newKeyOf, found?.params.cluster);
@@ -61,7 +61,7 @@ export function Page() {
   return html`
     <a class="skip" href="#main" onClick=${toMain}>Skip to content</a>
     <${Top} route=${route} found=${found} onSearch=${() => setOpen("palette")} onHelp=${() => setOpen("help")} />
-    <${Banner} at=${route.query.at} />
+    <${Banner} at=${route.query.at} past=${past} />
     <main id="main" tabindex="-1">
       ${cluster && cluster !== "default" && html`<p class="wrap cluster-name">${cluster}</p>`}
       ${agent.state === "denied"

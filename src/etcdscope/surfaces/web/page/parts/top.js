@@ -26,7 +26,7 @@ export function Top({ route, found, onSearch, onHelp }) {
         <svg width="14" height="14" viewBox="0 0 16 16" aria-hidden="true"><circle cx="6.8" cy="6.8" r="4.8" /><path d="m10.5 10.5 4 4" /></svg>
         <span>Search</span><kbd>/</kbd>
       </button>
-      <${Live} past=${route.query.at} />
+      <${Live} past=${found?.view.past && route.query.at} />
       <a class="icon to-silences" href="#/silences" aria-label="Silences" title="Silences">
         <svg width="15" height="15" viewBox="0 0 16 16" aria-hidden="true"><path d="M2.5 12h11L12 9.5V6a4 4 0 0 0-8 0v3.5ZM6.5 14.5h3M1.5 1.5l13 13" /></svg>
       </a>

@@ -1,5 +1,5 @@
 // Who writes, and what changed: etcd's history by writer, minute and key.
-import { html, useEffect, useState } from "../lib/dom.js";
+import { html, useEffect, useRef, useState } from "../lib/dom.js";
 import { path } from "../lib/api.js";
 import { count, minute, plural, rate, share, size, unix, when } from "../lib/format.js";
 import { usePolled } from "../lib/load.js";
@@ -7,7 +7,7 @@ import { ask, link } from "../lib/route.js";
 import { Command } from "../parts/copy.js";
 import { Level } from "../parts/sign.js";
 import { Sortable } from "../parts/sortable.js";
-import { Failed, Loading } from "../parts/states.js";
+import { Empty, Failed, Loading } from "../parts/states.js";
 
 const SPANS = [[60, "1 min"], [300, "5 min"], [600, "10 min"], [3600, "1 h"]];
 const USUAL_SPAN = 600;
@@ -18,18 +18,37 @@ export function View({ params, query }) {
   const last = SPANS.find(([seconds]) => seconds === Number(query.last))?.[0] ?? USUAL_SPAN;
   // Objects have whole seconds, so a minute ends just before the next one.
   const period = query.minute ? { since: query.minute, until: Number(query.minute) + 59.999 } : { last };
-  const { data, error, loading } = usePolled(path(["clusters", params.cluster, "changes"], { ...period, prefix: query.prefix }), REFRESH_SECONDS);
+  const at = Number(query.at) || null;
+  const { data: loaded, error, loading, outdated } = useChanges(params.cluster, { ...period, at, prefix: query.prefix });
+  const data = outdated ? null : loaded;
   const to = (changes) => link(["c", params.cluster, "load"], { ...query, ...changes });
   const waiting = !data || (!data.complete && !data.to_revision);
   return html`<div class="wrap registry load" aria-busy=${loading}>
-    ${error ? html`<${Failed} error=${error} />` : waiting ? html`<${Loading} rows=${2} what="Reading etcd's history" />` : html`<${Head} data=${data} />`}
+    ${error ? html`<${NoChanges} error=${error} at=${at} />` : waiting ? html`<${Loading} rows=${2} what="Reading etcd's history" />` : html`<${Head} data=${data} />`}
     <${Tools} key="tools" query=${query} last=${last} />
     ${!error && !waiting && html`
       ${data.rows.length > 0 && html`<${Writers} data=${data} to=${to} />`}
       ${data.bursts.length > 0 && html`<${Deleted} bursts=${data.bursts} />`}
-      ${!query.minute && data.minutes.length > 0 && html`<${Minutes} minutes=${data.minutes} to=${to} />`}
+      ${!query.minute && data.minutes.length > 0 && html`<${Minutes} minutes=${data.minutes} to=${to} at=${at} />`}
       ${data.keys.length > 0 && html`<${Keys} keys=${data.keys} />`}`}
   </div>`;
+}
+
+/** `outdated`: the data is still that of another time. A past time is loaded again only until it is complete. */
+function useChanges(cluster, query) {
+  const [complete, setComplete] = useState("");
+  const where = path(["clusters", cluster, "changes"], query);
+  const found = usePolled(where, complete === where ? null : REFRESH_SECONDS);
+  const shownAt = useRef(query.at);
+  if (!found.loading) shownAt.current = query.at;
+  const isFinal = Boolean(query.at) && !found.loading && (found.error?.status === 404 || found.data?.complete);
+  useEffect(() => setComplete(isFinal ? where : ""), [isFinal, where]);
+  return { ...found, outdated: shownAt.current !== query.at };
+}
+
+function NoChanges({ error, at }) {
+  if (!at || error.status !== 404) return html`<${Failed} error=${error} />`;
+  return html`<${Empty} title=${`No writers are known for ${when(at)}.`} level="unknown">${error.message}<//>`;
 }
 
 function Head({ data }) {
@@ -92,11 +111,11 @@ function Deleted({ bursts }) {
     </li>`)}</ul></section>`;
 }
 
-function Minutes({ minutes, to }) {
+function Minutes({ minutes, to, at: past }) {
   const [newest, most] = [unix(minutes.at(-1).at), Math.max(...minutes.map((one) => one.bytes))];
-  const age = (at) => Math.floor((Math.max(Date.now() / 1000, newest) - unix(at)) / 60);
+  const age = (at) => Math.floor((Math.max(past ?? Date.now() / 1000, newest) - unix(at)) / 60);
   const columns = [
-    ["minute", "at", (at) => html`<a href=${to({ minute: unix(at) })}>${minute(at)}</a> <span class="faint load-age">${age(at) ? `${age(at)} min ago` : "now"}</span>`],
+    ["minute", "at", (at) => html`<a href=${to({ minute: unix(at) })}>${minute(at)}</a> <span class="faint load-age">${age(at) ? `${age(at)} min ${past ? "before" : "ago"}` : past ? "then" : "now"}</span>`],
     ["most bytes", "what", (what, row) => html`${writer(row.writer)}: ${what}`],
     ["written", "bytes", (bytes) => html`<${Written} bytes=${bytes} of=${most} />`, true],
     ["deleted", "deletions", amount, true],

@@ -1,7 +1,7 @@
 // Key-space counts: treemap, growth, tables.
 import { html, names, useMemo, useState } from "../lib/dom.js";
 import { path } from "../lib/api.js";
-import { count, moment, share, size, unix } from "../lib/format.js";
+import { count, elapsed, moment, share, size, unix } from "../lib/format.js";
 import { useEvery, useLoad } from "../lib/load.js";
 import { ask } from "../lib/route.js";
 import { Age } from "../parts/age.js";
@@ -21,19 +21,22 @@ const COLUMNS = [
   ["writes", "writes", count, true],
 ];
 
-export function View({ params, query }) {
-  const key = params.cluster;
-  const { data, error } = useLoad(path(["clusters", key, "registry"]), useEvery(REFRESH_SECONDS));
+/** The key drops the count of another time at once. */
+export const View = ({ params, query }) => html`<${Registry} key=${query.at ?? "now"} cluster=${params.cluster} query=${query} />`;
+
+function Registry({ cluster: key, query }) {
+  const past = Number(query.at) || null;
+  const { data, error } = useLoad(path(["clusters", key, "registry"], { at: past }), useEvery(REFRESH_SECONDS, !past));
   if (error && !data) return html`<div class="wrap">${error.status === 404 ? html`<${NotCounted} why=${error.message} />` : html`<${Failed} error=${error} />`}</div>`;
   if (!data) return html`<div class="wrap"><${Loading} rows=${7} what="Loading the registry" /></div>`;
   const remarks = [...(data.notes ?? []), ...(data.remarks ?? [])];
   return html`<div class="wrap registry">
     <header class="registry-head"><h1 class="title">${data.headline}</h1>
-      <p class="faint tnum">Counted <${Age} since=${data.at} /> ago, ${moment(unix(data.at))}, at revision ${count(data.revision)}${data.complete ? "" : ", incomplete"}${data.sized ? "" : ", without sizes"}</p>
+      <p class="faint tnum">Counted ${past ? `${elapsed(past - unix(data.at))} before this time` : html`<${Age} since=${data.at} /> ago`}, ${moment(unix(data.at))}, at revision ${count(data.revision)}${data.complete ? "" : ", incomplete"}${data.sized ? "" : ", without sizes"}</p>
       ${remarks.length > 0 && html`<ul class="remarks">${remarks.map((say) => html`<li key=${say}><${Level} level="info" size=${13} quiet /><span>${prose(say)}</span></li>`)}</ul>`}
     </header>
     <${Map} data=${data} query=${query} />
-    <${Diff} cluster=${key} at=${unix(data.at)} />
+    <${Diff} cluster=${key} at=${unix(data.at)} past=${past} />
     <${Rows} title="Resources" rows=${data.resource} field="resource" total=${data.bytes} />
     ${data.namespace.length > 1 && html`<${Rows} title="Namespaces" rows=${data.namespace} field="namespace" total=${data.bytes} />`}
     ${data.largest?.length > 0 && html`<section aria-labelledby="h-largest"><h2 id="h-largest">Largest objects</h2>
@@ -80,9 +83,9 @@ function Rows({ title, rows, field, total }) {
 
 const SINCE = [[3600, "an hour ago"], [DAY, "yesterday"], [7 * DAY, "a week ago"]];
 
-function Diff({ cluster, at }) {
+function Diff({ cluster, at, past }) {
   const [back, setBack] = useState(DAY);
-  const { data, error } = useLoad(path(["clusters", cluster, "registry", "diff"], { a: (at - back).toFixed(0), b: Math.ceil(at) }));
+  const { data, error } = useLoad(path(["clusters", cluster, "registry", "diff"], { a: (at - back).toFixed(0), b: Math.ceil(at), at: past }));
   return html`<section aria-labelledby="h-diff"><div class="family-head"><h2 id="h-diff">Since ${SINCE.find(([seconds]) => seconds === back)[1]}</h2>
       <div class="spans" role="group" aria-label="Since when">${SINCE.map(([seconds, text]) => html`<button type="button" key=${seconds} class=${seconds === back ? "span is-here" : "span"} aria-pressed=${seconds === back} onClick=${() => setBack(seconds)}>${text}</button>`)}</div></div>
     ${error ? html`<p class="faint">${error.message}</p>` : !data ? html`<${Loading} rows=${2} />` : html`<p class="diff-say">${data.headline}</p>

@@ -1,17 +1,18 @@
 // All views: URL, title, module.
 
-/** `path`: parts with a colon are parameters. `tab`, `fleetTab`: title of the cluster's or the fleet's tab. */
+/** `path`: parts with a colon are parameters. `tab`, `fleetTab`: title of the cluster's or the fleet's tab.
+ * `past`: the view can show a past time. */
 export const VIEWS = [
   { path: "", title: "Fleet", load: () => import("./fleet.js") },
   { path: "fleet", title: "Fleet", fleetTab: "Clusters", load: () => import("./fleet.js") },
   { path: "incidents", title: "Incidents", fleetTab: "Incidents", load: () => import("./fleet_incidents.js") },
   { path: "receivers", title: "Receivers", fleetTab: "Receivers", load: () => import("./receivers.js") },
-  { path: "c/:cluster", title: "Cluster", tab: "Overview", load: () => import("./cluster.js") },
-  { path: "c/:cluster/incidents", title: "Incidents", tab: "Incidents", load: () => import("./incidents.js") },
+  { path: "c/:cluster", title: "Cluster", tab: "Overview", past: true, load: () => import("./cluster.js") },
+  { path: "c/:cluster/incidents", title: "Incidents", tab: "Incidents", past: true, load: () => import("./incidents.js") },
   { path: "c/:cluster/incident/:incident", title: "Incident", load: () => import("./incident.js") },
-  { path: "c/:cluster/member/:member", title: "Member", load: () => import("./member.js") },
-  { path: "c/:cluster/load", title: "Load", tab: "Load", load: () => import("./load.js") },
-  { path: "c/:cluster/registry", title: "Registry", tab: "Registry", load: () => import("./registry.js") },
+  { path: "c/:cluster/member/:member", title: "Member", past: true, load: () => import("./member.js") },
+  { path: "c/:cluster/load", title: "Load", tab: "Load", past: true, load: () => import("./load.js") },
+  { path: "c/:cluster/registry", title: "Registry", tab: "Registry", past: true, load: () => import("./registry.js") },
   { path: "c/:cluster/audit", title: "Security audit", load: () => import("./audit.js") },
   { path: "catalogue", title: "Catalogue", load: () => import("./catalogue.js") },
   { path: "catalogue/:entry", title: "Catalogue", load: () => import("./catalogue.js") },
