@@ -29,6 +29,7 @@ from etcdscope.surfaces.view.past_keys import NothingRecorded, changes_at, count
 
 # The revision is 1000 at the start, and grows by one each second.
 SURGE = ChangeSummary(
+    bytes=1,
     from_revision=1240,
     to_revision=1300,
     since=BEGAN + 240,
