@@ -75,7 +75,7 @@ def _fitted(body: list[Text], foot: list[Text], height: int) -> list[Text]:
 
 def _charts(window: Window, verdict: Verdict, width: int) -> Iterator[Text]:
     """Yield each member's answers and roles of the last minute."""
-    signs = marks(verdict.names)
+    signs = marks(verdict)
     members = verdict.members_by_name
     axis = Axis(window.now, LAST, max((width - 32) // 2, 10))
     answers = {m.id: slowest(_seen(window, m.id, STATUS_SECONDS), axis) for m in members}

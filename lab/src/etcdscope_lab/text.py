@@ -2,13 +2,14 @@
 
 from collections.abc import Sequence
 from datetime import tzinfo
+from itertools import cycle
 
 from rich.text import Text
 
 from etcdscope.model.incident import Level
 from etcdscope.model.text.formatting import clock, duration, host
 from etcdscope.surfaces.lines import EMPTY, WrappedLine, fold, line
-from etcdscope.surfaces.symbols import CROWN, DIM, LEVELS, Sign, marks
+from etcdscope.surfaces.symbols import CROWN, DIM, LEVELS, MARKS, Sign
 from etcdscope_lab.injection import FaultKind
 from etcdscope_lab.status import FaultStatus, LabMemberStatus, LabStatus, LoadStatus
 
@@ -17,7 +18,8 @@ def status_lines(
     lab: LabStatus, width: int | None = None, zone: tzinfo | None = None
 ) -> list[Text]:
     """Return a running lab, and the variables that point etcdctl and etcdscope to it."""
-    signs = marks(member.member_id for member in lab.members)
+    by_name = sorted(lab.members, key=lambda member: member.name)
+    signs = {member.member_id: sign for member, sign in zip(by_name, cycle(MARKS))}
     return fold(
         [
             line(

@@ -3,8 +3,8 @@
 from msgspec import Struct, field
 
 from etcdscope.model.closure import Closure
-from etcdscope.model.cluster import Certificate
-from etcdscope.model.roster import RosterEntry
+from etcdscope.model.cluster import Certificate, Member
+from etcdscope.model.roster import Roster, RosterEntry, updated_roster
 
 
 class HighWaterMark(Struct, frozen=True):
@@ -83,6 +83,13 @@ class PersistedState(Struct, frozen=True):
     fillers: tuple[QuotaFiller, ...] = ()
     closures: tuple[Closure, ...] = ()
     roster: tuple[RosterEntry, ...] = ()
+
+    def known_roster(self) -> Roster:
+        """Return the roster. Earlier releases saved none, so theirs is made from the members."""
+        if self.roster:
+            return self.roster
+        members = [Member(m.id, m.name, m.peer_urls, m.client_urls) for m in self.members]
+        return updated_roster((), members)
 
     def member(self, member_id: str) -> KnownMember | None:
         return next((m for m in self.members if m.id == member_id), None)

@@ -7,10 +7,9 @@ from typing import Final
 import numpy as np
 
 from etcdscope.model.incident import Event, Incident, warnings_and_critical
-from etcdscope.model.persisted import KnownMember, PersistedState
+from etcdscope.model.persisted import PersistedState
 from etcdscope.model.public.retrospect import at_its_worst
 from etcdscope.model.records import replace
-from etcdscope.model.roster import RosterEntry
 from etcdscope.store.archive import Archive
 from etcdscope.store.persisted import MEMORY, NAME
 from etcdscope.surfaces.report.availability import (
@@ -96,17 +95,12 @@ async def stored_clusters(archive: Archive) -> list[StoredCluster]:
         StoredCluster(
             name,
             tuple(keys),
-            {m.id: m.name for key in keys if key in states for m in _all_members(states[key])},
+            {m.id: m.name for key in keys if key in states for m in states[key].known_roster()},
         )
         for name, keys in sorted(groups.items())
         # Until a member has answered, the agent stores a cluster under its address.
         if any([key in states or await archive.incidents(key, 0, np.inf, 1) for key in keys])
     ]
-
-
-def _all_members(state: PersistedState) -> Sequence[RosterEntry | KnownMember]:
-    """Return the present and former members. Earlier releases kept only the present ones."""
-    return state.roster or state.members
 
 
 async def incidents_of(archive: Archive, cluster: StoredCluster, span: Interval) -> list[Incident]:

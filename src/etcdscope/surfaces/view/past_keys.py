@@ -33,7 +33,7 @@ _MAX_SEARCHED_SECONDS: Final = 4200.0  # a little more than from one count to th
 _SUMMARY_SECONDS: Final = 90.0
 _RECORDED: Final = (
     "etcd's history of that time is compacted or out of reach. These are the busiest writers of"
-    " one moment, as the agent recorded them then."
+    " a short period, as the agent recorded them then."
 )
 _NOT_SEARCHED: Final = "The search does not apply to them."
 _NOTHING: Final = (
@@ -54,8 +54,10 @@ async def counts_at(watched: ClusterHandle, at: float) -> CountHistory:
         return earlier
     # The count history keeps only the totals of some older counts.
     recorded = await _last_recorded(watched, REGISTRY, CountHistory, (0.0, at), lambda _: True)
-    if found := recorded or (earlier.last and earlier):
-        return found
+    if recorded is not None:
+        return recorded
+    if earlier.keyspaces:
+        return earlier
     raise NothingRecorded("The agent has no count of the keys from that time or before.")
 
 
@@ -134,16 +136,18 @@ async def _recorded_summary(
     watched: ClusterHandle, span: tuple[float, float]
 ) -> ChangeSummary | None:
     """Return the last summary of the period, or else one of the minute in which it ends."""
-    since, until = span
+    until = span[1]
 
     def began_in_time(summary: ChangeSummary) -> bool:
         return summary.since is not None and summary.since <= until
 
-    return await _last_recorded(
-        watched, CHANGES, ChangeSummary, (since, until), lambda one: one.loudest is not None
-    ) or await _last_recorded(
-        watched, CHANGES, ChangeSummary, (until, until + _SUMMARY_SECONDS), began_in_time
-    )
+    def has_writer(summary: ChangeSummary) -> bool:
+        return summary.loudest is not None
+
+    for period, fits in ((span, has_writer), ((until, until + _SUMMARY_SECONDS), began_in_time)):
+        if found := await _last_recorded(watched, CHANGES, ChangeSummary, period, fits):
+            return found
+    return None
 
 
 async def _last_recorded(

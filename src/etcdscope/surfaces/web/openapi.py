@@ -34,6 +34,7 @@ _QUERY_PARAMETERS: Mapping[str, str] = {
     "state": "Only open or only closed incidents.",
     "cause": "Only incidents with this cause.",
     "time": "Unix seconds.",
+    "at": "A past time in Unix seconds, which takes the place of now.",
     "cluster": "Cluster key. Without it, events have a summary of all clusters.",
     "q": "A cause, signal, metric, etcd error, term, or a whole log line.",
     "runs_in": "How etcd runs: one of the catalogue's `places`. Default: what the text shows.",
