@@ -1,6 +1,8 @@
 """What every screen keeps to: colours need an incident, members keep their marks, past is past."""
 
+import os
 import time
+from pathlib import Path
 
 import pytest
 from tests.surfaces import test_colours, test_identities
@@ -41,6 +43,13 @@ LANES = """() => [...document.querySelectorAll(".lane-names span:has(b)")].map((
 ])"""
 
 
+async def keep_picture(look, name):
+    if folder := os.environ.get("TEST_SCREENSHOTS"):
+        for theme in ("dark", "light"):
+            await look.page.emulate_media(color_scheme=theme)
+            await look.page.screenshot(path=Path(folder, f"{name}-{theme}.png"))
+
+
 def served(state):
     cluster = ClusterHandle("prod", lambda: state)
     return serving("127.0.0.1:0", "", [cluster], lambda: state.window.now)
@@ -63,6 +72,7 @@ async def test_under_healthy_no_number_is_coloured_and_words_say_why(pages):
             await look.go(where)
             await look.sees(*texts)
             assert await look.page.evaluate(COLOURED_NUMBERS) == [], where
+            await keep_picture(look, f"high-{where.rpartition('/')[2]}")
 
 
 async def test_the_number_of_an_incident_is_coloured(pages):
@@ -70,7 +80,7 @@ async def test_the_number_of_an_incident_is_coloured(pages):
 
     async with served(state) as server, pages.at(server.url, "/#/c/prod") as look:
         await look.sees("fsync p99")
-        assert "509 ms" in await look.page.evaluate(COLOURED_NUMBERS)
+        assert "509\N{NO-BREAK SPACE}ms" in await look.page.evaluate(COLOURED_NUMBERS)
 
 
 async def test_a_replaced_member_stays_in_the_lanes_with_its_name_and_colour(pages):
@@ -81,6 +91,8 @@ async def test_a_replaced_member_stays_in_the_lanes_with_its_name_and_colour(pag
         assert await look.page.evaluate(LANES) == [
             [name, f"var(--m{mark})", 1] for name, mark in test_identities.ALL
         ]
+        await look.page.locator(".lanes").scroll_into_view_if_needed()
+        await keep_picture(look, "lanes")
 
 
 async def test_no_view_shows_the_present_under_a_past_time(pages, directory):  # noqa: F811
@@ -113,3 +125,4 @@ async def test_no_view_shows_the_present_under_a_past_time(pages, directory):  #
                 await look.sees(shown)
                 text = await look.text()
                 assert not [one for one in hidden.split("|") if one in text], view
+                await keep_picture(look, f"past-{view}-{second}")
