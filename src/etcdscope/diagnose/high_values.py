@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from etcdscope.detect.detector import Detector
-from etcdscope.detect.facts.disk import MIN_FSYNC_SAMPLES, Doubt, recent_quantile
+from etcdscope.detect.facts.disk import MIN_FSYNC_SAMPLES, DiskDoubt, recent_quantile
 from etcdscope.detect.families.database import space
 from etcdscope.detect.families.disks import backend, disk
 from etcdscope.model.finding import Limits, Severity
@@ -27,7 +27,7 @@ class _Number(NamedTuple):
     format: Callable[[float], str]
     detector: Detector
     also: tuple[str, ...]
-    doubt: Callable[[Window, str, Limits], Doubt | None] | None = None
+    doubt: Callable[[Window, str, Limits], DiskDoubt | None] | None = None
 
 
 def _quota_share(member: MemberState) -> float | None:
@@ -63,17 +63,17 @@ _NUMBERS = (
         (space.quota_exhausted.id,),
     ),
 )
-_REASONS: Mapping[Doubt, str] = {
-    Doubt.FEW_SAMPLES: f"the last seconds had fewer than the {MIN_FSYNC_SAMPLES} writes to disk"
+_REASONS: Mapping[DiskDoubt, str] = {
+    DiskDoubt.FEW_SAMPLES: f"the last seconds had fewer than the {MIN_FSYNC_SAMPLES} writes to disk"
     " that an incident needs",
-    Doubt.FAST_AGAIN: "the newest writes are fast again",
-    Doubt.FEW_SLOW: "only one or two writes were slow",
-    Doubt.CATCHING_UP: "this new member is catching up, and saves large batches",
-    Doubt.BUSY_HOST: "requests that need no disk are slow too, which points to the CPU",
-    Doubt.IMPRECISE: "etcdscope's own measurements are delayed, so it cannot blame the disk",
-    Doubt.OTHERS_SLOW: "the disks of the other members are not much faster",
-    Doubt.WAL_SLOW: "the WAL is not much faster, so the backend is not to blame",
-    Doubt.DEFRAGMENTING: "the member is being defragmented",
+    DiskDoubt.FAST_AGAIN: "the newest writes are fast again",
+    DiskDoubt.FEW_SLOW: "only one or two writes were slow",
+    DiskDoubt.CATCHING_UP: "this new member is catching up, and saves large batches",
+    DiskDoubt.BUSY_HOST: "requests that need no disk are slow too, which points to the CPU",
+    DiskDoubt.IMPRECISE: "etcdscope's own measurements are delayed, so it cannot blame the disk",
+    DiskDoubt.OTHERS_SLOW: "the disks of the other members are not much faster",
+    DiskDoubt.WAL_SLOW: "the WAL is not much faster, so the backend is not to blame",
+    DiskDoubt.DEFRAGMENTING: "the member is being defragmented",
 }
 
 
@@ -116,7 +116,7 @@ def _no_incident(window: Window, number: _Number, member: str, limits: Limits) -
     doubt = number.doubt and number.doubt(detector.evaluable(window), member, limits)
     if doubt is None:
         return f"That is above {threshold}, but no incident is open for it so far"
-    if doubt is not Doubt.P90_FAST:
+    if doubt is not DiskDoubt.P90_FAST:
         return f"That is no incident, because {_REASONS[doubt]}"
     p90 = recent_quantile(window, member, detector.needs[0], 0.9, limits["warning"])
     usual = duration(p90.value) if p90 else threshold

@@ -15,6 +15,7 @@ from etcdscope.model.closure import Closure
 from etcdscope.model.commands import changes
 from etcdscope.model.evaluation import Criteria, EvaluationScope
 from etcdscope.model.finding import SELF, Evidence, Limits, Subject
+from etcdscope.model.high_value import HighValue
 from etcdscope.model.incident import Incident
 from etcdscope.model.roster import RosterEntry
 from etcdscope.model.title import Clause
@@ -163,6 +164,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
         **_each(identifier, "home cluster"),
     },
     persisted.QuotaFiller: {"prefix": key},
+    HighValue: {"say": prose, **_each(word, "measure level")},
     RosterEntry: {"id": identifier, **_each(address, "name peer_urls")},
     logs.LogEvent: {
         "prefix": key,

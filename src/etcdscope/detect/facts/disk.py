@@ -36,7 +36,7 @@ SIMILAR_LATENCY_FACTOR = 2.0
 MAX_TIMING_ERROR_SECONDS = 1.0
 
 
-class Doubt(Enum):
+class DiskDoubt(Enum):
     """Why a detector does not report a member's slow writes."""
 
     FEW_SAMPLES = auto()

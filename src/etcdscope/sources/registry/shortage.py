@@ -32,7 +32,7 @@ class _Usage(NamedTuple):
         return any(one and abs(one - two) > _CHANGED_RATIO * max(one, two) for one, two in pairs)
 
 
-class Shortage:
+class QuotaShortage:
     """Compares the use of the database with that at the last count."""
 
     def __init__(self, now: float) -> None:

@@ -30,7 +30,7 @@ from etcdscope.sources.registry import recount
 from etcdscope.sources.registry.live import Scan
 from etcdscope.sources.registry.reader.member import PageReader
 from etcdscope.sources.registry.reader.pace import ReadLimits
-from etcdscope.sources.registry.shortage import Shortage
+from etcdscope.sources.registry.shortage import QuotaShortage
 from etcdscope.sources.registry.tally import DEFINITIONS
 
 SCAN_INTERVAL_SECONDS = 3600.0
@@ -73,8 +73,8 @@ def least_busy(window: Window) -> str:
 class RegistrySource:
     """Counts all keys once an hour, starting after ``use_window`` has been called.
 
-    Most counts read only etcd's index; ``recount`` decides which values are read. ``Shortage`` asks
-    for further counts while space runs out.
+    Most counts read only etcd's index; ``recount`` decides which values are read. ``QuotaShortage``
+    asks for further counts while space runs out.
 
     ``open_client``: opens a client for an endpoint.
     ``scan_slots``: limits how many clusters are scanned at once.
@@ -107,7 +107,7 @@ class RegistrySource:
         self._unfinished: KeyspaceCount | None = None
         self._first_scan_at = clock.now() + FIRST_SCAN_DELAY_SECONDS
         self._due = max(self._first_scan_at, last.at + SCAN_INTERVAL_SECONDS if last else 0.0)
-        self._shortage = Shortage(clock.now())
+        self._shortage = QuotaShortage(clock.now())
         self._due_early = TimedEvent(clock)
 
     def use_window(self, window: Callable[[], Window]) -> None:

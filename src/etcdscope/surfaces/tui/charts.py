@@ -54,7 +54,7 @@ def rows_from(first: int, width: int) -> list[Sequence[Measure]]:
     return [ordered[start : start + per_row] for start in range(0, len(ordered), per_row)]
 
 
-class Lane(NamedTuple):
+class MemberLane(NamedTuple):
     """The row of a member. ``ids``: its own, and those of the members that it has replaced."""
 
     member: MemberState
@@ -62,16 +62,18 @@ class Lane(NamedTuple):
     ids: _Ids
 
 
-def lanes(snapshots: Sequence[ClusterSnapshot], verdict: Verdict) -> list[Lane]:
+def lanes(snapshots: Sequence[ClusterSnapshot], verdict: Verdict) -> list[MemberLane]:
     """Return the rows of the present members, and of those that have left during the snapshots."""
-    newest: dict[str, Lane] = {}
+    newest: dict[str, MemberLane] = {}
     for earlier in (verdict, *(snapshot.verdict for snapshot in reversed(snapshots))):
         for member in earlier.members:
             if member.id not in newest:
                 is_gone = earlier is not verdict
                 shown = replace(member, reachable=False, seen_by_peers=False) if is_gone else member
-                newest[member.id] = Lane(shown, marks(earlier)[member.id], frozenset({member.id}))
-    rows: dict[tuple[str, Sign], Lane] = {}
+                newest[member.id] = MemberLane(
+                    shown, marks(earlier)[member.id], frozenset({member.id})
+                )
+    rows: dict[tuple[str, Sign], MemberLane] = {}
     for lane in newest.values():
         key = lane.member.name, lane.sign
         rows[key] = rows[key]._replace(ids=rows[key].ids | lane.ids) if key in rows else lane
@@ -79,7 +81,7 @@ def lanes(snapshots: Sequence[ClusterSnapshot], verdict: Verdict) -> list[Lane]:
 
 
 def charts(
-    snapshots: Sequence[ClusterSnapshot], rows: Sequence[Lane], measures: Sequence[Measure],
+    snapshots: Sequence[ClusterSnapshot], rows: Sequence[MemberLane], measures: Sequence[Measure],
     end: float, span: float, width: int,
 ) -> Iterator[Text]:  # fmt: skip
     """Yield a heading, then each row."""

@@ -9,7 +9,7 @@ from etcdscope.detect.facts.disk import (
     DISK_LOOKBACK_SECONDS,
     MAX_TIMING_ERROR_SECONDS,
     MIN_FSYNC_SAMPLES,
-    Doubt,
+    DiskDoubt,
     cpu_ruled_out,
     is_attributed_to_cpu,
     is_fast_again,
@@ -101,20 +101,22 @@ def backend_commit_slow(window: Window, limits: Limits) -> Iterator[Finding]:
             yield result
 
 
-def doubt_about_commits(window: Window, member: str, limits: Limits) -> Doubt | None:
+def doubt_about_commits(window: Window, member: str, limits: Limits) -> DiskDoubt | None:
     """Return why ``backend_commit_slow`` does not report the member, or None if it does."""
     if member not in window.evaluable_members:
-        return Doubt.IMPRECISE
-    return result if isinstance(result := _check_commits(window, member, limits), Doubt) else None
+        return DiskDoubt.IMPRECISE
+    return (
+        result if isinstance(result := _check_commits(window, member, limits), DiskDoubt) else None
+    )
 
 
-def _check_commits(window: Window, member: str, limits: Limits) -> Finding | Doubt:
+def _check_commits(window: Window, member: str, limits: Limits) -> Finding | DiskDoubt:
     commit = recent_quantile(window, member, BACKEND_COMMIT, 0.9, limits["warning"])
     wal = observed(window, member).quantile(WAL_FSYNC, 0.9, over=DISK_LOOKBACK_SECONDS)
     if not commit or not wal or min(commit.count, wal.count) < MIN_FSYNC_SAMPLES:
-        return Doubt.FEW_SAMPLES
+        return DiskDoubt.FEW_SAMPLES
     if (severity := limits.severity_for(commit.value)) is None:
-        return Doubt.P90_FAST
+        return DiskDoubt.P90_FAST
     return _doubt(window, member, (commit, wal), limits) or _slow_commit_finding(
         window, member, severity, (commit, wal), limits["warning"]
     )
@@ -122,7 +124,7 @@ def _check_commits(window: Window, member: str, limits: Limits) -> Finding | Dou
 
 def _doubt(
     window: Window, member: str, p90s: tuple[Quantile, Quantile], limits: Limits
-) -> Doubt | None:
+) -> DiskDoubt | None:
     """Return why a p90 above the threshold does not prove that the member's backend is slow."""
     commit, wal = p90s
     # Check the newest fsyncs too. If the disk has only just become slow, earlier fast fsyncs still
@@ -130,25 +132,25 @@ def _doubt(
     if commit.value < MIN_COMMIT_TO_FSYNC_RATIO * wal.value or not is_fast_again(
         window, member, WAL_FSYNC, commit.value / MIN_COMMIT_TO_FSYNC_RATIO
     ):
-        return Doubt.WAL_SLOW
+        return DiskDoubt.WAL_SLOW
     if not limits.hysteresis_applied and (
         doubt := _doubt_about_new_finding(window, member, limits["warning"])
     ):
         return doubt
     if is_fast_again(window, member, BACKEND_COMMIT, limits["warning"]):
-        return Doubt.FAST_AGAIN
-    return Doubt.DEFRAGMENTING if window.number(member, DEFRAG_INFLIGHT) else None
+        return DiskDoubt.FAST_AGAIN
+    return DiskDoubt.DEFRAGMENTING if window.number(member, DEFRAG_INFLIGHT) else None
 
 
-def _doubt_about_new_finding(window: Window, member: str, threshold: float) -> Doubt | None:
+def _doubt_about_new_finding(window: Window, member: str, threshold: float) -> DiskDoubt | None:
     if not observed(window, member).is_timed_within(MAX_TIMING_ERROR_SECONDS):
-        return Doubt.IMPRECISE
+        return DiskDoubt.IMPRECISE
     if is_single_outlier(window, member, BACKEND_COMMIT, threshold):
-        return Doubt.FEW_SLOW
+        return DiskDoubt.FEW_SLOW
     waits_for_cpu = is_host_busy(window, member) and is_attributed_to_cpu(
         window, member, BACKEND_COMMIT, threshold
     )
-    return Doubt.BUSY_HOST if waits_for_cpu or is_cpu_starved(window, member) else None
+    return DiskDoubt.BUSY_HOST if waits_for_cpu or is_cpu_starved(window, member) else None
 
 
 def _slow_commit_finding(

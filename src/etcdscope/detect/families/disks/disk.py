@@ -21,7 +21,7 @@ from etcdscope.detect.facts.disk import (
     MIN_FSYNC_SAMPLES,
     SLOW_FSYNC_SECONDS,
     SUSTAINED_STALL_SECONDS,
-    Doubt,
+    DiskDoubt,
     cpu_ruled_out,
     has_slow_fsyncs,
     is_attributed_to_cpu,
@@ -158,13 +158,13 @@ def wal_fsync_slow(window: Window, limits: Limits) -> Iterator[Finding]:
             yield _slow_disk_finding(window, member, severity, p90, others, limits["warning"])
 
 
-def doubt_about_disk(window: Window, member: str, limits: Limits) -> Doubt | None:
+def doubt_about_disk(window: Window, member: str, limits: Limits) -> DiskDoubt | None:
     """Return why ``wal_fsync_slow`` does not report the member, or None if it does."""
     p90s = _recent_p90s(window, limits)
     if member not in p90s:
-        return Doubt.FEW_SAMPLES if member in window.evaluable_members else Doubt.IMPRECISE
+        return DiskDoubt.FEW_SAMPLES if member in window.evaluable_members else DiskDoubt.IMPRECISE
     if limits.severity_for(p90s[member].value) is None:
-        return Doubt.P90_FAST
+        return DiskDoubt.P90_FAST
     return _doubt(window, member, p90s, limits)
 
 
@@ -179,14 +179,14 @@ def _recent_p90s(window: Window, limits: Limits) -> Mapping[str, Quantile]:
 
 def _doubt(
     window: Window, member: str, p90s: Mapping[str, Quantile], limits: Limits
-) -> Doubt | None:
+) -> DiskDoubt | None:
     """Return why a p90 above the threshold does not prove that the member's disk is slow."""
     if not scrapes_are_aligned(window, member):
-        return Doubt.IMPRECISE
+        return DiskDoubt.IMPRECISE
     if is_fast_again(window, member, WAL_FSYNC, limits["warning"]):
-        return Doubt.FAST_AGAIN
+        return DiskDoubt.FAST_AGAIN
     if observed(window, member).is_catching_up and is_new(window, member):
-        return Doubt.CATCHING_UP  # it saves the whole log in large batches
+        return DiskDoubt.CATCHING_UP  # it saves the whole log in large batches
     # An existing finding must not end just because the machine has become busy as well.
     if not limits.hysteresis_applied and (
         doubt := _doubt_about_new_finding(window, member, p90s[member], limits["warning"])
@@ -195,19 +195,19 @@ def _doubt(
     others = _fsyncs_of_others(window, member, p90s)
     # If the other disks are slow too, that points to a busy machine or shared storage.
     are_alike = others and p90s[member].value < limits["times_others"] * median(others)
-    return Doubt.OTHERS_SLOW if are_alike else None
+    return DiskDoubt.OTHERS_SLOW if are_alike else None
 
 
 def _doubt_about_new_finding(
     window: Window, member: str, p90: Quantile, threshold: float
-) -> Doubt | None:
+) -> DiskDoubt | None:
     if not observed(window, member).is_timed_within(MAX_TIMING_ERROR_SECONDS):
-        return Doubt.IMPRECISE
+        return DiskDoubt.IMPRECISE
     if is_single_outlier(window, member, WAL_FSYNC, threshold) or _p90_is_outlier(
         window, member, p90
     ):
-        return Doubt.FEW_SLOW
-    return Doubt.BUSY_HOST if _cpu_explains_slow_fsyncs(window, member, p90.value) else None
+        return DiskDoubt.FEW_SLOW
+    return DiskDoubt.BUSY_HOST if _cpu_explains_slow_fsyncs(window, member, p90.value) else None
 
 
 def _fsyncs_of_others(window: Window, member: str, p90s: Mapping[str, Quantile]) -> list[float]:
