@@ -4,12 +4,13 @@ import random
 
 from tests.sinks.fakes import AT, incident
 
-from etcdscope.diagnose.sentence import most_serious
+from etcdscope.diagnose.sentence import most_serious, of_outage
 from etcdscope.diagnose.urgency import by_urgency
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Level, Verdict
 from etcdscope.model.public import contract
 from etcdscope.model.records import replace
+from etcdscope.model.timeseries.window import Window
 from etcdscope.surfaces.tui.attached import _updated
 from etcdscope.surfaces.tui.timeline import Timeline
 from etcdscope.surfaces.view.incident_lines import incident_line
@@ -43,6 +44,10 @@ def test_the_order_is_the_documented_one():
 def test_a_member_that_is_down_is_the_headline_above_a_deletion_until_it_is_back():
     assert most_serious([DELETED, DOWN]) == "member-down (and 1 more)"
     assert most_serious([DELETED, replace(DOWN, recovering=True)]) == "keys-deleted (and 1 more)"
+
+
+def test_an_earlier_deletion_is_not_given_as_the_cause_of_an_outage():
+    assert "the cause is not known yet" in of_outage(Window(), [DELETED])
 
 
 def test_top_gives_a_resolved_note_its_own_text_and_not_that_of_an_effect():

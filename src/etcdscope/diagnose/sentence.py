@@ -42,7 +42,7 @@ from etcdscope.diagnose.causes import (
     UNREACHABLE,
 )
 from etcdscope.diagnose.service_level import service_level
-from etcdscope.diagnose.urgency import by_urgency
+from etcdscope.diagnose.urgency import UrgencyRank, by_urgency, urgency
 from etcdscope.model.cluster import Member, tolerance
 from etcdscope.model.incident import (
     Incident,
@@ -70,7 +70,9 @@ _OF_ALL = (NO_MEMBER_SERVES, MOST_REQUESTS_FAIL, NO_MEMBER_SERVES_WELL)
 def of_outage(window: Window, incidents: Sequence[Incident]) -> str:
     """Return the sentence for a cluster in which no member completes requests."""
     planned = (incident.summary for incident in incidents if incident.cause == "member-stopped")
-    cause = most_serious(_as_of_now(window, incidents)) or next(planned, "")
+    # An earlier deletion or restore must not read as the cause of the outage.
+    present = [one for one in incidents if urgency(one) is not UrgencyRank.PAST_EVENT]
+    cause = most_serious(_as_of_now(window, present)) or next(planned, "")
     if cause.startswith(NO_MEMBER_SERVES):
         return f"{cause}.{_others_failing(window, incidents)}"
     if cause:
