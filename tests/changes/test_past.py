@@ -15,7 +15,7 @@ from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = [pytest.mark.etcd, pytest.mark.live]
 
-QUOTA = 32 << 20
+QUOTA, VALUE_BYTES = 32 << 20, 500_000
 FLOOD = b"/registry/configmaps/team-3/"
 # The agent compares the write rate every 10 s, and needs a usual rate first.
 QUIET_SECONDS = 25.0
@@ -34,7 +34,7 @@ async def fill_the_quota(lab):
     """Return the number of keys that fit."""
     with suppress(EtcdError):
         for number in range(1_000):
-            await kv(lab, "Put", key=FLOOD + b"%d" % number, value=b"x" * 500_000)
+            await kv(lab, "Put", key=FLOOD + b"%d" % number, value=b"x" * VALUE_BYTES)
     return (await kv(lab, "Range", key=FLOOD, range_end=FLOOD + b"z", count_only=True)).count
 
 
@@ -57,7 +57,7 @@ async def test_the_past_of_a_full_database_outlives_its_repair(tmp_path):
         counted = await answer_when(url, "registry", bool, at=then)
         written = await answer_when(url, "changes", lambda one: one["complete"], at=then, last=600)
 
-    assert full["bytes"] > 0.8 * QUOTA
+    assert full["value_bytes"] == keys * VALUE_BYTES + len(b"{}")
     assert counted["keys"] == keys + 1
     assert written["rows"][0]["what"] == "configmaps in team-3"
     assert "as the agent recorded them" in written["notes"][0]

@@ -10,9 +10,10 @@ from tests.surfaces.states import incident
 from tests.surfaces.test_past_keys import FULL, REPAIRED, directory, handle  # noqa: F401 - a fixture
 from tests.surfaces.watching import BEGAN
 
+from etcdscope.diagnose.lifecycle.state import OpenIncident, Tracking
 from etcdscope.diagnose.verdict import verdict
 from etcdscope.model.commands.changes import ChangeRow, ChangeSummary
-from etcdscope.model.finding import CLUSTER, Limits, Severity
+from etcdscope.model.finding import CLUSTER, Limits, Severity, Subject
 from etcdscope.model.incident import Event, EventKind
 from etcdscope.model.records import replace
 from etcdscope.store.archive import Archive
@@ -60,7 +61,12 @@ async def test_under_healthy_no_number_is_coloured_and_words_say_why(pages):
     accepted = replace(incident("quota-near", CLUSTER, Severity.WARNING, ""), accepted="known")
     high = verdict(state.window, [accepted], {"quota-near": Limits({"warning": 0.001})})
     members = tuple(replace(m, db_bytes=int(0.96 * m.quota_bytes)) for m in high.members)
-    state = replace(state, verdict=replace(state.verdict, members=members))
+    slow_link = incident("link-slow", Subject.link("a1", "b2"), Severity.INFO, "A link is slow")
+    state = replace(
+        state,
+        verdict=replace(state.verdict, members=members),
+        tracking=Tracking(open=(OpenIncident(slow_link, frozenset()),)),
+    )
     reasons = ("An incident needs a p90 above 100 ms", "the accepted incident quota-near")
 
     async with served(state) as server, pages.at(server.url, None) as look:

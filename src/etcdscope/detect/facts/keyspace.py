@@ -6,9 +6,8 @@ from functools import lru_cache
 
 from msgspec import Struct
 
-from etcdscope.detect.facts.database import size_history
 from etcdscope.model.finding import Evidence
-from etcdscope.model.signal import DB_IN_USE_BYTES, REGISTRY
+from etcdscope.model.signal import DB_IN_USE_BYTES, DB_IN_USE_BYTES_LONG, REGISTRY
 from etcdscope.model.text.formatting import day, moment, size
 from etcdscope.model.timeseries.window import Window, cached_per_window
 from etcdscope.model.values.grower import Grower, fastest_grower
@@ -120,10 +119,11 @@ def growth_since_count(window: Window) -> float:
         return 0.0
     began = counts.last.at - counts.last.seconds
     for member in window.members:
-        before = [s for s in size_history(window, member.id, DB_IN_USE_BYTES) if s.at <= began]
+        signals = DB_IN_USE_BYTES_LONG, DB_IN_USE_BYTES
+        before = [s for one in signals for s in window.samples(member.id, one) if s.at <= began]
         if before and (in_use := window.number(member.id, DB_IN_USE_BYTES)):
             # The sample may be some seconds older than the count.
-            growth = in_use - max(before[-1].value, counts.total.bytes)
+            growth = in_use - max(max(before).value, counts.total.bytes)
             return growth if growth > _OUTDATED_RATIO * in_use else 0.0
     return 0.0
 

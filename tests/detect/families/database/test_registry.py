@@ -252,6 +252,14 @@ def test_a_count_that_the_database_has_outgrown_says_so(in_use, remark):
     assert owner.says == f"100% of 20 MiB of live data, {COUNTED}{remark}"
 
 
+def test_a_count_just_after_the_database_filled_is_not_outdated():
+    history = CountHistory((keyspace(PODS),))
+    sizes = {DB_IN_USE_BYTES: ago((63.0, 1 * MIB), (61.0, 40 * MIB), (0.5, 40 * MIB))}
+    seen = window({REGISTRY_ENDPOINT: {REGISTRY: ago((60.0, history))}, "m1": sizes})
+
+    assert top_resource_evidence(seen)[0].says.endswith(COUNTED)
+
+
 def test_sizes_from_the_index_are_called_estimates_and_objects_have_their_own_time():
     giant = key("/registry/configmaps/shop/a", MAX_REQUEST_BYTES)
     seen = counted(keyspace(PODS, largest=(giant,), sized_at=NOW - 60.0 - 24 * HOUR))
