@@ -302,7 +302,7 @@ def test_closed_incident_reports_its_duration() -> None:
 def test_commands_are_filled_with_what_is_known() -> None:
     following = Following()
     following.see(DOWN)
-    (step,) = following.incidents[0].runbook
+    step, _verification = following.incidents[0].runbook
 
     assert step.say == "Look at m2 and PEER_HOST."
     assert step.run == "etcdctl --endpoints http://all"
@@ -323,7 +323,7 @@ def test_commands_have_nothing_that_a_shell_would_run(value: str, shown: str | N
     following = Following()
     following.context = replace(following.context, blanks={"": {"endpoints": value}})
     following.see(DOWN)
-    (step,) = following.incidents[0].runbook
+    step, _verification = following.incidents[0].runbook
 
     assert step.run == f"etcdctl --endpoints {shown or value}"
 
@@ -409,4 +409,4 @@ def test_commands_name_the_node_and_fit_the_place() -> None:
     )
     following.see(replace(DOWN, subject=Subject("node", "worker-7")))
 
-    assert [s.run for s in following.incidents[0].runbook] == ["kubectl describe node worker-7"]
+    assert following.incidents[0].runbook[0].run == "kubectl describe node worker-7"

@@ -147,7 +147,7 @@ def test_commands_are_filled_whatever_members_advertise(url: str, run: str) -> N
 
     state, _ = step(State((trouble,)), [reading], T0)
 
-    assert [s.run for i in state.incidents for s in i.runbook] == [run]
+    assert [s.run for i in state.incidents for s in i.runbook if not s.verifies] == [run]
 
 
 def test_incidents_are_worst_first() -> None:
@@ -272,4 +272,5 @@ def test_compaction_keeps_revisions_that_clients_need(minutes: int, run: str) ->
         )
 
     (incident,) = state.incidents
-    assert incident.runbook[-1].run.endswith(run)
+    *_, compaction, _verification = incident.runbook
+    assert compaction.run.endswith(run)

@@ -38,8 +38,8 @@ async def test_nothing_may_be_stopped_until_a_defragmentation_has_written_the_fi
 
         etcdctl = await asyncio.to_thread(find, "etcdctl", "3.5")
         for command in (one.get("run", "") for one in incident["runbook"]):
-            if command.startswith("etcdctl "):
-                script = shlex.join(map(str, etcdctl.argv)) + command.removeprefix("etcdctl")
+            if " etcdctl " in command:
+                script = command.replace(" etcdctl ", f" {shlex.join(map(str, etcdctl.argv))} ")
                 step = await asyncio.create_subprocess_shell(script, cwd=tmp_path)
                 assert await step.wait() == 0
         (snapshot,) = tmp_path.glob("rescued*")

@@ -62,7 +62,8 @@ class Terminal:
 
     async def run(self, command, host=None):
         # A placeholder or etcdctl's default endpoint would lead out of the lab.
-        assert not re.search(r"etcdctl (?!--endpoints http|snapshot restore)", command), command
+        unaddressed = re.search(r"etcdctl (?!--endpoints http|snapshot restore)", command)
+        assert "ETCDCTL_ENDPOINTS=http" in command or not unaddressed, command
         shell = await asyncio.create_subprocess_exec(
             *("bash", "-c", f"{self._profile}\n{command}"),
             stdin=PIPE,

@@ -1,6 +1,7 @@
 """The printed commands repair real clusters, without any change to their text."""
 
 import asyncio
+import re
 from contextlib import asynccontextmanager
 from itertools import dropwhile
 
@@ -135,7 +136,7 @@ async def test_the_steps_for_nospace_end_the_write_outage(terminal):
 
     await terminal.follow(runbook)
 
-    assert runbook[0].run.startswith("etcdscope fix --endpoints ")
+    assert any(step.run.startswith("etcdscope fix --endpoints ") for step in runbook)
     assert (await terminal.run(put))[0] == 0
     await assert_works(terminal)
 
@@ -163,7 +164,7 @@ async def test_the_steps_for_a_lost_quorum_recover_the_survivor(terminal):
 
     for step in beginning_at("Only if a majority is lost for good", runbook):
         await terminal.follow([step])
-        if "start etcd" in step.run:
+        if re.search("--force-new-cluster|remove that flag", step.say):
             await lab.ready()
 
-    await assert_works(terminal, voters=1)
+    await assert_works(terminal)

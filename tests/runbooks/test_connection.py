@@ -1,17 +1,20 @@
-"""Printed commands connect in the way in which the user did."""
+"""Printed commands connect in the way in which the user did, and have no secret."""
 
 from pathlib import Path
 
 import pytest
 
-from etcdscope.etcd.settings import Security
+from etcdscope.app.access import EtcdRoute
+from etcdscope.app.connection import connection_of, credentials_of
+from etcdscope.etcd.settings import Access, Security, access_from
 from etcdscope.kubernetes.kubeconfig import KubernetesSettings
-from etcdscope.model.incident import Step
-from etcdscope.runbooks.connection import DirectConnection, DiscoveredConnection
+from etcdscope.runbooks.connection import UsedConnection
+from etcdscope.sources.kubernetes.discovery import DiscoveredEtcd
 
 FIX = "etcdscope fix --endpoints https://a:2379,https://b:2379"
 UNDELETE = "etcdscope undelete --prefix /registry/ --kubernetes --endpoints https://a:2379"
 PLUGIN = {"program": "kubectl etcdscope"}
+ACCESS = Access(("https://a:2379",))
 
 
 @pytest.mark.parametrize(
@@ -20,11 +23,17 @@ PLUGIN = {"program": "kubectl etcdscope"}
         (PLUGIN, FIX, "kubectl etcdscope fix"),
         (PLUGIN | {"context": "a b"}, FIX, "kubectl etcdscope fix --context 'a b'"),
         ({}, FIX, "etcdscope fix --kubernetes"),
+        ({}, "etcdscope check --endpoints a:2379", "etcdscope check --kubernetes"),
         ({"namespace": "n"}, FIX, "etcdscope fix --kubernetes --namespace n"),
         (
             {"kubeconfig": Path("/k")},
             "etcdscope registry --kubernetes",
             "etcdscope registry --kubeconfig /k",
+        ),
+        (
+            {},
+            "etcdscope registry changes --endpoints a:2379",
+            "etcdscope registry changes --kubernetes",
         ),
         (
             {"context": "c", "namespace": "n"},
@@ -39,19 +48,34 @@ PLUGIN = {"program": "kubectl etcdscope"}
         ),
         (PLUGIN, "etcdscope registry diff 24h now", "etcdscope registry diff 24h now"),
         (PLUGIN, "etcdctl --endpoints a defrag", "etcdctl --endpoints a defrag"),
+        ({"context": "c"}, "kubectl get nodes", "kubectl --context c get nodes"),
+        ({"context": "c"}, "kubectl get nodes   # on m1", "kubectl get nodes   # on m1"),
     ],
 )
 def test_a_command_repeats_the_kubernetes_flags(given, written, printed):
-    settings = KubernetesSettings(**given)
-    connection = DiscoveredConnection(settings.program, settings.flags, settings.namespace)
+    route = EtcdRoute(ACCESS, found=DiscoveredEtcd())
 
-    assert connection.repeated_in(Step("Run it.", written)).run == printed
+    assert connection_of(route, KubernetesSettings(**given), {}).repeated_in(written) == printed
 
 
 def test_on_a_control_plane_node_a_command_finds_the_certificates_again():
-    step = DiscoveredConnection().repeated_in(Step("Run it.", FIX, offers_fix=True))
+    connection = connection_of(EtcdRoute(ACCESS, place="kubeadm"), None, {})
 
-    assert (step.run, step.offers_fix) == ("etcdscope fix", True)
+    assert connection.repeated_in(FIX) == "etcdscope fix"
+
+
+@pytest.mark.parametrize(
+    ("written", "printed"),
+    [
+        ("kubectl get nodes", "kubectl --kubeconfig /k get nodes"),
+        (UNDELETE, f"{UNDELETE} --kubeconfig /k"),
+        (FIX, FIX),
+    ],
+)
+def test_a_new_shell_gets_the_exported_kubeconfig(written, printed):
+    connection = connection_of(EtcdRoute(ACCESS), KubernetesSettings(), {"KUBECONFIG": "/k"})
+
+    assert connection.repeated_in(written) == printed
 
 
 @pytest.mark.parametrize(
@@ -59,13 +83,14 @@ def test_on_a_control_plane_node_a_command_finds_the_certificates_again():
     [
         (
             Security(Path("/my ca"), Path("c.crt"), Path("c.key")),
-            "--cacert '/my ca' --cert c.crt --key c.key",
+            "--cacert '/my ca' --cert {0}/c.crt --key {0}/c.key",
         ),
         (Security(user="root", password="secret"), "--user root"),
         (
-            Security(user="root", password="secret", password_file=Path("/p")),
-            "--user root --password-file /p",
+            Security(user="root", password="secret", password_file=Path("p")),
+            "--user root --password-file {0}/p",
         ),
+        (Security(user="root", password="secret", password_file=Path("/dev/null")), "--user root"),
         (Security(token="secret", insecure_skip_tls_verify=True), "--insecure-skip-tls-verify"),
     ],
 )
@@ -76,10 +101,36 @@ def test_on_a_control_plane_node_a_command_finds_the_certificates_again():
         "etcdscope backup save . --endpoints https://a:2379,https://b:2379{}",
         "etcdscope undelete --endpoints https://a:2379{} --prefix /a",
         "etcdscope explain nospace",
-        "etcdctl --endpoints https://a:2379 defrag",
     ],
 )
-def test_a_direct_command_repeats_certificates_and_user_but_no_secret(command, security, flags):
-    step = DirectConnection(security.flags).repeated_in(Step("Run it.", command.format("")))
+def test_a_direct_command_repeats_certificates_and_user_but_no_secret(
+    command, security, flags, tmp_path, monkeypatch
+):
+    monkeypatch.chdir(tmp_path)
+    Path("p").write_text("secret")
+    connection = UsedConnection(credentials=credentials_of(security, {}))
 
-    assert step.run == command.format(f" {flags}")
+    printed = connection.repeated_in(command.format(""))
+
+    assert printed == command.format(f" {flags.format(tmp_path)}")
+
+
+@pytest.mark.parametrize("variable", ["KUBERNETES_SERVICE_HOST", "CREDENTIALS_DIRECTORY"])
+def test_the_readers_variables_override_files_that_only_the_agent_has(variable):
+    credentials = credentials_of(Security(Path("/run/ca")), {variable: "set"})
+
+    assert credentials.flags == " --cacert ${ETCDCTL_CACERT:-/run/ca}"
+
+
+def test_curl_gets_the_certificates():
+    connection = UsedConnection(credentials=credentials_of(Security(Path("/ca")), {}))
+
+    printed = connection.repeated_in("curl -s https://a:2379/metrics")
+
+    assert printed == "curl -s --cacert /ca https://a:2379/metrics"
+
+
+def test_the_printed_user_keeps_the_password_of_the_exported_one():
+    access, notices = access_from({"user": "root"}, {"ETCDCTL_USER": "root:secret"})
+
+    assert (access.security.user, access.security.password, notices) == ("root", "secret", ())

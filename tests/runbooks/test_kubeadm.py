@@ -40,11 +40,20 @@ def test_no_machine_is_replaced_without_a_quorum():
     assert "delete node" not in commands(Procedure.REPLACE_MACHINE, TWO_LOST)
 
 
-@pytest.mark.parametrize("platform", [one for one in ("", *places()) if one != "kubeadm"])
+@pytest.mark.parametrize("platform", [one for one in places() if one not in ("kubeadm", "systemd")])
 def test_other_platforms_replace_the_member(platform):
     where = (ONE_LOST, LOST, platform)
 
     assert plan_of(Procedure.REPLACE_MACHINE, *where) == plan_of(Procedure.REPLACE_MEMBER, *where)
+
+
+@pytest.mark.parametrize("platform", ["", "systemd"])
+def test_under_systemd_a_new_machine_takes_the_place_of_moving_the_data_away(platform):
+    machine = plan_of(Procedure.REPLACE_MACHINE, ONE_LOST, LOST, platform).actions
+    disk = plan_of(Procedure.REPLACE_MEMBER, ONE_LOST, LOST, platform).actions
+
+    ((new, old),) = (pair for pair in zip(machine, disk, strict=True) if pair[0] != pair[1])
+    assert ("Set up a new one" in new.say, new.run, "mv " in old.run) == (True, "", True)
 
 
 def test_the_api_server_returns_only_after_the_forced_etcd_was_replaced():

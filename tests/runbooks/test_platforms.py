@@ -94,7 +94,7 @@ def test_a_member_is_replaced_as_the_place_does_it_and_never_the_only_one(
 
 
 def test_the_condition_of_a_replacement_survives() -> None:
-    assert "Only if its disk is lost, replace" in printed("k3s", "member-down")
+    assert "Only if its disk is lost or its data is gone, replace" in printed("k3s", "member-down")
 
 
 @pytest.mark.parametrize("name", REJOINS)

@@ -38,7 +38,7 @@ def test_every_way_to_ask_about_nospace_gets_the_same_plan(text, platform):
 
     runbook = answer_text(text, platform).runbook
 
-    assert runbook[0].run == "etcdscope fix"
+    assert [step.run for step in runbook[:2]] == ["etcdscope backup save .", "etcdscope fix"]
     assert tuple(step for step in runbook if step in plan) == plan
     assert not any("sleep" in step.run for step in runbook)
 
@@ -65,7 +65,8 @@ def test_every_way_to_ask_about_nospace_gets_the_same_plan(text, platform):
     ],
 )
 def test_an_incident_that_fix_resolves_offers_it_first(cause, cluster, subject, flags):
-    first, *manual = commands(cause, cluster, subject).splitlines()
+    saving = f"etcdscope backup save . {ENDPOINTS}\n" if cause == "quota-exhausted" else ""
+    first, *manual = commands(cause, cluster, subject).removeprefix(saving).splitlines()
 
     assert first == f"etcdscope fix {flags}{ENDPOINTS}"
     assert manual[0].startswith("etcdctl ")

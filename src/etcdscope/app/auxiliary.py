@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from etcdscope.app.access import EtcdRoute
@@ -10,6 +10,7 @@ from etcdscope.app.settings import Settings
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.clients import Clients
 from etcdscope.etcd.errors import EtcdError
+from etcdscope.model.commands.changes import CHANGES_ENDPOINT
 from etcdscope.model.finding import Finding
 from etcdscope.model.protocols import Clock, Source
 from etcdscope.model.reading import Failure
@@ -94,6 +95,30 @@ def change_sources(
     for_history = writers.when_needed if clients and settings.data_dir else dict
     scopes = ScopeDeletionSource(connect, clock, window, settings.protected_namespaces)
     return lambda: {SCOPES_ENDPOINT: scopes, **summaries.when_needed(), **for_history()}
+
+
+def quota_changes_source(
+    clients: Clients | None, clock: Clock, state: "Callable[[], State]"
+) -> Callable[[], Mapping[str, Source]]:
+    """Return what reads the latest changes for `check`, and only if the quota is exhausted.
+
+    They show what fills the database, on which the steps depend.
+    """
+
+    def exhausted() -> list[Finding]:
+        return [one for one in state().judged.findings if one.detector == "quota-exhausted"]
+
+    @cache
+    def source(clients: Clients) -> Source:
+        from etcdscope.app.changes import READ_SECONDS
+        from etcdscope.sources.registry.changes.source import ChangesSource
+
+        def connect(endpoint: str) -> Caller:
+            return clients.caller(endpoint, READ_SECONDS)
+
+        return ChangesSource(connect, clock, lambda: state().window, exhausted)
+
+    return lambda: {CHANGES_ENDPOINT: source(clients)} if clients and exhausted() else {}
 
 
 async def count_keys(

@@ -50,6 +50,7 @@ from etcdscope.diagnose.step import State
 from etcdscope.diagnose.verdict import is_unobserved, unpolled_members
 from etcdscope.diagnose.verdict import verdict as verdict_of
 from etcdscope.etcd.settings import DEFAULT_ENDPOINTS
+from etcdscope.model.commands.changes import CHANGES_ENDPOINT
 from etcdscope.model.finding import BlindSpot, Limits, Severity, Subject
 from etcdscope.model.incident import Event, Incident, Level, MemberState, Verdict
 from etcdscope.model.protocols import Evaluation
@@ -128,6 +129,7 @@ async def check(
         profile=lambda: CHECK,
         liveness=False,
         hashes=bool(observe),
+        writers=observe != 0,
         logs=logs,
     ) as engine:
         await _run_until_sure(engine, clock, observe, awaits)
@@ -220,6 +222,7 @@ async def _run_until_sure(
         # The seconds in which `check` itself waited for CPU do not count toward a timeout.
         elapsed = max(passed - min(clock.late() - late, MOST_DELAY), seconds)
         waiting = elapsed < AWAITED_TIMEOUT and awaits(engine.state.window)
+        waiting |= elapsed < TIMEOUT and observe != 0 and _awaits_changes(engine.state)
         return not waiting and _sure(engine, elapsed, seconds)
 
     running = asyncio.create_task(engine.run())
@@ -236,6 +239,15 @@ async def _run_until_sure(
     finally:
         running.cancel()
         await asyncio.gather(running, return_exceptions=True)
+
+
+def _awaits_changes(state: State) -> bool:
+    """Return whether the quota is exhausted, and the writes that filled it are still being read."""
+    return (
+        any(incident.cause == "quota-exhausted" for incident in state.incidents)
+        and (SourceName.CHANGES, CHANGES_ENDPOINT) not in state.window.targets
+        and not _through_kubernetes(state.window)
+    )
 
 
 async def _timed_again(verdict: Verdict, engine: Engine, now: float) -> Verdict:

@@ -1,5 +1,6 @@
 """Builds the engine of one cluster from its sources and their clients."""
 
+import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
@@ -11,8 +12,10 @@ from etcdscope.app.auxiliary import (
     apiserver_certificate_of,
     backups_of,
     change_sources,
+    quota_changes_source,
     stopped_logs,
 )
+from etcdscope.app.connection import connection_of
 from etcdscope.app.initial_state import initial_state
 from etcdscope.app.settings import Settings
 from etcdscope.detect.facts.distance import fastest_response
@@ -33,7 +36,6 @@ from etcdscope.model.source import FLEET_SCRAPE_SECONDS, SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT
 from etcdscope.monitoring.engine import Deliver, Engine
-from etcdscope.runbooks.connection import DirectConnection, DiscoveredConnection
 from etcdscope.runbooks.incidents import fit_to
 from etcdscope.scheduling.process_budget import ProcessBudget
 from etcdscope.scheduling.profile import CHECK, FLEET, SINGLE, Profile
@@ -86,6 +88,7 @@ async def open_engine(
     liveness: bool = True,
     hashes: bool = True,
     changes: bool = False,
+    writers: bool = False,
     own: Callable[[], Iterable[Observation]] = tuple,
     logs: "Logs | None" = None,
     start: State | None = None,
@@ -100,6 +103,7 @@ async def open_engine(
     ``locations``: where etcd was before, and ``members`` the ids of its members.
     ``hashes``: if false, only stored hashes are read, unless there is a CORRUPT alarm.
     ``changes``: whether to name writers, and to watch for deleted namespaces.
+    ``writers``: without ``changes``, whether to name the writer that has exhausted the quota.
     """
 
     def window() -> Window:
@@ -112,7 +116,8 @@ async def open_engine(
         stack.push_async_callback(clients.aclose)
         counted = await counting(clients) if counting else None
         start = start or initial_state(settings.limits, accepted=settings.accepted)
-        start = _repeating_connection(start, settings, route)
+        connection = connection_of(route, settings.kubernetes, os.environ)
+        start = replace(start, fit_to=partial(fit_to, connection=connection))
         in_fleet = profile() is FLEET
         phase = next(_PHASES) % 1.0 * FLEET_SCRAPE_SECONDS
         sources = await open_sources(
@@ -140,6 +145,8 @@ async def open_engine(
         )
         direct = None if route.through else clients
         changed = change_sources(settings, direct, clock, lambda: engine.state) if changes else dict
+        if writers:
+            changed = quota_changes_source(direct, clock, lambda: engine.state)
         alarms = _alarms(route, clients, window, stack)
 
         def count_when_needed() -> Mapping[str, Source]:
@@ -177,20 +184,6 @@ async def open_engine(
             counted.use_window(window)
             engine.restore(counted.restored())
         yield engine
-
-
-def _repeating_connection(state: State, settings: Settings, route: EtcdRoute) -> State:
-    """Return the state with runbooks whose commands connect to etcd as this run did."""
-    connection: DirectConnection | DiscoveredConnection
-    if route.found and (given := settings.kubernetes):
-        connection = DiscoveredConnection(given.program, given.flags, given.namespace)
-    elif route.place:
-        connection = DiscoveredConnection()
-    elif flags := route.access.security.flags:
-        connection = DirectConnection(flags)
-    else:
-        return state
-    return replace(state, fit_to=lambda *args: tuple(map(connection.repeated_in, fit_to(*args))))
 
 
 async def open_sources(

@@ -20,6 +20,7 @@ from etcdscope.model.signal import (
     COMPACT_REVISION,
     CURRENT_REVISION_LONG,
     DATA_DIR,
+    FS_FREE,
     REVISION,
 )
 from etcdscope.model.timeseries.window import Window, cached_per_window
@@ -83,6 +84,7 @@ def _member(window: Window, member: Member, node: str, minority: tuple[str, ...]
         db_bytes=observed.db_bytes,
         db_in_use_bytes=observed.db_in_use_bytes,
         quota_bytes=observed.quota_bytes,
+        disk_free_bytes=_highest([window.number(member.id, FS_FREE, "data")]),
         fsync_seconds=observed.fsync_p99,
     )
 

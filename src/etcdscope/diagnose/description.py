@@ -11,7 +11,6 @@ from etcdscope.diagnose.placeholders import (
     Values,
     evidence_values,
     fill_step,
-    shell_safe_values,
     subject_values,
 )
 from etcdscope.diagnose.ranking import FindTest, no_test, rank_alternatives
@@ -24,6 +23,12 @@ from etcdscope.model.incident import Incident, Step
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Remedy
 from etcdscope.model.text.formatting import join_with_and
+
+_CERTIFICATES = frozenset({"certificate-expired", "certificate-expiring"})
+# Their steps are for the next time, or for the consequences, and do not end the incident.
+_NOT_ENDED_BY_STEPS = frozenset(
+    {"defrag-blocking", "forced-single-voter", "identity-changed", "monitoring-gap"}
+)
 
 # Renders a detector's runbook, given the values of its placeholders.
 RunbookRenderer = Callable[[tuple[Step, ...], Values], tuple[Step, ...]]
@@ -67,9 +72,9 @@ def describe_incident(
     values.update(evidence_values(root.evidence))
     others = [t.finding for t in group.tracks.values() if t.finding.key != root.key]
     ranking = rank_alternatives(root, others, context.unseen, context.find_test)
-    shell_values = shell_safe_values(values)
-    test = ranking.test and replace(ranking.test, run=ranking.test.run.format_map(shell_values))
+    test = ranking.test and replace(ranking.test, run=_command(ranking.test.run, values, context))
     runbook = detector.runbook_variants.get(root.variant, detector.runbook)
+    runbook += _verification(detector) if runbook else ()
     effects = tuple(sorted({f.detector for f in others}))
     described = replace(
         incident,
@@ -92,15 +97,35 @@ def describe_incident(
     return replace(described, title_parts=title_of(described, context.service()))
 
 
+def _command(written: str, values: Values, context: Context) -> str:
+    """Return a single command as a runbook would have it."""
+    return context.render((Step("", written),), values)[-1].run if written else ""
+
+
+def _verification(detector: Detector) -> tuple[Step, ...]:
+    """Return how to see that the steps have worked. Nothing undoes the report of a past event."""
+    if (
+        detector.momentary
+        or Trait.PAST_EVENT in detector.traits
+        or detector.id in _NOT_ENDED_BY_STEPS
+    ):
+        return ()
+    say = f"It has worked when etcdscope no longer reports {detector.id}."
+    # Other causes take minutes of observation, or sources that only an agent has.
+    in_check = detector.vital_sign or detector.id in DISTURBING | UNREACHABLE | _CERTIFICATES
+    return (
+        Step(say, "etcdscope check --endpoints {endpoints}" if in_check else "", verifies=True),
+    )
+
+
 def _with_writer(steps: tuple[Step, ...], root: Finding) -> tuple[Step, ...]:
-    """Begin the manual steps for a full database with the writer that fills it, if it is known."""
+    """Begin the steps for a full database with the writer that fills it, if it is known."""
     writer = next((e.value for e in root.evidence if e.signal == LOUDEST_WRITER), None)
     if writer is None or root.detector not in FILLS_QUOTA:
         return steps
     who = "the client that writes the keys in the summary" if writer == UNKNOWN_WRITER else writer
     stop = Step(f"Stop or throttle {who}, unless its writes are intended: they fill the database.")
-    position = 1 if steps and steps[0].offers_fix else 0
-    return (*steps[:position], stop, *steps[position:])
+    return (stop, *steps)
 
 
 def _how_to_close(detector: Detector, root: Finding) -> tuple[Step, ...]:

@@ -12,12 +12,15 @@ from etcdscope.model.finding import Evidence, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.signal_kubernetes import KUBE_LEASES
 from etcdscope.model.text.addresses import split_url
+from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.text.printable import shell_word
+from etcdscope.model.text.regex import regex
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.deletion import LAST_REVISION
 from etcdscope.model.values.kubernetes import UNREADABLE_RESOURCE, Leases
 
 Values = Mapping[str, str]
+_ADDRESS = regex(r"endpoint$|client_|peer_")
 
 
 class _ShellText(str):
@@ -38,7 +41,7 @@ def placeholder_values(window: Window) -> Mapping[str, Values]:
     }
     first = next(iter(healthy.values()), "")
     values = {"": common | _non_empty(healthy_node=first, node=_stale_node(window))}
-    values[""] |= _deletion_values(window)
+    values[""] |= _deletion_values(window) | _values_for_any_member(window, urls)
     for endpoint in apiservers(window):
         own = _non_empty(apiserver_url=apiserver_url(window, endpoint))
         values[apiserver_name(window, endpoint)] = values[""] | own
@@ -50,6 +53,19 @@ def placeholder_values(window: Window) -> Mapping[str, Values]:
         values[member.id] = (
             common | member_values | _non_empty(node=node, member_node=node, healthy_node=another)
         )
+    return values
+
+
+def _values_for_any_member(window: Window, urls: Values) -> dict[str, str]:
+    """Return the values for a finding about the whole cluster: the addresses of one voter."""
+    silent = [m for m in window.voters if not status(window, m.id).responds]
+    names = sorted(shell_word(m.label, m.id) for m in silent)
+    values: dict[str, str] = {
+        "missing_members": _ShellText(join_with_and(names) or "each missing member")
+    }
+    for member in sorted(window.voters, key=lambda m: (m in silent, m.label))[:1]:
+        addresses = _member_values(member, urls.get(member.id, ""))
+        values |= {name: url for name, url in addresses.items() if not name.startswith("member")}
     return values
 
 
@@ -120,6 +136,9 @@ class PlaceholderMap(dict[str, str]):
 def subject_values(subject: Subject, known: Mapping[str, Mapping[str, str]]) -> PlaceholderMap:
     """Return the values for an incident's subject, from the result of ``placeholder_values``."""
     values = PlaceholderMap(known.get(subject.name) or known.get("", {}))
+    if not known.get(subject.name) and subject.kind in ("member", "link", "endpoint"):
+        # Commands about one member must not get the addresses of another.
+        values = PlaceholderMap({n: v for n, v in values.items() if not _ADDRESS.match(n)})
     if name := _PLACEHOLDER_BY_KIND.get(subject.kind):
         values[name] = subject.name
     return values
@@ -149,6 +168,5 @@ def shell_safe_values(values: Mapping[str, str]) -> PlaceholderMap:
 
 
 def fill_step(step: Step, values: Mapping[str, str]) -> Step:
-    return Step(
-        step.say.format_map(PlaceholderMap(values)), step.run.format_map(shell_safe_values(values))
-    )
+    say, run = step.say.format_map(PlaceholderMap(values)), step.run
+    return step.reworded(say, run.format_map(shell_safe_values(values)))

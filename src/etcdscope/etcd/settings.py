@@ -58,19 +58,6 @@ class Security:
         """Return the certificate files, which are reloaded when they change."""
         return tuple(path for path in (self.cacert, self.cert, self.key) if path)
 
-    @property
-    def flags(self) -> tuple[str, ...]:
-        """Return the flags that give these settings to a command, without password and token."""
-        values = {
-            "--cacert": self.cacert,
-            "--cert": self.cert,
-            "--key": self.key,
-            "--user": self.user,
-            "--password-file": self.password_file,
-        }
-        words = [word for flag, value in values.items() if value for word in (flag, str(value))]
-        return (*words, *["--insecure-skip-tls-verify"] * self.insecure_skip_tls_verify)
-
 
 @dataclass(frozen=True, slots=True)
 class Access:
@@ -108,6 +95,8 @@ def access_from(
     A flag overrides its variable with a notice, whereas etcdctl refuses to run if both are set.
     Errors: SettingsError.
     """
+    if repeats_exported_user(flags, environ):
+        flags = {**flags, "user": None}
     settings = {name: _Setting.resolve(name, flags, environ) for name in FLAGS}
     insecure_discovery = _bool(settings["insecure-discovery"], default=True)
     domain = without_invisible(settings["discovery-srv"].value)
@@ -133,6 +122,13 @@ def access_from(
     if not access.endpoints:
         raise SettingsError(f"{endpoints.origin} names no endpoint; use host:2379.")
     return access, tuple(setting.notice for setting in settings.values() if setting.notice)
+
+
+def repeats_exported_user(flags: Mapping[str, str | None], environ: Mapping[str, str]) -> bool:
+    """Return whether --user NAME has its password only in ETCDCTL_USER=NAME:PASSWORD."""
+    name, colon, _ = environ.get("ETCDCTL_USER", "").partition(":")
+    has_password = flags.get("password") or environ.get("ETCDCTL_PASSWORD")
+    return bool(colon) and flags.get("user") == name and not has_password
 
 
 class _Setting(Struct, frozen=True):

@@ -44,6 +44,8 @@ class Step(Struct, frozen=True, omit_defaults=True):
     ``heading``: the step only introduces the following ones.
     ``offers_fix``: the command is `etcdscope fix` for the whole cluster.
     ``platforms``: those to which the step is limited, if any.
+    ``alternative``: the case in which the step applies, if it is not among the next things to do.
+    ``verifies``: the step shows whether the others have worked.
     """
 
     say: str
@@ -54,6 +56,8 @@ class Step(Struct, frozen=True, omit_defaults=True):
     offers_fix: bool = False
     platforms: tuple[str, ...] = ()
     remarks: tuple[StepRemark, ...] = ()
+    alternative: str = ""
+    verifies: bool = False
 
     def reworded(self, say: str, run: str) -> "Step":
         """Return a plain step with another text and the same role in its runbook."""
@@ -66,6 +70,8 @@ class Step(Struct, frozen=True, omit_defaults=True):
             self.offers_fix,
             self.platforms,
             self.remarks,
+            self.alternative,
+            self.verifies,
         )
 
 

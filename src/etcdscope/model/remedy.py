@@ -1,12 +1,9 @@
 """References from runbooks to shared procedures, which ``runbooks.advice`` expands into steps."""
 
 from enum import StrEnum
-from typing import Final
 
 from etcdscope.model.incident import Step
-
-# Ends the offer of `etcdscope fix` wherever the whole runbook is shown.
-MANUAL_STEPS_FOLLOW: Final = " The manual steps follow."
+from etcdscope.model.records import replace
 
 
 class Procedure(StrEnum):
@@ -70,13 +67,15 @@ class Remedy(Step, frozen=True, kw_only=True):
         the action's description, unless it is a ``heading``.
     ``argument``: a member's ID, the name of a snapshot, or URLs as words of a shell.
     ``platform``: the platform to which the advice applies.
-    ``automatic``: offer the etcdscope command that runs the plan.
+    ``automatic``: offer the etcdscope command that runs the plan. ``say`` then states the fault.
+    ``saved``: an earlier step has saved what that command discards.
     """
 
     procedure: Procedure
     argument: str = ""
     platform: str = ""
     automatic: bool = False
+    saved: bool = False
 
 
 def remedy(
@@ -88,3 +87,8 @@ def remedy(
 def offer_fix(procedure: Procedure) -> Remedy:
     """Return the step that offers ``etcdscope fix``. It is left out if that would do nothing."""
     return Remedy("", procedure=procedure, automatic=True)
+
+
+def alternative(condition: Step, *steps: Step) -> tuple[Step, ...]:
+    """Return steps that are shown as one line until the reader asks: the sentence of the first."""
+    return tuple(replace(step, alternative=condition.say) for step in (condition, *steps))

@@ -5,20 +5,17 @@ from typing import Final
 
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.defrag_defects import defrag_defects
-from etcdscope.model.plan import ClusterState, Manual, MemberFacts, Plan, Promote, RemoveMember
+from etcdscope.model.plan import ClusterState, Manual, MemberFacts
 from etcdscope.model.records import replace
-from etcdscope.model.remedy import MANUAL_STEPS_FOLLOW, Remedy
-from etcdscope.model.text.printable import shell_word
+from etcdscope.model.remedy import Procedure, Remedy
 from etcdscope.runbooks.platforms import DEFAULT, PlatformAdapter, platform_entry
 from etcdscope.runbooks.values import fill
 
 UNKNOWN_CLUSTER: Final = ClusterState()
 UNKNOWN_MEMBER: Final = MemberFacts()
 CLUSTER_OF_ONE: Final = ClusterState(members=(MemberFacts(),), complete=True)
-_OFFER: Final = (
-    "Let etcdscope {}. It takes the connection flags of `check`, shows its plan, and asks before it"
-    f" changes anything.{MANUAL_STEPS_FOLLOW}"
-)
+_BY_HAND: Final = "To do the same without etcdscope fix, use etcdctl:"
+_LATER: Final = "Once that is resolved, go on:"
 
 
 def _with_placeholders(step: Step) -> Step:
@@ -33,19 +30,41 @@ def advise(
     member: MemberFacts = UNKNOWN_MEMBER,
     filled: Callable[[Step], Step] = _with_placeholders,
     explains_flags: bool = True,
+    folds: bool = False,
 ) -> tuple[Step, ...]:
-    """Return the steps for a platform. ``filled`` fills the blanks of the runbook's own text."""
+    """Return the steps for a platform.
+
+    ``filled`` fills the blanks of the runbook's own text.
+    ``folds``: the manual form of what ``etcdscope fix`` does becomes an alternative.
+    """
     steps = tuple(written)
     adapter = PlatformAdapter(_platform(steps, platform), explains_flags=explains_flags)
-    found = list[Step]()
+    found, offered = list[Step](), False
     for step in steps:
-        if isinstance(step, Remedy):
-            words = filled(Step(step.say, step.argument))
-            expanded = _expanded(step, words, cluster, member, adapter)
-            found += (replace(one, destructive=step.destructive) for one in expanded)
-        else:
+        if not isinstance(step, Remedy):
             found += map(filled, adapter.adapt(step))
+            offered = False
+            continue
+        words = filled(Step(step.say, step.argument))
+        expanded = [*_expanded(step, words, cluster, member, adapter)]
+        case = step.alternative or (_BY_HAND if offered and folds else "")
+        if expanded and case == _BY_HAND:
+            found.append(Step(case, heading=True, alternative=case))
+        found += (
+            replace(one, destructive=step.destructive, alternative=case or one.alternative)
+            for one in expanded
+        )
+        offered = step.automatic and bool(expanded)
+        if offered and not folds:
+            found[-1] = replace(found[-1], say=f"{found[-1].say} The manual steps follow.")
     return tuple(found)
+
+
+def without_fix(runbook: Iterable[Step]) -> Iterator[Step]:
+    """Yield the steps for a reader who has just run ``etcdscope fix``."""
+    for step in runbook:
+        if not step.offers_fix and step.say != _BY_HAND:
+            yield replace(step, alternative="") if step.alternative == _BY_HAND else step
 
 
 def _platform(steps: Iterable[Step], seen: str) -> str:
@@ -64,11 +83,12 @@ def _expanded(
 ) -> Iterator[Step]:
     # Most answers of `explain` name no procedure, and start faster without these modules.
     from etcdscope.runbooks.catalog import plan_of  # noqa: PLC0415
+    from etcdscope.runbooks.offer import offer_steps  # noqa: PLC0415
     from etcdscope.runbooks.render import render_actions  # noqa: PLC0415
 
     plan = plan_of(remedy.procedure, cluster, member, adapter.platform, words.run)
     if remedy.automatic:
-        yield from _offer(plan, cluster)
+        yield from offer_steps(plan, cluster, words.say, saved=remedy.saved)
         return
     blocked = plan.refusal and not all(isinstance(one, Manual) for one in plan.actions)
     say = words.say if plan.actions and (blocked or not plan.refusal) else ""
@@ -77,8 +97,26 @@ def _expanded(
         say = ""
     if plan.refusal:
         yield Step(plan.refusal + " Resolve that before you go on." * bool(blocked))
+    if blocked:
+        yield Step(_LATER, heading=True, alternative=_LATER)
     steps = [*render_actions(plan.actions, cluster, adapter, say)]
-    yield from _with_remarks(steps, plan.warnings if plan.actions else plan.notes, cluster)
+    if remedy.procedure is Procedure.RECOVER_QUORUM and steps and not words.run:
+        steps[-1:] = _regrowth(cluster, adapter) or steps[-1:]
+    for step in _with_remarks(steps, plan.warnings if plan.actions else plan.notes, cluster):
+        yield replace(step, alternative=_LATER) if blocked else step
+
+
+def _regrowth(cluster: ClusterState, adapter: PlatformAdapter) -> list[Step]:
+    """Return the steps that a recovery's last one refers to, if all of their values are known."""
+    from etcdscope.runbooks.recover import best_survivor  # noqa: PLC0415
+    from etcdscope.runbooks.render import render_actions  # noqa: PLC0415
+    from etcdscope.runbooks.stopped import regrowth  # noqa: PLC0415
+
+    survivor = best_survivor(cluster)
+    if adapter.platform not in ("", DEFAULT) or not (cluster.complete and survivor.id):
+        return []
+    stages = regrowth(cluster, survivor)
+    return [step for then, actions in stages for step in render_actions(actions, then, adapter)]
 
 
 def _with_remarks(
@@ -91,22 +129,3 @@ def _with_remarks(
     yield from (Step(remark) for remark in remarks if remark not in defects)
     for step in steps:
         yield step.reworded(" ".join((step.say, *defects)), step.run) if step is defrag else step
-
-
-def _offer(plan: Plan, cluster: ClusterState) -> Iterator[Step]:
-    if plan.refusal or not plan.actions:
-        return
-    endpoints = shell_word(",".join(one.endpoint for one in cluster.voters if one.endpoint))
-    what, member_flag = "fix this", ""
-    match plan.actions:
-        case (Promote(member),):
-            what, member_flag = "promote the learner", f" --member {_name(member)}"
-        case (RemoveMember(member),):
-            what, member_flag = "remove it, if nobody will start it", f" --member {_name(member)}"
-    endpoints_flag = f" --endpoints {endpoints}" if endpoints else ""
-    run = f"etcdscope fix{member_flag}{endpoints_flag}"
-    yield Step(_OFFER.format(what), run, offers_fix=not member_flag)
-
-
-def _name(member: MemberFacts) -> str:
-    return shell_word(member.name) or shell_word(member.id, "MEMBER")

@@ -7,22 +7,59 @@ from etcdscope.detect.facts.place import detect_platform
 from etcdscope.diagnose.cluster_state import cluster_state
 from etcdscope.diagnose.placeholders import PlaceholderMap, fill_step
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.place import KUBEADM
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Remedy
+from etcdscope.model.text.printable import shell_word
 from etcdscope.model.timeseries.window import Window
+from etcdscope.runbooks.connection import UsedConnection
+from etcdscope.runbooks.values import healthy_voter
 
+_NO_CONNECTION: Final = UsedConnection()
 _DATA_DIR: Final = (
     "DATA_DIR is etcd's data directory: see --data-dir in `ps -o args -C etcd`, or data-dir in the"
     " first lines of its log."
 )
 
 
-def fit_to(window: Window, steps: tuple[Step, ...], blanks: Mapping[str, str]) -> tuple[Step, ...]:
-    """Return a detector's runbook for the cluster that a window shows."""
-    planned = any(isinstance(step, Remedy) for step in steps)
-    cluster = cluster_state(window) if planned else ClusterState()
-    return cause_runbook(detect_platform(window), cluster, tuple(map(_marked, steps)), blanks)
+def fit_to(
+    window: Window,
+    steps: tuple[Step, ...],
+    blanks: Mapping[str, str],
+    connection: UsedConnection = _NO_CONNECTION,
+) -> tuple[Step, ...]:
+    """Return a detector's runbook for the cluster that a window shows.
+
+    Each of its commands runs on its own, and connects as ``connection`` did.
+    """
+    # Only an incident needs the reference: `check` of a healthy cluster is faster without it.
+    from etcdscope.runbooks.etcdctl import self_contained  # noqa: PLC0415
+    from etcdscope.runbooks.full_database import for_full_database  # noqa: PLC0415
+
+    platform, cluster = detect_platform(window), cluster_state(window)
+    blanks = {"endpoints": connection.endpoints, **blanks} if connection.endpoints else blanks
+    if platform == KUBEADM:
+        cluster, blanks = _with_nodes(cluster, blanks)
+    steps, cluster = for_full_database(window, steps, cluster, direct=not connection.through_pods)
+    endpoints = shell_word(blanks.get("endpoints", ""))
+    if not (endpoints or connection.discovered):  # as with Prometheus
+        steps = tuple(replace(one, run="") if one.verifies else one for one in steps)
+    printed = cause_runbook(platform, cluster, tuple(map(_marked, steps)), blanks, folds=True)
+    return tuple(
+        step.reworded(step.say, connection.repeated_in(step.run))
+        for step in self_contained(printed, platform, endpoints, connection.credentials)
+    )
+
+
+def _with_nodes(
+    cluster: ClusterState, blanks: Mapping[str, str]
+) -> tuple[ClusterState, Mapping[str, str]]:
+    """kubeadm gives each member the name of its node, so no API server needs to tell it."""
+    members = tuple(replace(one, node=one.node or one.name) for one in cluster.members)
+    cluster = replace(cluster, members=members)
+    healthy = healthy_voter(cluster, besides=cluster.member(blanks.get("member_id", ""))).node
+    return cluster, {"healthy_node": healthy, **blanks} if healthy else blanks
 
 
 def _marked(step: Step) -> Step:
@@ -33,11 +70,16 @@ def _marked(step: Step) -> Step:
 
 
 def cause_runbook(
-    platform: str, cluster: ClusterState, steps: tuple[Step, ...], blanks: Mapping[str, str]
+    platform: str,
+    cluster: ClusterState,
+    steps: tuple[Step, ...],
+    blanks: Mapping[str, str],
+    *,
+    folds: bool = False,
 ) -> tuple[Step, ...]:
     """Return a detector's runbook as it is printed. ``blanks`` are those of its subject."""
-    # Only an incident needs the reference: `check` of a healthy cluster is faster without it.
     from etcdscope.runbooks.advice import advise  # noqa: PLC0415
+    from etcdscope.runbooks.platforms import with_data_dir  # noqa: PLC0415
 
     values = PlaceholderMap(blanks)
     if not any(map(_names_a_node, steps)):
@@ -45,7 +87,12 @@ def cause_runbook(
         # {node} is one whose lease has ended, perhaps a worker.
         values["node"] = values["member_node"]
     member = cluster.member(blanks.get("member_id", "")) or MemberFacts()
-    done = advise(steps, platform, cluster, member=member, filled=lambda s: fill_step(s, values))
+
+    def filled(step: Step) -> Step:
+        step = fill_step(step, values)
+        return step.reworded(step.say, with_data_dir(step.run, member, platform))
+
+    done = advise(steps, platform, cluster, member=member, filled=filled, folds=folds)
     return _with_data_dir_explained(done)
 
 

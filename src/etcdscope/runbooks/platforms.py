@@ -6,6 +6,8 @@ from functools import cache, lru_cache
 from typing import Final
 
 from etcdscope.model.incident import Step, StepRemark
+from etcdscope.model.plan import MemberFacts
+from etcdscope.model.text.printable import shell_word
 from etcdscope.model.text.regex import regex
 from etcdscope.reference import places
 from etcdscope.reference import step as as_step
@@ -41,6 +43,13 @@ _BOOTSTRAP: Final = regex(r"--initial-(?:cluster|advertise)")
 def platform_entry(platform: str) -> PlaceEntry:
     """Return what is known about a platform. An unknown one is treated like systemd."""
     return places().get(platform) or places()[DEFAULT]
+
+
+def with_data_dir(command: str, member: MemberFacts, platform: str) -> str:
+    """Fill in DATA_DIR, if the path that the member reports is also the one on its host."""
+    if platform_entry(platform).host_paths and member.data_dir.startswith("/"):
+        return command.replace("DATA_DIR", shell_word(member.data_dir.rstrip("/"), "DATA_DIR"))
+    return command
 
 
 class PlatformAdapter:

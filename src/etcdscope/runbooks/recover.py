@@ -17,7 +17,7 @@ def plan_recovery(
     needed = (Precondition.QUORUM_LOST,)
     if (lost := evaluate(*needed, cluster)).holds is False:
         return Plan(refusal=f"Do not force a new cluster. {lost.reason}")
-    survivor = chosen or _survivor(cluster)
+    survivor = chosen or best_survivor(cluster)
     where = (cluster, survivor, platform)
     # Where all members share one configuration, none can be started with a flag of its own.
     if rescue := host_actions("rescue", *where, needed):
@@ -47,7 +47,7 @@ def _lost(cluster: ClusterState, survivor: MemberFacts) -> list[MemberFacts]:
     return [one for one in cluster.members if one != survivor and one.name and not one.up]
 
 
-def _survivor(cluster: ClusterState) -> MemberFacts:
+def best_survivor(cluster: ClusterState) -> MemberFacts:
     """Return the running voter that has committed the most, if that is known.
 
     Its current term says nothing: without a quorum, every failed election may raise it.

@@ -21,7 +21,7 @@ from etcdscope.model.plan import (
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.text.printable import shell_word
 from etcdscope.runbooks.commands import ANY_ENDPOINT, command_of
-from etcdscope.runbooks.platforms import COMMENT, PlatformAdapter, platform_entry
+from etcdscope.runbooks.platforms import COMMENT, PlatformAdapter, with_data_dir
 from etcdscope.runbooks.values import command_values, fill, healthy_voter
 
 # These programs act over the network, so their commands name no host to run them on.
@@ -63,8 +63,8 @@ def _steps(action: Action, cluster: ClusterState, adapter: PlatformAdapter, say:
     if member.paths_from_user:
         run = run.replace("DATA_DIR", "{data_dir}") if member.data_dir else run
         values |= {"data_dir": shlex.quote(member.data_dir), "wal_dir": shlex.quote(member.wal_dir)}
-    elif platform_entry(adapter.platform).host_paths and member.data_dir.startswith("/"):
-        run = run.replace("DATA_DIR", shell_word(member.data_dir.rstrip("/"), "DATA_DIR"))
+    else:
+        run = with_data_dir(run, member, adapter.platform)
     why = "" if isinstance(action, Manual) else action.why
     written = Step(f"{say or step.say} {why}".rstrip(), run)
     words = values | {"label": member.label}

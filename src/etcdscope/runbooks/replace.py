@@ -23,6 +23,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.runbooks.commands import CHECK_HEALTH, COMPARE_HASHES, DISARM_ALL
 from etcdscope.runbooks.hosts import host_actions
+from etcdscope.runbooks.platforms import DEFAULT
 from etcdscope.runbooks.preconditions import evaluate
 from etcdscope.runbooks.snapshot import plan_snapshot
 
@@ -38,6 +39,13 @@ _RESTORE_INSTEAD: Final = Manual(
 _QUORUM_FIRST: Final = Manual(
     "Bring the missing members back first. If they are lost for good, recover the quorum.",
     "etcdscope explain no-quorum",
+)
+_NEW_MACHINE: Final = Manual(
+    "Make sure that the old machine stays off, and keep its disk if you can. Set up a new one with"
+    " the same name, address, configuration and certificates, and an empty data directory. Do not"
+    " start etcd on it yet.",
+    effects=(HostEffect.STOPS, HostEffect.KEEPS_COPY, HostEffect.EMPTIES),
+    requires=(_SPARE,),
 )
 CLEAR_CORRUPT: Final = Manual(
     "Only when all members that remain have the same hash, disarm the CORRUPT alarm. No member can"
@@ -77,6 +85,8 @@ def plan_replacement(
     join = plan_join(cluster, member, platform).actions
     if machine_lost and (new_node := host_actions("add-node", cluster, member, platform)):
         set_aside, join = (), (*node_deletion(cluster, member, platform), *new_node)
+    elif machine_lost and platform in ("", DEFAULT):
+        set_aside = (replace(_NEW_MACHINE, member=member),)
     actions = (
         *_check_others(cluster, member, platform, by_hash=diverged or corrupt),
         *plan_snapshot(cluster, platform, besides=member).actions * (not diverged),

@@ -137,6 +137,18 @@ def restored_cluster(
     )
 
 
+def regrowth(cluster: ClusterState, survivor: MemberFacts) -> Iterator[Stage]:
+    """Bring the other members back, after a new cluster was forced on the survivor."""
+    alone = replace(_running([survivor]), alarms=cluster.alarms)
+    others = [one for one in cluster.members if one != survivor and one.name]
+    say = (
+        "The others must join as new members. For each machine that is lost, set up a new one with"
+        f" the same name, address, configuration and certificates. {_SET_ASIDE}"
+    )
+    yield alone, [replace(action, say=say) for action in _set_aside(others)]
+    yield from _regrow(alone, others, DEFAULT)
+
+
 def _after_new_cluster(
     alone: ClusterState, others: Sequence[MemberFacts], platform: str
 ) -> Iterator[Stage]:

@@ -6,7 +6,7 @@ from typing import Final
 
 from etcdscope.diagnose.lifecycle.wording import RECOVERING
 from etcdscope.model.incident import EventKind, Incident, Step
-from etcdscope.model.remedy import MANUAL_STEPS_FOLLOW
+from etcdscope.model.runbook import outline
 from etcdscope.model.text.formatting import elapsed, format_evidence, moment, numbered_steps
 from etcdscope.model.text.printable import one_line
 from etcdscope.sinks.notification import Notification
@@ -156,15 +156,15 @@ def _with_context(message: Notification, lines: Iterable[str]) -> list[str]:
 
 def first_step(incident: Incident, command: str) -> Iterator[str]:
     """Yield the first step and its command. A destructive procedure is never quoted in part."""
-    if not incident.runbook:
+    if not (steps := outline(incident.runbook).steps):
         return
-    step = incident.runbook[0]
+    step = steps[0]
     if step.destructive:
         step = Step(
             "Read the whole procedure before you change anything, because it can delete data.",
             f"etcdscope explain {incident.cause}",
         )
-    yield f"First step: {step.say.removesuffix(MANUAL_STEPS_FOLLOW)}"
+    yield f"First step: {step.say}"
     if step.run:
         yield command.format(step.run)
 

@@ -11,6 +11,7 @@ from msgspec import Struct, field
 from rich.text import Text
 
 from etcdscope.model.incident import Step
+from etcdscope.model.runbook import labelled_steps
 from etcdscope.model.text.printable import MAX_LINE_CHARS, replace_unprintable
 from etcdscope.surfaces.spans import NARROWEST, wrap_points
 
@@ -40,14 +41,13 @@ def indented(lines: Iterable[WrappedLine], by: int) -> list[WrappedLine]:
 
 
 def runbook_lines(steps: Iterable[Step], indent: str = "  ") -> list[WrappedLine]:
-    return [
-        one for number, step in enumerate(steps, 1) for one in _step_lines(number, step, indent)
-    ]
+    """Return a whole runbook as one list."""
+    return [one for label, step in labelled_steps(steps) for one in step_lines(label, step, indent)]
 
 
-def _step_lines(number: int, step: Step, indent: str) -> list[WrappedLine]:
+def step_lines(label: str, step: Step, indent: str = "  ") -> list[WrappedLine]:
     command = [command_line(f"{indent}     ", step.run)] if step.run else []
-    return [line(f"{indent}{number}. ", step.say), *command]
+    return [line(f"{indent}{label} " if label else indent, step.say), *command]
 
 
 def command_line(indent: str, command: str) -> WrappedLine:

@@ -3,13 +3,14 @@
 ``width`` is None for pipes and files, whose lines are not wrapped.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import tzinfo
 from math import ceil
 
 from rich.text import Text
 
 from etcdscope.detect.status.wording import NO_MEMBER_SERVES
+from etcdscope.model.commands.change_wording import plural
 from etcdscope.model.finding import Alternative, BlindSpot, Evidence, Severity
 from etcdscope.model.incident import (
     Event,
@@ -20,6 +21,7 @@ from etcdscope.model.incident import (
     needing_attention,
 )
 from etcdscope.model.public.retrospect import lasted
+from etcdscope.model.runbook import AlternativeSteps, outline
 from etcdscope.model.text.accepted import acceptance_note
 from etcdscope.model.text.formatting import (
     certainty,
@@ -41,6 +43,7 @@ from etcdscope.surfaces.lines import (
     indented,
     line,
     runbook_lines,
+    step_lines,
 )
 from etcdscope.surfaces.members import down_members, margin_and_quorum, rows
 from etcdscope.surfaces.symbols import BLIND, DIM, LEVELS, OK, SEVERITIES, Sign, incident_sign
@@ -69,15 +72,17 @@ def check(
     began: float | None = None,
     width: int | None = None,
     zone: tzinfo | None = None,
+    verbose: bool = False,
 ) -> list[Text]:
     """Return what ``check`` prints. ``began``: when it started."""
+    how_to_expand = "" if verbose else "--verbose shows their steps"
     lines = [verdict_line(verdict.level, verdict.sentence), *_cluster_facts(verdict), EMPTY]
     for incident in needing_attention(incidents):
         sign = SEVERITIES[incident.severity]
         repeated = verdict.sentence.startswith(incident.summary)
         title = [] if repeated else [_title(sign, f"{incident.summary}.", f"bold {sign.style}")]
         about = about_incident(incident, at, zone, began)
-        body = [line("  ", about), *indented(explanation(incident), 2)]
+        body = [line("  ", about), *indented(explanation(incident, how_to_expand=how_to_expand), 2)]
         lines += [*title, *body, EMPTY]
     lines += [*members, EMPTY] if (members := rows(verdict, incidents, width)) else []
     notes = [i for i in incidents if i.severity is Severity.INFO and not i.accepted]
@@ -162,15 +167,41 @@ def _cause(incident: Incident) -> str:
     return f"{incident.cause} on {subject_label(incident.subject, incident.names)}"
 
 
-def explanation(incident: Incident) -> list[WrappedLine]:
-    """Return evidence, impact and runbook."""
+def explanation(incident: Incident, *, how_to_expand: str = "") -> list[WrappedLine]:
+    """Return evidence, impact and runbook.
+
+    ``how_to_expand``: if there is a way, each alternative is one line without its steps.
+    """
+    runbook = outline(incident.runbook)
+    verification = runbook.verification if incident.open else ()
     return [
         *_section("why", _why(incident)),
         *_section("what it means", [line("  ", incident.impact)] if incident.impact else []),
         *_section(
-            "what to do" if incident.open else "steps at that time", runbook_lines(incident.runbook)
+            "what to do" if incident.open else "steps at that time", runbook_lines(runbook.steps)
+        ),
+        *_section(
+            "how to see that it worked",
+            [one for step in verification for one in step_lines("", step)],
+        ),
+        *_section(
+            f"alternatives ({how_to_expand})" if how_to_expand else "alternatives",
+            [*_alternative_steps(runbook.alternatives, folded=bool(how_to_expand))],
         ),
     ]
+
+
+def _alternative_steps(
+    alternatives: Sequence[AlternativeSteps], *, folded: bool
+) -> Iterator[WrappedLine]:
+    for one in alternatives:
+        if folded:
+            length = f" ({plural(len(one.steps), 'step')})"
+            yield line(f"  {one.letter}. ", one.title, (length, DIM))
+            continue
+        yield line(f"  {one.letter}. ", one.title)
+        for number, step in enumerate(one.steps, 1):
+            yield from step_lines(f"{one.letter}{number}.", step, "    ")
 
 
 def _section(title: str, lines: list[WrappedLine]) -> list[WrappedLine]:
@@ -328,7 +359,8 @@ class EventPrinter:
             self._continuation(about_incident(incident, event.at, self._zone)),
         ]
         if known != incident.cause and incident.severity > Severity.INFO:
-            lines += indented(explanation(incident), INDENT)
+            how_to_expand = "check --verbose shows their steps"
+            lines += indented(explanation(incident, how_to_expand=how_to_expand), INDENT)
         return lines
 
     def _first(self, event: Event, sign: Sign, word: str, body: Text) -> WrappedLine:

@@ -72,4 +72,5 @@ def headline(incident: dict[str, Any]) -> str:
 
 
 def _runbook(incident: dict[str, Any]) -> list[Step]:
-    return [Step(step["say"], step.get("run") or "") for step in incident["runbook"]]
+    steps = (step for step in incident["runbook"] if not step.get("verifies"))
+    return [Step(step["say"], step.get("run") or "") for step in steps]

@@ -78,11 +78,12 @@ def only(flags: Cluster, file: Configuration) -> tuple[str, Cluster]:
 
 def access_of(one: Cluster, environ: Mapping[str, str] = os.environ) -> "tuple[Access, Notices]":
     """Return how to connect to a cluster; prompt for a missing password on a terminal."""
-    from etcdscope.etcd.settings import access_from
+    from etcdscope.etcd.settings import access_from, repeats_exported_user
 
     said = one.etcdctl()
     user = said.get("user") or environ.get("ETCDCTL_USER", "")
-    known = ":" in user or said.get("password") or environ.get("ETCDCTL_PASSWORD")
+    known = ":" in user or bool(said.get("password") or environ.get("ETCDCTL_PASSWORD"))
+    known = known or repeats_exported_user(said, environ)
     if user and not known and environ and sys.stdin.isatty():  # of several clusters none asks
         said["password"] = _prompt_for_password(user)
     access, notices = access_from(said, environ)

@@ -20,14 +20,20 @@ MAX_AGE_SECONDS = 300.0
 
 
 def check_agent(
-    flags: AgentFlags, cluster: str | None, *, json: bool, strict: bool, colour: Colour
+    flags: AgentFlags,
+    cluster: str | None,
+    *,
+    json: bool,
+    strict: bool,
+    colour: Colour,
+    verbose: bool,
 ) -> int:
     """Print the verdict of one cluster, or a line for each, and return the exit code."""
     by_name = run(_verdicts(flags, cluster))
     if len(by_name) > 1:
         return print_verdicts(by_name, json=json, strict=strict, colour=colour)
     (checked,) = by_name.values()
-    return print_verdict(checked, (), json=json, strict=strict, colour=colour)
+    return print_verdict(checked, (), json=json, strict=strict, colour=colour, verbose=verbose)
 
 
 async def _verdicts(flags: AgentFlags, cluster: str | None) -> dict[str, Checked]:

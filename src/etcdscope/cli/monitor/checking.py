@@ -80,6 +80,7 @@ def print_verdict(
     json: bool,
     colour: Colour = "auto",
     strict: bool = False,
+    verbose: bool = False,
 ) -> int:
     """Print the result, and return the exit code."""
     found = (checked.verdict, checked.incidents, checked.blind_spots)
@@ -93,7 +94,10 @@ def print_verdict(
         notes = (*notices, *checked.notices)
         at, began = checked.at, checked.at - checked.seconds
         write(
-            lambda width: text.check(*found, notices=notes, at=at, began=began, width=width), colour
+            lambda width: text.check(
+                *found, notices=notes, at=at, began=began, width=width, verbose=verbose
+            ),
+            colour,
         )
     return checked.verdict.exit_code(strict=strict)
 

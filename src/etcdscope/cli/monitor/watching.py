@@ -60,6 +60,13 @@ def check(
     strict: Annotated[
         bool, Parameter(help="Exit with 3 instead of 0 if a vital sign is unknown.", negative="")
     ] = False,
+    verbose: Annotated[
+        bool,
+        Parameter(
+            help="Also print the steps of each alternative, such as the replacement of a member.",
+            negative="",
+        ),
+    ] = False,
     identity: IdentityFiles = None,
     agent: AgentFlags = AgentFlags(),
     prometheus: Prometheus = Prometheus(),
@@ -85,7 +92,9 @@ def check(
                 "--agent prints the agent's own verdicts; leave out --for, --skip, --config and"
                 " the connection flags."
             )
-        return check_agent(agent, cluster.cluster, json=json, strict=strict, colour=output.color)
+        return check_agent(
+            agent, cluster.cluster, json=json, strict=strict, colour=output.color, verbose=verbose
+        )
     skips = skipped(skip or ())
     settings, notices = settings_of(cluster)
     settings = replace(settings, identities=read_identities(identity))
@@ -103,7 +112,9 @@ def check(
         seconds = None if for_ is None else parse_duration(for_, "--for", allow_zero=True)
         checked = check_with_progress(settings, seconds)
     notices = (*notices, *too_severe(skips, checked.incidents))
-    return print_verdict(checked, notices, json=json, colour=output.color, strict=strict)
+    return print_verdict(
+        checked, notices, json=json, colour=output.color, strict=strict, verbose=verbose
+    )
 
 
 def watch(

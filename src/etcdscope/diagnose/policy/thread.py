@@ -10,7 +10,7 @@ from msgspec import Struct
 from etcdscope.diagnose.causes import ONE_INCIDENT_PER_CLUSTER, STOPS_WRITES, SYMPTOMS
 from etcdscope.diagnose.lifecycle.flapping import is_same_fault
 from etcdscope.diagnose.lifecycle.notifying import deleted_prefix
-from etcdscope.diagnose.load import loudest_writers
+from etcdscope.diagnose.load import FILLS_QUOTA, loudest_writers
 from etcdscope.diagnose.policy.kinds import is_part_of_outage
 from etcdscope.diagnose.policy.recurrence import Recurrence
 from etcdscope.model.finding import Severity
@@ -61,6 +61,8 @@ def precedence(incident: Incident) -> tuple[object, ...]:
 def next_step(incident: Incident) -> str:
     """Identify what to do next, and to which member, writer or keys, without changing numbers."""
     steps = [_NUMBER.sub("", step.say) for step in incident.runbook[:1]] or [incident.cause]
+    if incident.cause in FILLS_QUOTA:  # its first step changes while somebody frees the space
+        steps = ["free space"]
     subjects = sorted({incident.subject.key(), *incident.failed_together})
     where = () if incident.cause in ONE_INCIDENT_PER_CLUSTER else subjects
     writers = sorted(loudest_writers(incident.evidence))

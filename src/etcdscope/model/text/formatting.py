@@ -6,6 +6,7 @@ from math import isfinite
 
 from etcdscope.model.finding import Evidence, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.runbook import labelled_steps
 from etcdscope.model.text.evidence_phrases import (
     FAILING_METHOD,
     NAMED_IN_REMARK,
@@ -150,8 +151,8 @@ def format_evidence(evidence: Evidence, names: Mapping[str, str]) -> str:
 
 def numbered_steps(steps: Iterable[Step], command: str = "   {}") -> Iterator[str]:
     """Yield the lines of a runbook as plain text. ``command`` is the format of a command line."""
-    for number, step in enumerate(steps, 1):
-        yield f"{number}. {step.say}"
+    for label, step in labelled_steps(steps):
+        yield f"{label} {step.say}"
         if step.run:
             yield command.format(step.run)
 

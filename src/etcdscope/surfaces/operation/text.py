@@ -22,9 +22,11 @@ from etcdscope.model.plan import (
     member_of,
 )
 from etcdscope.model.records import replace
+from etcdscope.model.runbook import labelled_steps
 from etcdscope.model.text.formatting import count, size
 from etcdscope.model.text.printable import replace_unprintable
 from etcdscope.model.values.keyspace import KeyspaceCount
+from etcdscope.runbooks.advice import without_fix
 from etcdscope.runbooks.render import render
 from etcdscope.runbooks.space import DELETE_OR_RAISE
 from etcdscope.surfaces.spans import Span, wrapped
@@ -110,7 +112,7 @@ def result_lines(result: OperationResult, width: int | None) -> Lines:
     for incident in result.unresolved:
         head = f"Needs manual work ({incident.cause}): {incident.summary}"
         yield from paragraph(head, width, "bold")
-        yield from step_lines((step for step in incident.runbook if not step.offers_fix), width)
+        yield from step_lines(without_fix(incident.runbook), width)
         yield []
     if result.keyspace:
         yield from _largest(result.keyspace, width)
@@ -127,8 +129,8 @@ def paragraph(text: str, width: int | None, style: str = "", indent: str = "") -
 
 
 def step_lines(steps: Iterable[Step], width: int | None) -> Lines:
-    for number, step in enumerate(steps, 1):
-        yield from paragraph(step.say, width, indent=f"{number:>3}. ")
+    for label, step in labelled_steps(steps):
+        yield from paragraph(step.say, width, indent=f"{label:>4} ")
         if step.run:
             yield [("     ", ""), (replace_unprintable(step.run), "cyan")]
 

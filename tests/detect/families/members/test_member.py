@@ -204,4 +204,4 @@ def test_a_pod_that_is_down_at_the_first_look_may_be_restarting(last_answer, may
 
     steps = member_down.runbook_variants.get(down.variant, member_down.runbook)
     assert ("a restart may be under way" in down.summary) is may_restart
-    assert (steps[-1].run == "etcdscope explain member-down") is may_restart
+    assert ("check again in a minute" in steps[0].say) is may_restart

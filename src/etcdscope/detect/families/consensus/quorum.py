@@ -41,7 +41,7 @@ from etcdscope.model.knowledge import thresholds
 from etcdscope.model.knowledge.place import KUBEADM
 from etcdscope.model.margin import Voting
 from etcdscope.model.reading import Failure, TargetHealth
-from etcdscope.model.remedy import Procedure, remedy
+from etcdscope.model.remedy import Procedure, alternative, remedy
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     LEADER,
@@ -100,11 +100,17 @@ _RECONNECT = (
     etcd_impact="All writes and most reads fail. A read that succeeds may return old data.",
     runbook=(
         Step(
-            "Start one of the missing members. If its disk is intact, this is enough. If it is"
+            "Start the missing members. If their disks are intact, this is enough. If one is"
             " frozen, restart it; if its host does not answer, restore its power or network.",
-            "systemctl start etcd   # on the host of a missing member",
+            "systemctl start etcd   # on {missing_members}",
         ),
-        remedy(Procedure.RECOVER_QUORUM),
+        *alternative(
+            remedy(
+                Procedure.RECOVER_QUORUM,
+                "Only if a majority is lost for good, rebuild the cluster from one member:",
+                heading=True,
+            )
+        ),
     ),
     runbook_variants={
         _STILL_RUNNING: (

@@ -25,7 +25,7 @@ from etcdscope.model.finding import (
     Subject,
 )
 from etcdscope.model.incident import Step
-from etcdscope.model.remedy import Procedure, remedy
+from etcdscope.model.remedy import Procedure, alternative, remedy
 from etcdscope.model.signal import (
     BASELINE,
     DB_BYTES,
@@ -41,17 +41,15 @@ from etcdscope.model.timeseries.window import Window
 # database grows faster than its keys and values.
 MAIN_GROWER_RATIO = 0.4
 _RUNBOOK = (
-    Step(
-        "Find out what grows: count the keys of a prefix without reading them.",
-        "etcdctl --endpoints {endpoint} get PREFIX --prefix --count-only -w fields",
+    Step("Find out what takes the space.", "etcdscope registry --endpoints {endpoints}"),
+    *alternative(
+        remedy(
+            Procedure.SHRINK,
+            "If live data is only a small part of the database, compact and defragment it:",
+            heading=True,
+        )
     ),
-    Step(
-        "In Kubernetes, the API server counts its objects.",
-        "kubectl get --raw /metrics | grep -E '^apiserver_(storage|resource)_objects' | sort"
-        " -gk2 | tail",
-    ),
-    remedy(Procedure.SHRINK),
-    Step("Raise the quota on all members, to 8 GiB at most: --quota-backend-bytes."),
+    Step("If all of it is needed, raise --quota-backend-bytes on all members, to 8 GiB at most."),
 )
 
 

@@ -18,7 +18,7 @@ from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.persisted import IdentityChange
-from etcdscope.model.remedy import Procedure, remedy
+from etcdscope.model.remedy import Procedure, alternative, remedy
 from etcdscope.model.signal import (
     CLUSTER_ID,
     COMMITTED_INDEX,
@@ -55,7 +55,11 @@ _ALL_DATA_GONE = Advice(
             "Check that each member's volume is mounted and --data-dir points to it. If the old"
             " data is still there, start etcd on it, and stop here."
         ),
-        remedy(Procedure.RESTORE, "Only if it is gone, restore an earlier snapshot:", heading=True),
+        *alternative(
+            remedy(
+                Procedure.RESTORE, "Only if it is gone, restore an earlier snapshot:", heading=True
+            )
+        ),
     ),
 )
 
@@ -143,8 +147,12 @@ def revision_rewound(window: Window, limits: Limits) -> Iterator[Finding]:
     " cluster. The cluster has one member less.",
     runbook=(
         Step("Stop this etcd. Check that its volume is mounted and --data-dir points to it."),
-        remedy(
-            Procedure.REPLACE_MEMBER, "Only if its data is lost, replace the member:", heading=True
+        *alternative(
+            remedy(
+                Procedure.REPLACE_MEMBER,
+                "Only if its data is lost, replace the member:",
+                heading=True,
+            )
         ),
     ),
 )
@@ -283,10 +291,12 @@ def identity_changed(window: Window, limits: Limits) -> Iterator[Finding]:
             "etcdctl --endpoints {endpoints} endpoint status -w fields | grep -i cluster",
         ),
         Step("If the endpoint list mixes two clusters, correct the list."),
-        remedy(
-            Procedure.REPLACE_MEMBER,
-            "Only if the member was bootstrapped by mistake:",
-            heading=True,
+        *alternative(
+            remedy(
+                Procedure.REPLACE_MEMBER,
+                "Only if the member was bootstrapped by mistake:",
+                heading=True,
+            )
         ),
     ),
 )

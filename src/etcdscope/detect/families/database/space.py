@@ -24,7 +24,7 @@ from etcdscope.model.cluster import Alarm
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge import thresholds
-from etcdscope.model.remedy import Procedure, offer_fix, remedy
+from etcdscope.model.remedy import Procedure, alternative, offer_fix, remedy
 from etcdscope.model.signal import (
     ALARMS,
     DB_BYTES,
@@ -44,14 +44,16 @@ _WRITES_REFUSED = "The whole cluster refuses writes; only reads and deletes work
 # defragmented since, or has got a larger quota.
 SHRUNK_QUOTA_RATIO = 0.6
 _RECLAIM = offer_fix(Procedure.RECLAIM_SPACE), remedy(Procedure.RECLAIM_SPACE)
-_DELETE_OR_RAISE = Step(
-    "Delete what filled the database, through its own API, or raise the quota on all members, to"
-    " 8 GiB at most."
+_IF_TOO_LITTLE = alternative(
+    Step("If that frees too little, live data fills the database:", heading=True),
+    Step("See what takes the space.", "etcdscope registry --endpoints {endpoints}"),
+    Step("Save a snapshot.", "etcdscope backup save . --endpoints {endpoints}"),
+    Step(
+        "Delete what nobody needs, through the application that owns it, or raise"
+        " --quota-backend-bytes on all members, to 8 GiB at most. Then free the space again."
+    ),
 )
-_IF_TOO_LITTLE = Step(
-    "If that frees too little, delete data that nobody needs, or raise --quota-backend-bytes."
-)
-_SHRINK = offer_fix(Procedure.DEFRAGMENT), remedy(Procedure.SHRINK), _IF_TOO_LITTLE
+_SHRINK = offer_fix(Procedure.DEFRAGMENT), remedy(Procedure.SHRINK), *_IF_TOO_LITTLE
 
 
 @detector(
@@ -77,8 +79,8 @@ _SHRINK = offer_fix(Procedure.DEFRAGMENT), remedy(Procedure.SHRINK), _IF_TOO_LIT
     kubernetes="writes stop",
     etcd_impact=_WRITES_REFUSED,
     impact=f"{_WRITES_REFUSED} In Kubernetes, nothing can be deployed and node leases expire.",
-    runbook=(*_RECLAIM, _DELETE_OR_RAISE),
-    runbook_variants={UNCOMPACTED: (*_RECLAIM, _IF_TOO_LITTLE, TURN_ON_COMPACTION)},
+    runbook=(*_RECLAIM, *_IF_TOO_LITTLE),
+    runbook_variants={UNCOMPACTED: (*_RECLAIM, *_IF_TOO_LITTLE, TURN_ON_COMPACTION)},
 )
 def quota_exhausted(window: Window, limits: Limits) -> Iterator[Finding]:
     """A member's database has reached its quota: the cluster refuses writes (alarm NOSPACE).

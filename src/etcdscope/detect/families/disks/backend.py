@@ -22,7 +22,7 @@ from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge import thresholds
-from etcdscope.model.remedy import Procedure, offer_fix, remedy
+from etcdscope.model.remedy import Procedure, alternative, offer_fix, remedy
 from etcdscope.model.signal import (
     BACKEND_COMMIT,
     COMMIT_REBALANCE,
@@ -76,7 +76,9 @@ def _compacted_recently(window: Window, member: str, over: float) -> bool:
     runbook=(
         offer_fix(Procedure.MOVE_LEADER_AWAY),
         remedy(Procedure.MOVE_LEADER_AWAY, "If this member leads, move leadership to another one."),
-        remedy(Procedure.DEFRAGMENT, "If the time is mostly spill, defragment:", heading=True),
+        *alternative(
+            remedy(Procedure.DEFRAGMENT, "If the time is mostly spill, defragment:", heading=True)
+        ),
         Step(
             "If the time is mostly write, measure the disk that holds the database.",
             "iostat -xd 1 5   # on the host of {member}",

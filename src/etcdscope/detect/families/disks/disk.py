@@ -138,7 +138,11 @@ def _cpu_explains_slow_fsyncs(window: Window, member: str, fsync_seconds: float)
         Step(
             "Measure the disk.",
             "fio --rw=write --ioengine=sync --fdatasync=1 --size=22m --bs=2300 --name=etcd"
-            " --unlink=1 --directory=DATA_DIR",
+            " --unlink=1 --directory=DATA_DIR   # on the host of {member}",
+        ),
+        Step(
+            "Stop what else writes to that disk. If nothing does, repair the disk, or move etcd's"
+            " data to a faster one."
         ),
     ),
 )

@@ -46,7 +46,8 @@ from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Alternative, Evidence, Finding, Limits, RuledOut, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.reading import Failure
-from etcdscope.model.remedy import Procedure, remedy
+from etcdscope.model.records import replace
+from etcdscope.model.remedy import Procedure, alternative, remedy
 from etcdscope.model.signal import (
     MEMBER_LIST,
     OOM_KILLS,
@@ -76,14 +77,19 @@ _CHECK_HOST = Step(
 )
 _START_AGAIN = (
     Step("Find out why it stopped.", "journalctl -u etcd -n 50   # on the host of {member}"),
-    Step("Start it again, with its data directory as it is.", "systemctl start etcd"),
+    Step(
+        "Start it again, with its data directory as it is.",
+        "systemctl start etcd   # on the host of {member}",
+    ),
 )
-_REPLACE = remedy(
-    Procedure.REPLACE_MEMBER, "Only if its disk is lost, replace the member:", heading=True
+_START_ONCE_BACK = (
+    replace(_START_AGAIN[0], say="Once its host answers again, find out why etcd stopped."),
+    _START_AGAIN[1],
 )
-_REPLACE_MACHINE = remedy(
-    Procedure.REPLACE_MACHINE, "Only if its machine is lost, replace the member:", heading=True
-)
+_DATA_LOST = "Only if its disk is lost or its data is gone, replace the member:"
+_MACHINE_LOST = "Only if its machine is lost, replace the member:"
+_REPLACE = alternative(remedy(Procedure.REPLACE_MEMBER, _DATA_LOST, heading=True))
+_REPLACE_MACHINE = alternative(remedy(Procedure.REPLACE_MACHINE, _MACHINE_LOST, heading=True))
 
 
 @detector(
@@ -103,18 +109,15 @@ _REPLACE_MACHINE = remedy(
     kubernetes="one API server",
     impact="Clients that use only this member fail.",
     impact_if={"the cluster serves": "The other members have a quorum."},
-    runbook=(*_START_AGAIN, _REPLACE),
+    runbook=(*_START_AGAIN, *_REPLACE),
     runbook_variants={
-        HOST_SILENT: (_CHECK_HOST, *_START_AGAIN, _REPLACE_MACHINE),
+        HOST_SILENT: (_CHECK_HOST, *_START_ONCE_BACK, *_REPLACE_MACHINE),
         _MAY_BE_RESTARTING: (
             Step(
                 "If somebody is restarting it or has edited its manifest, check again in a minute."
             ),
             *_START_AGAIN,
-            Step(
-                "Only if its disk is lost, replace the member. This prints the procedure.",
-                "etcdscope explain member-down",
-            ),
+            *_REPLACE,
         ),
     },
 )
@@ -334,7 +337,8 @@ _WORDINGS: Final = {
             "ps -o pid,stat,wchan:20,etime,cmd -C etcd   # on the host of {member}",
         ),
         Step(
-            "Resume it (SIGCONT), or kill it so that clients reconnect.", "kill -CONT $(pidof etcd)"
+            "Resume it (SIGCONT), or kill it so that clients reconnect.",
+            "kill -CONT $(pidof etcd)   # on the host of {member}",
         ),
         Step("On a virtual machine: exclude it from live migration and snapshots."),
     ),

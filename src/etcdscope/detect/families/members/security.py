@@ -136,7 +136,16 @@ def certificate_expiring(window: Window, limits: Limits) -> Iterator[Finding]:
     advice_by_subject={SELF.kind: _OWN_CERTIFICATE},
     kubernetes="certificates",
     impact="Open connections go on. New ones fail, so the next restart isolates the member.",
-    runbook=(Step("Renew all certificates now, then restart one member at a time."),),
+    runbook=(
+        Step(
+            "Renew the expired certificate now, and those that were issued with it. Use the same"
+            " authority, names and addresses, and write them to the same files."
+        ),
+        Step(
+            "Then restart one member at a time, and wait until it serves before you go on.",
+            "systemctl restart etcd   # on each member in turn",
+        ),
+    ),
 )
 def certificate_expired(window: Window, limits: Limits) -> Iterator[Finding]:
     """A certificate has expired.

@@ -1,0 +1,68 @@
+"""Describes how a run has reached etcd, so that the commands of its runbooks can do the same."""
+
+import os
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from etcdscope.etcd.settings import Security
+from etcdscope.model.text.printable import shell_word
+from etcdscope.runbooks.connection import ClientIdentity, UsedConnection
+
+if TYPE_CHECKING:
+    from etcdscope.app.access import EtcdRoute
+    from etcdscope.kubernetes.kubeconfig import KubernetesSettings
+
+
+def connection_of(
+    route: "EtcdRoute", kubernetes: "KubernetesSettings | None", environ: Mapping[str, str]
+) -> UsedConnection:
+    kubectl = _kubectl_flags(kubernetes, environ)
+    return UsedConnection(
+        credentials=credentials_of(route.access.security, environ),
+        endpoints=shell_word(",".join(route.access.endpoints)),
+        discovered=bool(route.found or route.place),
+        through_pods=route.through is not None,
+        program=kubernetes.program if kubernetes else "etcdscope",
+        kubernetes=(kubectl or kubernetes.flags) if kubernetes else (),
+        kubectl=kubectl,
+        namespace=kubernetes.namespace if kubernetes else "",
+    )
+
+
+def credentials_of(security: Security, environ: Mapping[str, str]) -> ClientIdentity:
+    """A pod's volumes, and the credentials that systemd gives a service, are not the reader's."""
+    password_file = security.password_file
+    return ClientIdentity(
+        cacert=_absolute(security.cacert),
+        cert=_absolute(security.cert),
+        key=_absolute(security.key),
+        insecure_skip_tls_verify=security.insecure_skip_tls_verify,
+        user=security.user,
+        # A pipe can be read only once.
+        password_file=_absolute(password_file) if password_file and password_file.is_file() else "",
+        private=_has_private_files(environ),
+    )
+
+
+def _has_private_files(environ: Mapping[str, str]) -> bool:
+    return bool(environ.get("KUBERNETES_SERVICE_HOST") or environ.get("CREDENTIALS_DIRECTORY"))
+
+
+def _kubectl_flags(
+    kubernetes: "KubernetesSettings | None", environ: Mapping[str, str]
+) -> tuple[str, ...]:
+    """Name the file of $KUBECONFIG too, which a new shell does not know."""
+    exported = environ.get("KUBECONFIG", "")
+    file = kubernetes.kubeconfig if kubernetes else None
+    if file is None and exported and os.pathsep not in exported:
+        file = Path(exported).expanduser()
+    named = {
+        "--kubeconfig": "" if _has_private_files(environ) else _absolute(file),
+        "--context": kubernetes.context if kubernetes else "",
+    }
+    return tuple(word for flag, value in named.items() if value for word in (flag, value))
+
+
+def _absolute(path: Path | None) -> str:
+    return str(path.absolute()) if path else ""
