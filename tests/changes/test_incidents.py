@@ -11,7 +11,9 @@ from etcdscope.diagnose.load import READ_CAUSES, WRITE_CAUSES, with_load
 from etcdscope.diagnose.tracks import Track
 from etcdscope.model.commands.changes import CHANGES_ENDPOINT
 from etcdscope.model.finding import Severity
+from etcdscope.model.persisted import HighWaterMark, PersistedState
 from etcdscope.model.reading import Failure, TargetHealth
+from etcdscope.model.records import replace
 from etcdscope.model.signal import CHANGES, DELETED_SCOPES, GRPC_STARTED, LOG_EVENT
 from etcdscope.model.signal_kubernetes import (
     APISERVER_ETCD_REQUESTS,
@@ -48,6 +50,16 @@ def test_a_finding_names_the_writer_of_its_own_summary(summary_age, finding_age,
     summary = named(summary_age, finding_age, one).summary
 
     assert (". a rewrites /registry/configmaps/shop/a" in summary) is names
+
+
+@pytest.mark.parametrize(("later_writes", "names"), [(0, True), (1, False)])
+def test_an_earlier_summary_holds_until_the_next_write(later_writes, names):
+    reached = PersistedState(revision=HighWaterMark(value=SUMMARY.to_revision + later_writes))
+    seen = replace(window({CHANGES_ENDPOINT: {CHANGES: ago((600, SUMMARY))}}), persisted=reached)
+
+    (found,) = with_load(seen, {QUOTA.key: Track(QUOTA, NOW - 1, NOW, 5.0)}, [QUOTA])
+
+    assert ("a rewrites" in found.summary) is names
 
 
 def test_an_incident_that_opened_before_its_summary_is_reported_once_more():

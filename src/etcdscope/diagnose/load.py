@@ -35,7 +35,8 @@ WRITE_CAUSES: Final = frozenset(
 )
 READ_CAUSES: Final = frozenset({"list-storm"})
 LOUDEST_WRITER: Final = "loudest_writer"  # the name of the evidence
-# A summary from longer before the findings began is about another problem.
+# A summary from longer before the findings began is about another problem, unless nothing
+# was written since.
 _EARLIER_SECONDS: Final = 15.0
 # The API servers list some hundred objects in a quiet minute.
 _MIN_LISTED_OBJECTS: Final = 1_000
@@ -76,7 +77,9 @@ def _writers(window: Window, tracks: Iterable[Track]) -> Iterator[_Load]:
         return
     ongoing = (t for t in tracks if t.finding.detector in WRITE_CAUSES and t.present(window.now))
     began = min((track.since for track in ongoing), default=window.now)
-    if (loudest := summary.loudest) is None or point.at < began - _EARLIER_SECONDS:
+    written_since = not 0 < window.persisted.revision.value <= summary.to_revision
+    is_outdated = written_since and point.at < began - _EARLIER_SECONDS
+    if (loudest := summary.loudest) is None or is_outdated:
         return
     extent = f"of {size(summary.bytes)} in the revisions"
     extent += f" {count(summary.from_revision + 1)} to {count(summary.to_revision)}"
