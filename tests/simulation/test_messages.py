@@ -75,3 +75,23 @@ def test_the_rules_notice_each_kind_of_mistake():
     assert kinds(*run.chat, (ended_at, end)) == {"broken-thread"}
     assert kinds((at, start), again, again, (ended_at, end)) == {"same-text"}
     assert "second-thread member-down" in kinds((at, start), other, (ended_at, end))
+
+
+REBUILD = (
+    *("5s m2,m3 host-lost", "20s m1 stopped", "50s m2,m3 removed", "51s m1 started"),
+    *("70s m4 added learner", "72s m4 started", "76s m4 promoted"),
+    *("100s m5 added learner", "102s m5 started", "106s m5 promoted"),
+)
+
+
+@pytest.mark.parametrize("loses_writes", [False, True])
+def test_a_rebuild_after_a_lost_quorum_sends_only_its_end(loses_writes):
+    lines = (*REBUILD[:2], *["40s m1 restored to=1100"] * loses_writes, *REBUILD[2:])
+
+    (_, start), (ended_at, end) = simulated(THREE, *lines, "120s end").chat
+
+    assert start.about.cause == end.about.cause == "quorum-lost"
+    assert end.resolved
+    assert ended_at >= 106
+    assert "forced down" in end.about.note
+    assert ("writes were lost" in end.about.note) == loses_writes

@@ -23,6 +23,8 @@ from etcdscope.model.timeseries.window import Window
 READ_TIMEOUT_SECONDS = 2.0
 # Identity changes are kept for a week, up to a maximum number.
 CHANGE_RETENTION_SECONDS, MAX_CHANGES = 7 * 86_400.0, 64
+# The member list and the revision after one restart are seen within this time of each other.
+SAME_RESTART_SECONDS = 60.0
 
 
 def persist(persisted: PersistedState, window: Window) -> PersistedState:
@@ -42,7 +44,7 @@ def persist(persisted: PersistedState, window: Window) -> PersistedState:
     forced = [*_forced_cluster_changes(persisted, window)]
     history = [*persisted.changes, *changes, *(forced or _removals(persisted, window, cluster))]
     if len(window.voters) > 1:
-        history = [change for change in history if change.what != "voters"]
+        history = _without_forced_cluster(history)
     return PersistedState(
         home=persisted.home or cluster,
         cluster=cluster,
@@ -67,6 +69,17 @@ def persist(persisted: PersistedState, window: Window) -> PersistedState:
         closures=persisted.closures,
         roster=updated_roster(persisted.known_roster(), window.members),
     )
+
+
+def _without_forced_cluster(history: Sequence[IdentityChange]) -> list[IdentityChange]:
+    """Forget a forced cluster, and the writes that it lost, which would now pass for a restore."""
+    forced_at = [change.at for change in history if change.what == "voters"]
+    return [
+        change
+        for change in history
+        if change.what not in ("voters", "revision", "index")
+        or all(abs(change.at - at) > SAME_RESTART_SECONDS for at in forced_at)
+    ]
 
 
 def _majority_cluster_id(window: Window) -> str:

@@ -12,6 +12,7 @@ from etcdscope.diagnose.causes import SYMPTOMS
 from etcdscope.diagnose.lifecycle.rules import decide
 from etcdscope.diagnose.policy import ending, starting, updating
 from etcdscope.diagnose.policy.kinds import is_part_of_outage
+from etcdscope.diagnose.policy.repair import is_part_of_repair
 from etcdscope.diagnose.policy.thread import (
     Thread,
     is_no_longer_critical,
@@ -19,6 +20,7 @@ from etcdscope.diagnose.policy.thread import (
     next_message,
     precedence,
     with_count,
+    with_replacement,
 )
 from etcdscope.model.decision import Action, Decision
 from etcdscope.model.finding import Severity
@@ -135,6 +137,7 @@ class PolicyStage:
             brief=brief,
             in_chat=self.receiver.summarizes,
             beside_another=owner is not tracked and owner.incident.fault_is_present,
+            by_repair=self._is_part_of_repair(thread, due),
             changed_at=tracked.event.at,
             has_news=self.name in tracked.behind,
             others=others,
@@ -174,6 +177,7 @@ class PolicyStage:
         )
         self._set_quiet_since(owner, None if goes_on else thread.state.quiet_since or self.now)
         reported = {one.incident.id for one in unresolved if self.name in one.sent}
+        verdict = self.routes.verdict_of(owner)
         end = ending.ThreadEnd(
             thread=self._thread(owner),
             recurrence=self.routes.episodes.of(
@@ -182,10 +186,12 @@ class PolicyStage:
             merged=owner.incident.merged_into in reported,
             goes_on=goes_on,
             half_replaced=self.receiver.summarizes and self._is_half_replaced(owner),
+            two_voters=self.receiver.summarizes and verdict is not None and verdict.voters == 2,
             now=self.now,
         )
         if decide(ending.RULES, end).action is Action.SEND:
             content = last_message(end.thread, self.now, merged=end.merged)
+            content = with_replacement(content, verdict, self.now)
             self.routes.send_end(
                 owner, self.name, self._next_in_thread(owner, EventKind.CLOSED, content)
             )
@@ -207,7 +213,13 @@ class PolicyStage:
             return thread.has_same_fault(incident)
         joins = self._joins_outages(thread.told, incident)
         in_outage = joins and thread.has_same_outage(incident, self.now)
-        return (in_outage or thread.has_same_fault(incident)) and self._is_routed(tracked)
+        follows = in_outage or self._is_part_of_repair(thread, incident)
+        return (follows or thread.has_same_fault(incident)) and self._is_routed(tracked)
+
+    def _is_part_of_repair(self, thread: Thread, incident: Incident) -> bool:
+        """Other receivers update their alert in place, which disturbs nobody."""
+        others = (one.incident for one in self.incidents)
+        return self.receiver.summarizes and is_part_of_repair(incident, thread.told, others)
 
     def _joins_outages(self, *incidents: Incident) -> bool:
         """A chat gets all lost members in one thread, and a pager as soon as clients suffer."""

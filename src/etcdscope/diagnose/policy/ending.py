@@ -6,6 +6,7 @@ from msgspec import Struct
 
 from etcdscope.diagnose.policy.kinds import MEASURED, is_part_of_outage, is_urgent
 from etcdscope.diagnose.policy.recurrence import RECURRENCE_WINDOW_SECONDS, Recurrence
+from etcdscope.diagnose.policy.repair import FORCED, REPAIR_SECONDS
 from etcdscope.diagnose.policy.thread import SUCCESSION_SECONDS, Thread, has_recovered
 from etcdscope.model.decision import Action, Decision
 
@@ -19,6 +20,7 @@ class ThreadEnd(Struct, frozen=True, kw_only=True):
 
     ``merged``: into one that has its own thread. ``goes_on``: an open incident without a thread
     belongs to the same problem. ``half_replaced``: a chat waits for a new member to vote.
+    ``two_voters``: it is the thread of a chat, and the cluster has two voters.
     """
 
     thread: Thread
@@ -26,6 +28,7 @@ class ThreadEnd(Struct, frozen=True, kw_only=True):
     merged: bool
     goes_on: bool
     half_replaced: bool = False
+    two_voters: bool = False
     now: float
 
     @property
@@ -49,6 +52,13 @@ def problem_goes_on(end: ThreadEnd) -> Decision | None:
 def replacement_under_way(end: ThreadEnd) -> Decision | None:
     if end.half_replaced and end.thread.latest.ended_by == "removal":
         return Decision(Action.WAIT, "its member was removed, and the new one does not vote yet")
+    return None
+
+
+def regrowth_under_way(end: ThreadEnd) -> Decision | None:
+    is_recent = end.thread.quiet_seconds(end.now) < REPAIR_SECONDS
+    if end.two_voters and end.thread.latest.cause == FORCED and is_recent:
+        return Decision(Action.WAIT, "a cluster that was forced down to one has two members so far")
     return None
 
 
@@ -86,6 +96,7 @@ RULES: Final = (
     merged,
     problem_goes_on,
     replacement_under_way,
+    regrowth_under_way,
     ended_by_people,
     may_return,
     may_hover,

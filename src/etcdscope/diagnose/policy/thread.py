@@ -13,8 +13,9 @@ from etcdscope.diagnose.lifecycle.notifying import deleted_prefix
 from etcdscope.diagnose.load import FILLS_QUOTA, loudest_writers
 from etcdscope.diagnose.policy.kinds import is_part_of_outage
 from etcdscope.diagnose.policy.recurrence import Recurrence
+from etcdscope.diagnose.policy.repair import FORCED
 from etcdscope.model.finding import Severity
-from etcdscope.model.incident import Incident
+from etcdscope.model.incident import Incident, Verdict
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import clock, elapsed
 from etcdscope.model.thread_state import ThreadState
@@ -133,6 +134,8 @@ def last_message(thread: Thread, now: float, *, merged: bool) -> Incident:
         note = latest.note
     else:
         note = f"Over after {elapsed(ended_at - told.since)}."
+    if latest.cause == FORCED != told.cause:  # it was part of the repair, but may have cost writes
+        note += f" {latest.cause_summary or latest.summary}."
     return replace(
         told,
         summary=_UPDATE_REMARK.sub("", told.summary),
@@ -143,6 +146,17 @@ def last_message(thread: Thread, now: float, *, merged: bool) -> Incident:
         outage_ended_at=latest.outage_ended_at,
         ended_by=latest.ended_by,
     )
+
+
+def with_replacement(end: Incident, verdict: Verdict | None, now: float) -> Incident:
+    """Return the end as a recovery, if a new member has the name of the removed one."""
+    name = end.names.get(end.subject.name)
+    if end.ended_by != "removal" or verdict is None or verdict.voters % 2 == 0:
+        return end
+    if not any(one.name == name and one.id != end.subject.name for one in verdict.members):
+        return end
+    note = f"Over after {elapsed(now - end.since)}. {name} was replaced."
+    return replace(end, ended_by="recovery", closed_at=now, note=note)
 
 
 def has_recovered(incident: Incident) -> bool:

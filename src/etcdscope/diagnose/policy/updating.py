@@ -10,6 +10,7 @@ from etcdscope.diagnose.lifecycle.flapping import is_same_fault
 from etcdscope.diagnose.lifecycle.notifying import SETTLED_SECONDS
 from etcdscope.diagnose.lifecycle.severity import DOWNGRADE_AFTER_SECONDS
 from etcdscope.diagnose.policy.kinds import MEASURED, is_urgent, urgent_causes
+from etcdscope.diagnose.policy.repair import REPAIR_SECONDS
 from etcdscope.diagnose.policy.thread import Thread, next_step
 from etcdscope.model.decision import Action, Decision
 from etcdscope.model.incident import Incident
@@ -21,6 +22,7 @@ class ThreadUpdate(Struct, frozen=True, kw_only=True):
     ``brief``: it is due only because it keeps returning. ``changed_at``: the time of its last
     event. ``has_news``: that event was not considered yet. ``others``: the rest of its outage.
     ``beside_another``: the thread is that of another fault, which is still present.
+    ``by_repair``: the repair of the fault that a chat was told of brings it on purpose.
     """
 
     thread: Thread
@@ -28,6 +30,7 @@ class ThreadUpdate(Struct, frozen=True, kw_only=True):
     brief: bool
     in_chat: bool
     beside_another: bool = False
+    by_repair: bool = False
     changed_at: float
     has_news: bool
     others: tuple[Incident, ...]
@@ -48,6 +51,12 @@ class ThreadUpdate(Struct, frozen=True, kw_only=True):
 def more_severe(update: ThreadUpdate) -> Decision | None:
     if update.due.severity > update.thread.told.severity:
         return Decision(Action.SEND, "it has become critical")
+    return None
+
+
+def repair_under_way(update: ThreadUpdate) -> Decision | None:
+    if update.by_repair and update.seen_at - update.changed_at < REPAIR_SECONDS:
+        return Decision(Action.WAIT, "the repair brings it, and it is less than ten minutes old")
     return None
 
 
@@ -120,6 +129,7 @@ def new_next_step(_: ThreadUpdate) -> Decision:
 # The first rule that applies decides.
 RULES: Final = (
     more_severe,
+    repair_under_way,
     new_alarm_or_data,
     another_episode,
     now_lasting,

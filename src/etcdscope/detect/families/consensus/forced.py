@@ -74,8 +74,8 @@ def forced_single_voter(window: Window, limits: Limits) -> Iterator[Finding]:
     Signal:  a member listed other voters before its restart, and lists only itself after it.
     Source:  Cluster.MemberList; etcdscope's persisted state in its data directory.
     Means:   Somebody recovered from a lost quorum, or left the flag in a configuration. The warning
-             stays until a second member votes, or for a week. It is critical for an hour if the
-             member lacked writes that the cluster had confirmed.
+             stays until a second member votes, or for a week. It is critical for up to an hour if
+             the member lacked writes that the cluster had confirmed.
     Not:     members that were removed with `member remove`, which needs no restart.
     """
     if change := forced_new_cluster(window):

@@ -1,0 +1,61 @@
+"""What the repair of a fault does on purpose, and a chat therefore need not be told.
+
+For example, whoever rebuilds a cluster after a lost quorum stops its last member, forces a cluster
+of one, and adds learners. Each of these would be a fault at any other time.
+"""
+
+from collections.abc import Iterable, Mapping
+from functools import cache
+from itertools import chain
+from typing import Final
+
+from etcdscope.detect.catalog import DETECTORS
+from etcdscope.model.finding import CLUSTER
+from etcdscope.model.incident import Incident
+from etcdscope.model.remedy import Procedure, Remedy
+
+# A repair that stays in one state for longer has stalled, and that state is reported.
+REPAIR_SECONDS: Final = 600.0
+FORCED: Final = "forced-single-voter"
+_JOINING: Final = frozenset({"learner-stuck", "member-never-started", "voters-even"})
+_ONE_STOPPED: Final = frozenset({"member-down"})
+_ALL_STOPPED: Final = frozenset({"cluster-unreachable", "quorum-lost"})
+# A restart, a defragmentation and a move of the leader are only notes, so they need no entry.
+_INTENDED: Final[Mapping[Procedure, frozenset[str]]] = {
+    Procedure.REPLACE_MEMBER: _ONE_STOPPED | _JOINING,
+    Procedure.REPLACE_MACHINE: _ONE_STOPPED | _JOINING,
+    Procedure.REPLACE_DIVERGED: _ONE_STOPPED | _JOINING,
+    Procedure.REJOIN_MEMBER: _ONE_STOPPED | _JOINING,
+    Procedure.ADD_LEARNER: _JOINING,
+    Procedure.RECOVER_QUORUM: _ALL_STOPPED | _JOINING | {FORCED},
+    Procedure.RESTORE: _ALL_STOPPED,
+    Procedure.RESTORE_FILE: _ALL_STOPPED | _JOINING,
+}
+
+
+def is_part_of_repair(incident: Incident, reported: Incident, others: Iterable[Incident]) -> bool:
+    """Return whether a procedure in the runbook of the ``reported`` fault brings this incident.
+
+    ``others``, the cluster's incidents, must show that somebody is at work: a missing member counts
+    only if it was stopped gracefully, and a new one only if it takes the place of another.
+    """
+    if incident.fault == reported.fault or incident.cause not in _intended_by(reported.cause):
+        return False
+    if incident.cause == FORCED:
+        return True
+    if incident.cause in _JOINING:
+        return any(one.cause in (FORCED, "membership-changing") for one in others)
+    stopped = {one.subject for one in others if one.open and one.cause == "member-stopped"}
+    if incident.subject == CLUSTER:
+        return bool(stopped)
+    return incident.subject == reported.subject and incident.subject in stopped
+
+
+@cache
+def _intended_by(cause: str) -> frozenset[str]:
+    runbooks = (
+        (one.runbook, *one.runbook_variants.values()) for one in DETECTORS if one.id == cause
+    )
+    steps = chain.from_iterable(chain.from_iterable(runbooks))
+    procedures = {step.procedure for step in steps if isinstance(step, Remedy)}
+    return frozenset(chain.from_iterable(_INTENDED.get(one, ()) for one in procedures))
