@@ -26,6 +26,8 @@ LANES := -n 2 --dist worksteal
 SYSTEM_LANES := -n 3 --dist loadfile --no-loadscope-reorder
 # Arguments of `make simulate`.
 SEEDS ?=
+# Arguments of `make drill`: the names of drills, and --lanes.
+DRILL ?=
 # Where `make install` puts the commands.
 PREFIX ?= /usr/local
 # The links need an absolute path, and zsh does not expand the tilde in PREFIX=~/.local.
@@ -128,6 +130,10 @@ system-tests: $(VENV)/dev browser
 test-live: $(VENV)/dev browser ## exact alerts and delays on real clusters; needs root and a quiet machine
 	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS) etcd@3.5.16
 	$(PYTEST) -m live
+
+.PHONY: drill
+drill: $(VENV)/dev ## break real clusters, and repair them by the printed steps (as root): DRILL="wiped frozen"
+	$(BIN)/python -m tests.drill $(DRILL)
 
 .PHONY: test-kubernetes
 test-kubernetes: $(VENV)/dev ## build the image, and follow docs/deploy.md on a real kubeadm node; NODES=3 adds faults; needs root

@@ -18,6 +18,7 @@ SPELLINGS = {
 SAMPLE_STRIDE = 11
 # The system tests that take minutes. Started last, one would keep all other workers idle.
 LONGEST_FIRST = (
+    "tests/drill/test_drill.py",
     "tests/live/test_faults.py",
     "tests/live/test_operations.py",
     "tests/page/test_views.py",

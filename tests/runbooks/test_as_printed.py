@@ -1,9 +1,7 @@
-"""The printed commands repair real clusters, without any change to their text."""
+"""The printed commands that no drill runs: a restore, and NOSPACE without `etcdscope fix`."""
 
 import asyncio
-import re
 from contextlib import asynccontextmanager
-from itertools import dropwhile
 
 import pytest
 from tests.deadline import HANG_S
@@ -69,48 +67,26 @@ async def state_of(lab):
         return cluster_state(watched.state.window)
 
 
-async def runbook_of(watched, cause, *, leader=True):
+async def runbook_of(watched, cause):
     """Return the steps of the incident, after any election has ended."""
 
     def runbooks():
         elected = cluster_state(watched.state.window).leader
-        settled = not leader or (elected and elected.up)
+        settled = elected and elected.up
         return [one.runbook for one in watched.serious if one.cause == cause and settled]
 
     assert await watched.until(runbooks) is not None, watched.serious
     return runbooks()[0]
 
 
-def beginning_at(words, steps):
-    rest = list(dropwhile(lambda step: words not in step.say, steps))
-    assert rest, steps
-    return rest
-
-
-async def assert_works(terminal, voters=3):
+async def assert_works(terminal):
     for member in (one for one in terminal.lab.members if one.running):
         await terminal.etcdctl("put /written now", member.client_url)
         assert (
             await terminal.etcdctl("get --prefix /kept", member.client_url) == "/kept/key\nvalue\n"
         )
     listed = (await terminal.etcdctl("member list")).splitlines()
-    assert [(", started, " in row, row.endswith("false")) for row in listed] == [
-        (True, True)
-    ] * voters
-
-
-async def test_the_steps_for_a_lost_member_replace_it(terminal):
-    lab = terminal.lab
-    lost = lab.member(await lab.leader())
-    async with agent(lab) as watched:
-        await lost.kill()
-        runbook = await runbook_of(watched, "member-down")
-
-    await terminal.follow(beginning_at("Only if its disk is lost", runbook))
-
-    await assert_works(terminal)
-    assert lost.member_id not in await terminal.etcdctl("member list")
-    assert list(lost.data_dir.glob("member.old-*/snap/db"))
+    assert [(", started, " in row, row.endswith("false")) for row in listed] == [(True, True)] * 3
 
 
 async def test_the_steps_of_a_restore_bring_the_snapshot_back(terminal):
@@ -153,18 +129,3 @@ async def test_the_printed_disarm_leaves_a_corrupt_alarm(terminal):
 
     assert "CORRUPT" in await terminal.etcdctl("alarm disarm")
     assert code != 0
-
-
-async def test_the_steps_for_a_lost_quorum_recover_the_survivor(terminal):
-    lab = terminal.lab
-    async with agent(lab) as watched:
-        for lost in lab.members[:2]:
-            await lost.kill()
-        runbook = await runbook_of(watched, "quorum-lost", leader=False)
-
-    for step in beginning_at("Only if a majority is lost for good", runbook):
-        await terminal.follow([step])
-        if re.search("--force-new-cluster|remove that flag", step.say):
-            await lab.ready()
-
-    await assert_works(terminal)

@@ -1,0 +1,146 @@
+"""The person on call, who reads the chat and `check`, and does exactly what they say."""
+
+import asyncio
+import re
+import time
+
+from tests.drill import words
+from tests.drill.reading import Step, first_advice, first_step
+from tests.drill.site import AGENT
+from tests.drill.transcript import Failed
+
+# After a repair, `check` may name what is left, such as a second member that is down.
+ROUNDS = 4
+# For so long after the last step, the person waits for its effect.
+PATIENCE_S = 60.0
+RETRIES, RETRY_S = 6, 10.0
+# The time that a person takes to read the output of a command, and to copy the next one.
+READING_S = 2.0
+_QUOTED = re.compile(r"'[^']*'")
+_PLACEHOLDER = re.compile(r"(?<![\w$={-])(?!CORRUPT|NOSPACE|ETCD)[A-Z][A-Z_]{3,}(?![\w=])")
+
+
+class OnCall:
+    """``commands``: the printed ones that were run. ``read``: all text that the person has seen."""
+
+    def __init__(self, site, facts, transcript):
+        self._site, self._facts, self._transcript = site, facts, transcript
+        self._checks_in = self._pastes_into = None
+        self._logins = {}
+        self._knows_data_dirs = False
+        self._check = site.check_command
+        self.commands, self.read = [], []
+        self.was_warned_of_loss = False
+        self.last_step_at = None
+
+    async def respond(self, message):
+        """Follow the steps until `check` finds no fault."""
+        setup = self._site.setup
+        self._checks_in = await self._site.open_shell(variables=setup.variables)
+        self._pastes_into = await self._site.open_shell() if setup.new_shell else self._checks_in
+        if setup.from_chat:
+            if (step := first_step(message.text)) is None:
+                raise Failed(f"The message has no step: {message.title}")
+            await self._follow(step, message.text)
+        result = await self.check()
+        if result.code == 0:  # only an agent sees an event of the past
+            self._check = f"etcdscope check --agent {AGENT}"
+            result = await self.check()
+        if result.code == 0:
+            raise Failed("The chat reports a fault, but `check` finds none.")
+        for _ in range(ROUNDS):
+            advice, steps = await self._choose(result)
+            for step in steps:
+                await self._follow(step, advice.summary)
+            self.last_step_at = time.monotonic()
+            result = await self._look_again(advice)
+            if result.code == 0:
+                return
+        raise Failed(f"`check` still has steps after {ROUNDS} rounds.")
+
+    async def _look_again(self, followed):
+        """Return the first result of `check` that does not repeat the advice."""
+        proof = next((step.run for step in followed.proof if step.run), "")
+        while True:
+            result = await (self._run(self._pastes_into, "check", proof) if proof else self.check())
+            advice = first_advice(result.output)
+            if result.code == 0 or (advice and advice.steps != followed.steps):
+                return result
+            if time.monotonic() > self.last_step_at + PATIENCE_S:
+                headline = " ".join(result.output.split())[:200]
+                raise Failed(f"The steps have not repaired it: {headline}")
+            await asyncio.sleep(READING_S)
+
+    async def check(self, *flags):
+        return await self._run(self._checks_in, "check", " ".join((self._check, *flags)))
+
+    async def _choose(self, result):
+        """Return the advice, and its main steps or those of the last alternative that applies."""
+        advice = first_advice(result.output)
+        if advice is None:
+            raise Failed(f"`check` exits with {result.code}, and has no step.")
+        if not any(words.applies(one.say, self._facts) for one in advice.alternatives):
+            return advice, advice.steps
+        advice = first_advice((await self.check("--verbose")).output)
+        fitting = [one for one in advice.alternatives if words.applies(one.say, self._facts)]
+        if not fitting:
+            raise Failed("`check --verbose` lacks the alternative that `check` has offered.")
+        self._transcript.add("person", f"chooses: {fitting[-1].say}")
+        self._remember(fitting[-1].say)
+        return advice, fitting[-1].steps
+
+    async def _follow(self, step, summary):
+        if not words.applies(step.say, self._facts):
+            self._transcript.add("person", f"skips: {step.say}")
+            return
+        self._transcript.add("person", f"follows: {step.say}")
+        self._remember(step.say)
+        hosts, actions = words.hosts_in(self._site, step.where), words.actions_in(step.say)
+        if not (step.run or actions):
+            raise Failed(f"The person does not understand this step: {step.say}")
+        if step.where and not hosts:
+            raise Failed(f"The person cannot tell on which host to run `{step.run}`.")
+        task = words.Task(
+            self._site, step.say, hosts or words.hosts_in(self._site, step.say), summary
+        )
+        for action, match in actions:
+            self._transcript.add("by hand", match[0])
+            await action(task, match)
+        for host in (hosts or [None]) if step.run else ():
+            if host not in task.skipped:
+                await self._paste(self._filled_in(step, host), host)
+
+    def _filled_in(self, step, host):
+        if not (host and self._knows_data_dirs):
+            return step
+        return Step(step.say, step.run.replace("DATA_DIR", str(host.member.data_dir)))
+
+    def _remember(self, text):
+        self.was_warned_of_loss |= bool(words.WARNS_OF_LOSS.search(text))
+        self._knows_data_dirs |= bool(words.EXPLAINS_DATA_DIR.search(text))
+
+    async def _paste(self, step, host):
+        if blank := _PLACEHOLDER.search(_QUOTED.sub("", step.run)):
+            raise Failed(f"The person does not know what {blank[0]} is in `{step.run}`.")
+        if host and host.cut:
+            raise Failed(f"The person cannot log in to {host.name}, to run `{step.run}`.")
+        if host and host.name not in self._logins:
+            self._logins[host.name] = await self._site.log_in(host)
+        shell, who = (self._logins[host.name], host.name) if host else (self._pastes_into, "shell")
+        self.commands.append(step.run)
+        result = await self._run(shell, who, step.run)
+        for _ in range(RETRIES if words.ALLOWS_RETRY.search(step.say) else 0):
+            if result.code != 0:
+                await asyncio.sleep(RETRY_S)
+                result = await self._run(shell, who, step.run)
+        if result.code != 0:
+            last = "".join(result.output.strip().splitlines()[-1:])
+            raise Failed(f"`{step.run}` exits with {result.code}: {last}")
+        await asyncio.sleep(READING_S)
+
+    async def _run(self, shell, who, command):
+        self._transcript.add(who, f"$ {command}")
+        result = await shell.run(command)
+        self.read += (command, result.output)
+        self._transcript.add(who, f"{result.output}[exit code {result.code}]")
+        return result

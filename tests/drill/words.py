@@ -1,0 +1,161 @@
+"""The sentences that the person on call understands, and what each of them makes the person do.
+
+An action does what its words say and nothing more. If a repair needs more, the words must change.
+"""
+
+import re
+from dataclasses import dataclass, field
+from enum import Enum, auto
+
+from tests.drill.site import Site, cancel
+from tests.drill.transcript import Failed
+
+
+class Fact(Enum):
+    """What a person knows or can find out, and etcdscope cannot."""
+
+    DISK_LOST = auto()
+    MACHINE_LOST = auto()
+    MAJORITY_LOST = auto()
+    FILLED_WITH_JUNK = auto()
+    DELETED_BY_ACCIDENT = auto()
+
+
+# The condition with which a step or an alternative begins: the fact that decides it, or the answer.
+CONDITIONS = {
+    r"its disk is lost": Fact.DISK_LOST,
+    r"its machine is lost": Fact.MACHINE_LOST,
+    r"a majority is lost for good": Fact.MAJORITY_LOST,
+    r"that was an accident": Fact.DELETED_BY_ACCIDENT,
+    r"nobody needs them": Fact.FILLED_WITH_JUNK,
+    r"all of the data is needed": False,
+    r"that frees too little": False,
+    r"this was intended": False,
+    r"the other members are healthy and a majority": True,
+    r"this member leads": True,
+    r"To do the same without": False,
+    r"On a virtual machine": False,
+}
+_CONDITIONAL = re.compile(r"(?:Only if|If|Unless|To|On a) ")
+# Words with which a step warns that acknowledged writes may be lost.
+WARNS_OF_LOSS = re.compile(r"writes that only \w+ had|discards every later write", re.IGNORECASE)
+# Words that say where to look up DATA_DIR. The person remembers that.
+EXPLAINS_DATA_DIR = re.compile(r"DATA_DIR is etcd's data directory: see")
+# Words that allow to repeat a command that has failed.
+ALLOWS_RETRY = re.compile(r"try again|\bWait until\b|\bWhen all members are healthy")
+
+
+def applies(say, facts):
+    """Return whether the condition at the start of the text holds. Without one, it applies."""
+    if not _CONDITIONAL.match(say):
+        return True
+    condition = re.split(r"[,:.] ", say, maxsplit=1)[0]
+    for words, answer in CONDITIONS.items():
+        if re.search(words, condition):
+            return answer if isinstance(answer, bool) else answer in facts
+    raise Failed(f"The person cannot tell whether this applies: {say}")
+
+
+@dataclass
+class Task:
+    """A step as the person sees it: its words, the hosts that it names, and the text above it.
+
+    ``skipped``: the hosts on which its words say not to run the command.
+    """
+
+    site: Site
+    say: str
+    hosts: list
+    summary: str
+    skipped: list = field(default_factory=list)
+
+    @property
+    def host(self):
+        if len(self.hosts) != 1:
+            raise Failed(f"The step does not say on which member to do this: {self.say}")
+        return self.hosts[0]
+
+
+ACTIONS = {}
+
+
+def means(pattern):
+    def declare(action):
+        ACTIONS[re.compile(pattern)] = action
+        return action
+
+    return declare
+
+
+def actions_in(say):
+    """Return each action that the text asks for, with its match, in the order of the text."""
+    found = ((action, pattern.search(say)) for pattern, action in ACTIONS.items())
+    return sorted(((one, match) for one, match in found if match), key=lambda pair: pair[1].start())
+
+
+def hosts_in(site, text):
+    if text == "each member in turn":
+        return [*site.hosts.values()]
+    return [site.hosts[name] for name in dict.fromkeys(re.findall(r"\bm\d\b", text))]
+
+
+@means(r"In its configuration, set (--\S+) and (--\S+?)[.,]?(?: |$)|Add (--\S+) to its config")
+async def set_flags(task, match):
+    task.host.configure(*filter(None, match.groups()))
+
+
+@means(r"remove that flag")
+async def remove_last_flag(task, match):
+    task.host.configure(without=task.host.member.flags.extra[-1])
+
+
+@means(r"As soon as (?:it leads|etcd serves again)")
+async def wait_for_leader(task, match):
+    await task.site.lab.ready()
+
+
+@means(r"restart every API server")
+async def restart_api_servers(task, match):
+    if task.site.kubernetes:
+        await task.site.kubernetes.restart_apiserver()
+
+
+@means(r"Stop or throttle ([^,]*)")
+async def stop_client(task, match):
+    """The person finds a client only if the words say which one."""
+    clients, words = task.site.clients, task.summary if "in the summary" in match[1] else match[1]
+    named = [name for name in clients if name in words]
+    if not named:
+        raise Failed(f"The person cannot tell which client to stop: {task.say}")
+    for name in named:
+        await cancel(clients[name])
+
+
+@means(r"restart one member at a time with (--\S+) and (--\S+)\.")
+async def restart_with_flags(task, match):
+    for host in task.site.hosts.values():
+        host.configure(*match.groups())
+        await task.site.lab.restart_member(host.name)
+
+
+@means(r"Renew the expired certificate now, and those that were issued with it")
+async def renew_certificates(task, match):
+    for name in task.site.hosts:
+        task.site.lab.renew_certificate(name)
+
+
+@means(r"[Ss]et up a new one with the same name, address, configuration and certificates")
+async def replace_lost_machines(task, match):
+    for host in task.site.hosts.values():
+        await host.replace()
+
+
+@means(r"repair the disk, or move etcd's data to a faster one")
+async def repair_disk(task, match):
+    for host in task.site.hosts.values():
+        await host.repair_disk()
+
+
+@means(r"Skip the command on a host that is lost|each voter whose disk can still be read")
+async def skip_lost_hosts(task, match):
+    task.skipped += [host for host in task.hosts if host.cut]
