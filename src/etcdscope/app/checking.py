@@ -65,6 +65,8 @@ from etcdscope.scheduling.profile import CHECK
 
 # `check` polls a troubled cluster for at most so many seconds.
 TIMEOUT = 5.0
+# The read of the latest writes ends after 20 s. The steps for a full database depend on it.
+CHANGES_TIMEOUT = 25.0
 # Through an API server every answer takes longer, and without etcd it does not reach the pods.
 KUBERNETES_TIMEOUT = 10.0
 # An idle API server writes every 10 s, and is scraped every 5 s until two writes show.
@@ -222,7 +224,7 @@ async def _run_until_sure(
         # The seconds in which `check` itself waited for CPU do not count toward a timeout.
         elapsed = max(passed - min(clock.late() - late, MOST_DELAY), seconds)
         waiting = elapsed < AWAITED_TIMEOUT and awaits(engine.state.window)
-        waiting |= elapsed < TIMEOUT and observe != 0 and _awaits_changes(engine.state)
+        waiting |= elapsed < CHANGES_TIMEOUT and observe != 0 and _awaits_changes(engine.state)
         return not waiting and _sure(engine, elapsed, seconds)
 
     running = asyncio.create_task(engine.run())

@@ -46,7 +46,8 @@ def runbook_lines(steps: Iterable[Step], indent: str = "  ") -> list[WrappedLine
 
 
 def step_lines(label: str, step: Step, indent: str = "  ") -> list[WrappedLine]:
-    command = [command_line(f"{indent}     ", step.run)] if step.run else []
+    deeper = " " * max(len(label) + 2, 5)  # than the wrapped lines of the sentence
+    command = [command_line(indent + deeper, step.run)] if step.run else []
     return [line(f"{indent}{label} " if label else indent, step.say), *command]
 
 
