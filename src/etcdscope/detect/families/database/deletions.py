@@ -98,8 +98,8 @@ def keys_deleted(window: Window, limits: Limits) -> Iterator[Finding | BlindSpot
     Means:   A person, a script or a controller deleted a prefix, a namespace or a resource. A work
              queue without leases that drains looks the same: set least_keys above its length.
     Not:     keys on leases, Kubernetes Events, or the keys of `etcdscope bench`. A deletion that
-             is compacted at once is taken for a deliberate clean-up, and is only info. It
-             still pages if 90 % of the keys went, unless a lease ended, the quota was near, or a
+             is compacted at once is taken for a deliberate clean-up, and is only info. It is more
+             severe if 90 % of the keys went, unless a lease ended, the quota was near, or a
              database of over 100 MiB is defragmented within 45 s. Pods, Jobs, ReplicaSets, the runs
              of Tekton and Argo and the like come and go: their deletion is only info, unless a
              large share of the other keys went too. The same holds for the prefix, resource or
