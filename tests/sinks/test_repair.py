@@ -14,6 +14,7 @@ FORCED = found("forced-single-voter")
 LEARNER = found("learner-stuck", "m3")
 REMOVED = found("membership-changing", severity=Severity.INFO)
 SILENT = found("cluster-unreachable", severity=Severity.CRITICAL)
+EMPTY = found("data-dir-empty", severity=Severity.CRITICAL)
 DIVERGED = found("data-diverged", "m1", Severity.CRITICAL)
 
 
@@ -35,6 +36,7 @@ def test_the_rule_names_only_causes_that_exist():
         pytest.param(DOWN, [DOWN, REMOVED, LEARNER], id="a learner that starts late"),
         pytest.param(NO_QUORUM, [SILENT, stopped("m3")], id="the last member is stopped"),
         pytest.param(NO_QUORUM, [FORCED], id="a new cluster is forced"),
+        pytest.param(EMPTY, [EMPTY, SILENT, stopped("m3")], id="all are stopped for a restore"),
         pytest.param(DIVERGED, [DIVERGED, stopped("m1"), DOWN], id="the wrong copy is stopped"),
     ],
 )

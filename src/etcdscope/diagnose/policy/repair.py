@@ -10,8 +10,9 @@ from itertools import chain
 from typing import Final
 
 from etcdscope.detect.catalog import DETECTORS
+from etcdscope.detect.detector import Detector
 from etcdscope.model.finding import CLUSTER
-from etcdscope.model.incident import Incident
+from etcdscope.model.incident import Incident, Step
 from etcdscope.model.remedy import Procedure, Remedy
 
 # A repair that stays in one state for longer has stalled, and that state is reported.
@@ -53,9 +54,11 @@ def is_part_of_repair(incident: Incident, reported: Incident, others: Iterable[I
 
 @cache
 def _intended_by(cause: str) -> frozenset[str]:
-    runbooks = (
-        (one.runbook, *one.runbook_variants.values()) for one in DETECTORS if one.id == cause
-    )
-    steps = chain.from_iterable(chain.from_iterable(runbooks))
+    steps = (step for one in DETECTORS if one.id == cause for step in _all_steps(one))
     procedures = {step.procedure for step in steps if isinstance(step, Remedy)}
     return frozenset(chain.from_iterable(_INTENDED.get(one, ()) for one in procedures))
+
+
+def _all_steps(detector: Detector) -> Iterable[Step]:
+    by_subject = (advice.runbook for advice in detector.advice_by_subject.values())
+    return chain(detector.runbook, *detector.runbook_variants.values(), *by_subject)
