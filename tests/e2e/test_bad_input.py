@@ -176,7 +176,7 @@ async def _wrong_authority(place: Place) -> Words:
     return ["--endpoints", f"https://{where}", "--cacert", place.theirs.ca]
 
 
-@trouble("the server's certificate has ended", r"is not valid yet: certificate has expired", code=2)
+@trouble("the server's certificate has ended", r"or of its authority has expired", code=2)
 async def _expired_server(place: Place) -> Words:
     where = await place.serve(servers.html, place.issue("expired-server", -DAY))
     return ["--endpoints", f"https://{where}", "--cacert", place.ours.ca]

@@ -56,6 +56,11 @@ _UNREACHABLE = {errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN, errno.EN
 _AIOHTTP_CLOSED = {"ServerDisconnectedError", "ClientConnectionResetError", "ClientPayloadError"}
 _CLOSED = {errno.ECONNRESET, errno.EPIPE, errno.ECONNABORTED, errno.ESHUTDOWN, errno.ENOTCONN}
 
+# OpenSSL's X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED, for the server's chain.
+_OUTSIDE_VALIDITY = {
+    9: "or of its authority is not valid yet; check the clocks",
+    10: "or of its authority has expired",
+}
 _MESSAGES = {
     _F.REFUSED: "{where} refuses connections; check whether etcd runs and listens there.",
     _F.TIMEOUT: "{where} did not answer in time; check whether it is etcd's client port, and its"
@@ -165,13 +170,9 @@ def _from_ssl_error(error: ssl.SSLError, address: str) -> EtcdError:
     if isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError):
         return etcd_error(_F.CLOSED, address)
     if isinstance(error, ssl.SSLCertVerificationError):
-        outside_validity = error.verify_code in {
-            9,
-            10,
-        }  # X509_V_ERR_CERT_NOT_YET_VALID, _HAS_EXPIRED
-        return etcd_error(
-            _F.TLS_EXPIRED if outside_validity else _F.TLS_UNTRUSTED, address, error.verify_message
-        )
+        if flaw := _OUTSIDE_VALIDITY.get(error.verify_code):
+            return EtcdError(_F.TLS_EXPIRED, f"the certificate of {address} {flaw}.")
+        return etcd_error(_F.TLS_UNTRUSTED, address, error.verify_message)
     reason = (error.reason or str(error)).replace("_", " ").lower()
     failure = _classify_message(f"{error.reason or ''} {error}") or _F.TLS_MISMATCH
     return etcd_error(failure, address, reason)
