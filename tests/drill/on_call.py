@@ -27,6 +27,7 @@ class OnCall:
         self._site, self._facts, self._transcript = site, facts, transcript
         self._checks_in = self._pastes_into = None
         self._logins = {}
+        self._instruction = ""
         self._knows_data_dirs = False
         self._check = site.check_command
         self.commands, self.read = [], []
@@ -95,7 +96,9 @@ class OnCall:
             return
         self._transcript.add("person", f"follows: {step.say}")
         self._remember(step.say)
-        hosts, actions = words.hosts_in(self._site, step.where), words.actions_in(step.say)
+        if not step.say.startswith("Do the same for"):
+            self._instruction = step.say
+        hosts, actions = words.hosts_in(self._site, step.where), words.actions_in(self._instruction)
         if not (step.run or actions):
             raise Failed(f"The person does not understand this step: {step.say}")
         if step.where and not hosts:

@@ -17,10 +17,14 @@ from etcdscope_lab.cleanup import MARK
 SHELLS = {"bash": ("bash", "--norc", "--noprofile", "--noediting", "-i"), "sh": ("sh", "-i")}
 # `fix` defragments three members in turn, and waits for each.
 COMMAND_S = 2 * HANG_S
+# etcdctl turns the echo off only after it has asked, and no person is faster than that.
+TYPING_S = 1.0
 # A program that the drill plays. It asks over the terminal what to do, and does it.
 STAND_IN = """#!/bin/sh
+stty -echo </dev/tty
 printf '<<ask %s>>' "${0##*/} $*" >/dev/tty
 read -r reply </dev/tty
+stty echo </dev/tty
 eval "$reply"
 """
 _PROMPT = re.compile(r"<<exit (\d+)>>$")
@@ -49,9 +53,6 @@ class Shell:
         """``stand_in`` gets the words of a call of `STAND_IN`, and returns a line of shell."""
         terminal, other_end = os.openpty()
         termios.tcsetwinsize(other_end, (50, 120))
-        modes = termios.tcgetattr(other_end)
-        modes[3] &= ~termios.ECHO
-        termios.tcsetattr(other_end, termios.TCSANOW, modes)
         program, *flags = SHELLS[kind]
         prompts = {"PS1": "<<exit $?>>", "PS2": "", "TERM": "dumb", "LANG": "C.UTF-8"}
         process = await asyncio.create_subprocess_exec(
@@ -77,7 +78,8 @@ class Shell:
 
     async def run(self, command):
         self._type(command)
-        return await self._until_prompt(command)
+        result = await self._until_prompt(command)
+        return Result(result.code, result.output.removeprefix(f"{command}\n"))
 
     def _type(self, line):
         os.write(self._terminal, f"{line}\n".encode())
@@ -113,8 +115,9 @@ class Shell:
             return _ASKS.sub("", text)
         if _CONSENT.search(text):
             self._type("y")
-            return f"{text}y\n"
+            return text
         if _PASSWORD.search(text):
+            await asyncio.sleep(TYPING_S)
             self._type(self._password)
-            return f"{text}\n"
+            return text
         return None
