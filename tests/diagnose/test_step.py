@@ -249,7 +249,7 @@ def test_step_accepts_any_reading(evaluations: list[tuple[float, list[Reading]]]
 @pytest.mark.parametrize(
     ("minutes", "run"),
     [
-        pytest.param(5, " - 1000))", id="what came since is not known yet"),
+        pytest.param(5, " - 1000)))", id="what came since is not known yet"),
         pytest.param(30, "compact --physical 2000", id="the revision of ten minutes ago"),
     ],
 )

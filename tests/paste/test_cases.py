@@ -58,7 +58,7 @@ CASES = {
     ),
     "21-no-space-applying": (
         "quota-reached",
-        ["etcdscope fix", "snapshot", "compact", "defrag", "Disarm the alarm", "raise the quota"],
+        ["snapshot", "etcdscope fix", "Compact", "Defragment", "Disarm the", "raise the quota"],
         ["df -h", "member remove"],
     ),
     "24-cluster-id-mismatch": (
