@@ -15,6 +15,7 @@ LEARNER = found("learner-stuck", "m3")
 REMOVED = found("membership-changing", severity=Severity.INFO)
 SILENT = found("cluster-unreachable", severity=Severity.CRITICAL)
 EMPTY = found("data-dir-empty", severity=Severity.CRITICAL)
+REWOUND = found("revision-rewound", severity=Severity.CRITICAL)
 DIVERGED = found("data-diverged", "m1", Severity.CRITICAL)
 
 
@@ -51,6 +52,20 @@ def test_a_repair_that_stalls_is_sent_in_the_same_thread():
 
     assert causes(chat) == ["opened quorum-lost", "changed forced-single-voter"]
     assert chat.times[1] >= 70 + REPAIR_SECONDS
+
+
+def test_lost_writes_that_show_before_the_forced_cluster_are_part_of_it():
+    chat = Monitor().sees(70, NO_QUORUM).sees(7, REWOUND).sees(18, REWOUND, SILENT)
+
+    chat.sees(60, REWOUND, FORCED).sees(100)
+
+    assert causes(chat) == ["opened quorum-lost", "closed quorum-lost"]
+
+
+def test_a_restore_after_a_lost_quorum_is_sent_after_a_minute():
+    chat = Monitor().sees(70, NO_QUORUM).sees(65, REWOUND)
+
+    assert causes(chat) == ["opened quorum-lost", "changed revision-rewound"]
 
 
 def test_a_pager_keeps_its_alert_current():

@@ -218,7 +218,7 @@ class PolicyStage:
 
     def _is_part_of_repair(self, thread: Thread, incident: Incident) -> bool:
         """Other receivers update their alert in place, which disturbs nobody."""
-        others = (one.incident for one in self.incidents)
+        others = [one.incident for one in self.incidents]
         return self.receiver.summarizes and is_part_of_repair(incident, thread.told, others)
 
     def _joins_outages(self, *incidents: Incident) -> bool:

@@ -4,13 +4,14 @@ For example, whoever rebuilds a cluster after a lost quorum stops its last membe
 of one, and adds learners. Each of these would be a fault at any other time.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from itertools import chain
 from typing import Final
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.detect.detector import Detector
+from etcdscope.diagnose.persist import SAME_RESTART_SECONDS
 from etcdscope.model.finding import CLUSTER
 from etcdscope.model.incident import Incident, Step
 from etcdscope.model.remedy import Procedure, Remedy
@@ -18,6 +19,7 @@ from etcdscope.model.remedy import Procedure, Remedy
 # A repair that stays in one state for longer has stalled, and that state is reported.
 REPAIR_SECONDS: Final = 600.0
 FORCED: Final = "forced-single-voter"
+_REWOUND: Final = "revision-rewound"
 _JOINING: Final = frozenset({"learner-stuck", "member-never-started", "voters-even"})
 _ONE_STOPPED: Final = frozenset({"member-down"})
 _ALL_STOPPED: Final = frozenset({"cluster-unreachable", "quorum-lost"})
@@ -28,13 +30,13 @@ _INTENDED: Final[Mapping[Procedure, frozenset[str]]] = {
     Procedure.REPLACE_DIVERGED: _ONE_STOPPED | _JOINING,
     Procedure.REJOIN_MEMBER: _ONE_STOPPED | _JOINING,
     Procedure.ADD_LEARNER: _JOINING,
-    Procedure.RECOVER_QUORUM: _ALL_STOPPED | _JOINING | {FORCED},
+    Procedure.RECOVER_QUORUM: _ALL_STOPPED | _JOINING | {FORCED, _REWOUND},
     Procedure.RESTORE: _ALL_STOPPED,
     Procedure.RESTORE_FILE: _ALL_STOPPED | _JOINING,
 }
 
 
-def is_part_of_repair(incident: Incident, reported: Incident, others: Iterable[Incident]) -> bool:
+def is_part_of_repair(incident: Incident, reported: Incident, others: Sequence[Incident]) -> bool:
     """Return whether a procedure in the runbook of the ``reported`` fault brings this incident.
 
     ``others``, the cluster's incidents, must show that somebody is at work: a missing member counts
@@ -42,14 +44,19 @@ def is_part_of_repair(incident: Incident, reported: Incident, others: Iterable[I
     """
     if incident.fault == reported.fault or incident.cause not in _intended_by(reported.cause):
         return False
-    if incident.cause == FORCED:
+    if incident.cause in (FORCED, _REWOUND):
         return True
     if incident.cause in _JOINING:
         return any(one.cause in (FORCED, "membership-changing") for one in others)
     stopped = {one.subject for one in others if one.open and one.cause == "member-stopped"}
     if incident.subject == CLUSTER:
-        return bool(stopped)
+        return bool(stopped) or any(one.open and one.cause in (FORCED, _REWOUND) for one in others)
     return incident.subject == reported.subject and incident.subject in stopped
+
+
+def seconds_to_wait(incident: Incident) -> float:
+    """A forced cluster looks like a restore until its member list is read. A real one is news."""
+    return SAME_RESTART_SECONDS if incident.cause == _REWOUND else REPAIR_SECONDS
 
 
 @cache

@@ -10,7 +10,7 @@ from etcdscope.diagnose.lifecycle.flapping import is_same_fault
 from etcdscope.diagnose.lifecycle.notifying import SETTLED_SECONDS
 from etcdscope.diagnose.lifecycle.severity import DOWNGRADE_AFTER_SECONDS
 from etcdscope.diagnose.policy.kinds import MEASURED, is_urgent, urgent_causes
-from etcdscope.diagnose.policy.repair import REPAIR_SECONDS
+from etcdscope.diagnose.policy.repair import seconds_to_wait
 from etcdscope.diagnose.policy.thread import Thread, next_step
 from etcdscope.model.decision import Action, Decision
 from etcdscope.model.incident import Incident
@@ -55,8 +55,8 @@ def more_severe(update: ThreadUpdate) -> Decision | None:
 
 
 def repair_under_way(update: ThreadUpdate) -> Decision | None:
-    if update.by_repair and update.seen_at - update.changed_at < REPAIR_SECONDS:
-        return Decision(Action.WAIT, "the repair brings it, and it is less than ten minutes old")
+    if update.by_repair and update.seen_at - update.changed_at < seconds_to_wait(update.due):
+        return Decision(Action.WAIT, "the repair brings it, and has not stalled yet")
     return None
 
 
