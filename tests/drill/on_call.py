@@ -43,10 +43,13 @@ class OnCall:
             if (step := first_step(message.text)) is None:
                 raise Failed(f"The message has no step: {message.title}")
             await self._follow(step, message.text)
+            self.last_step_at = time.monotonic()
         result = await self.check()
         if result.code == 0:  # only an agent sees an event of the past
             self._check = f"etcdscope check --agent {AGENT}"
             result = await self.check()
+        if result.code == 0 and self.commands:  # the step in the chat was enough
+            return
         if result.code == 0:
             raise Failed("The chat reports a fault, but `check` finds none.")
         for _ in range(ROUNDS):
