@@ -81,6 +81,7 @@ class FakeAgent:
                 web.get(f"{base}/clusters/{{key}}/ranges", self._ranges),
                 web.get(f"{base}/clusters/{{key}}/incidents", self._incidents),
                 web.get(f"{base}/clusters/{{key}}/incidents/{{id:.+}}", self._incident),
+                web.get(f"{base}/clusters/{{key}}/pictures/{{id:.+}}", self._incident),
                 web.get(f"{base}/clusters/{{key}}/registry", self._registry),
                 web.get(f"{base}/clusters/{{key}}/registry/diff", self._diff),
             ]
@@ -184,7 +185,8 @@ class FakeAgent:
         cluster = self._of(request)
         for one in cluster.incidents:
             if one["incident"] == request.match_info["id"]:
-                return web.json_response(stories.followed(cluster, one))
+                answer = stories.picture if "/pictures/" in request.path else stories.followed
+                return web.json_response(answer(cluster, one))
         return web.json_response(
             {"error": "Unknown incident. GET …/incidents lists all."}, status=404
         )

@@ -1,6 +1,6 @@
 """Made-up incidents and their timelines."""
 
-from tests.page.fake_data import Cluster, Json, iso, unix
+from tests.page.fake_data import Cluster, Json, chart, iso, unix
 
 
 def slow_disk(cluster: Cluster, since: float, until: float | None = None) -> Json:
@@ -94,15 +94,16 @@ def followed(cluster: Cluster, incident: Json) -> Json:
         {
             "at": since,
             "event": "first-sign",
-            "say": "First symptom: wal-fsync-slow on m1",
+            "say": "First symptom on m1.",
             "evidence": evidence[:1],
         },
         {"at": since + 4, "event": "opened", "say": incident["summary"], "evidence": evidence},
         {
             "at": since + 9,
             "event": "effect",
-            "say": "Proposals pile up on m1: 412 wait",
+            "say": "Effect: proposals-piling.",
             "evidence": [],
+            "restates": True,
         },
         {"at": since + 21, "event": "changed", "say": "Severity is critical now", "evidence": []},
     ]
@@ -150,4 +151,28 @@ def followed(cluster: Cluster, incident: Json) -> Json:
                 "summary": "Writes are slow: m1 waits 210 ms for its WAL disk",
             }
         ],
+    }
+
+
+def picture(cluster: Cluster, incident: Json) -> Json:
+    """Return what ``/pictures/{id}`` gives."""
+    since = unix(incident["since"])
+    until = unix(incident["until"]) if "until" in incident else cluster.now
+    begin, end = since - 60, max(min(until + 30, cluster.now), since)
+    periods = [
+        {"begin": begin, "end": since, "serves": "well"},
+        {"begin": since, "end": until, "serves": "badly"},
+    ]
+    return {
+        "from": begin,
+        "to": end,
+        "chart": {
+            "title": "WAL fsync, p99",
+            "member": cluster.rows[0]["id"],
+            "range": chart(cluster, "wal-fsync-p99", (begin, end), 5.0),
+        },
+        "service": [
+            {"member": row["id"], "name": row["name"], "periods": periods} for row in cluster.rows
+        ],
+        "service_text": "m1, m2 and m3 served clients slowly or with errors for 100 s.",
     }

@@ -38,6 +38,7 @@ def test_an_incident(until: float | None) -> None:
     story = stories.followed(cluster, stories.slow_disk(cluster, NOW - 60, until))
 
     msgspec.convert(story, shapes.StoryObject)
+    msgspec.convert(stories.picture(cluster, story["incident"]), shapes.PictureObject, strict=False)
 
 
 def test_charts_and_lanes() -> None:

@@ -100,7 +100,7 @@ async def _its_story(look: OpenPage) -> None:
     """From the headline to what to do about it."""
     await look.page.get_by_role("link", name="What to do").click()
     await look.sees("Timeline", "Evidence", "Ruled out", "systemctl start etcd")
-    await look.page.locator(".uplot").first.wait_for()
+    await look.page.locator(".service .is-not-at-all").first.wait_for()
     assert await look.barriers() == []
 
 

@@ -48,6 +48,7 @@ VIEWS: dict[str, tuple[str, tuple[str, ...]]] = {
             "Writes are slow: m1 waits 412 ms for its WAL disk.",
             "almost certain",
             "What to do",
+            "Service to clients",
             "margin 0",
             "tolerates no more failure",
             "1 blind spot",
@@ -60,6 +61,8 @@ VIEWS: dict[str, tuple[str, tuple[str, ...]]] = {
         f"#/c/sick/incident/{INCIDENT}",
         (
             "wal-fsync-slow on m1",
+            "First symptom on m1.",
+            "served clients slowly or with errors for 100 s",
             "etcdctl --endpoints=https://10.0.0.1:2379 move-leader 2c0ffee",
             "m2 writes as quickly as ever",
             "Status and /debug/vars of m1 answer within 2 ms",
@@ -70,7 +73,7 @@ VIEWS: dict[str, tuple[str, tuple[str, ...]]] = {
     ),
     "incident that is over": (
         f"#/c/sick/incident/{OVER}",
-        ("No write was lost", "Resolved: ", "Steps recommended at that time"),
+        ("No write was lost", "Resolved after 100 s", "Steps recommended at that time"),
     ),
     "member": (
         f"#/c/sick/member/{MEMBER}",
@@ -142,6 +145,16 @@ async def test_view_shows_its_text_and_fits_the_screen(look: OpenPage, view: str
     assert not look.complaints
     assert await look.sideways() <= 0
     assert await look.barriers() == []
+
+
+async def test_the_first_screen_of_an_incident_has_its_chart_and_first_step(look: OpenPage) -> None:
+    await look.go(f"#/c/sick/incident/{INCIDENT}")
+    await look.page.locator("[data-cause-chart] canvas").wait_for()
+
+    for part in (".picture", "#runbook li"):
+        box = await look.page.locator(part).first.bounding_box()
+        assert box["y"] + box["height"] <= look.page.viewport_size["height"], part
+    assert "Effect:" not in await look.text()
 
 
 async def test_members_are_listed_by_name_whatever_their_ids(look: OpenPage) -> None:

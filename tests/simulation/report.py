@@ -3,13 +3,25 @@
 from tests.simulation.run import Run
 from tests.virtual_time import T0
 
+from etcdscope.diagnose.step import outline
 from etcdscope.model.finding import Subject
 from etcdscope.model.incident import Event, EventKind
 
 
 def lines_of(run: Run) -> list[str]:
     verdicts = "verdicts" in run.scenario.flags
-    return [line(e) for e in run.events if verdicts or e.kind is not EventKind.VERDICT]
+    events = (event for process in run.processes for event in _without_repeats(process.events))
+    return [line(e) for e in events if verdicts or e.kind is not EventKind.VERDICT]
+
+
+def _without_repeats(events):
+    """Leave out the verdicts in which only a member's service has changed. No line shows it."""
+    last = None
+    for event in events:
+        if event.verdict is None or outline(event.verdict) != last:
+            yield event
+        if event.verdict:
+            last = outline(event.verdict)
 
 
 def line(event: Event) -> str:

@@ -100,9 +100,14 @@ def readings_of(scenario: Scenario) -> list[Reading]:
 
 def history_of(scenario: Scenario, data_dir: Path) -> list[Event]:
     """Run a scenario, copy the agent's data directory, and return the events."""
+    return [event for process in agent_of(scenario, data_dir).processes for event in process.events]
+
+
+def agent_of(scenario: Scenario, data_dir: Path) -> Agent:
+    """Run a scenario, copy the agent's data directory, and return the agent as it ended."""
     with _running(scenario) as (_, _, agent):
         shutil.copytree(agent.data_dir, data_dir)
-        return [event for process in agent.processes for event in process.events]
+        return agent
 
 
 @contextmanager

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from functools import partial
 from urllib.parse import quote
 
 import aiohttp
@@ -16,12 +17,13 @@ from etcdscope.model.persisted import KnownMember, PersistedState
 from etcdscope.model.protocols import Evaluation
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
-from etcdscope.model.signal import COMPACT_REVISION, DB_BYTES, PROCESS_START
+from etcdscope.model.signal import COMPACT_REVISION, DB_BYTES, KEYS, PROCESS_START
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.store.history import History
 from etcdscope.store.persisted import MEMORY
 from etcdscope.surfaces.view import chart_data, ending
+from etcdscope.surfaces.view.course import read_course
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.view.incident_history import IncidentHistory
 from etcdscope.surfaces.web.server import serving
@@ -55,8 +57,9 @@ EVENTS = [
     Event(EventKind.CLOSED, T0 + 187, "c1", CLOSED),
 ]
 ENDED_BY = [
+    "Keys were deleted: their number fell from 900 to 850.",
     "The history was compacted to revision 55.",
-    "The database of m1 shrank from 16 MiB to 20 KiB.",
+    "The database of m1 was defragmented from 16 MiB to 20 KiB.",
 ]
 
 
@@ -66,6 +69,7 @@ async def record(directory):
         for second in range(250):
             seen = (
                 Observation(PROCESS_START, T0 - 50 + 0.01 * (second % 2)),
+                Observation(KEYS, 850.0 if second > 135 else 900.0 if second > 115 else 902.0),
                 Observation(COMPACT_REVISION, 55.0 if second > 150 else -1.0),
                 Observation(DB_BYTES, 20_480.0 if second > 165 else 2.0**24),
             )
@@ -106,7 +110,14 @@ async def test_in_the_api_after_a_restart(data_dir):
     assert story["incident"] == listed
     assert story["ended_by"] == ENDED_BY
     assert story["evidence_text"] == ["database size 16 MiB"]
-    assert story["story"][-1]["say"] == "Over after 87 s."
+    assert [one["say"] for one in story["story"] if not one["restates"]] == [
+        "Reported as a warning. m1 nears its quota.",
+        "Now critical. The cluster refuses writes.",
+        *ENDED_BY[:2],
+        "Now a warning. m1 nears its quota.",
+        ENDED_BY[2],
+        "Over after 87 s.",
+    ]
 
 
 def test_in_a_report(data_dir, capfd):
@@ -153,7 +164,8 @@ async def test_changes_of_the_members_end_an_incident(before, expected):
         event(EventKind.VERDICT, T0 + 105, verdict=replace(healthy(), **before)),
         event(EventKind.VERDICT, T0 + 180, verdict=healthy()),
     ]
-    span = ending.span_of(closed, closed.closed_at)
-    charts = await chart_data.draw(ending.CHARTS, span, State(()), None, ())
+    draw = partial(chart_data.draw, state=State(()), archive=None, stored_as=())
 
-    assert ending.what_ended(closed, charts, verdicts) == (expected,)
+    course = await read_course(closed, [], verdicts, T0 + 300, draw)
+
+    assert course.ended_by == (expected,)

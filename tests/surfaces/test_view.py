@@ -29,7 +29,7 @@ from etcdscope.model.source import SourceName
 from etcdscope.store.series import Run
 from etcdscope.surfaces import table
 from etcdscope.surfaces.members import rows as check_rows
-from etcdscope.surfaces.view import chart_data, charts, roles, story
+from etcdscope.surfaces.view import chart_data, charts, roles, story, timeline
 from etcdscope.surfaces.view.cluster import SLOTS, ClusterPresenter
 from etcdscope.surfaces.view.handle import ClusterHandle
 from etcdscope.surfaces.view.incident_history import IncidentHistory
@@ -371,12 +371,6 @@ def test_the_limit_of_the_database_is_its_quota() -> None:
     assert found.value == 2e9
 
 
-def test_an_incident_is_shown_with_its_own_chart_first() -> None:
-    assert charts.of_incident(SLOW_DISK)[0] == "wal-fsync-p99"
-    nothing = incident("made-up", CLUSTER, Severity.WARNING, "nothing is on a chart")
-    assert charts.of_incident(nothing) == ("linearizable-read", "commits", "wal-fsync-p99")
-
-
 async def drawn(name: str, step: float = 5.0) -> chart_data.Drawn:
     span = chart_data.TimeSpan(BEGAN, BEGAN + 30, step)
     (found,) = await chart_data.draw([charts.BY_ID[name]], span, WELL, None, ())
@@ -427,13 +421,14 @@ def test_timeline_of_an_incident() -> None:
         event(EventKind.CLOSED, AT + 40, incident=over),
     ]
 
-    moments = story.moments(over, reported, [])
+    moments = timeline.moments(over, reported, [])
 
     assert [(one.event, round(one.at - AT, 1)) for one in moments] == [
         ("first-sign", -2.0), ("opened", 0.0), ("changed", 2.0), ("effect", 2.0), ("effect", 2.0),
         ("closed", 40.0),
     ]  # fmt: skip
-    assert "The cause is now member-down, almost certain" in moments[2].say
+    assert [one.event for one in moments if not one.restates] == ["opened", "changed", "closed"]
+    assert moments[2].say.startswith(LEADER_DOWN.summary.partition(". ")[0])
     assert moments[2].evidence[0].signal == "port_state"
     assert moments[-1].say == "Over after 42 s."
 
@@ -453,14 +448,14 @@ def test_a_timeline_shows_each_change_once():
         event(EventKind.VERDICT, AT + 9, verdict=Verdict(Level.OK, "Healthy.")),
     ]
 
-    moments = [one for one in story.moments(LEADER_DOWN, reported, verdicts) if not one.restates]
+    moments = timeline.moments(LEADER_DOWN, reported, verdicts)
 
-    assert [one.event for one in moments] == ["first-sign", "opened", "effect", "verdict"]
-    assert moments[-1].say == "Healthy."
+    assert [one.event for one in moments] == ["first-sign", "opened", "effect", *["verdict"] * 2]
+    assert [one.event for one in moments if not one.restates] == ["opened"]
 
 
 def test_timeline_without_stored_events() -> None:
-    assert [one.event for one in story.moments(LEADER_DOWN, [], [])] == ["first-sign", "opened"]
+    assert [one.event for one in timeline.moments(LEADER_DOWN, [], [])] == ["first-sign", "opened"]
 
 
 def test_similar_incidents_have_the_same_cause() -> None:

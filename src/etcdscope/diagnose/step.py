@@ -329,10 +329,16 @@ def _lacks_scrapes(state: State) -> bool:
 
 
 def _differ(first: Verdict, second: Verdict) -> bool:
-    return _without_numbers(first) != _without_numbers(second)
+    return (outline(first), _service(first)) != (outline(second), _service(second))
 
 
-def _without_numbers(v: Verdict) -> tuple[object, ...]:
+def _service(v: Verdict) -> tuple[object, ...]:
+    """Return what clients get. The history has it only from the verdicts that are reported."""
+    return () if v.level is Level.OK else (v.under_alarm, *(m.serves for m in v.members))
+
+
+def outline(v: Verdict) -> tuple[object, ...]:
+    """Return the level, the quorum and the roles, without any measurement."""
     members = tuple((m.id, m.role, m.reachable, m.is_learner) for m in v.members)
     signs = [sign.name for sign in v.vital_signs if sign.state != "good" and v.level is Level.OK]
     return v.level, v.cluster, v.margin, v.leader, v.voters, members, signs

@@ -212,7 +212,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
         "value": key,
         "member": identifier,
         "says": prose,
-        **_each(word, "signal unit source"),
+        **_each(word, "signal unit source derived_from"),
     },
     Clause: _each(prose, "present past"),
     Incident: {

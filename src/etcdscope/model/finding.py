@@ -65,6 +65,7 @@ class Evidence(Struct, frozen=True):
     ``source``: the metric, RPC or probe.
     ``for_``: True if it supports the finding, False if it contradicts it or suggests another cause.
     ``says``: a remark that is printed after the value.
+    ``derived_from``: the declared signal behind a value that has a name of its own.
     """
 
     signal: str
@@ -75,6 +76,7 @@ class Evidence(Struct, frozen=True):
     member: str = ""
     for_: bool = True
     says: str = ""
+    derived_from: str = ""
 
 
 class RuledOut(Struct, frozen=True):

@@ -21,7 +21,7 @@ from etcdscope.model.finding import (
 )
 from etcdscope.model.high_value import HighValue
 from etcdscope.model.title import Title
-from etcdscope.model.vitals import VitalSign
+from etcdscope.model.vitals import ALARM_RAISED, VitalSign
 
 Ending = Literal["", "recovery", "removal", "threshold", "timeout", "closure"]
 
@@ -248,6 +248,11 @@ class Verdict(Struct, frozen=True):
         """Return the exit code of ``check``. ``strict``: 0 needs all vital signs to be known."""
         unproven = strict and any(sign.state == "unknown" for sign in self.vital_signs)
         return (Level.UNKNOWN if unproven and self.level is Level.OK else self.level).exit_code
+
+    @property
+    def under_alarm(self) -> bool:
+        """Return whether etcd has raised an alarm, under which it refuses writes."""
+        return any(sign.reason.startswith(ALARM_RAISED) for sign in self.vital_signs)
 
     @property
     def names(self) -> dict[str, str]:

@@ -16,6 +16,8 @@ TOPICS: Final[Mapping[VitalName, str]] = {
     "writes": "the success of writes",
     "apiservers": "the state of the API servers",
 }
+# How the reason of the sign "writes" begins while etcd refuses writes, but serves reads.
+ALARM_RAISED: Final = "etcd has raised"
 
 
 class VitalSign(Struct, frozen=True, omit_defaults=True):

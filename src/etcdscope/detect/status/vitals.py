@@ -38,7 +38,7 @@ from etcdscope.model.signal_kubernetes import APISERVER_HEALTH, KUBERNETES
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import join_with_and, share, size
 from etcdscope.model.timeseries.window import Window, cached_per_window
-from etcdscope.model.vitals import VitalName, VitalSign
+from etcdscope.model.vitals import ALARM_RAISED, VitalName, VitalSign
 
 # A value is evidence for this long, which allows for a lost poll. An overloaded agent polls up to
 # six times less often.
@@ -158,7 +158,7 @@ def _alarms(window: Window) -> VitalSign:
         fix = _ALARMS_FIX if denied else ""
         return VitalSign("writes", "unknown", "the alarms cannot be read", fix)
     if kinds := sorted({a.kind for alarms in lists for a in alarms if isinstance(a, Alarm)}):
-        return VitalSign("writes", "bad", f"etcd has raised {join_with_and(kinds)}")
+        return VitalSign("writes", "bad", f"{ALARM_RAISED} {join_with_and(kinds)}")
     return VitalSign("writes", "good", "no alarm is raised")
 
 

@@ -357,7 +357,8 @@ class Window(Struct, frozen=True):
         if (actual := self.source_of(member, signal)) is not signal.read_by:
             source = actual.reads
         unit = signal.unit if unit is None else unit
-        return Evidence(name or signal.name, value, unit.value, limit, source, member, for_, says)
+        name, derived_from = (name, signal.name) if name else (signal.name, "")
+        return Evidence(name, value, unit.value, limit, source, member, for_, says, derived_from)
 
 
 def _numbers(values: Sequence[Value]) -> tuple[float, ...]:

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from etcdscope.model.incident import Step
 from etcdscope.surfaces.report.availability import Availability, Interval
 from etcdscope.surfaces.view.chart_data import Drawn
+from etcdscope.surfaces.view.service import MemberService
 
 
 @dataclass(frozen=True)
@@ -28,12 +29,19 @@ class ListBlock:
 
 @dataclass(frozen=True)
 class ChartBlock:
-    """``marked``: the time of the incident."""
+    """``marked``: the time of the incident. ``limit``: the threshold of its detector."""
 
     drawn: Drawn
     span: Interval
     marked: Interval | None = None
+    limit: float | None = None
 
 
-# A string is a paragraph. Only HTML shows charts and the bar of an availability.
-Block = str | HeadingBlock | TableBlock | ListBlock | ChartBlock | Availability
+@dataclass(frozen=True)
+class ServiceBlock:
+    members: Sequence[MemberService]
+    span: Interval
+
+
+# A string is a paragraph. Only HTML shows charts, and the bars of service and availability.
+Block = str | HeadingBlock | TableBlock | ListBlock | ChartBlock | ServiceBlock | Availability

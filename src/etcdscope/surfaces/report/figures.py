@@ -11,12 +11,19 @@ from etcdscope.model.text.formatting import elapsed, member_name, moment, size, 
 from etcdscope.store.chunks import Floats
 from etcdscope.surfaces.html_file import Html, tag
 from etcdscope.surfaces.report.availability import Availability, Interval, ServiceState
-from etcdscope.surfaces.report.blocks import ChartBlock
+from etcdscope.surfaces.report.blocks import ChartBlock, ServiceBlock
 from etcdscope.surfaces.report.period import DAY, timestamp
 
 _COLOURS: Final = 7  # --m0 to --m6 in tokens.css
 _HEADROOM: Final = 1.1
 _TICKS: Final = 3
+_SERVICE_LABELS: Final = {
+    "well": "served clients",
+    "badly": "slow or failing",
+    "reads only": "refused writes",
+    "not at all": "did not serve",
+    "unknown": "unknown",
+}
 
 
 def availability_bar(availability: Availability, zone: tzinfo) -> Html:
@@ -35,9 +42,33 @@ def availability_bar(availability: Availability, zone: tzinfo) -> Html:
     return tag("figure", tag("figcaption", *keys), bar, _time_axis(span, zone))
 
 
+def service_bars(block: ServiceBlock, zone: tzinfo) -> Html:
+    """Return one bar for each member, which shows when it served clients."""
+
+    def part(serves: str, **attributes: str) -> Html:
+        return tag("i", class_=f"serves-{serves.replace(' ', '-')}", **attributes)
+
+    rows = []
+    for member in block.members:
+        parts = (
+            part(
+                one.serves,
+                style=_extent((one.begin, one.end), block.span),
+                title=f"{_SERVICE_LABELS[one.serves]}, {elapsed(one.end - one.begin)}",
+            )
+            for one in member.periods
+        )
+        rows += [tag("span", member.name), tag("div", *parts, class_="bar")]
+    shown = {one.serves for member in block.members for one in member.periods}
+    keys = (tag("span", part(word), say) for word, say in _SERVICE_LABELS.items() if word in shown)
+    caption = tag("figcaption", tag("b", "Service to clients"), *keys)
+    return tag("figure", caption, *rows, _time_axis(block.span, zone), class_="chart service")
+
+
 def line_chart(block: ChartBlock, zone: tzinfo) -> Html:
     drawn = block.drawn
-    top = max(0.0, *(float(np.nanmax(values)) for _, _, values in drawn.lines)) * _HEADROOM or 1.0
+    highest = (float(np.nanmax(values)) for _, _, values in drawn.lines)
+    top = max(0.0, block.limit or 0.0, *highest) * _HEADROOM or 1.0
     lines = [
         (" → ".join(member_name(part, drawn.names) for part in (member, key) if part), values)
         for member, key, values in drawn.lines
@@ -49,6 +80,10 @@ def line_chart(block: ChartBlock, zone: tzinfo) -> Html:
         path = "".join(_path(drawn.at, values / top, block.span))
         paths.append(tag("path", d=path, style=colour))
         keys.append(tag("span", tag("i", style=colour), label))
+    if block.limit is not None:
+        paths.append(tag("path", d=f"M0 {100 * (1 - block.limit / top):.1f}H100", class_="limit"))
+        threshold = f"threshold {_amount(block.limit, drawn.chart.unit)}"
+        keys.append(tag("span", tag("i", class_="limit"), threshold))
     title = tag("title", drawn.chart.title)
     svg = tag("svg", title, *paths, viewBox="0 0 100 100", preserveAspectRatio="none", role="img")
     marked = tag("i", style=_extent(block.marked, block.span)) if block.marked else ""

@@ -5,8 +5,16 @@ from datetime import tzinfo
 from typing import Final
 
 from etcdscope.surfaces.html_file import Html, html_file, tag
-from etcdscope.surfaces.report.blocks import Block, ChartBlock, HeadingBlock, ListBlock, TableBlock
-from etcdscope.surfaces.report.figures import availability_bar, line_chart
+from etcdscope.surfaces.report.availability import Availability
+from etcdscope.surfaces.report.blocks import (
+    Block,
+    ChartBlock,
+    HeadingBlock,
+    ListBlock,
+    ServiceBlock,
+    TableBlock,
+)
+from etcdscope.surfaces.report.figures import availability_bar, line_chart, service_bars
 
 # A timestamp, or anything shorter, stays on one line.
 _SHORT: Final = 19
@@ -33,8 +41,16 @@ def _element(block: Block, zone: tzinfo) -> Html:
         case ListBlock():
             items = (tag("li", s.say, tag("pre", s.run) if s.run else "") for s in block.items)
             return tag("ol" if block.numbered else "ul", *items)
+        case _:
+            return _figure(block, zone)
+
+
+def _figure(block: ChartBlock | ServiceBlock | Availability, zone: tzinfo) -> Html:
+    match block:
         case ChartBlock():
             return line_chart(block, zone)
+        case ServiceBlock():
+            return service_bars(block, zone)
         case _:
             return availability_bar(block, zone)
 

@@ -16,8 +16,15 @@ from etcdscope.model.text.formatting import (
     subject_label,
 )
 from etcdscope.store.archive import Archive
-from etcdscope.surfaces.report.availability import ServiceState
-from etcdscope.surfaces.report.blocks import Block, ChartBlock, HeadingBlock, ListBlock, TableBlock
+from etcdscope.surfaces.report.availability import Interval, ServiceState
+from etcdscope.surfaces.report.blocks import (
+    Block,
+    ChartBlock,
+    HeadingBlock,
+    ListBlock,
+    ServiceBlock,
+    TableBlock,
+)
 from etcdscope.surfaces.report.history import (
     ClusterHistory,
     StoredCluster,
@@ -26,10 +33,11 @@ from etcdscope.surfaces.report.history import (
     read_history,
 )
 from etcdscope.surfaces.report.period import availability_blocks, incident_table, timestamp
-from etcdscope.surfaces.view import ending
-from etcdscope.surfaces.view.chart_data import draw_history
-from etcdscope.surfaces.view.charts import of_incident
-from etcdscope.surfaces.view.story import moments
+from etcdscope.surfaces.view.cause_chart import listed_charts
+from etcdscope.surfaces.view.chart_data import Drawn, TimeSpan, draw_history
+from etcdscope.surfaces.view.charts import Chart
+from etcdscope.surfaces.view.course import Picture, picture_span, read_course, read_picture
+from etcdscope.surfaces.view.service import stored_verdicts
 
 LATEST: Final = "last"
 # Seconds before and after the incident that the report covers.
@@ -42,6 +50,7 @@ class Postmortem:
     cluster: ClusterHistory
     timeline: tuple[tuple[float, str], ...]
     ended_by: tuple[str, ...]
+    picture: Picture
 
 
 async def find_incident(
@@ -66,52 +75,73 @@ async def read_postmortem(
     incident, cluster = found
     end = incident.closed_at or now
     span = (incident.since - CONTEXT, min(end + CONTEXT, now))
-    history = await read_history(archive, cluster, span, of_incident(incident))
-    verdicts = [event for key in cluster.keys for event in await archive.events(key, *span)]
+    history = await read_history(archive, cluster, span, listed_charts(incident))
+    worst = next(one for one in history.incidents if one.id == incident.id)
+
+    async def draw(charts: Sequence[Chart], grid: TimeSpan) -> tuple[Drawn, ...]:
+        names = {**worst.names, **cluster.members}
+        return await draw_history(charts, grid, names, archive, cluster.keys)
+
+    shown = picture_span(worst, now)
+    verdicts = await stored_verdicts(archive, cluster.keys, shown)
     events = await events_of(archive, cluster, incident)
-    timeline = [
-        (one.at, one.say) for one in moments(incident, events, verdicts) if not one.restates
-    ]
+    course = await read_course(worst, events, verdicts, now, draw)
+    timeline = [(one.at, one.say) for one in course.moments if not one.restates]
     timeline += [
         (gap.begin, f"The cluster was not observed for {elapsed(gap.end - gap.begin)}.")
         for gap in history.availability.periods
         if gap.state is ServiceState.NOT_OBSERVED and incident.since <= gap.begin < end
     ]
-    worst = next(one for one in history.incidents if one.id == incident.id)
-    changes = await draw_history(
-        ending.CHARTS, ending.span_of(worst, end), cluster.members, archive, cluster.keys
-    )
-    ended_by = ending.what_ended(worst, changes, verdicts)
-    return Postmortem(worst, history, tuple(sorted(timeline, key=lambda entry: entry[0])), ended_by)
+    timeline.sort(key=lambda entry: entry[0])
+    picture = await read_picture(worst, verdicts, shown, draw)
+    return Postmortem(worst, history, tuple(timeline), course.ended_by, picture)
 
 
 def postmortem_report(postmortem: Postmortem, zone: tzinfo) -> Iterator[Block]:
-    incident, cluster = postmortem.incident, postmortem.cluster
-    yield HeadingBlock(1, f"Incident report: {incident.cause} in cluster {cluster.name}")
-    yield f"{incident.summary}."
-    yield ListBlock([Step(fact) for fact in _facts(incident, zone)])
-    yield HeadingBlock(2, "Impact")
-    yield incident.impact
+    incident, cluster, picture = postmortem.incident, postmortem.cluster, postmortem.picture
     marked = (incident.since, incident.closed_at or cluster.span[1])
+    yield HeadingBlock(1, f"Incident report: {incident.cause} in cluster {cluster.name}")
+    yield f"{incident.title}."
+    yield ListBlock([Step(fact) for fact in _facts(incident, zone)])
+    yield from _picture(picture, marked)
+    yield HeadingBlock(2, "Impact")
+    if picture.service_text:
+        yield picture.service_text
+    if incident.impact:
+        yield f"As reported at that time: {incident.impact}"
     yield from availability_blocks(cluster.availability.within(*marked), zone)
     yield HeadingBlock(2, "Timeline")
     rows = [
-        (timestamp(at, zone), elapsed(max(at - incident.since, 0.0)), text)
-        for at, text in postmortem.timeline
+        (timestamp(at, zone), _after(at - incident.since), text) for at, text in postmortem.timeline
     ]
     yield TableBlock(("Time", "After", "Event"), rows)
     if postmortem.ended_by:
         yield HeadingBlock(2, "What ended it")
         yield ListBlock([Step(text) for text in postmortem.ended_by])
     yield HeadingBlock(2, "Evidence")
+    yield f"As reported at that time: {incident.summary}."
     yield ListBlock([Step(text) for text in _evidence(incident)])
-    yield from (ChartBlock(chart, cluster.span, marked) for chart in cluster.charts)
+    first = picture.chart.drawn.chart.id if picture.chart else ""
+    yield from (ChartBlock(c, cluster.span, marked) for c in cluster.charts if c.chart.id != first)
     if others := [one for one in cluster.incidents if one.id != incident.id]:
         yield HeadingBlock(2, "Other incidents and planned work at that time")
         yield from incident_table(cluster, others, zone)
     if incident.runbook:
         yield HeadingBlock(2, "Steps recommended at that time")
         yield ListBlock(_steps(incident), numbered=True)
+
+
+def _picture(picture: Picture, marked: Interval) -> Iterator[Block]:
+    span = picture.span.begin, picture.span.end
+    if picture.chart:
+        yield ChartBlock(picture.chart.drawn, span, marked, picture.chart.limit)
+    if picture.service:
+        yield ServiceBlock(picture.service, span)
+
+
+def _after(seconds: float) -> str:
+    """The timeline begins with what was done shortly before the first symptom."""
+    return f"{elapsed(-seconds)} before" if seconds <= -1 else elapsed(max(seconds, 0.0))
 
 
 def _steps(incident: Incident) -> Sequence[Step]:

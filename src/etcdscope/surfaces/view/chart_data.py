@@ -1,6 +1,6 @@
 """The lines of charts, from the history, or from the window if there is no history."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from math import ceil, floor, isnan
 
@@ -87,6 +87,10 @@ class Drawn:
     lines: tuple[tuple[str, str, Floats], ...]
     names: Mapping[str, str]
     source: str
+
+
+# ``draw`` or ``draw_history`` for one cluster.
+Draw = Callable[[Sequence[Chart], TimeSpan], Awaitable[tuple[Drawn, ...]]]
 
 
 def names_of(state: State) -> dict[str, str]:

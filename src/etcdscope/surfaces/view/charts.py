@@ -1,6 +1,6 @@
 """All charts. The limit line of a chart is the threshold of a detector."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Literal
 
@@ -8,7 +8,6 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State
 from etcdscope.model import signal as signals
 from etcdscope.model.finding import Limits
-from etcdscope.model.incident import Incident
 from etcdscope.model.signal import Signal
 from etcdscope.store.series import How
 from etcdscope.surfaces.view.shapes import LimitObject, UnitWord
@@ -114,9 +113,6 @@ CHARTS: tuple[Chart, ...] = (
     Chart("cpu-throttled", "process", "CPU throttling", "ratio", signals.CPU_THROTTLED, "rate"),
 )  # fmt: skip
 BY_ID: Mapping[str, Chart] = {chart.id: chart for chart in CHARTS}
-# For incidents whose evidence has no chart.
-_DEFAULT = ("linearizable-read", "commits", "wal-fsync-p99")
-MOST_OF_AN_INCIDENT = 6
 
 
 def limit(chart: Chart, state: State) -> LimitObject | None:
@@ -137,19 +133,3 @@ def _quota(state: State) -> LimitObject | None:
     quota = min((m.quota_bytes for m in members if m.quota_bytes), default=None)
     say = "quota: etcd rejects writes above it"
     return LimitObject(value=float(quota), say=say) if quota else None
-
-
-def of_incident(incident: Incident) -> tuple[str, ...]:
-    """Return the charts for an incident: with its detector's limit first, then by evidence."""
-    own = [chart.id for chart in CHARTS if chart.limit and chart.limit[0] == incident.cause]
-    seen = [e.signal for e in incident.evidence if e.for_]
-    found = dict.fromkeys([*own, *(c for signal in seen for c in _of_signal(signal))])
-    return tuple(found or dict.fromkeys(_DEFAULT))[:MOST_OF_AN_INCIDENT]
-
-
-def _of_signal(name: str) -> Iterator[str]:
-    """Yield the charts of a signal in evidence, whose name may be longer: ``wal_fsync_p90``."""
-    charted = {chart.signal.name for chart in CHARTS}
-    matching = (s for s in charted if name == s or name.startswith(f"{s}_"))
-    best = max(matching, key=len, default="")
-    return (chart.id for chart in CHARTS if best and chart.signal.name == best)

@@ -8,7 +8,9 @@ from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident
 from etcdscope.model.public.retrospect import at_its_worst
 from etcdscope.model.records import replace
+from etcdscope.surfaces.view.chart_data import TimeSpan
 from etcdscope.surfaces.view.handle import ClusterHandle
+from etcdscope.surfaces.view.service import stored_verdicts, verdicts_in
 
 # Events in memory without a data directory: some hundred incidents.
 IN_MEMORY: Final = 2_000
@@ -80,6 +82,12 @@ class IncidentHistory:
             parts = [await archive.events(n, begin, end, MOST) for n in await self._names()]
             return sorted((e for part in parts for e in part if e.kind is kind), key=lambda e: e.at)
         return [e for e in self._events if e.kind is kind and begin <= e.at < end]
+
+    async def verdicts_since(self, span: TimeSpan) -> list[Event]:
+        """Return the verdicts within a span, after the one that held at its beginning."""
+        if archive := self._watched.archive:
+            return await stored_verdicts(archive, await self._names(), span)
+        return verdicts_in(self._events, span)
 
     def _in_memory(self) -> list[Incident]:
         """Return the latest version of each incident that is open or was reported recently."""

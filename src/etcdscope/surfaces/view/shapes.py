@@ -28,6 +28,18 @@ LinkWord = Literal["ok", "slow", "lossy", "saturated", "one-way", "cut", "unknow
 # The source of a past state: all readings, or one sample every five seconds.
 Rebuilt = Literal["sweeps", "samples"]
 UnitWord = Literal["s", "B", "B/s", "1/s", "ratio", "count"]
+ServesWord = Literal["well", "badly", "reads only", "not at all", "unknown"]
+MomentWord = Literal[
+    "first-sign",
+    "opened",
+    "changed",
+    "effect",
+    "verdict",
+    "closed",
+    "service",
+    "election",
+    "action",
+]
 ProgressWord = Literal["replicate", "probe", "snapshot"]
 
 
@@ -372,10 +384,13 @@ class IncidentsObject(Struct, frozen=True, kw_only=True):
 
 
 class MomentObject(Struct, frozen=True, kw_only=True):
-    """One entry on the timeline of an incident. ``restates``: it adds nothing to the one before."""
+    """One entry on the timeline of an incident. ``restates``: it is no change of its own.
+
+    The event ``service`` is a change in what clients get, and ``action`` one to the cluster.
+    """
 
     at: float
-    event: Literal["first-sign", "opened", "changed", "effect", "verdict", "closed"]
+    event: MomentWord
     say: str
     evidence: tuple[EvidenceObject, ...]
     restates: bool = False
@@ -387,6 +402,44 @@ class CropObject(Struct, frozen=True, kw_only=True):
     chart: str
     from_: float = msgspec.field(name="from")
     to: float
+
+
+class ServicePeriodObject(Struct, frozen=True, kw_only=True):
+    """A period in which a member served its clients in one way. ``condition``: why not well."""
+
+    begin: float
+    end: float
+    serves: ServesWord
+    condition: str = ""
+
+
+class ServiceObject(Struct, frozen=True, kw_only=True):
+    """How one member served its clients over time."""
+
+    member: str
+    name: str
+    periods: tuple[ServicePeriodObject, ...]
+
+
+class CauseChartObject(Struct, frozen=True, kw_only=True):
+    """The signal in an incident's evidence. ``member``: whose value the evidence has, if any."""
+
+    title: str
+    member: str
+    range: RangeObject
+
+
+class PictureObject(Struct, frozen=True, kw_only=True):
+    """An incident over time. ``chart``: null if its evidence has no series.
+
+    ``service_text``: for how long which members did not serve well during the incident.
+    """
+
+    from_: float = msgspec.field(name="from")
+    to: float
+    chart: CauseChartObject | None
+    service: tuple[ServiceObject, ...]
+    service_text: str
 
 
 class LogObject(Struct, frozen=True, kw_only=True):

@@ -6,21 +6,24 @@ from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from dataclasses import field as field_
+from functools import partial
 from typing import Annotated, Final, Literal
 
 import msgspec
 from msgspec import Meta, Struct, field
 
-from etcdscope.model.incident import Event, Incident
+from etcdscope.model.incident import Incident
 from etcdscope.model.public.contract import evidence_object, subject_object
 from etcdscope.model.public.reshaping import reshape
 from etcdscope.model.records import replace
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.formatting import format_evidence
 from etcdscope.store.settings import StoreSettings
-from etcdscope.surfaces.view import chart_data, ending, roles, story, time_travel
-from etcdscope.surfaces.view.charts import BY_ID, CHARTS, Chart, limit, of_incident
+from etcdscope.surfaces.view import chart_data, roles, story, time_travel
+from etcdscope.surfaces.view.cause_chart import listed_charts
+from etcdscope.surfaces.view.charts import BY_ID, CHARTS, Chart, limit
 from etcdscope.surfaces.view.cluster import ClusterPresenter, incident_lines
+from etcdscope.surfaces.view.course import picture_object, picture_span, read_course, read_picture
 from etcdscope.surfaces.view.incident_history import IncidentHistory
 from etcdscope.surfaces.view.incident_lines import incident_line
 from etcdscope.surfaces.view.shapes import (
@@ -33,6 +36,7 @@ from etcdscope.surfaces.view.shapes import (
     IncidentsObject,
     LanesObject,
     LogObject,
+    PictureObject,
     RangeObject,
     RangesObject,
     StoryObject,
@@ -168,8 +172,13 @@ class HistoryHandlers:
         charts: Sequence[Chart],
         query: RangeQuery,
     ) -> tuple[chart_data.Drawn, ...]:
+        span = query.chart_span(self.now(), has_history=presenter.watched.archive is not None)
+        return await self._draw_span(presenter, charts, span)
+
+    async def _draw_span(
+        self, presenter: ClusterPresenter, charts: Sequence[Chart], span: chart_data.TimeSpan
+    ) -> tuple[chart_data.Drawn, ...]:
         watched = presenter.watched
-        span = query.chart_span(self.now(), has_history=watched.archive is not None)
         async with self._exclusive():
             return await chart_data.draw(
                 charts, span, watched.state(), watched.archive, watched.stored_as()
@@ -205,41 +214,49 @@ class HistoryHandlers:
         return await _encoded(lambda: IncidentsObject(incidents=incident_lines(chosen)))
 
     async def incident(self, call: Call[NoQuery]) -> StoryObject:
+        presenter, history, incident = await self._find_incident(call)
+        now = self.now()
+        end = incident.closed_at or now
+        span = picture_span(incident, now)
+        course = await read_course(
+            incident,
+            await history.events_of(incident),
+            await history.verdicts_since(span),
+            now,
+            partial(self._draw_span, presenter),
+        )
+        before = await history.incidents(max(incident.opened_at - YEAR, 0.0), incident.opened_at)
+        logs = await _logs(presenter, incident)
+        return StoryObject(
+            incident=incident_line(incident),
+            story=course.moments,
+            charts=tuple(
+                CropObject(chart=one, from_=incident.since - CROP_BEFORE, to=end + CROP_AFTER)
+                for one in listed_charts(incident)
+            ),
+            logs=logs or (),
+            logs_read=logs is not None,
+            similar=story.similar(incident, before),
+            ended_by=course.ended_by,
+            evidence_text=tuple(format_evidence(e, incident.names) for e in incident.evidence),
+        )
+
+    async def picture(self, call: Call[NoQuery]) -> PictureObject:
+        presenter, history, incident = await self._find_incident(call)
+        span = picture_span(incident, self.now())
+        verdicts = await history.verdicts_since(span)
+        found = await read_picture(incident, verdicts, span, partial(self._draw_span, presenter))
+        return picture_object(found, presenter.watched.state())
+
+    async def _find_incident(
+        self, call: Call[NoQuery]
+    ) -> tuple[ClusterPresenter, IncidentHistory, Incident]:
         presenter = find_cluster(self.presenters, call.names["cluster"])
         history = self.histories[presenter.watched.key]
         incident = await history.incident(call.names["incident"])
         if incident is None:
             raise Refusal(404, "Unknown incident. GET …/incidents lists all.")
-        end = self.now() if incident.closed_at is None else incident.closed_at
-        events = await history.events_of(incident)
-        verdicts = await history.verdicts(incident.since - 1.0, end + 5.0)
-        before = await history.incidents(max(incident.opened_at - YEAR, 0.0), incident.opened_at)
-        logs = await _logs(presenter, incident)
-        return StoryObject(
-            incident=incident_line(incident),
-            story=story.moments(incident, events, verdicts),
-            charts=tuple(
-                CropObject(chart=one, from_=incident.since - CROP_BEFORE, to=end + CROP_AFTER)
-                for one in of_incident(incident)
-            ),
-            logs=logs or (),
-            logs_read=logs is not None,
-            similar=story.similar(incident, before),
-            ended_by=await self._ended_by(presenter, incident, verdicts),
-            evidence_text=tuple(format_evidence(e, incident.names) for e in incident.evidence),
-        )
-
-    async def _ended_by(
-        self, presenter: ClusterPresenter, incident: Incident, verdicts: Sequence[Event]
-    ) -> tuple[str, ...]:
-        if incident.closed_at is None:
-            return ()
-        watched, span = presenter.watched, ending.span_of(incident, incident.closed_at)
-        async with self._exclusive():
-            charts = await chart_data.draw(
-                ending.CHARTS, span, watched.state(), watched.archive, watched.stored_as()
-            )
-        return ending.what_ended(incident, charts, verdicts)
+        return presenter, history, incident
 
     async def findings(self, call: Call[NoQuery]) -> FindingsObject:
         state = find_cluster(self.presenters, call.names["cluster"]).watched.state()
@@ -342,6 +359,9 @@ def routes(
               handlers.incidents, IncidentsObject, IncidentsQuery),
         Route(f"{prefix}/incidents/{{incident}}", "One incident with its timeline.",
               handlers.incident, StoryObject, missing="Unknown incident.", wildcard="incident"),
+        Route(f"{prefix}/pictures/{{incident}}",
+              "The chart of an incident's cause, and when each member served clients.",
+              handlers.picture, PictureObject, missing="Unknown incident.", wildcard="incident"),
         Route(f"{prefix}/findings", "All current findings.", handlers.findings, FindingsObject),
         Route(f"{prefix}/charts", "All charts, with their thresholds.",
               handlers.charts, ChartsObject),

@@ -1,5 +1,5 @@
 // Draws limits, gaps, names and marked times on a chart.
-import { short } from "./format.js";
+import { short, value } from "./format.js";
 import { palette } from "./palette.js";
 
 const FONT = '11px system-ui, -apple-system, "Segoe UI", sans-serif';
@@ -12,11 +12,31 @@ export function drawLimit(u, limit) {
   const { ctx, bbox } = u;
   const y = u.valToPos(limit.value, "y", true);
   if (!(y > bbox.top && y < bbox.top + bbox.height)) return;
-  const colours = palette();
   ctx.save();
-  ctx.fillStyle = colours.tint;
+  ctx.fillStyle = palette().tint;
   ctx.fillRect(bbox.left, bbox.top, bbox.width, y - bbox.top);
-  ctx.strokeStyle = colours.limit;
+  ctx.restore();
+  drawDashes(u, y);
+}
+
+/** Draws the threshold of a detector with its value. The fault may be above or below it. */
+export function drawThreshold(u, limit, unit) {
+  if (!limit) return;
+  const { ctx, bbox } = u;
+  const y = u.valToPos(limit.value, "y", true);
+  drawDashes(u, y);
+  ctx.save();
+  ctx.font = FONT.replace("11px", `${12 * devicePixelRatio}px`);
+  ctx.fillStyle = palette().limit;
+  ctx.textAlign = "left";
+  ctx.textBaseline = "bottom";
+  ctx.fillText(`threshold ${value(limit.value, unit)}`, bbox.left + 4 * devicePixelRatio, y - 3 * devicePixelRatio);
+  ctx.restore();
+}
+
+function drawDashes({ ctx, bbox }, y) {
+  ctx.save();
+  ctx.strokeStyle = palette().limit;
   ctx.lineWidth = devicePixelRatio;
   ctx.setLineDash([5 * devicePixelRatio, 3 * devicePixelRatio]);
   ctx.beginPath();
@@ -88,11 +108,11 @@ export function drawNames(u, lines) {
   const { ctx, bbox } = u;
   const scale = devicePixelRatio;
   const ends = [];
-  const named = new Set(); // only the first line of a member has its name
+  const named = new Set(); // a member may have several lines, and its replacement the same name
   for (const line of lines) {
     const i = lastSeen(u, line.values);
-    if (i < 0 || named.has(line.member)) continue;
-    named.add(line.member);
+    if (i < 0 || named.has(line.name)) continue;
+    named.add(line.name);
     const y = u.valToPos(line.values[i], "y", true);
     ends.push({ line, y: Math.min(Math.max(y, bbox.top + 5 * scale), bbox.top + bbox.height - 5 * scale) });
   }
@@ -148,12 +168,12 @@ export function drawMoments(u, selected, events = []) {
   ctx.restore();
 }
 
-/** The y scale: from zero; includes the limit once half of it is reached. */
-export function heights(limit) {
+/** The y scale: from zero; includes the limit once half of it is reached, or `always`. */
+export function heights(limit, always = false) {
   return (u, min, max) => {
-    const top = max > 0 ? max : 1;
+    const top = max > 0 ? max : (always && limit?.value) || 1;
     const low = min < 0 ? min : 0;
-    if (limit && top > limit.value * 0.5) return [low, Math.max(top, limit.value) * 1.12];
+    if (limit && (always || top > limit.value * 0.5)) return [low, Math.max(top, limit.value) * 1.12];
     return [low, top * 1.12];
   };
 }

@@ -80,3 +80,10 @@ export class Series {
     return { ...data, lines: data.lines.filter((line) => line.member === this.member) };
   }
 }
+
+/** Data that came with another response. It has the interface of `Series`, and asks for nothing. */
+export class GivenSeries extends Series {
+  async load(_from, _to, { at, lines, unit, limit, source }) {
+    Object.assign(this, { step: at[1] - at[0] || SLOT, at, lines, unit, limit, source, loaded: true });
+  }
+}

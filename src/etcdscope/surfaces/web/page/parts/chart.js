@@ -4,16 +4,16 @@ import { html, memo, names, useEffect, useRef, useState } from "../lib/dom.js";
 import { everySecond, now } from "../lib/clock.js";
 import { known, value, when } from "../lib/format.js";
 import { palette } from "../lib/palette.js";
-import { drawGaps, drawLimit, drawMoments, drawNames, gaps, heights, patience, widthOfNames } from "../lib/plot.js";
+import { drawGaps, drawLimit, drawMoments, drawNames, drawThreshold, gaps, heights, patience, widthOfNames } from "../lib/plot.js";
 import { go, here, link } from "../lib/route.js";
-import { Series } from "../lib/series.js";
+import { GivenSeries, Series } from "../lib/series.js";
 import { zoom, zoomOut } from "../lib/span.js";
 import { onTheme } from "../lib/theme.js";
 import { ticks } from "../lib/ticks.js";
 import { Mark } from "./sign.js";
 
 const HEIGHT = 150;
-const LEFT = 58;
+export const LEFT = 58;
 // Seconds between updates. All charts update in the same second, with a single request.
 const FOLLOW_SECONDS = 5;
 // Maximum values below the title, and in the tooltip.
@@ -69,18 +69,44 @@ export const Chart = memo(({ cluster, chart, from, to, at, live, seconds, member
   </figure>`;
 });
 
+/**
+ * The chart of an incident's cause, with the agent's data. Its caller draws the title and the time
+ * axis, which ends `right` pixels before the edge.
+ */
+export function CauseChart({ chart, from, to, right, height }) {
+  const box = useRef(null);
+  const tip = useRef(null);
+  const plot = useRef(null);
+  const [state, setState] = useState({ say: "" });
+  const { id, limit } = chart.range;
+  useEffect(() => {
+    const cause = { member: chart.member, right };
+    plot.current = new Plot(box.current, document.createElement("span"), tip.current, { chart: { id }, height, cause, onChange: setState });
+    return () => plot.current.destroy();
+  }, [id, chart.title, chart.member, limit?.value, right, height]);
+  useEffect(() => {
+    plot.current.show({ from, to, given: chart.range });
+  }, [chart, right, height]);
+
+  const threshold = limit ? `; threshold ${value(limit.value, chart.range.unit)}` : "";
+  return html`<div class="chart" data-cause-chart=${id}>
+    <div class="chart-box" ref=${box} role="img" aria-label=${`${chart.title}, last values: ${state.say}${threshold}`} style=${{ height: `${height}px` }}></div>
+    <div class="chart-tip tnum" ref=${tip} hidden></div>
+  </div>`;
+}
+
 function Legend({ rows }) {
   return html`<table class="chart-legend">
     <thead><tr><th scope="col">line</th><th scope="col" class="is-number">last</th><th scope="col" class="is-number">highest</th></tr></thead>
-    <tbody>${rows.map((row) => html`<tr key=${row.name}><th scope="row"><span class="name"><${Mark} mark=${row.mark} />${row.name}</span></th><td class="is-number">${row.last}</td><td class="is-number">${row.highest}</td></tr>`)}</tbody>
+    <tbody>${rows.map((row, i) => html`<tr key=${i}><th scope="row"><span class="name"><${Mark} mark=${row.mark} />${row.name}</span></th><td class="is-number">${row.last}</td><td class="is-number">${row.highest}</td></tr>`)}</tbody>
   </table>`;
 }
 
 /** The drawing itself, outside of Preact: a diff every second would be too slow. */
 class Plot {
-  constructor(box, readout, tip, { cluster, chart, height, member, events, enlarge, onChange }) {
-    Object.assign(this, { box, readout, tip, chart, height, events, enlarge, onChange });
-    this.series = new Series(cluster, chart.id, member);
+  constructor(box, readout, tip, { cluster, chart, height, member, events, enlarge, cause, onChange }) {
+    Object.assign(this, { box, readout, tip, chart, height, events, enlarge, cause, onChange });
+    this.series = new (cause ? GivenSeries : Series)(cluster, chart.id, member);
     this.seen = true;
     this.followed = 0;
     this.stops = [
@@ -109,7 +135,7 @@ class Plot {
   async show(shown) {
     this.shown = shown;
     this.u?.setSelect({ left: 0, width: 0, top: 0, height: 0 }, false); // of the drag in another chart
-    await this.#load(() => this.series.load(...this.range().map(Math.floor)));
+    await this.#load(() => this.series.load(...this.range().map(Math.floor), shown.given));
   }
 
   moment(at) {
@@ -222,23 +248,25 @@ class Plot {
   #options() {
     const colours = palette();
     const { lines, unit, limit } = this.series;
+    const { cause } = this;
+    const thickness = (line) => (cause && line.member === cause.member ? 3 : 1.5);
     const font = '11px system-ui, -apple-system, "Segoe UI", sans-serif';
     return {
       width: this.width,
       height: this.height,
-      padding: [6, widthOfNames(this.series.lines), 0, 0],
+      padding: cause ? [8, cause.right, 8, 0] : [6, widthOfNames(lines), 0, 0],
       legend: { show: false },
       cursor: {
         sync: { key: "time", setSeries: false },
-        drag: { x: true, y: false, setScale: false },
+        drag: { x: !cause, y: false, setScale: false },
         points: { size: 5 },
         y: false,
         bind: { dblclick: () => () => zoomOut() },
       },
-      scales: { x: { time: true, auto: false }, y: { range: heights(limit) } },
+      scales: { x: { time: true, auto: false }, y: { range: heights(limit, Boolean(cause)) } },
       axes: [
         {
-          stroke: colours.axis, font, size: 20, gap: 4, grid: { show: false }, ticks: { show: false },
+          show: !cause, stroke: colours.axis, font, size: 20, gap: 4, grid: { show: false }, ticks: { show: false },
           splits: (u, _, min, max) => ticks(min, max, u.bbox.width / devicePixelRatio).map((tick) => tick.at),
           values: (u, splits) => labels(u, splits),
         },
@@ -249,9 +277,9 @@ class Plot {
           values: (u, splits) => splits.map((split) => (split ? value(split, unit).replace(/\.0(?=\D)/, "") : "0")),
         },
       ],
-      series: [{}, ...lines.map((line) => ({ stroke: colours.members[line.mark % 7], width: 1.5, spanGaps: false, gaps: (u, _, from, to, found) => this.#real(u, found), points: { show: false } }))],
+      series: [{}, ...lines.map((line) => ({ stroke: colours.members[line.mark % 7], width: thickness(line), spanGaps: false, gaps: (u, _, from, to, found) => this.#real(u, found), points: { show: false } }))],
       hooks: {
-        drawAxes: [(u) => drawLimit(u, limit)],
+        drawAxes: [(u) => (cause ? drawThreshold(u, limit, unit) : drawLimit(u, limit))],
         draw: [(u) => { drawGaps(u, this.stretches ?? []); drawNames(u, this.series.lines); drawMoments(u, this.at ? [this.at] : [], this.events); }],
         setSelect: [(u) => this.#zoom(u)],
         setCursor: [(u) => this.#read(u)],

@@ -1,27 +1,36 @@
-// The button that saves an incident as a recording with pseudonyms.
-import { ask, path } from "../lib/api.js";
+// The buttons that save an incident: as a post-mortem, and as a recording with pseudonyms.
+import { ask, get, path } from "../lib/api.js";
 import { html, useState } from "../lib/dom.js";
 
-const HINT = "Saves a file for etcdscope replay. Names and addresses become pseudonyms.";
+const REPORT_HINT = "Saves one HTML file with the chart and the timeline, as etcdscope report writes it.";
+const RECORDING_HINT = "Saves a file for etcdscope replay. Names and addresses become pseudonyms.";
 // The browser reads the file some time after the click.
 const KEEP_URL_MS = 60_000;
 
-/**
- * A plain link could not send the token.
- * @param {string} where
- * @param {string} name
- */
-async function download(where, name) {
-  const response = await ask(where);
-  const link = document.createElement("a");
-  link.href = URL.createObjectURL(await response.blob());
-  link.download = name;
-  link.click();
-  setTimeout(() => URL.revokeObjectURL(link.href), KEEP_URL_MS);
+/** @typedef {{ cluster: string, incident: { incident: string, cause: string, since: string } }} Props */
+
+/** @param {Props} props */
+export function PostmortemButton({ cluster, incident }) {
+  async function load() {
+    const { text } = await get(path(["clusters", cluster, "report"], { incident: incident.incident, format: "html" }));
+    return new Blob([text], { type: "text/html" });
+  }
+
+  const name = `post-mortem-${incident.since.slice(0, 10)}-${incident.cause}.html`;
+  return html`<${SaveButton} label="Save the post-mortem" hint=${REPORT_HINT} name=${name} load=${load} />`;
 }
 
-/** @param {{ cluster: string, incident: { incident: string, cause: string } }} props */
+/** @param {Props} props */
 export function ExportButton({ cluster, incident }) {
+  const load = async () => (await ask(path(["clusters", cluster, "recordings", incident.incident]))).blob();
+  return html`<${SaveButton} label="Export for a bug report" hint=${RECORDING_HINT} name=${`${incident.cause}.recording.gz`} load=${load} />`;
+}
+
+/**
+ * A plain link could not send the token.
+ * @param {{ label: string, hint: string, name: string, load: () => Promise<Blob> }} props
+ */
+function SaveButton({ label, hint, name, load }) {
   const [busy, setBusy] = useState(false);
   const [problem, setProblem] = useState("");
 
@@ -29,8 +38,11 @@ export function ExportButton({ cluster, incident }) {
     setBusy(true);
     setProblem("");
     try {
-      const where = path(["clusters", cluster, "recordings", incident.incident]);
-      await download(where, `${incident.cause}.recording.gz`);
+      const link = document.createElement("a");
+      link.href = URL.createObjectURL(await load());
+      link.download = name;
+      link.click();
+      setTimeout(() => URL.revokeObjectURL(link.href), KEEP_URL_MS);
     } catch (error) {
       setProblem(error instanceof Error ? error.message : String(error));
     } finally {
@@ -38,8 +50,8 @@ export function ExportButton({ cluster, incident }) {
     }
   }
 
-  return html`<button type="button" class="button" title=${HINT} disabled=${busy} onClick=${save}>
-      ${busy ? "Exporting…" : "Export for a bug report"}
+  return html`<button type="button" class="button" title=${hint} disabled=${busy} onClick=${save}>
+      ${busy ? "Saving…" : label}
     </button>
     ${problem && html`<span role="alert">${problem}</span>`}`;
 }

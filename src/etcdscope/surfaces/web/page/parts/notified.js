@@ -8,8 +8,13 @@ import { Level } from "./sign.js";
 
 const RELOAD_SECONDS = 5;
 
-export function Notified({ cluster, incident }) {
-  const { data, error, loading } = usePolled(path(["notifications"], { cluster, incident: incident.incident }), RELOAD_SECONDS);
+export function useNotifications(cluster, id) {
+  return usePolled(path(["notifications"], { cluster, incident: id }), RELOAD_SECONDS);
+}
+
+/** `notifications`: the result of `useNotifications`. */
+export function Notified({ cluster, incident, notifications }) {
+  const { data, error, loading } = notifications;
   if (loading) return null;
   const rows = error ? [] : data.notifications;
   const withheld = error ? [] : (data.withheld ?? []);

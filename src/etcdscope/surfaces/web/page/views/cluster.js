@@ -1,5 +1,5 @@
 // One cluster: verdict, incidents, members, roles over time, charts.
-import { html, memo, names, useMemo, useRef, useState } from "../lib/dom.js";
+import { html, memo, useMemo, useRef, useState } from "../lib/dom.js";
 import { path } from "../lib/api.js";
 import { now, useNow } from "../lib/clock.js";
 import { useCluster } from "../lib/cluster.js";
@@ -13,6 +13,7 @@ import { Headline } from "../parts/headline.js";
 import { IncidentList, isOver, ordered } from "../parts/incidents.js";
 import { Lanes, LanesLegend } from "../parts/lanes.js";
 import { Members } from "../parts/members.js";
+import { Picture, reloadSeconds, usePicture } from "../parts/picture.js";
 import { prose } from "../parts/prose.js";
 import { Ring } from "../parts/ring.js";
 import { roleOf } from "../parts/sign.js";
@@ -58,6 +59,7 @@ export function View({ params, query }) {
   const charts = (clients) => html`<${Charts} clients=${clients} data=${listed.data} error=${listed.error} cluster=${key} from=${shown.live ? 0 : shown.from} to=${shown.live ? 0 : shown.to} live=${shown.live} seconds=${shown.seconds} at=${at} />`;
   return html`<div class="wrap cluster" data-level=${cluster.level}>
     <${Headline} cluster=${cluster} incident=${worst} at=${at} />
+    ${worst && !at && html`<${Fault} cluster=${key} incident=${worst} />`}
     <${Traffic} cluster=${cluster} time=${time} />
     <${Incidents} incidents=${incidents} above=${worst} cluster=${key} at=${at} blind=${cluster.blind_spots} />
     ${at && lanes && html`<${Near} cluster=${key} marks=${lanes.marks} at=${at} />`}
@@ -75,6 +77,12 @@ export function View({ params, query }) {
     <${Bar} shown=${shown} at=${at} marks=${lanes?.marks ?? NONE} />
   </div>`;
 }
+
+/** The picture of the incident in the headline. */
+const Fault = memo(({ cluster, incident }) => {
+  const { data } = usePicture(cluster, incident.incident, `${useEvery(reloadSeconds(incident))} ${incident.cause}`);
+  return data && html`<section class="fault" aria-label="The fault over time"><${Picture} picture=${data} incident=${incident} compact /></section>`;
+});
 
 /** The visible time range; live, it moves every second. */
 function useShown(query) {
@@ -221,7 +229,7 @@ function Family({ family, charts, one }) {
   const [all, setAll] = useState(false);
   const first = family === "clients" ? FIRST_OF_CLIENTS : FIRST;
   const more = charts.length - first;
-  return html`<section class=${names("family", (all || family === "clients") && "is-all")} aria-labelledby=${`h-${family}`}>
+  return html`<section class="family" aria-labelledby=${`h-${family}`}>
     <div class="family-head"><h2 id=${`h-${family}`}>${family[0].toUpperCase() + family.slice(1)}</h2>
       ${more > 0 && html`<button type="button" class="more" aria-expanded=${all} onClick=${() => setAll(!all)}>${all ? "fewer" : `${more} more`}</button>`}
     </div>

@@ -1,4 +1,4 @@
-// One incident: runbook, timeline, evidence, charts, logs.
+// One incident. Its first screen says what is broken, since when, why, and what to do.
 import { html, names, useEffect, useMemo } from "../lib/dom.js";
 import { path } from "../lib/api.js";
 import { now, useNow } from "../lib/clock.js";
@@ -9,19 +9,20 @@ import { useStore } from "../lib/store.js";
 import { Chart } from "../parts/chart.js";
 import { Command } from "../parts/copy.js";
 import { Cause, Evidence } from "../parts/evidence.js";
-import { ExportButton } from "../parts/export.js";
+import { ExportButton, PostmortemButton } from "../parts/export.js";
 import { sentences } from "../parts/headline.js";
 import { isOver, levelOf } from "../parts/incidents.js";
-import { Notified } from "../parts/notified.js";
+import { Notified, useNotifications } from "../parts/notified.js";
+import { Picture, reloadSeconds, usePicture } from "../parts/picture.js";
 import { prose } from "../parts/prose.js";
 import { Level } from "../parts/sign.js";
 import { CloseButton } from "../parts/close.js";
 import { SilenceButton } from "../parts/silence.js";
 import { Failed, Loading } from "../parts/states.js";
+import { Steps } from "../parts/steps.js";
+import { Timeline } from "../parts/timeline.js";
 import { Num } from "../parts/tip.js";
 
-// Seconds between two requests for the timeline of an open incident.
-const AGAIN_SECONDS = 5;
 // The history gets the last changes of a resolved incident within this time.
 const SETTLES_SECONDS = 30;
 const incidentsOf = (state, key) => state.incidents.get(key);
@@ -29,24 +30,36 @@ const incidentsOf = (state, key) => state.incidents.get(key);
 export function View({ params, query }) {
   const { cluster: key, incident: id } = params;
   const fresh = useStore(incidentsOf, key)?.get(id);
-  const again = useEvery(AGAIN_SECONDS, !fresh || !isOver(fresh) || now() - unix(fresh.until) < SETTLES_SECONDS);
+  const again = useEvery(reloadSeconds(fresh), !fresh || !isOver(fresh) || now() - unix(fresh.until) < SETTLES_SECONDS);
   const { data, error } = useLoad(path(["clusters", key, "incidents", id]), `${again} ${fresh?.event} ${fresh?.at}`);
+  const picture = usePicture(key, id, `${again} ${fresh?.event} ${fresh?.at}`);
+  const notifications = useNotifications(key, id);
   useEffect(() => {
-    if (data && query.show) document.getElementById(query.show)?.scrollIntoView({ block: "start" });
-  }, [Boolean(data), query.show]);
+    if (data && !picture.loading && query.show) document.getElementById(query.show)?.scrollIntoView({ block: "nearest" });
+  }, [Boolean(data), picture.loading, query.show]);
 
   if (error && !data) return html`<div class="wrap"><${Failed} error=${error} /></div>`;
   if (!data) return html`<div class="wrap"><${Loading} rows=${7} what="Loading the incident" /></div>`;
   const { incident } = data; // all of one moment; an event only makes the view load it again
+  const sent = (!notifications.loading && notifications.data?.notifications) || [];
+  const crops = (data.charts ?? []).filter((crop) => !picture.loading && crop.chart !== picture.data?.chart?.range.id);
   return html`<article class="wrap incident">
-    <${Head} incident=${incident} cluster=${key} at=${query.at} />
+    <${Head} incident=${incident} service=${picture.data?.service_text} />
     <div class="incident-in">
-      <aside class="incident-do"><${Ending} changes=${data.ended_by ?? []} /><${Do} incident=${incident} /></aside>
+      <div class="incident-picture">
+        ${picture.loading && html`<span class="bone"></span>`}
+        ${picture.data && html`<${Picture} picture=${picture.data} incident=${incident} sent=${sent} />`}
+      </div>
+      <aside class="incident-do">
+        <${Ending} changes=${data.ended_by ?? []} /><${Do} incident=${incident} />
+        <${Buttons} incident=${incident} cluster=${key} at=${query.at} />
+        <${Confirm} incident=${incident} />
+      </aside>
       <div class="incident-main">
-        <${Story} story=${data.story.filter((entry) => !entry.restates)} />
-        <${Notified} cluster=${key} incident=${incident} />
+        <${Timeline} story=${data.story} sent=${sent} />
         <${Why} incident=${incident} texts=${data.evidence_text} />
-        <${Crops} cluster=${key} crops=${data.charts ?? []} incident=${incident} />
+        <${Crops} cluster=${key} crops=${crops} incident=${incident} />
+        <${Notified} cluster=${key} incident=${incident} notifications=${notifications} />
         <${Logs} logs=${data.logs ?? []} read=${data.logs_read} />
         <${Others} data=${data} cluster=${key} />
       </div>
@@ -54,31 +67,42 @@ export function View({ params, query }) {
   </article>`;
 }
 
-function Head({ incident, cluster, at }) {
+const withPeriod = (text) => text.replace(/\.?$/, ".");
+
+/** `service`: the measured impact on clients. */
+function Head({ incident, service }) {
   const over = isOver(incident);
+  const level = over ? "over" : levelOf(incident);
   const since = unix(incident.since);
-  const [first, rest] = sentences(incident.summary.replace(/\.?$/, "."));
-  return html`<header class=${`headline is-${over ? "over" : levelOf(incident)}`}>
-    <div class="headline-say">
-      <h1><${Level} level=${over ? "over" : levelOf(incident)} size=${30} /><span>${over && (incident.merged_into ? "Continues in another incident: " : (incident.ended_by ?? "recovery") === "recovery" ? "Resolved: " : "Closed: ")}${prose(first)}</span></h1>
-      ${rest && html`<p class="headline-rest">${prose(rest)}</p>`}
-      ${incident.impact && html`<p class="headline-rest">${over && "At that time: "}${prose(incident.impact.replace(/\.?$/, "."))}</p>`}
-      ${incident.accepted && html`<p class="headline-rest" data-accepted><b>Accepted${incident.accepted_until && ` until ${incident.accepted_until.slice(0, 16).replace("T", " ")} UTC`}:</b> ${incident.accepted}</p>`}
-    </div>
+  const title = withPeriod(incident.title || sentences(incident.summary)[0]);
+  return html`<header class=${`headline is-${level}`}>
+    <div class="headline-say"><h1><${Level} level=${level} size=${30} /><span>${prose(title)}</span></h1></div>
     <div class="headline-about">
       <p class="headline-facts">
-        <b class=${`word is-${over ? "over" : incident.severity}`}>${over ? `was ${incident.severity}` : incident.severity}</b>
-        <${Cause} id=${incident.cause} />
-        <span>${subject(incident.subject)}</span>
-        <${Num} text=${certainty(incident.confidence)} what="confidence" source=${`ranking of causes: ${share(incident.confidence)}`} />
-        <span class="tnum">${over ? `${when(since)} to ${when(incident.until, since)}, ${elapsed(incident.seconds ?? unix(incident.until) - since)}` : html`since ${when(since)} <${Since} since=${since} />`}</span>
+        <b class=${`word is-${over ? "over" : incident.severity}`}>${over ? endOf(incident) : incident.severity}</b>
+        <span class="tnum">${over ? `${when(since)} to ${when(incident.until, since)}, was ${incident.severity}` : html`since ${when(since)} <${Since} since=${since} />`}</span>
+        ${!over && incident.recovering && html`<span>The cause is over, and the cluster is recovering.</span>`}
+        ${service && html`<span data-service>${!over && "Impact so far: "}${service}</span>`}
       </p>
-      <p class="headline-do"><a class="button" href=${link(["c", cluster], { at: at ?? since.toFixed(1) })}>Show the cluster at that time</a>
-        ${!over && !incident.accepted && html`<${SilenceButton} cluster=${cluster} incident=${incident} />`}
-        <${CloseButton} key=${`close ${incident.incident}`} cluster=${cluster} incident=${incident} />
-        <${ExportButton} key=${incident.incident} cluster=${cluster} incident=${incident} /></p>
+      ${incident.accepted && html`<p class="headline-impact" data-accepted><b>Accepted${incident.accepted_until && ` until ${incident.accepted_until.slice(0, 16).replace("T", " ")} UTC`}:</b> ${incident.accepted}</p>`}
     </div>
   </header>`;
+}
+
+function endOf(incident) {
+  if (incident.merged_into) return "Continues in another incident";
+  const lasted = elapsed(incident.seconds ?? unix(incident.until) - unix(incident.since));
+  return `${(incident.ended_by ?? "recovery") === "recovery" ? "Resolved" : "Closed"} after ${lasted}`;
+}
+
+function Buttons({ incident, cluster, at }) {
+  return html`<section class="headline-do" aria-label="Actions">
+    ${!isOver(incident) && !incident.accepted && html`<${SilenceButton} cluster=${cluster} incident=${incident} />`}
+    <${CloseButton} key=${`close ${incident.incident}`} cluster=${cluster} incident=${incident} />
+    <${PostmortemButton} key=${`report ${incident.incident}`} cluster=${cluster} incident=${incident} />
+    <a class="button" href=${link(["c", cluster], { at: at ?? unix(incident.since).toFixed(1) })}>Show the cluster at that time</a>
+    <${ExportButton} key=${incident.incident} cluster=${cluster} incident=${incident} />
+  </section>`;
 }
 
 function Since({ since }) {
@@ -93,47 +117,32 @@ function Ending({ changes }) {
 }
 
 function Do({ incident }) {
-  const steps = incident.runbook ?? [];
+  const steps = html`<${Steps} steps=${incident.runbook} />`;
+  if (!isOver(incident)) return html`<section id="runbook" aria-labelledby="h-do"><h2 id="h-do">What to do</h2>${steps}</section>`;
+  return html`<section id="runbook"><details class="past-steps"><summary>Steps recommended at that time</summary>${steps}</details></section>`;
+}
+
+function Confirm({ incident }) {
   const { test } = incident;
-  return html`
-    <section id="runbook" aria-labelledby="h-do"><h2 id="h-do">${isOver(incident) ? "Steps recommended at that time" : "What to do"}</h2>
-      ${steps.length ? html`<ol class="steps">${steps.map((step, i) => html`<li key=${i}><p>${prose(step.say)}</p>${step.run && html`<${Command} run=${step.run} />`}</li>`)}</ol>` : html`<p class="faint">No action needed.</p>`}
-    </section>
-    ${!isOver(incident) && (test || incident.next_test) && html`<section aria-labelledby="h-test"><h2 id="h-test">How to confirm</h2>
-      <p>${prose(test?.say ?? incident.next_test)}</p>
-      ${test?.run && html`<${Command} run=${test.run} />`}
-      ${test?.then?.length > 0 && html`<ul class="outcomes">${test.then.map((one, i) => html`<li key=${i}><span>${prose(one.sees)}</span> → <${Cause} id=${one.cause} /></li>`)}</ul>`}
-    </section>`}`;
-}
-
-const WORDS = { "first-sign": "first symptom", opened: "opened", changed: "updated", effect: "effect", verdict: "verdict", closed: "resolved" };
-
-/** Drop repeated verdicts: the agent sends one whenever a member changes. */
-function withoutRepeats(story = []) {
-  let last = "";
-  return story.filter((moment) => {
-    if (moment.event !== "verdict") return true;
-    const again = moment.say === last;
-    last = moment.say;
-    return !again;
-  });
-}
-
-function Story({ story }) {
-  const moments = useMemo(() => withoutRepeats(story), [story]);
-  return html`<section aria-labelledby="h-story"><h2 id="h-story">Timeline<span class="faint"> ${zone(moments[0]?.at ?? now())}</span></h2>
-    <ol class="story">${moments.map((moment, i) => html`<li key=${i} class=${`is-${moment.event}`}>
-      <time class="tnum" dateTime=${new Date(moment.at * 1000).toISOString()}>${clock(moment.at)}</time>
-      <i aria-hidden="true"></i>
-      <div><span class="story-word">${WORDS[moment.event] ?? moment.event}</span><p>${prose(moment.say.replace(/^First symptom: /, ""))}</p></div>
-    </li>`)}</ol>
+  if (isOver(incident) || !(test || incident.next_test)) return null;
+  return html`<section aria-labelledby="h-test"><h2 id="h-test">How to confirm</h2>
+    <p>${prose(test?.say ?? incident.next_test)}</p>
+    ${test?.run && html`<${Command} run=${test.run} />`}
+    ${test?.then?.length > 0 && html`<ul class="outcomes">${test.then.map((one, i) => html`<li key=${i}><span>${prose(one.sees)}</span> → <${Cause} id=${one.cause} /></li>`)}</ul>`}
   </section>`;
 }
 
 function Why({ incident, texts }) {
   const evidence = incident.evidence.map((one, i) => ({ ...one, text: texts?.[i] }));
   const [speaksFor, against] = [evidence.filter((one) => one.for), evidence.filter((one) => !one.for)];
-  return html`<section id="evidence" aria-labelledby="h-why"><h2 id="h-why">Evidence</h2>
+  return html`<section id="evidence" aria-labelledby="h-why"><h2 id="h-why">Evidence${isOver(incident) && html`<span class="faint"> as it was reported at the worst moment</span>`}</h2>
+    <div class="diagnosis">
+      <p>${prose(withPeriod(incident.summary))}${incident.impact && html` ${prose(withPeriod(incident.impact))}`}</p>
+      <p class="headline-facts">
+        <span><${Cause} id=${incident.cause} /> on ${subject(incident.subject)}</span>
+        <${Num} text=${certainty(incident.confidence)} what="confidence" source=${`ranking of causes: ${share(incident.confidence)}`} />
+      </p>
+    </div>
     <div class="why">
       <div><h3>Supports ${incident.cause}</h3><${Evidence} list=${speaksFor} />${!speaksFor.length && html`<p class="faint">No measurements.</p>`}</div>
       ${against.length > 0 && html`<div><h3>Contradicts it, or fits another cause</h3><${Evidence} list=${against} /></div>`}
@@ -149,7 +158,7 @@ function Crops({ cluster, crops, incident }) {
   const titles = useMemo(() => new Map((data?.charts ?? []).map((chart) => [chart.id, chart])), [data]);
   const events = useMemo(() => [unix(incident.since), ...(incident.until ? [unix(incident.until)] : [])], [incident.since, incident.until]);
   if (!crops.length) return null;
-  return html`<section aria-labelledby="h-charts"><h2 id="h-charts">Charts</h2>
+  return html`<section aria-labelledby="h-charts"><h2 id="h-charts">More charts</h2>
     <div class="multiples is-wide">${crops.map((crop) => html`<${Chart} key=${crop.chart} cluster=${cluster} chart=${titles.get(crop.chart) ?? { id: crop.chart, title: crop.chart }} from=${crop.from} to=${Math.max(crop.to, crop.from + 30)} live=${false} seconds=${0} events=${events} cropped />`)}</div>
   </section>`;
 }
