@@ -10,8 +10,13 @@ from tests.runbooks.test_saved_first import unsaved
 
 from etcdscope.model.commands.changes import ChangeRow, ChangeSummary, ChangeTotal
 from etcdscope.model.incident import Step
+from etcdscope.model.persisted import QuotaFiller
+from etcdscope.model.remedy import Procedure, offer_fix
+from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.deletion import KeyDeletion
+from etcdscope.runbooks import full_database
 from etcdscope.runbooks.full_database import _deletion
-from etcdscope.runbooks.live_data import from_sample
+from etcdscope.runbooks.live_data import from_sample, has_been_cleaned_up
 from etcdscope_lab.cluster import Lab, LabSpec
 from etcdscope_lab.spec import MIB
 from etcdscope_lab.writes import fill
@@ -118,3 +123,26 @@ async def test_the_next_steps_of_check_end_the_outage(keys, fault, commands, tmp
         assert [*unsaved(msgspec.convert(incident["runbook"], list[Step]))] == []
         assert await terminal.etcdctl("get /kept/key") == "/kept/key\nvalue\n"
         await terminal.etcdctl("put /written now")
+
+
+@pytest.mark.parametrize(("keys", "cleaned_up"), [(2_630, False), (2_600, False), (2_400, True)])
+def test_the_estimate_is_outdated_once_the_filling_keys_are_gone(keys, cleaned_up):
+    filler = QuotaFiller("/filler/", key_bytes=64_000, peak_keys=2_630, peak_bytes=16 * MIB)
+
+    assert has_been_cleaned_up([filler], keys) is cleaned_up
+
+
+@pytest.mark.parametrize(("lost", "warned"), [(1_200, True), (3, False)])
+def test_a_snapshot_comes_right_before_a_compaction_that_makes_a_deletion_final(
+    lost, warned, monkeypatch
+):
+    deletion = KeyDeletion(revision=255, lost=lost, keys_before=2_400, keys_after=1_200)
+    monkeypatch.setattr(full_database, "last_deletion", lambda _: deletion)
+    steps = (Step("Stop the writer."), offer_fix(Procedure.RECLAIM_SPACE))
+
+    first, *between, last = full_database.with_deleted_keys_saved(Window(), steps, direct=True)
+
+    assert (first, last) == steps
+    assert [("after revision 255" in one.say, "backup save" in one.run) for one in between] == (
+        [(True, True)] * warned
+    )

@@ -19,10 +19,10 @@ def first_runbooks(name):
         (
             "double-quota-near-and-leader-killed",
             "member-down",
-            "m2:2379 member remove a1",
+            "m2:2379 etcdctl member remove a1",
             "m1:2379",
         ),
-        ("split-brain", "split-brain", "m1:2379 member remove a3", "m3:2379"),
+        ("split-brain", "split-brain", "m1:2379 etcdctl member remove a3", "m3:2379"),
         (
             "alarm-corrupt",
             "alarm-corrupt",

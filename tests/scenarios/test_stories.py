@@ -23,7 +23,9 @@ def test_a_lost_host_is_checked_from_outside_and_its_removal_is_no_recovery():
     assert "from outside" in first.runbook[0].say
     assert "One more failure loses the quorum." in first.impact
     assert end.ended_by == "removal"
-    assert end.note == "m3 was removed. With 2 voters, etcd tolerates no failure."
+    assert end.note == (
+        "m3 was removed. That left 2 voting members, with which etcd tolerates no failure."
+    )
 
 
 @pytest.mark.parametrize("killed_at", [120, 210])

@@ -13,7 +13,7 @@ JARGON = re.compile(
 # A sentence that was cut ends with a word that needs another, or within a parenthesis.
 CUT = re.compile(r"(\b(also|and|but|or|the|a|of|is|are|was|were)|[,:;…(])\.?$", re.IGNORECASE)
 PRESENT_TENSE = re.compile(r"\b(is|are|has|have|cannot|can|does)\b")
-PRESENT_STATES = ("etcd is healthy again; ", "Another problem remains; ")
+PRESENT_STATES = ("etcd is healthy again; ", ", which is over, but another problem remains")
 MAX_TITLE_CHARACTERS = 140
 
 
@@ -40,7 +40,7 @@ def _faults_of_title(message):
     if JARGON.search(title):
         yield "jargon in the title"
     if wording.state(message) == wording.RESOLVED:
-        rest = title.removeprefix(PRESENT_STATES[0]).removeprefix(PRESENT_STATES[1])
+        rest = title.removeprefix(PRESENT_STATES[0]).removesuffix(PRESENT_STATES[1])
         if PRESENT_TENSE.search(rest):
             yield "an end speaks of the fault in the present"
     elif message.kind is not EventKind.CLOSED:

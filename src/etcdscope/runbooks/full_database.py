@@ -3,15 +3,19 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from etcdscope.detect.facts.deletions import compacted_revision, is_data_loss, last_deletion
 from etcdscope.detect.facts.old_revisions import describe_history
+from etcdscope.detect.families.database.deletions import keys_deleted
 from etcdscope.model.commands.changes import ChangeRow, ChangeSummary
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Procedure, Remedy, alternative, offer_fix, remedy
+from etcdscope.model.signal import DELETED_SCOPES
 from etcdscope.model.text.formatting import mib
 from etcdscope.model.text.printable import shell_word
 from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.deletion import SCOPES_ENDPOINT, DeletedScopes
 from etcdscope.runbooks.live_data import estimate_live_bytes, latest_changes
 from etcdscope.runbooks.space import filled_by_live_data, plan_reclaim, sufficient_quota
 
@@ -72,6 +76,33 @@ def for_full_database(
     if not alarmed:
         return steps, cluster
     return tuple(_with_fault(steps, _fault(window, fullest, live), cluster, direct)), cluster
+
+
+def with_deleted_keys_saved(window: Window, steps: Sequence[Step], *, direct: bool) -> list[Step]:
+    """Warn right before a compaction that would make a reported deletion final."""
+    compacting = (Procedure.RECLAIM_SPACE, Procedure.SHRINK, Procedure.COMPACT)
+    first = next((s for s in steps if isinstance(s, Remedy) and s.procedure in compacting), None)
+    revision = first and _last_revision_with_lost_keys(window)
+    if first is None or not revision:
+        return [*steps]
+    say = (
+        f"Keys were deleted after revision {revision}, and the compaction that follows makes that"
+        " final. Save a new snapshot, from which `etcdscope undelete --from-snapshot` can bring"
+        " them back."
+    )
+    position = steps.index(first)
+    save = replace(_save(say, direct=direct), alternative=first.alternative)
+    return [*steps[:position], save, *steps[position:]]
+
+
+def _last_revision_with_lost_keys(window: Window) -> int:
+    """Return the revision before the earliest deletion that the history can still undo, or 0."""
+    deletion = last_deletion(window)
+    scopes = window.typed_value(SCOPES_ENDPOINT, DELETED_SCOPES, DeletedScopes) or DeletedScopes()
+    revisions = [scope.revision for scope in scopes.scopes if scope.protected]
+    if deletion and is_data_loss(deletion, keys_deleted.limits):
+        revisions.append(deletion.revision)
+    return min((one for one in revisions if one >= compacted_revision(window)), default=0)
 
 
 def _fault(window: Window, member: MemberFacts, live: int | None) -> str:

@@ -35,13 +35,15 @@ def fit_to(
     """
     # Only an incident needs the reference: `check` of a healthy cluster is faster without it.
     from etcdscope.runbooks.etcdctl import self_contained  # noqa: PLC0415
-    from etcdscope.runbooks.full_database import for_full_database  # noqa: PLC0415
+    from etcdscope.runbooks.full_database import for_full_database, with_deleted_keys_saved  # noqa: PLC0415
 
     platform, cluster = detect_platform(window), cluster_state(window)
     blanks = {"endpoints": connection.endpoints, **blanks} if connection.endpoints else blanks
     if platform == KUBEADM:
         cluster, blanks = _with_nodes(cluster, blanks)
-    steps, cluster = for_full_database(window, steps, cluster, direct=not connection.through_pods)
+    direct = not connection.through_pods
+    steps, cluster = for_full_database(window, steps, cluster, direct=direct)
+    steps = tuple(with_deleted_keys_saved(window, steps, direct=direct))
     endpoints = shell_word(blanks.get("endpoints", ""))
     if not (endpoints or connection.discovered):  # as with Prometheus
         steps = tuple(replace(one, run="") if one.verifies else one for one in steps)

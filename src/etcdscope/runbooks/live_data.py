@@ -3,11 +3,12 @@
 etcd reports only the size in use, which includes old revisions.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from etcdscope.detect.facts.keyspace import keyspace_digest
 from etcdscope.model.commands.changes import CHANGES_ENDPOINT, ChangeSummary
+from etcdscope.model.persisted import QuotaFiller
 from etcdscope.model.plan import ClusterState
 from etcdscope.model.signal import CHANGES, KEYS
 from etcdscope.model.timeseries.window import Window
@@ -31,13 +32,25 @@ def estimate_live_bytes(window: Window, cluster: ClusterState) -> int | None:
         return None
     in_use, changes = min(sizes), latest_changes(window, cluster)
     counted = keyspace_digest(window)
-    if counted and counted.last.revision >= (changes.to_revision if changes else cluster.revision):
-        return min(live_bytes(counted.last), in_use)
     counts = (window.number(one.id, KEYS) for one in cluster.voters if one.up)
     keys = next((int(count) for count in counts if count is not None), None)
+    if keys is not None and has_been_cleaned_up(window.persisted.fillers, keys):
+        return None
+    if counted and counted.last.revision >= (changes.to_revision if changes else cluster.revision):
+        return min(live_bytes(counted.last), in_use)
     return None if changes is None or keys is None else from_sample(changes, in_use, keys)
 
 
+def has_been_cleaned_up(fillers: Iterable[QuotaFiller], keys: int) -> bool:
+    """Return whether so many keys are gone that the latest count and sample are outdated."""
+    return any(
+        (one.peak_keys - keys) * one.key_bytes >= _CLEANED_UP_SHARE * one.peak_bytes > 0
+        for one in fillers
+    )
+
+
+# Deleted keys of the size of those that filled the database have freed this share of it.
+_CLEANED_UP_SHARE: Final = 0.5
 # A sample is not typical if it predicts less than this share of the old revisions that must exist.
 _TYPICAL_SHARE: Final = 0.5
 

@@ -9,6 +9,7 @@ from etcdscope.model.incident import EventKind, Incident, Step
 from etcdscope.model.runbook import outline
 from etcdscope.model.text.formatting import elapsed, format_evidence, moment, numbered_steps
 from etcdscope.model.text.printable import one_line
+from etcdscope.model.title import capitalized
 from etcdscope.sinks.notification import Notification
 
 MAX_CONTEXT_CHARACTERS: Final = 300
@@ -42,7 +43,7 @@ def headline(message: Notification) -> str:
     elif present.healthy:
         sentence = f"etcd is healthy again; {parts.cause.past}"
     elif present.still_open:
-        sentence = f"Another problem remains; {parts.cause.past}"
+        sentence = f"{capitalized(parts.cause.past)}, which is over, but another problem remains"
     else:
         sentence = parts.past
     return one_line(sentence) if len(sentence) <= MAX_HEADLINE_CHARACTERS else incident.cause
@@ -156,13 +157,16 @@ def _with_context(message: Notification, lines: Iterable[str]) -> list[str]:
 
 def first_step(incident: Incident, command: str) -> Iterator[str]:
     """Yield the first step and its command. A destructive procedure is never quoted in part."""
-    if not (steps := outline(incident.runbook).steps):
+    grouped = outline(incident.runbook)
+    if not grouped.steps:
         return
-    step = steps[0]
+    step = grouped.steps[0]
     if step.destructive:
+        # `check` prints the steps for the present state, and `explain` only the general ones.
+        check = next((one.run for one in grouped.verification if one.run), "")
         step = Step(
             "Read the whole procedure before you change anything, because it can delete data.",
-            f"etcdscope explain {incident.cause}",
+            check or f"etcdscope explain {incident.cause}",
         )
     yield f"First step: {step.say}"
     if step.run:

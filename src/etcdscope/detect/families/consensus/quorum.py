@@ -100,8 +100,9 @@ _RECONNECT = (
     etcd_impact="All writes and most reads fail. A read that succeeds may return old data.",
     runbook=(
         Step(
-            "Start the missing members. If their disks are intact, this is enough. If one is"
-            " frozen, restart it; if its host does not answer, restore its power or network.",
+            "Start the missing members. If their disks are intact, this is enough. Where etcd"
+            " still runs, it is frozen and a start does nothing: restart it instead. If a host does"
+            " not answer, restore its power or network.",
             "systemctl start etcd   # on {missing_members}",
         ),
         *alternative(
