@@ -8,9 +8,15 @@ pytestmark = pytest.mark.replay
 
 
 def first_runbooks(name):
-    """Return the text of the runbook with which each cause of a scenario is first reported."""
+    """Return the text of the runbook with which each cause of a scenario is first reported.
+
+    The final `check` is left out, since it rightly asks the faulty member too.
+    """
     incidents = (event.incident for event in reversed(events_of(named(name))) if event.incident)
-    return {i.cause: "\n".join(f"{s.say} $ {s.run}" for s in i.runbook) for i in incidents}
+    return {
+        i.cause: "\n".join(f"{s.say} $ {s.run}" for s in i.runbook if not s.verifies)
+        for i in incidents
+    }
 
 
 @pytest.mark.parametrize(
