@@ -1,6 +1,6 @@
 """Takes the pictures in docs/pictures/ from real lab clusters with real faults.
 
-    python -m tools.pictures [agent] [bench]
+    python -m tools.pictures [agent] [incident] [bench]
 
 Needs Chromium and tmux, and the permission to trace etcd's processes, which root has.
 """
@@ -34,7 +34,7 @@ HISTORY_SECONDS = 20
 # The page and `top` load their charts after their text.
 DRAWING_SECONDS = 4
 BENCH_FAILED = 2  # exit code
-CAUSE = "member-down"
+CAUSE, SLOW_DISK = "member-down", "wal-fsync-slow"
 CLUSTERS = {
     "prod": LabSpec(network="loopback", load=LoadSpec(rate=10, watches=5, leases=2)),
     "staging": LabSpec(network="loopback", members=1),
@@ -46,9 +46,9 @@ TERMINAL_HTML = """<body style="margin: 0; color: {foreground}; background: {bac
 
 async def main(parts: Sequence[str]) -> None:
     """Take the pictures of these parts, or of all."""
-    known = {"agent": picture_agent, "bench": picture_bench}
+    known = {"agent": picture_agent, "incident": picture_incident, "bench": picture_bench}
     if not set(parts) <= set(known):
-        sys.exit("usage: python -m tools.pictures [agent] [bench]")
+        sys.exit("usage: python -m tools.pictures [agent] [incident] [bench]")
     OUT.mkdir(exist_ok=True)
     async with open_browser() as browser:
         page = await browser.new_page(reduced_motion="reduce")
@@ -78,7 +78,22 @@ async def picture_agent(page: Page, folder: Path) -> None:
             await agent.run.until(lambda: agent.run.events("opened", "changed", cause=CAUSE))
             await asyncio.sleep(HISTORY_SECONDS)
             await picture_top(page, agent, folder)
-            await picture_web_page(page, agent)
+            await picture_fleet(page, agent)
+
+
+async def picture_incident(page: Page, folder: Path) -> None:
+    """Slow down the leader's disk, and save the first screen of that incident."""
+    async with Lab.start(CLUSTERS["prod"]) as lab:
+        flags = ("--name", "prod", "--endpoints", lab.endpoints[0], "--data-dir", folder / "data")
+        async with configured(*flags) as agent:
+            await asyncio.sleep(2 * HISTORY_SECONDS)
+            await lab.fault("slow-disk", "leader", files="wal")
+            await agent.run.until(lambda: agent.run.events("opened", "changed", cause=SLOW_DISK))
+            await asyncio.sleep(2 * HISTORY_SECONDS)
+            await page.goto(f"{agent.url}/#/c/prod/incidents")
+            await page.locator(".inc-link", has_text=SLOW_DISK).first.click()
+            await page.get_by_text("Timeline").first.wait_for()
+            await save(page, "incident", height_pixels=760)
 
 
 async def picture_bench(page: Page, folder: Path) -> None:
@@ -95,15 +110,10 @@ async def picture_bench(page: Page, folder: Path) -> None:
     await save(page, "bench", height_pixels=600)
 
 
-async def picture_web_page(page: Page, agent: Agent) -> None:
-    """Save the list of clusters, and the incident."""
+async def picture_fleet(page: Page, agent: Agent) -> None:
     await page.goto(f"{agent.url}/#/fleet")
     await page.get_by_text("staging").first.wait_for()
     await save(page, "fleet", height_pixels=370)
-    await page.goto(f"{agent.url}/#/c/prod/incidents")
-    await page.locator(".inc-link", has_text=CAUSE).first.click()
-    await page.get_by_text("Timeline").first.wait_for()
-    await save(page, "incident", height_pixels=1000)
 
 
 async def picture_top(page: Page, agent: Agent, folder: Path) -> None:

@@ -2,8 +2,8 @@
 
     python -m tools.tour_frames kill slow quorum
 
-`make tour-picture` does this, and makes the animated picture of the README from it. Needs Chromium,
-and root for faults of disk and network.
+`make tour-picture` does this, and makes the animated picture of lab/README.md from it. Needs
+Chromium, and root for faults of disk and network.
 """
 
 import asyncio

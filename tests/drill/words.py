@@ -123,7 +123,7 @@ async def restart_api_servers(task, match):
 @means(r"Stop or throttle ([^,]*)")
 async def stop_client(task, match):
     """The person finds a client only if the words say which one."""
-    clients, words = task.site.clients, task.summary if "in the summary" in match[1] else match[1]
+    clients, words = task.site.clients, task.summary if "named above" in match[1] else match[1]
     named = [name for name in clients if name in words]
     if not named:
         raise Failed(f"The person cannot tell which client to stop: {task.say}")

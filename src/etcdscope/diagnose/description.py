@@ -123,7 +123,7 @@ def _with_writer(steps: tuple[Step, ...], root: Finding) -> tuple[Step, ...]:
     writer = next((e.value for e in root.evidence if e.signal == LOUDEST_WRITER), None)
     if writer is None or root.detector not in FILLS_QUOTA:
         return steps
-    who = "the client that writes these keys" if writer == UNKNOWN_WRITER else writer
+    who = "the client that writes the keys named above" if writer == UNKNOWN_WRITER else writer
     stop = Step(f"Stop or throttle {who}, unless its writes are intended: they fill the database.")
     return (stop, *steps)
 

@@ -50,4 +50,8 @@ def present_at_end(verdict: Verdict | None, others: Sequence[Incident]) -> Prese
     if verdict is None or verdict.level is not Level.OK:
         return Present()
     proven = all(sign.state == "good" for sign in verdict.vital_signs)
-    return Present(proven and verdict.margin == tolerance(verdict.voters), verdict.sentence)
+    if proven:
+        return Present(verdict.margin == tolerance(verdict.voters), verdict.sentence)
+    # Its sentence would advise on a sign that is unknown only until the next scrape.
+    up = sum(member.reachable for member in verdict.members)
+    return Present(verdict=f"{up} of {len(verdict.members)} members are up." if up else "")

@@ -43,7 +43,7 @@ _OF_SPACE: Final = frozenset(
 
 
 @dataclass(frozen=True, slots=True)
-class Action:
+class Intervention:
     """``kind``: equal for repetitions of the same action. ``restarted``: ids of members."""
 
     at: float
@@ -71,7 +71,7 @@ def span_of(incident: Incident, now: float) -> TimeSpan:
 
 def actions_of(
     incident: Incident, charts: Sequence[Drawn], verdicts: Sequence[Event]
-) -> list[Action]:
+) -> list[Intervention]:
     """Return the actions in the order of their times."""
     started, keys, compacted, sizes, quotas = map(_changes, charts)
     names = {**incident.names, **charts[0].names}
@@ -87,7 +87,7 @@ def actions_of(
     ]
     states = [(e.at, e.verdict) for e in verdicts if e.verdict and e.verdict.members]
     for (_, before), (at, after) in pairwise(states):
-        found += (Action(at, say, say) for say in _between(before, after))
+        found += (Intervention(at, say, say) for say in _between(before, after))
     end = (incident.closed_at or inf) + SCRAPE_SECONDS
     during = (one for one in found if incident.since - BASELINE_SECONDS <= one.at <= end)
     return sorted(during, key=lambda action: action.at)
@@ -122,15 +122,15 @@ def _together(changes: Iterable[_Change]) -> list[list[_Change]]:
     return groups
 
 
-def _restarts(restarts: Sequence[_Change], names: Mapping[str, str]) -> Iterator[Action]:
+def _restarts(restarts: Sequence[_Change], names: Mapping[str, str]) -> Iterator[Intervention]:
     for group in _together(restarts):
         # The process knows the exact time, unless its clock is wrong.
         times = (c.new if c.after - SCRAPE_SECONDS < c.new < c.at else c.at for c in group)
         say = f"{_listed(group, names)} started again."
-        yield Action(min(times), say, say, tuple(one.member for one in group))
+        yield Intervention(min(times), say, say, tuple(one.member for one in group))
 
 
-def _deletions(keys: Sequence[_Change], *, is_of_space: bool) -> Iterator[Action]:
+def _deletions(keys: Sequence[_Change], *, is_of_space: bool) -> Iterator[Intervention]:
     share, falls = DELETED_SHARE_FOR_SPACE if is_of_space else DELETED_SHARE, []
     for (_, is_falling), run in groupby(keys, lambda one: (one.member, one.new < one.old)):
         steps = [*run]
@@ -140,33 +140,33 @@ def _deletions(keys: Sequence[_Change], *, is_of_space: bool) -> Iterator[Action
     for group in _together(falls):
         most = max(group, key=lambda one: one.old - one.new)
         say = f"Keys were deleted: their number fell from {count(most.old)} to {count(most.new)}."
-        yield Action(group[0].at, "deletion", say)
+        yield Intervention(group[0].at, "deletion", say)
 
 
-def _compactions(compacted: Sequence[_Change]) -> Iterator[Action]:
+def _compactions(compacted: Sequence[_Change]) -> Iterator[Intervention]:
     for group in _together(one for one in compacted if one.new > max(one.old, 0.0)):
         revision = max(one.new for one in group)
-        yield Action(
+        yield Intervention(
             group[0].at, "compaction", f"The history was compacted to revision {revision:.0f}."
         )
 
 
 def _shrinkings(
     sizes: Sequence[_Change], restarts: Sequence[_Change], names: Mapping[str, str]
-) -> Iterator[Action]:
+) -> Iterator[Intervention]:
     """The file of a running member shrinks only when it is defragmented."""
     for group in _together(one for one in sizes if one.new < (1 - DEFRAG_DROP_RATIO) * one.old):
         members = _listed(group, names)
         old, new = max(one.old for one in group), max(one.new for one in group)
         how = "shrank" if len(_running(group, restarts)) < len(group) else "was defragmented"
         say = f"The database of {members} {how} from {size(old)} to {size(new)}."
-        yield Action(group[0].at, f"{members} shrank", say)
+        yield Intervention(group[0].at, f"{members} shrank", say)
 
 
-def _quota_changes(quotas: Sequence[_Change]) -> Iterator[Action]:
+def _quota_changes(quotas: Sequence[_Change]) -> Iterator[Intervention]:
     for group in _together(one for one in quotas if one.new > one.old > 0):
         say = f"The quota was raised to {size(max(one.new for one in group))}."
-        yield Action(group[0].at, say, say)
+        yield Intervention(group[0].at, say, say)
 
 
 def _between(before: Verdict, after: Verdict) -> Iterator[str]:

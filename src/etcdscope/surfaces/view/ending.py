@@ -7,7 +7,7 @@ from typing import Final
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, Incident, Verdict
 from etcdscope.model.text.formatting import member_name
-from etcdscope.surfaces.view.actions import Action
+from etcdscope.surfaces.view.actions import Intervention
 
 # Older changes did not end it.
 RECENT_SECONDS: Final = 900.0
@@ -15,7 +15,7 @@ NOTHING: Final = "The symptoms stopped. No restart or maintenance was recorded b
 
 
 def what_ended(
-    incident: Incident, actions: Sequence[Action], verdicts: Sequence[Event]
+    incident: Incident, actions: Sequence[Intervention], verdicts: Sequence[Event]
 ) -> tuple[str, ...]:
     """Return one sentence for each change; none for a note, or an incident that goes on."""
     if incident.closed_at is None or incident.merged_into or incident.severity is Severity.INFO:

@@ -16,7 +16,7 @@ from etcdscope.model.public.contract import evidence_object
 from etcdscope.model.records import replace
 from etcdscope.model.text.accepted import acceptance_note
 from etcdscope.model.text.formatting import elapsed, join_with_and, member_name, subject_label
-from etcdscope.surfaces.view.actions import BASELINE_SECONDS, Action
+from etcdscope.surfaces.view.actions import BASELINE_SECONDS, Intervention
 from etcdscope.surfaces.view.service import MemberService, Period
 from etcdscope.surfaces.view.shapes import MomentObject, MomentWord, ServesWord
 
@@ -48,7 +48,7 @@ def moments(
     events: Sequence[Event],
     verdicts: Sequence[Event],
     service: Sequence[MemberService] = (),
-    actions: Sequence[Action] = (),
+    actions: Sequence[Intervention] = (),
 ) -> tuple[MomentObject, ...]:
     """Return the timeline. ``events``: those of this incident."""
     versions = [(e.at, e.kind, e.incident) for e in events if e.incident]
