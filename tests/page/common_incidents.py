@@ -29,6 +29,7 @@ class Case:
     """``truth``: what happened, in words. ``fault`` and ``repair``: events of a scenario.
 
     A line of events may begin with ``+5``, the seconds after the fault or the repair began.
+    ``longer``: the seconds by which the fault lasts longer, because it is detected late.
     """
 
     cause: str
@@ -38,6 +39,7 @@ class Case:
     repair: str
     before: str = ""
     kubernetes: bool = True
+    longer: int = 0
 
     def scenario(self, *, resolved: bool) -> str:
         lines = ["cluster m1 m2 m3 leader=m1 term=2 writes=50/s"]
@@ -45,12 +47,12 @@ class Case:
         for start, events in (
             (0, self.before),
             (START, self.fault),
-            (LOOK, self.repair * resolved),
+            (LOOK + self.longer, self.repair * resolved),
         ):
             for line in events.splitlines():
                 after, rest = line.split(" ", 1) if line.startswith("+") else ("0", line)
                 lines.append(f"{start + int(after)}s  {rest}")
-        return "\n".join([*lines, f"{END if resolved else LOOK}s  end"])
+        return "\n".join([*lines, f"{(END if resolved else LOOK) + self.longer}s  end"])
 
 
 _HOST = "m2 host_view=proc proc_pid=7"
@@ -96,10 +98,10 @@ CASES = (
          "m2 killed  m2 proc_pid=0 oom_kills[host]=1", "m2 started  m2 proc_pid=8",
          f"{_HOST} oom_kills[host]=0"),
     Case("member-restarting", "m3", "m3 crashes and restarts in a loop.",
-         "\n".join(f"+{at} m3 killed\n+{at + 8} m3 started" for at in range(0, 80, 20)), "",
-         kubernetes=False),
+         "\n".join(f"+{at} m3 killed\n+{at + 8} m3 started" for at in range(0, 120, 20)), "",
+         kubernetes=False, longer=36),
     Case("leader-flapping", "none", "The leader changes again and again.",
-         "\n".join(f"+{6 * n} m{(n + 1) % 3 + 1} elected" for n in range(13)), ""),
+         "\n".join(f"+{6 * n} m{(n + 1) % 3 + 1} elected" for n in range(20)), "", longer=40),
     Case("certificate-expiring", "m2", "The certificate of m2 expires in ten days.",
          "", "m2 certificate=300d", "m2 certificate=10d", kubernetes=False),
 )  # fmt: skip
