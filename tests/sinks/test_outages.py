@@ -97,10 +97,13 @@ def test_an_end_states_the_present_as_far_as_it_is_known(verdict, others, headli
 @pytest.mark.parametrize(
     ("endpoints", "alias"),
     [
-        (["https://10.0.0.2:2379", "https://10.0.0.1:2379"], "etcd at 10.0.0.2"),
-        (["https://127.0.0.1:2379", "https://cp-2.example.org:2379"], "etcd at cp-2.example.org"),
-        (["http://127.0.0.1:2379"], "etcd at here"),
-        (["http://localhost:12379"], "etcd at here:12379"),
+        (["https://10.0.0.2:2379", "https://10.0.0.1:2379"], "etcd cluster at 10.0.0.2"),
+        (
+            ["https://127.0.0.1:2379", "https://cp-2.example.org:2379"],
+            "etcd cluster at cp-2.example.org",
+        ),
+        (["http://127.0.0.1:2379"], "etcd cluster at here"),
+        (["http://localhost:12379"], "etcd cluster at here:12379"),
         ([""], ""),
     ],
 )
@@ -113,7 +116,7 @@ def test_a_cluster_without_a_name_is_called_after_its_first_host(endpoints, alia
 @pytest.mark.parametrize(
     ("cluster", "shown"),
     [
-        (ClusterLabels("", alone=True), "etcd at cp-1"),
+        (ClusterLabels("", alone=True), "etcd cluster at cp-1"),
         (ClusterLabels("", alone=True, context="shop-eu"), "shop-eu"),
         (ClusterLabels("prod", alone=True, context="shop-eu"), "prod"),
     ],

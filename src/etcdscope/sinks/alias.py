@@ -11,12 +11,12 @@ _CLIENT_PORT: Final = 2379
 
 
 def alias_of(members: Sequence[MemberState]) -> str:
-    """Return "etcd at" and the host of its first member; empty if no address is known."""
+    """Return "etcd cluster at" and the host of its first member; empty if no address is known."""
     endpoints = [one.endpoint for one in sorted(members, key=lambda m: m.name) if one.endpoint]
     if not endpoints:
         return ""
     remote = next((host for host in map(host_of, endpoints) if not is_loopback(host)), "")
-    return f"etcd at {remote or socket.gethostname() + _unusual_port(endpoints[0])}"
+    return f"etcd cluster at {remote or socket.gethostname() + _unusual_port(endpoints[0])}"
 
 
 def _unusual_port(endpoint: str) -> str:
