@@ -107,7 +107,7 @@ def test_a_member_fails_from_the_beginning_of_its_condition():
         "m1 did not serve clients for 20 s."
         " m2 and m3 served clients slowly or with errors for 18 s."
     )
-    assert service_text(service, (160.0, 190.0)) == "Every etcd member kept serving clients."
+    assert service_text(service, (160.0, 190.0)) == "No etcd member stopped serving clients."
 
 
 def test_under_an_alarm_members_serve_only_reads():

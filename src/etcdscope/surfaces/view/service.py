@@ -172,7 +172,7 @@ def service_text(service: Sequence[MemberService], span: Interval) -> str:
     ]
     if sentences or unknown:
         return " ".join(sentences + unknown)
-    return "Every etcd member kept serving clients." if service else ""
+    return "No etcd member stopped serving clients." if service else ""
 
 
 def _alike(
