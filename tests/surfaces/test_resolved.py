@@ -152,6 +152,7 @@ FIRST, SECOND, THIRD = healthy().members
     [
         ({}, ending.NOTHING),
         ({"members": (replace(FIRST, reachable=False), SECOND, THIRD)}, "m1 responded again."),
+        ({"members": (FIRST, SECOND, replace(THIRD, reachable=False))}, ending.NOTHING),
         ({"members": healthy(5).members[:4]}, "m4 was removed."),
         ({"members": (SECOND, THIRD)}, "m1 was added."),
         ({"leader": FIRST.id}, "Leadership moved from m1 to m2."),

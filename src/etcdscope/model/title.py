@@ -35,7 +35,8 @@ class Title(Struct, frozen=True):
 
     def after_cause(self, effect: Clause) -> "Title":
         """Return the title for the time in which the cause is over, but this effect is not."""
-        return Title(Clause(self.cause.past, self.cause.past), self.effect and effect)
+        earlier = f"earlier, {self.cause.past}" if self.effect else self.cause.past
+        return Title(Clause(earlier, earlier), self.effect and effect)
 
 
 def capitalized(text: str) -> str:

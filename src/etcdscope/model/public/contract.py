@@ -93,6 +93,7 @@ class IncidentLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     user has accepted it. ``ended_by``: recovery, removal, threshold, timeout or closure (by a
     person), if that is known.
     ``title``: the effect on users and then the cause, in the past tense once it has closed.
+    ``outage_since``: when a warning turned into an outage, if that was later than ``since``.
 
     Only the API gives an open incident ``urgency``, whose lower numbers are more urgent, and
     ``closable``, if it is about a past event.
@@ -128,6 +129,7 @@ class IncidentLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
     urgency: int | None = None
     closable: bool = False
     title: str = ""
+    outage_since: Moment | None = None
 
 
 class BlindSpotLine(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -325,6 +327,7 @@ def _incident_line(
         since=moment(incident.since),
         until=None if until is None else moment(until),
         seconds=None if until is None else round(max(until - incident.since, 0.0), 3),
+        outage_since=moment(incident.outage_began_at) if incident.outage_began_at else None,
         accepted_until=moment(incident.accepted_until) if incident.accepted_until else None,
         evidence=tuple(evidence_object(e, names) for e in incident.evidence),
     )

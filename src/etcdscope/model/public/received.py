@@ -63,6 +63,7 @@ def incident(data: IncidentLine, names: dict[str, str]) -> Incident:
         ),
         closed_at=None if data.until is None else parse_iso_time(data.until),
         accepted_until=parse_iso_time(data.accepted_until) if data.accepted_until else None,
+        outage_began_at=parse_iso_time(data.outage_since) if data.outage_since else None,
         names=names,
         title_parts=None if data.summary.startswith(data.title) else Title.of_text(data.title),
     )

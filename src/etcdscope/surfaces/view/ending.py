@@ -23,7 +23,11 @@ def what_ended(
     if incident.ended_by in ("threshold", "timeout", "closure"):
         return (incident.note,)
     begin = max(incident.opened_at, incident.closed_at - RECENT_SECONDS)
-    latest = {action.kind: action for action in actions if action.at > begin}
+    latest = {
+        action.kind: action
+        for action in actions
+        if action.at > begin and _concerns(incident, action.restarted)
+    }
     found = [(action.at, action.say) for action in latest.values()]
     restarted = {member for action in latest.values() for member in action.restarted}
     states = [(e.at, e.verdict) for e in verdicts if e.verdict and e.verdict.members]
@@ -34,13 +38,21 @@ def what_ended(
     return tuple(dict.fromkeys(say for _, say in found)) or (NOTHING,)
 
 
+def _concerns(incident: Incident, members: Sequence[str]) -> bool:
+    """The return of one member does not end the fault of another."""
+    if not members or incident.subject.kind not in ("member", "link"):
+        return True
+    return any(incident.subject.touches(one) or one in incident.failed_together for one in members)
+
+
 def _member_changes(
     incident: Incident, before: Verdict, after: Verdict, restarted: set[str]
 ) -> Iterator[str]:
     old, new = ({member.id: member for member in one.members} for one in (before, after))
     for member in new.values():
         was = old.get(member.id)
-        if was and member.reachable and not was.reachable and member.id not in restarted:
+        returned = was and member.reachable and not was.reachable and member.id not in restarted
+        if returned and _concerns(incident, (member.id,)):
             yield f"{member.name} responded again."
     former = new.get(before.leader)
     moved = former and after.leader not in ("", former.id) and incident.subject.touches(former.id)

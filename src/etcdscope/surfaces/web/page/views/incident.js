@@ -25,13 +25,15 @@ import { Num } from "../parts/tip.js";
 
 // The history gets the last changes of a resolved incident within this time.
 const SETTLES_SECONDS = 30;
+// The verdict shows an outage within this time.
+const OUTAGE_SHOWS_SECONDS = 5;
 const incidentsOf = (state, key) => state.incidents.get(key);
 
 export function View({ params, query }) {
   const { cluster: key, incident: id } = params;
   const fresh = useStore(incidentsOf, key)?.get(id);
   const again = useEvery(reloadSeconds(fresh), !fresh || !isOver(fresh) || now() - unix(fresh.until) < SETTLES_SECONDS);
-  const { data, error } = useLoad(path(["clusters", key, "incidents", id]), `${again} ${fresh?.event} ${fresh?.at}`);
+  const { data, error, loading } = useLoad(path(["clusters", key, "incidents", id]), `${again} ${fresh?.event} ${fresh?.at}`);
   const picture = usePicture(key, id, `${again} ${fresh?.event} ${fresh?.at}`);
   const notifications = useNotifications(key, id);
   useEffect(() => {
@@ -39,7 +41,7 @@ export function View({ params, query }) {
   }, [Boolean(data), picture.loading, query.show]);
 
   if (error && !data) return html`<div class="wrap"><${Failed} error=${error} /></div>`;
-  if (!data) return html`<div class="wrap"><${Loading} rows=${7} what="Loading the incident" /></div>`;
+  if (!data || loading) return html`<div class="wrap"><${Loading} rows=${7} what="Loading the incident" /></div>`;
   const { incident } = data; // all of one moment; an event only makes the view load it again
   const sent = (!notifications.loading && notifications.data?.notifications) || [];
   const crops = (data.charts ?? []).filter((crop) => !picture.loading && crop.chart !== picture.data?.chart?.range.id);
@@ -81,6 +83,7 @@ function Head({ incident, service }) {
       <p class="headline-facts">
         <b class=${`word is-${over ? "over" : incident.severity}`}>${over ? endOf(incident) : incident.severity}</b>
         <span class="tnum">${over ? `${when(since)} to ${when(incident.until, since)}, was ${incident.severity}` : html`since ${when(since)} <${Since} since=${since} />`}</span>
+        ${incident.outage_since && html`<span class="tnum">The outage began at ${when(incident.outage_since, since)}.</span>`}
         ${!over && incident.recovering && html`<span>The cause is over, and the cluster is recovering.</span>`}
         ${service && html`<span data-service>${!over && "Impact so far: "}${service}</span>`}
       </p>
@@ -95,12 +98,19 @@ function endOf(incident) {
   return `${(incident.ended_by ?? "recovery") === "recovery" ? "Resolved" : "Closed"} after ${lasted}`;
 }
 
+/** At its first symptom the cluster still looked healthy. The id ends with the time of the report. */
+function worstMoment(incident) {
+  const reported = Number(incident.incident.split("/").at(-1)) / 1000 || 0;
+  const outage = incident.outage_since ? unix(incident.outage_since) + OUTAGE_SHOWS_SECONDS : 0;
+  return Math.min(Math.max(unix(incident.since), reported + 1, outage), incident.until ? unix(incident.until) : now());
+}
+
 function Buttons({ incident, cluster, at }) {
   return html`<section class="headline-do" aria-label="Actions">
     ${!isOver(incident) && !incident.accepted && html`<${SilenceButton} cluster=${cluster} incident=${incident} />`}
     <${CloseButton} key=${`close ${incident.incident}`} cluster=${cluster} incident=${incident} />
     <${PostmortemButton} key=${`report ${incident.incident}`} cluster=${cluster} incident=${incident} />
-    <a class="button" href=${link(["c", cluster], { at: at ?? unix(incident.since).toFixed(1) })}>Show the cluster at that time</a>
+    <a class="button" href=${link(["c", cluster], { at: at ?? worstMoment(incident).toFixed(1) })}>Show the cluster at that time</a>
     <${ExportButton} key=${incident.incident} cluster=${cluster} incident=${incident} />
   </section>`;
 }
