@@ -18,26 +18,26 @@ async def each_node_dies(person: OnCall) -> None:
     for node in person.cluster.nodes:
         await node.power_off()
 
-        await person.expect_message(f"warning: {node.name} is down.*Check the power")
+        await person.expect_message(f"warning: .*{node.name} is down.*Check the power")
         await person.expect_check("member-down", says=f"{node.name} is down")
         await asyncio.sleep(DUPLICATE_S)
 
         await node.power_on()
         await person.until_ready()
         await person.until_agents_run()
-        await person.expect_message(f"Resolved: {node.name}")
+        await person.expect_message(f"Resolved: .*{node.name} was ")
 
 
 async def kubelet_stopped(person: OnCall) -> None:
     node = await person.node_without_agent()
     await person.at(node).run("systemctl stop kubelet")
 
-    await person.expect_message(f"warning: {node.name} .*systemctl status kubelet")
+    await person.expect_message(f"warning: .*{node.name} .*systemctl status kubelet")
     check = await person.expect_check("node-not-ready", says="systemctl status kubelet")
     person.expect("API server was" not in str(check), "the plugin blames the API server")
 
     await person.at(node).run("systemctl start kubelet")
-    await person.expect_message(f"Resolved: {node.name}")
+    await person.expect_message(f"Resolved: .*{node.name} was not ready")
 
 
 async def apiserver_cut_off(person: OnCall) -> None:
@@ -48,22 +48,22 @@ async def apiserver_cut_off(person: OnCall) -> None:
     # After 80 s its liveness probe ends it, and a check sees only that it does not answer.
     await node.until("! curl -fsk https://127.0.0.1:6443/readyz")
     await person.expect_check("apiserver-unready", says=f"{cause}.*--server")
-    await person.expect_message(f"warning: {cause}")
+    await person.expect_message(f"warning: .*{cause}")
 
     await person.at(node).run(f"iptables -D {OWN_MEMBER}")
-    await person.expect_message(f"Resolved: API server {node.name}")
+    await person.expect_message(f"Resolved: .*API server {node.name}")
 
 
 async def nospace(person: OnCall) -> None:
     etcdctl = " ".join(("etcdctl", *person.cluster.certificate_flags))
     await person.at().run(f"while head -c 1M /dev/zero | {etcdctl} put /fill; do :; done | uniq")
 
-    await person.expect_message("critical: The cluster refuses writes")
+    await person.expect_message("critical: Kubernetes cannot save changes.*refuses writes")
     await person.expect_check("quota-exhausted", says="etcdscope fix")
 
     person.log(await person.plugin("fix --yes 2>&1"))
     await person.at().run("kubectl create configmap written-after-the-fix")
-    await person.expect_message("Resolved: The cluster refuses writes.*/fill")
+    await person.expect_message("Resolved: .*had reached its size limit")
     # The alarm is sent at once, which may be before the agent has found the writer.
     person.take_message("Update, critical: .*rewrites /fill")
 
@@ -72,12 +72,12 @@ async def node_lost(person: OnCall) -> None:
     node = await person.node_without_agent()
     await node.power_off()
 
-    await person.expect_message(f"warning: {node.name} is down")
+    await person.expect_message(f"warning: .*{node.name} is down")
     check = await person.expect_check("member-down", says=f"kubectl delete node {node.name}")
 
     printed = await person.follow(check.steps("member-down", "Only if its machine is lost"))
-    await person.expect_message(f"Removed: {node.name}.*2 voters")
     await join(person, printed, instead_of=node)
+    await person.expect_message(f"(Removed|Resolved): .*{node.name} was (removed|replaced)")
 
 
 async def two_nodes_lost(person: OnCall) -> None:
@@ -87,7 +87,7 @@ async def two_nodes_lost(person: OnCall) -> None:
     await person.at().run("kubectl create configmap written-before-the-loss")
     await asyncio.gather(*(node.power_off() for node in lost))
 
-    await person.expect_message("critical: Quorum lost")
+    await person.expect_message("critical: Kubernetes cannot save changes.*Quorum lost")
     person.log(said := await person.plugin("check 2>&1"))
     person.expect(re.search(r"control.plane\s+node|Quorum lost", said), "the plugin is no help")
 
@@ -105,9 +105,9 @@ async def two_nodes_lost(person: OnCall) -> None:
     person.expect(await _servers(survivor) == recovered, "there was a second outage")
     await person.expect_message("Resolved: ")
     # Whether these stages of the recovery last long enough for an update depends on the machine.
-    person.take_message("Update, critical: No etcd member answers")
-    person.take_message("Update, critical: The cluster was forced down to one member")
-    person.take_message("Update, warning: The cluster was forced down to one member")
+    person.take_message("Update, critical: .*No etcd member answers")
+    person.take_message("Update, critical: .*The cluster was forced down to one member")
+    person.take_message("Update, warning: .*The cluster was forced down to one member")
 
 
 async def _servers(node: KubeadmNode) -> str:
