@@ -47,10 +47,11 @@ def route(presenters: Presenters) -> Route:
 
     return Route(
         "/clusters/{cluster}/closures",
-        "Closes an incident about a past event as intended; 409 for a fault that is still present.",
+        "Closes an incident about a past event as intended.",
         close,
         ClosureObject,
         missing=NOT_OPEN,
+        conflict="The incident is about a fault that is still present.",
         body="application/json",
         accepts=NewClosure,
         writes=True,

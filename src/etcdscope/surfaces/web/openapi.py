@@ -142,6 +142,7 @@ def _operation(route: Route) -> dict[str, Any]:
                 else "Without a token, `Host` must be a loopback address."
             ),
             **({"404": _failure(missing)} if missing else {}),
+            **({"409": _failure(route.conflict)} if route.conflict else {}),
             **(_body_errors(route.body) if route.body else {}),
             "503": _failure("There is no data yet, or the history cannot be read."),
         },

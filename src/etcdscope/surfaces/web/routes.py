@@ -44,7 +44,7 @@ class Route:
 
     - ``path``: relative to ``BASE``, with ``{names}``.
     - ``wildcard``: the one of these names that may contain slashes.
-    - ``missing``: when it responds with 404.
+    - ``missing``: when it responds with 404. ``conflict``: when it responds with 409.
     - ``body``: the media type of the request, which is then a POST.
     - ``accepts``: the type of that body, if it is JSON.
     - ``writes``: it changes the agent and needs write access; without a body it is a DELETE.
@@ -61,6 +61,7 @@ class Route:
     body: str = ""
     accepts: type[Struct] | None = None
     writes: bool = False
+    conflict: str = ""
 
     @property
     def method(self) -> str:
