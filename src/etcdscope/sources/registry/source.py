@@ -24,7 +24,6 @@ from etcdscope.model.values.keyspace import (
     CountHistory,
     KeyspaceCount,
 )
-from etcdscope.runtime.clock import TimedEvent
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.registry import recount
 from etcdscope.sources.registry.live import Scan
@@ -108,7 +107,7 @@ class RegistrySource:
         self._first_scan_at = clock.now() + FIRST_SCAN_DELAY_SECONDS
         self._due = max(self._first_scan_at, last.at + SCAN_INTERVAL_SECONDS if last else 0.0)
         self._shortage = QuotaShortage(clock.now())
-        self._due_early = TimedEvent(clock)
+        self._pause: asyncio.Task[None] | None = None
 
     def use_window(self, window: Callable[[], Window]) -> None:
         """Set the window from which the least busy member is chosen."""
@@ -117,8 +116,8 @@ class RegistrySource:
     def observe(self, findings: Iterable[Finding]) -> None:
         """Begin the next count now if these findings show that space runs out."""
         self._shortage.observe(self._window(), findings)
-        if self._is_due_early():
-            self._due_early.set()
+        if self._pause and self._is_due_early():
+            self._pause.cancel()
 
     def _is_due_early(self) -> bool:
         due, now = self._shortage.due_at(), self._clock.now()
@@ -136,13 +135,21 @@ class RegistrySource:
     async def read(self, endpoint: str, at: float) -> Reading:  # noqa: ARG002 - it waits first
         """Wait until the next scan is due, then run it."""
         while True:
-            self._due_early.clear()
-            await self._due_early.wait(until=self._due)
+            await self._wait_until_due()
             if self._clock.now() >= self._due or self._is_due_early():
                 async with self._scan_slots:
                     if member := least_busy(self._window()):
                         return await self._read(member)
             await self._clock.sleep(MIN_SLEEP_SECONDS)
+
+    async def _wait_until_due(self) -> None:
+        """``observe`` ends the pause early."""
+        seconds = max(self._due - self._clock.now(), 0.0)
+        self._pause = pause = asyncio.create_task(self._clock.sleep(seconds))
+        try:
+            await asyncio.wait([pause])
+        finally:
+            pause.cancel()
 
     async def _read(self, endpoint: str) -> Reading:
         poll = Poll(self.name, REGISTRY_ENDPOINT, self._clock.now())
