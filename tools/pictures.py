@@ -84,9 +84,10 @@ async def picture_agent(page: Page, folder: Path) -> None:
 async def picture_incident(page: Page, folder: Path) -> None:
     """Slow down the leader's disk, and save the first screen of that incident."""
     async with Lab.start(CLUSTERS["prod"]) as lab:
-        flags = ("--name", "prod", "--endpoints", lab.endpoints[0], "--data-dir", folder / "data")
-        async with configured(*flags) as agent:
-            await asyncio.sleep(2 * HISTORY_SECONDS)
+        config = folder / "etcdscope.toml"
+        config.write_text(f"[clusters.prod]\nendpoints = {json.dumps(lab.endpoints)}\n")
+        async with configured("--config", config, "--data-dir", folder / "history") as agent:
+            await asyncio.sleep(4 * HISTORY_SECONDS)  # the chart begins a minute before the fault
             await lab.fault("slow-disk", "leader", files="wal")
             await agent.run.until(lambda: agent.run.events("opened", "changed", cause=SLOW_DISK))
             await asyncio.sleep(2 * HISTORY_SECONDS)
