@@ -14,7 +14,7 @@ pytestmark = pytest.mark.browser
 in_browser = pytest.mark.asyncio(loop_scope="session")
 
 # A tall window, so that no chart is out of sight and thereby at rest.
-WALL = (1280, 6000)
+WALL = (1280, 8000)
 PICTURES = "[...document.querySelectorAll('.uplot canvas')].map(one => one.toDataURL())"
 
 
