@@ -63,4 +63,4 @@ async def test_an_outage_of_several_clusters_and_of_a_receiver(pages, tmp_path):
             await rows.first.wait_for()
             await lab.heal(fault)
             await page.get_by_text("was critical, resolved after").first.click()
-            await look.sees("Resolved: ", "resolved at", "It ended before a message was due")
+            await look.sees("Resolved after", "resolved at", "It ended before a message was due")
