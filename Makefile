@@ -132,8 +132,8 @@ test-live: $(VENV)/dev browser ## exact alerts and delays on real clusters; need
 	$(PYTEST) -m live
 
 .PHONY: drill
-drill: $(VENV)/dev ## break real clusters, and repair them by the printed steps (as root): DRILL="wiped frozen"
-	$(BIN)/python -m tests.drill $(DRILL)
+drill: $(VENV)/dev ## break real clusters, and repair them by the printed steps (as root): DRILL="wiped frozen" ETCD=3.6
+	$(if $(ETCD),TESTED_ETCD=$(ETCD)) $(BIN)/python -m tests.drill $(DRILL)
 
 .PHONY: test-kubernetes
 test-kubernetes: $(VENV)/dev ## build the image, and follow docs/deploy.md on a real kubeadm node; NODES=3 adds faults; needs root

@@ -11,6 +11,7 @@ import aiohttp
 from tests.deadline import HANG_S
 from tests.drill.site import Setup
 from tests.drill.words import Fact
+from tests.versions import OLDEST_SERIES
 
 from etcdscope_lab.cluster import LabError
 from etcdscope_lab.faults.space import NO_SPACE
@@ -70,7 +71,7 @@ async def crashed(site):
     return Damage((host,))
 
 
-@drill(Setup(etcd="3.4", shell="sh", variables=True), causes=["member-frozen"])
+@drill(Setup(etcd=OLDEST_SERIES, shell="sh", variables=True), causes=["member-frozen"])
 async def frozen(site):
     """A follower freezes."""
     host, _ = await site.followers()
@@ -87,7 +88,7 @@ async def wiped(site):
 
 
 @drill(
-    Setup(etcd="3.4", tls=True, auth=True, shell="sh", variables=True, new_shell=True),
+    Setup(etcd=OLDEST_SERIES, tls=True, auth=True, shell="sh", variables=True, new_shell=True),
     causes=["member-down"],
     facts=[Fact.DISK_LOST, Fact.MACHINE_LOST],
 )
@@ -180,7 +181,7 @@ async def nospace_old_revisions(site):
 
 
 @drill(
-    Setup(etcd="3.4", shell="sh", variables=True, from_chat=True, quota_bytes=16 * MIB),
+    Setup(etcd=OLDEST_SERIES, shell="sh", variables=True, from_chat=True, quota_bytes=16 * MIB),
     causes=_FULL,
 )
 async def nospace_free_pages(site):

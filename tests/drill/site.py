@@ -14,6 +14,7 @@ from tests.drill.shell import Shell
 from tests.drill.transcript import Failed
 from tests.drill.writer import Writer
 from tests.undelete.control_plane import control_plane
+from tests.versions import SERIES
 
 from etcdscope_lab import children
 from etcdscope_lab.cluster import Lab, LabSpec
@@ -35,7 +36,7 @@ class Setup:
     ``programs``: what the steps need besides the usual ones.
     """
 
-    etcd: str = "3.5"
+    etcd: str = SERIES
     tls: bool = False
     auth: bool = False
     kubernetes: Literal["", "API server", "controllers"] = ""

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 from tests.live.watched import WatchedLab, watching
-from tests.versions import SERIES
+from tests.versions import CHOSEN, SERIES
 
 from etcdscope_lab.cluster import LabSpec, LoadSpec
 from etcdscope_lab.spec import MIB
@@ -124,6 +124,7 @@ async def test_space_is_reported_with_its_cause(small: WatchedLab, case: Case) -
     await breaks_and_heals(small, case)
 
 
+@pytest.mark.skipif(bool(CHOSEN), reason="another version is being tested")
 @pytest.mark.parametrize("case", ON_3_4, ids=str)
 async def test_etcd_3_4_is_judged_alike(old: WatchedLab, case: Case) -> None:
     await breaks_and_heals(old, case)

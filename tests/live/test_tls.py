@@ -3,7 +3,7 @@
 import pytest
 from tests.directories import DISK
 from tests.live.watched import watching
-from tests.versions import SERIES
+from tests.versions import OLDEST_SERIES, SERIES
 
 from etcdscope.app.checking import check
 from etcdscope.app.settings import Settings
@@ -28,7 +28,7 @@ async def test_certificates_that_end_within_days_are_reported(exact) -> None:
 
 
 async def test_check_over_tls_is_fine(exact) -> None:
-    spec = LabSpec(version="3.4", tls=True, directory=DISK if exact else None)
+    spec = LabSpec(version=OLDEST_SERIES, tls=True, directory=DISK if exact else None)
     async with watching(spec, warm=exact) as watched:
         given = watched.lab.certificates
         assert given
