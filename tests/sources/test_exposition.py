@@ -69,6 +69,7 @@ def by_oracle(body: str, signals: Mapping[str, Signal] = SIGNALS) -> dict[tuple[
                 if s.name.startswith(name)
                 and all(s.labels.get(label) == wanted for label, wanted in signal.where)
                 and all(s.labels.get(label) != not_ for label, not_ in signal.unless)
+                and (not signal.keys or _key(signal, s) in signal.keys)
                 and (s.value or not signal.sparse)
             ]
             found = _told(name, signal, mine)
@@ -79,6 +80,8 @@ def by_oracle(body: str, signals: Mapping[str, Signal] = SIGNALS) -> dict[tuple[
 
 
 def _key(signal: Signal, sample: Sample) -> str:
+    if signal.by_alias in sample.labels:
+        return sample.labels[signal.by_alias]
     return "/".join(sample.labels.get(label, "") for label in (signal.by or "-").split(" "))
 
 

@@ -60,6 +60,17 @@ async def test_a_recorded_member_is_read() -> None:
     assert fsync.count > 0
 
 
+async def test_etcd_37_gives_the_latency_of_writes_without_a_flag() -> None:
+    """The member has also timed its reads and lease grants."""
+    pages = FakePages(recorded.metrics("3.7.1/member1.t15"))
+
+    reading = await MetricsSource(pages).read(ENDPOINT, 100.0)
+
+    [(method, seconds)] = values(reading, s.WRITE_SECONDS).items()
+    assert (method, seconds.count, seconds.total) == ("Txn", 180, 1.600186864)
+    assert (seconds.bounds[0], seconds.bounds[-2]) == (0.001, 8.192)
+
+
 @pytest.mark.parametrize(
     ("elsewhere", "asked"),
     [

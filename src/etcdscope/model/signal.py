@@ -2,7 +2,7 @@
 
 No other code contains metric names. ``kind`` is the metric's real behaviour, whatever its name
 says: ``proposals_committed_total`` is a gauge. Versions and aliases come from etcd's source and
-recorded scrapes of 3.4.23 to 3.6.14.
+recorded scrapes of 3.4.23 to 3.7.1.
 """
 
 from collections.abc import Callable, Iterable
@@ -46,6 +46,8 @@ class Signal:
     ``metrics``: its metric names, with the oldest alias last.
     ``by``: space-separated labels. Their values, joined with slashes, form the key of a series,
         such as the peer in ``To``.
+    ``by_alias``: the label that holds the key in a metric that lacks ``by``.
+    ``keys``: the only keys that are read. If empty, all are.
     ``where``, ``unless``: label values that a series must have, and must not have.
     ``keep``: the seconds of history that detectors need.
     ``first``: the etcd version that introduced the signal.
@@ -75,6 +77,8 @@ class Signal:
     scraped: tuple[str, ...] = ()
     fallbacks: tuple[SourceName, ...] = ()
     direct_only: bool = False
+    by_alias: str | None = None
+    keys: tuple[str, ...] = ()
 
     @property
     def sources(self) -> tuple[SourceName, ...]:
@@ -285,13 +289,16 @@ EVENTS_PENDING = _number("events_pending", "etcd_debugging_mvcc_pending_events_t
 SLOW_WATCHERS = _number("slow_watchers", "etcd_debugging_mvcc_slow_watcher_total")
 WATCHERS = _number("watchers", "etcd_debugging_mvcc_watcher_total")
 WATCH_STREAMS = _number("watch_streams", "etcd_debugging_mvcc_watch_stream_total")
-# Only with --metrics=extensive.
+# etcd 3.7 has the first metric from its first write on. The second needs --metrics=extensive.
+# A quantile needs all buckets, and reading them from a Prometheus would slow every query.
 WRITE_SECONDS = _durations(
     "write_seconds",
+    "etcd_server_request_duration_seconds",
     "grpc_server_handling_seconds",
     by="grpc_method",
-    where=(("grpc_service", "etcdserverpb.KV"),),
-    unless=tuple(("grpc_method", method) for method in ("Compact", "Range", "RangeStream")),
+    by_alias="type",
+    keys=("DeleteRange", "Put", "Txn"),
+    direct_only=True,
 )
 LEASES_GRANTED = _counter("leases_granted", "etcd_debugging_lease_granted_total")
 LEASES_REVOKED = _counter("leases_revoked", "etcd_debugging_lease_revoked_total")

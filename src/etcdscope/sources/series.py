@@ -125,10 +125,14 @@ def complete_groups(groups: GroupIndexes) -> Iterator[SeriesGroup]:
 def observation_key(signal: Signal, labels: Labels) -> str:
     if not signal.by:
         return ""
+    if signal.by_alias and signal.by not in labels:
+        return labels.get(signal.by_alias, "")[:MAX_KEY_LENGTH]
     return "/".join([labels.get(name, "") for name in signal.by.split(" ")])[:MAX_KEY_LENGTH]
 
 
 def matches_labels(signal: Signal, labels: Labels) -> bool:
     """Return whether the labels match the signal's selectors."""
+    if signal.keys and observation_key(signal, labels) not in signal.keys:
+        return False
     pairs = labels.items()
     return all(map(pairs.__contains__, signal.where)) and pairs.isdisjoint(signal.unless)

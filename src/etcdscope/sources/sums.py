@@ -50,7 +50,7 @@ class StreamingParser:
     """Parses a large scrape line by line, and keeps only the sums.
 
     Memory grows with the number of observations, not with the size of the body. The results equal
-    those of the parser in ``exposition``.
+    those of the parser in ``exposition``, except for signals with ``by_alias`` or ``keys``.
     """
 
     def __init__(self, names: SeriesNames) -> None:

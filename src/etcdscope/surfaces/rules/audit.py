@@ -25,6 +25,7 @@ _LAST_BUCKET: Final = {
     "etcd_disk_wal_fsync_duration_seconds": 8.192,
     "etcd_disk_backend_commit_duration_seconds": 8.192,
     "etcd_network_peer_round_trip_time_seconds": 3.2768,
+    "etcd_server_request_duration_seconds": 8.192,
     "grpc_server_handling_seconds": 10.0,
 }
 # An election takes a second, so that no cluster has more.
@@ -131,7 +132,8 @@ def _exposed(expr: promql.Expr) -> Iterator[Remark]:
             yield Remark(
                 "metric-off",
                 f"etcd exposes {name} only with --metrics=extensive, which kubeadm does not set."
-                " Without it the rule never fires.",
+                " Without it the rule never fires. etcd 3.7 needs no flag for"
+                " etcd_server_request_duration_seconds.",
             )
 
 

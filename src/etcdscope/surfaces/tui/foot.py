@@ -80,7 +80,7 @@ def help_page(width: int) -> list[Row]:
             " is the share of the database quota in use. RESPONSE is the response time to"
             " etcdscope. Requests, errors and watchers are totals of the members that respond, and"
             " include etcdscope's own requests. Read is the slowest member's last linearizable"
-            " read. Write p99 needs etcd's --metrics=extensive.",
+            " read. Write p99 needs etcd 3.7, or --metrics=extensive.",
         ),
     ]
     return plain(*fold(lines, min(width - 2, 100)))

@@ -72,7 +72,7 @@ CHARTS: tuple[Chart, ...] = (
           signals.LINEARIZABLE_SECONDS, "max", limit=("read-index-slow", "warning")),
     Chart("watchers", "clients", "Watchers", "count", signals.WATCHERS, "max"),
     Chart("write-latency", "clients", "Write latency, p99", "s", signals.WRITE_SECONDS, "p99",
-          each=True, needs="etcd measures this only with --metrics=extensive."),
+          each=True, needs="It needs writes, direct scrapes, and etcd 3.7 or --metrics=extensive."),
     Chart("calls", "clients", "gRPC requests by member", "1/s", signals.GRPC_STARTED, "rate"),
     Chart("puts", "clients", "Puts", "1/s", signals.PUTS, "rate"),
     Chart("watch-streams", "clients", "Watch streams", "count", signals.WATCH_STREAMS, "max"),

@@ -81,9 +81,10 @@ class TrafficObject(Struct, frozen=True, kw_only=True):
 
     ``requests_per_s``: gRPC requests without streams, and without this agent's own.
     ``writes_per_s``: committed raft entries.
-    ``read_seconds``: the last linearizable read of the
-    slowest member. ``write_p99``: of the slowest of Put, Txn and DeleteRange; etcd measures it only
-    with ``--metrics=extensive``. ``members``: how many members' requests are counted.
+    ``read_seconds``: the last linearizable read of the slowest member.
+    ``write_p99``: of the slowest of Put, Txn and DeleteRange. Before 3.7, etcd measures it only
+    with ``--metrics=extensive``. It is not read from a Prometheus.
+    ``members``: how many members' requests are counted.
     """
 
     requests_per_s: float | None = None
