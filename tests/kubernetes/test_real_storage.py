@@ -109,7 +109,8 @@ async def test_a_stalled_proxy_is_not_blamed_on_etcd(plane, proxy):
         incident = await reported(plane)
 
     assert incident["summary"].endswith("cannot reach etcd, which is healthy")
-    assert incident["runbook"][0]["run"].startswith("kubectl --server https://127.0.0.1:")
+    asks_directly = f"kubectl --kubeconfig {plane.kubeconfig} --server https://127.0.0.1:"
+    assert incident["runbook"][0]["run"].startswith(asks_directly)
 
 
 async def test_an_expired_client_certificate_is_named_from_the_log_of_etcd(plane, proxy):

@@ -30,7 +30,8 @@ async def test_three_keys_that_fill_the_quota_need_compaction():
         incident = (await incidents(lab))["quota-near"]
 
     assert incident["summary"].endswith("revisions of 3 keys, and nothing was ever compacted")
-    assert "--auto-compaction-retention" in incident["runbook"][-1]["say"]
+    *_, last = (step for step in incident["runbook"] if not step.get("verifies"))
+    assert "--auto-compaction-retention" in last["say"]
 
 
 async def test_a_client_that_cancels_no_watch_gets_a_note():

@@ -73,7 +73,8 @@ async def node_lost(person: OnCall) -> None:
     await node.power_off()
 
     await person.expect_message(f"warning: .*{node.name} is down")
-    check = await person.expect_check("member-down", says=f"kubectl delete node {node.name}")
+    delete = rf"kubectl --kubeconfig [^\n]+ delete node {node.name}"
+    check = await person.expect_check("member-down", says=delete)
 
     printed = await person.follow(check.steps("member-down", "Only if its machine is lost"))
     await join(person, printed, instead_of=node)

@@ -108,17 +108,13 @@ class OnCall:
 
     async def follow(self, steps: Sequence[Step]) -> str:
         """Run each command once, unedited, where it says. Return the output of the last one."""
-        aliases, output = "", ""
+        output = ""
         for step in steps:
             self.log(f"step: {step.say}")
             named = [node for node in self.cluster.nodes if node.name in step.hosts]
             shells = [self.at(node) for node in named if node.is_on] if named else [self.at()]
-            if step.run.startswith("alias "):
-                aliases += f"{step.run}\n"
-            elif step.run:
-                for shell in shells:
-                    interactive = f"set +e +o pipefail; shopt -s expand_aliases\n{aliases}"
-                    output = await shell.run(interactive + step.run)
+            for shell in shells if step.run else ():
+                output = await shell.run(f"set +e +o pipefail\n{step.run}")
         return output
 
     async def nodes_with_agents(self) -> list[KubeadmNode]:
