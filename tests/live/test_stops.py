@@ -5,9 +5,25 @@ from bench.stops.states import Damage, State, draw
 from bench.stops.trial import run_trial
 from tests.versions import SERIES
 
+from etcdscope.model.records import replace
+
 pytestmark = pytest.mark.etcd
 # On a busy machine an election may take longer. A lost quorum still exceeds this.
 SLOW_ELECTION_S = 9.0
+
+
+def shape(state):
+    """Return what is left of a state if followers are numbered in the order of their mention."""
+    mentioned = [*dict.fromkeys((0, *(n for damage in state.damages for n in damage.targets)))]
+    damages = (
+        replace(damage, targets=tuple(map(mentioned.index, damage.targets)))
+        for damage in state.damages
+    )
+    return str(replace(state, damages=tuple(damages)))
+
+
+# The seeds of the benchmark, with one for each state that several of them draw.
+SEEDS = sorted({shape(draw(seed)): seed for seed in range(100, 160)}.values())
 
 
 @pytest.mark.parametrize(
@@ -29,7 +45,7 @@ async def test_the_leader_stays_if_its_followers_cannot_reach_each_other(damage,
 
 
 @pytest.mark.live
-@pytest.mark.parametrize("seed", range(100, 160))
+@pytest.mark.parametrize("seed", SEEDS)
 async def test_an_approved_stop_keeps_the_cluster_writable_and_the_member_returns(seed):
     trial = await run_trial(draw(seed), version=SERIES)
 

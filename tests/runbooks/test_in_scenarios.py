@@ -1,22 +1,25 @@
 """The first report of an incident has the plan that fits the cluster at that moment."""
 
 import pytest
-from tests.simulation.run import events_of
+from tests.simulation.run import events_of, run_scenario
 from tests.simulation.scenario import named
 
 pytestmark = pytest.mark.replay
 
 
-def first_runbooks(name):
-    """Return the text of the runbook with which each cause of a scenario is first reported.
+def first_runbook(name, cause):
+    """Return the text of the runbook with which a cause is first reported, and simulate no further.
 
     The final `check` is left out, since it rightly asks the faulty member too.
     """
-    incidents = (event.incident for event in reversed(events_of(named(name))) if event.incident)
-    return {
-        i.cause: "\n".join(f"{s.say} $ {s.run}" for s in i.runbook if not s.verifies)
-        for i in incidents
-    }
+
+    def reports(events):
+        return [one.incident for one in events if one.incident and one.incident.cause == cause]
+
+    run = run_scenario(named(name), until=reports)
+    assert not run.errors
+    first, *_ = reports(run.events)
+    return "\n".join(f"{step.say} $ {step.run}" for step in first.runbook if not step.verifies)
 
 
 @pytest.mark.parametrize(
@@ -45,7 +48,7 @@ def first_runbooks(name):
     ],
 )
 def test_the_first_report_has_the_right_plan(scenario, cause, expected, absent):
-    runbook = first_runbooks(scenario)[cause]
+    runbook = first_runbook(scenario, cause)
 
     assert expected in runbook
     assert absent not in runbook
