@@ -24,6 +24,8 @@ PYTEST := PYTHONHASHSEED=$(or $(TEST_SEED),0) $(BIN)/python -m pytest -q $(if $(
 LANES := -n 2 --dist worksteal
 # System tests mostly wait, so several workers share two cores; a file stays in one worker.
 SYSTEM_LANES := -n 3 --dist loadfile --no-loadscope-reorder
+# Real clusters in `make test-live` wait for even longer.
+LIVE_LANES := -n 4 --dist loadfile --no-loadscope-reorder
 # Arguments of `make simulate`.
 SEEDS ?=
 # Arguments of `make drill`: the names of drills, and --lanes.
@@ -103,9 +105,11 @@ $(NODE_MODULES)/.package-lock.json: tools/javascript/package-lock.json
 	fi
 	npm ci --prefix tools/javascript
 
+REPLAYS := -m "replay and not system" $(LANES)
+
 .PHONY: replays
 replays: $(VENV)/dev ## the scenarios, seeds and other tests that simulate minutes of a cluster
-	$(PYTEST) -m "replay and not system" $(LANES)
+	$(PYTEST) $(REPLAYS)
 
 .PHONY: exhaustive
 exhaustive: $(VENV)/dev ## the other long unit tests: all recordings, and thousands of inputs
@@ -116,20 +120,38 @@ test: check browser ## check, then the main faults and repairs on real etcd, and
 	$(BIN)/python -m etcdscope_lab.programs $(QUICK_PROGRAMS)
 	$(PYTEST) -m "quick and not slow and not live"
 
+# Starts tests that only compute, with the CPU time that the rest of the recipe leaves idle.
+# However the recipe ends, it waits for them, prints their output, and fails if they do.
+define in_background
+mkdir -p build
+nice -n 19 env $(PYTEST) $(1) --timeout 3600 >build/$@.log 2>&1 &
+trap 'status=$$?; wait $$! || status=1; cat build/$@.log; exit $$status' EXIT
+endef
+
+# Chromium drops its connections whenever another test's lab adds a network interface.
+define system_tests
+$(BIN)/python -m etcdscope_lab.programs $(SLOW_PROGRAMS)
+$(PYTEST) -m "browser and slow and not live" $(LANES)
+$(PYTEST) -m "system and slow and not live and not browser" $(SYSTEM_LANES)
+endef
+
 .PHONY: test-slow
-test-slow: exhaustive replays system-tests ## all other tests that pass on a machine of any speed; needs micromamba, mamba or conda
+test-slow: exhaustive browser ## all other tests that pass on a machine of any speed; needs micromamba, mamba or conda
+	$(call in_background,$(REPLAYS))
+	$(system_tests)
 
 .PHONY: system-tests
 system-tests: $(VENV)/dev browser
-	$(BIN)/python -m etcdscope_lab.programs $(SLOW_PROGRAMS)
-	# Chromium drops its connections whenever another test's lab adds a network interface.
-	$(PYTEST) -m "browser and slow and not live" $(LANES)
-	$(PYTEST) -m "system and slow and not live and not browser" $(SYSTEM_LANES)
+	$(system_tests)
 
 .PHONY: test-live
 test-live: $(VENV)/dev browser ## exact alerts and delays on real clusters; needs root and a quiet machine
-	$(BIN)/python -m etcdscope_lab.programs $(PROGRAMS) etcd@3.5.16
-	$(PYTEST) -m live
+	$(BIN)/python -m etcdscope_lab.programs $(SLOW_PROGRAMS)
+	$(call in_background,-m "live and cpu_bound" $(LANES))
+	failed=0
+	$(PYTEST) -m "live and browser" || failed=1
+	$(PYTEST) -m "live and not browser and not cpu_bound" $(LIVE_LANES) || failed=1
+	exit $$failed
 
 .PHONY: drill
 drill: $(VENV)/dev ## break real clusters, and repair them by the printed steps (as root): DRILL="wiped frozen" ETCD=3.6

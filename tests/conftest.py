@@ -14,6 +14,7 @@ import signal
 import sys
 import time
 from collections.abc import Awaitable, Generator, Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -128,9 +129,13 @@ def pytest_sessionstart(session):
 
     Linux divides the CPU among process sessions, and every process of a lab has its own. All
     workers and their agents together would get only as much as one etcd member.
+    `nice` counts only within a session, so the new session gets the worker's value.
     """
     if hasattr(session.config, "workerinput"):
         os.setsid()
+        if niceness := os.nice(0):
+            with suppress(OSError):  # not every kernel groups processes by session
+                Path("/proc/self/autogroup").write_text(str(niceness), encoding="ascii")
 
 
 @pytest.fixture(

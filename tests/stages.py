@@ -8,6 +8,7 @@ from itertools import count
 # The markers that select a stage, and how a file with such tests spells them.
 SPELLINGS = {
     "browser": r"mark\.browser",
+    "cpu_bound": r"mark\.cpu_bound",
     "exhaustive": r"mark\.exhaustive",
     "live": r"mark\.live|\bexact\b",
     "quick": r"mark\.quick",
@@ -19,20 +20,15 @@ SAMPLE_STRIDE = 11
 # The system tests that take minutes. Started last, one would keep all other workers idle.
 LONGEST_FIRST = (
     "tests/drill/test_drill.py",
-    "tests/live/test_faults.py",
     "tests/live/test_operations.py",
     "tests/page/test_views.py",
-    "tests/live/test_space.py",
     "tests/e2e/test_top.py",
     "tests/undelete/test_real_kubernetes.py",
     "tests/live/test_authentication.py",
-    "tests/lab/test_faults_on_a_cluster.py",
-    "tests/live/test_benchmark.py",
     "tests/inspection/test_real_etcd.py",
     "tests/inspection/test_printed_recovery.py",
     "tests/undelete/test_plain_etcd.py",
     "tests/e2e/test_on_call.py",
-    "tests/live/test_network.py",
     "tests/e2e/test_discovery.py",
     "tests/runbooks/test_as_printed.py",
     "tests/e2e/test_remote_write.py",
@@ -48,6 +44,22 @@ LONGEST_FIRST = (
     "tests/page/test_large.py",
     "tests/e2e/test_kubernetes.py",
     "tests/surfaces/rules/test_alerting.py",
+)
+# `make test-live` has longer ones, and starts those before all others.
+LIVE_FIRST = (
+    "tests/drill/test_drill.py",
+    "tests/setups/test_real_etcd.py",
+    "tests/live/test_stops.py",
+    "tests/live/test_faults.py",
+    "tests/monitoring_stacks/test_stacks.py",
+    "tests/live/test_overlap.py",
+    "tests/live/test_messages.py",
+    "tests/lab/test_faults_on_a_cluster.py",
+    "tests/live/test_space.py",
+    "tests/live/test_authentication.py",
+    "tests/e2e/test_through_pods.py",
+    "tests/live/test_benchmark.py",
+    "tests/live/test_network.py",
 )
 
 
@@ -74,4 +86,5 @@ def outside_the_samples(items):
 
 def start_order(item):
     file = item.nodeid.partition("::")[0]
-    return LONGEST_FIRST.index(file) if file in LONGEST_FIRST else len(LONGEST_FIRST)
+    files = (*LIVE_FIRST, *LONGEST_FIRST) if item.get_closest_marker("live") else LONGEST_FIRST
+    return files.index(file) if file in files else len(files)

@@ -25,7 +25,7 @@ SAMPLE = {
 
 
 def cases(paths):
-    nightly = (pytest.mark.system, pytest.mark.live)
+    nightly = (pytest.mark.system, pytest.mark.live, pytest.mark.cpu_bound)
     return [
         pytest.param(one, id=one.stem, marks=pytest.mark.replay if one.stem in SAMPLE else nightly)
         for one in sorted(paths)

@@ -23,7 +23,8 @@ SAMPLE = (
     "21-no-space-applying.txt",
     "3.7.1.slow-disk-leader.log.gz",
 )
-IN_CI, LIVE = [pytest.mark.exhaustive], [pytest.mark.live, pytest.mark.system]
+IN_CI = [pytest.mark.exhaustive]
+LIVE = [pytest.mark.live, pytest.mark.system, pytest.mark.cpu_bound]
 ADDITIONS = {
     "healthy lines": (
         '{"level":"info","caller":"mvcc/hash.go:151","msg":"storing new hash","hash":1}\n'

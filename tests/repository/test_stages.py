@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -10,7 +11,7 @@ import yaml
 from hypothesis import settings
 from hypothesis.internal.conjecture import providers
 from tests.nested import pytest_output
-from tests.stages import LONGEST_FIRST, required_markers
+from tests.stages import LIVE_FIRST, LONGEST_FIRST, required_markers
 
 ROOT = Path(__file__).parents[2]
 KINDS = """
@@ -38,11 +39,20 @@ def test_system(): ...
 @pytest.mark.etcd
 @pytest.mark.live
 def test_live(): ...
+
+@pytest.mark.browser
+@pytest.mark.live
+def test_live_browser(): ...
+
+@pytest.mark.system
+@pytest.mark.live
+@pytest.mark.cpu_bound
+def test_live_simulation(): ...
 """
 
 
 def test_the_listed_files_exist():
-    assert [file for file in LONGEST_FIRST if not (ROOT / file).is_file()] == []
+    assert [file for file in LONGEST_FIRST + LIVE_FIRST if not (ROOT / file).is_file()] == []
 
 
 @pytest.mark.parametrize(
@@ -69,7 +79,7 @@ def test_hypothesis_tries_the_same_examples_whatever_was_imported(pytestconfig):
 @pytest.mark.system
 def test_each_test_belongs_to_exactly_one_stage(tmp_path):
     (tests := tmp_path / "test_kinds.py").write_text(KINDS)
-    stages = re.findall(r'-m "?([a-z ]+)', dry_run("test", "test-slow", "test-live"))
+    stages = re.findall(r'-m "?([a-z_ ]+)', dry_run("test", "test-slow", "test-live"))
 
     selected = [re.findall(r"::(\S+)", pytest_output(tests, "--co", "-m", m)) for m in stages]
 
@@ -80,6 +90,8 @@ def test_each_test_belongs_to_exactly_one_stage(tmp_path):
         ["test_replay"],
         ["test_browser"],
         ["test_quick[any-other]", "test_system"],
+        ["test_live_simulation"],
+        ["test_live_browser"],
         ["test_quick[exact-main]", "test_quick[exact-other]", "test_live"],
     ]
 
@@ -90,7 +102,27 @@ def test_the_parallel_jobs_run_what_the_script_runs():
     _, javascript = jobs["javascript"]["steps"][-1]["run"].split()
     script = (ROOT / ".ci/run").read_text().partition("exec make ")[2].split()
 
-    assert commands(javascript, *jobs["test"]["strategy"]["matrix"]["target"]) == commands(*script)
+    of_jobs = commands(javascript, *jobs["test"]["strategy"]["matrix"]["target"])
+
+    # The script has one of them in the background, with a longer timeout.
+    checks = re.compile(
+        r"^(?:nice -n 19 env )?(.*(?:\.venv/|node).*?)(?: --timeout .*)?$", re.MULTILINE
+    )
+    assert sorted(checks.findall(of_jobs)) == sorted(checks.findall(commands(*script)))
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("failing", ["live and cpu_bound", "live and browser", "not browser", None])
+def test_all_live_stages_run_and_each_can_fail_the_target(failing, tmp_path):
+    (tmp_path / "stage").write_text(f'echo "ran $2"; case $2 in *"{failing}"*) exit 1; esac')
+    (tmp_path / "python").symlink_to(shutil.which("true"))
+    stand_ins = ("PYTEST=sh stage", "BIN=.", "--old-file=.venv/dev", "--old-file=browser")
+    words = ["make", "--silent", "--file", ROOT / "Makefile", *stand_ins, "test-live"]
+
+    made = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, check=False)
+
+    assert made.stdout.count("ran live") == 3
+    assert bool(made.returncode) == bool(failing)
 
 
 @pytest.mark.system

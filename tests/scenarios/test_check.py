@@ -53,7 +53,7 @@ def faults() -> Iterator[tuple[str, str]]:
 FAULTS = dict(faults())
 # CI runs these, and `make test-live` the others.
 SAMPLE = ("apiserver-", "kube", "node-", "leader-", "membership-", "liveness-", "slow-")
-NIGHTLY = (pytest.mark.system, pytest.mark.live)
+NIGHTLY = (pytest.mark.system, pytest.mark.live, pytest.mark.cpu_bound)
 CASES = [
     pytest.param(name, marks=pytest.mark.replay if name.startswith(SAMPLE) else NIGHTLY)
     for name in FAULTS
@@ -145,6 +145,7 @@ def test_the_causes_that_need_a_history_exist():
 
 @pytest.mark.system
 @pytest.mark.live
+@pytest.mark.cpu_bound
 @pytest.mark.parametrize("cause", [cause for cause, seconds in NEEDED.items() if seconds < inf])
 def test_the_advised_time_is_enough(cause):
     scenario = named(

@@ -26,10 +26,11 @@ SEEDS = (
 )  # fmt: skip
 # `make test` runs these, and `make test-slow` the others.
 SAMPLE = (55, 359, 450)
+NIGHTLY = (pytest.mark.system, pytest.mark.live, pytest.mark.cpu_bound)
 # A lost node, an API server without a path to etcd, and a stopped kubelet.
 KUBERNETES_SEEDS = (
     pytest.param(1586, marks=pytest.mark.replay),
-    *(pytest.param(seed, marks=(pytest.mark.system, pytest.mark.live)) for seed in (1943, 1400)),
+    *(pytest.param(seed, marks=NIGHTLY) for seed in (1943, 1400)),
 )
 EVENTS_OF_A_SEED = """
 from tests.simulation.simulate import simulate

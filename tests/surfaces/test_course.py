@@ -23,6 +23,7 @@ IN_CI = {
     "quota-fills-then-a-kill",
     "thin-link-slows-reads",
 }
+NIGHTLY = (pytest.mark.system, pytest.mark.live, pytest.mark.cpu_bound)
 KEY = "recorded"
 LONGEST_LINE = 200
 # An evaluation may be this far from the verdict that reports it.
@@ -31,9 +32,7 @@ TOLERANCE_SECONDS = 2.5
 
 def recordings():
     for path in sorted(RECORDINGS.glob("*.recording")):
-        marks = (
-            [pytest.mark.replay] if path.stem in IN_CI else [pytest.mark.system, pytest.mark.live]
-        )
+        marks = pytest.mark.replay if path.stem in IN_CI else NIGHTLY
         yield pytest.param(path, id=path.stem, marks=marks)
 
 
