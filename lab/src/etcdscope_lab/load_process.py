@@ -19,6 +19,7 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 TICK_S: Final = 0.005
+LONGEST_TICK_S: Final = 0.2
 # etcd itself times a put out after 7 s (5 s and two elections, server/config/config.go).
 TIMEOUT_S: Final = 5.0
 PAUSE_S: Final = 0.2
@@ -77,10 +78,11 @@ class RequestSender:
         begin = then = time.monotonic()
         owed = 0.0
         while True:
-            await asyncio.sleep(min(max(1 / (self.spec["rate"] or 1), TICK_S), 5 * TICK_S))
+            tick = min(max(1 / (self.spec["rate"] or 1), TICK_S), LONGEST_TICK_S)
+            await asyncio.sleep(tick)
             now = time.monotonic()
             # After a stall of this process, no burst makes up for it.
-            owed += self.rate(now - begin) * min(now - then, 10 * TICK_S)
+            owed += self.rate(now - begin) * min(now - then, max(2 * tick, 10 * TICK_S))
             then = now
             for _ in range(int(owed)):
                 owed -= 1
