@@ -225,8 +225,8 @@ bench-detect: $(VENV)/dev ## seconds from fault to incident, median of five; etc
 	$(BIN)/python -m bench.faults --only faults works healthy --repeats 5 --soak 10 $(BENCH)
 
 .PHONY: bench-faults
-bench-faults: $(VENV)/dev ## faults named, beside Prometheus: BENCH="--peer-rules FILE"
-	$(BIN)/python -m bench.faults $(BENCH)
+bench-faults: $(VENV)/dev ## messages about faults, beside Prometheus (as root): BENCH="--peer-rules FILE"
+	$(BIN)/python -m bench.beside_prometheus $(BENCH)
 
 .PHONY: bench-cost
 bench-cost: $(VENV)/dev ## CPU, memory and writes for healthy clusters (as root): BENCH="--before COMMIT"

@@ -11,8 +11,10 @@ from asyncio.subprocess import DEVNULL, Process
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
 
-from bench.faults.peer import JOB, STOCK, scrape_job
+from bench.beside_prometheus.prometheus import JOB, STOCK
 from etcdscope_lab.children import leash
 from etcdscope_lab.cluster import Lab
 from etcdscope_lab.programs import find
@@ -73,3 +75,21 @@ def prometheus(lab: Lab, names: int, rules: Path, folder: Path, port: int) -> tu
         f"--storage.tsdb.path={folder / 'prometheus'}",
         f"--web.listen-address=127.0.0.1:{port}",
     )
+
+
+def scrape_job(lab: Lab, name: str) -> dict[str, Any]:
+    """Return the scrape configuration for all members, with the client certificate if any."""
+    job: dict[str, Any] = {
+        "job_name": name,
+        "static_configs": [{"targets": [urlsplit(url).netloc for url in lab.endpoints]}],
+    }
+    if files := lab.certificates:
+        job |= {
+            "scheme": "https",
+            "tls_config": {
+                "ca_file": str(files.ca),
+                "cert_file": str(files.cert),
+                "key_file": str(files.key),
+            },
+        }
+    return job

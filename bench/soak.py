@@ -32,7 +32,7 @@ from tests.deadline import until
 from tests.e2e.agents import Agent, Receiver, configured
 from tests.etcd.servers import free_port
 
-from bench.faults.facts import SERIOUS, Notice, Sighting
+from bench.faults.facts import SERIOUS, Notice
 from bench.faults.observer import notice
 from bench.faults.score import Score, score
 from bench.faults.specs import cluster
@@ -108,9 +108,6 @@ class Served:
 
     def notices(self) -> list[Notice]:
         return [one for name, one in self.reported() if name == "prod"]
-
-    def sightings(self) -> list[Sighting]:
-        return []
 
     def reported(self) -> Iterator[tuple[str, Notice]]:
         """Yield cluster and notice of every event; a repeated delivery has the same id."""

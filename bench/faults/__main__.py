@@ -1,7 +1,6 @@
-"""etcdscope and its peer on the same real clusters with the same real faults.
+"""etcdscope on real clusters with real faults.
 
-    make bench-faults                                       # etcdscope alone: every fault, once
-    python -m bench.faults --peer-rules mixin.rules.yaml --repeats 3
+    python -m bench.faults                                  # every fault, once
     python -m bench.faults --only 'leader-*' healthy --soak 60
     python -m bench.faults --seed 7                         # the same members, moments, clusters
     python -m bench.faults --report                         # tables of what is there, run nothing
@@ -11,7 +10,7 @@
 A run that was interrupted goes on where it was when it is called again with the same --out.
 It fails where precision (pages a fault, first page right, pages after healing …) is worse than
 in precision.json, in the same rows.
-docs/benchmarks.md says where the peer's rules come from, what counts as named, and what was found.
+docs/benchmarks.md says what counts as named, and what was found.
 """
 
 import argparse
@@ -33,14 +32,13 @@ from bench.faults.again import judged_again
 from bench.faults.book import Book
 from bench.faults.campaign import Campaign
 from bench.faults.facts import Trial, to_json
-from bench.faults.peer import PeerBroken, Programs
 from bench.faults.plan import Wanted, jobs, known
 from bench.faults.precision import Precision, calm, load, measured, save, worse
 from bench.faults.report import OURS, page, results, scored
 from bench.faults.score import broken_promise
 from bench.faults.specs import SERIES, VARIANTS
 from bench.faults.table import FAULTS
-from bench.faults.trial import ALONE, WITH_PEER, Company
+from bench.faults.trial import Company, Schedule
 from bench.faults.works import WORKS
 from etcdscope.model.records import replace
 from etcdscope_lab.programs import ProgramMissing
@@ -53,7 +51,6 @@ def arguments(words: Sequence[str] | None = None) -> argparse.Namespace:
         prog="bench.faults", description=__doc__, formatter_class=argparse.RawTextHelpFormatter
     )
     add = parser.add_argument
-    add("--peer-rules", type=Path, help="Prometheus rules of the etcd-mixin; without: no peer")
     add("--only", nargs="+", default=[], help="ids or patterns; or faults, works, healthy")
     add("--skip", nargs="+", default=[], help="the same, to leave out")
     add("--sample", type=int, metavar="COUNT", help="so many faults, drawn by the seed")
@@ -143,15 +140,14 @@ async def campaign(asked: argparse.Namespace, book: Book) -> bool:
     task = asyncio.current_task()
     assert task
     loop.add_signal_handler(signal.SIGTERM, task.cancel)
-    peer = await asyncio.to_thread(Programs.of, asked.peer_rules) if asked.peer_rules else None
-    pace = WITH_PEER if peer else ALONE
+    pace = Schedule()
     pace = replace(pace, window=asked.window, warm=asked.warm or pace.warm)
     pace = replace(pace, recovery=asked.recovery or pace.recovery, whole=asked.whole or pace.whole)
     recordings = book.folder / "recordings" if asked.record else None
     if recordings:
         recordings.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="etcdscope-bench-") as folder:
-        company = Company(Path(folder), peer, recordings=recordings, remote=asked.remote)
+        company = Company(Path(folder), recordings=recordings, remote=asked.remote)
         only, skip = tuple(asked.only), tuple(asked.skip)
         seed = seed_of(asked.seed, book)
         if asked.sample:
@@ -159,8 +155,7 @@ async def campaign(asked: argparse.Namespace, book: Book) -> bool:
                 random.Random(seed).sample(sorted(row.id for row in FAULTS), asked.sample)
             )
         wanted = Wanted(only, skip, asked.repeats, asked.soak, seed, tuple(asked.variant))
-        looking = frozenset({"etcdscope"} | ({t.name for t in company.tempos} if peer else set()))
-        todo = jobs(wanted, book.times(looking), company, pace)
+        todo = jobs(wanted, book.times(), company, pace)
         minutes = sum(job.seconds for job in todo) / 60
         print(
             f"{len(todo)} trials to go, about {minutes:.0f} min, --seed {wanted.seed}", flush=True
@@ -196,12 +191,6 @@ def main() -> int:
     if asked.list:
         print(listing())
         return 0
-    if asked.peer_rules and not asked.peer_rules.is_file():
-        print(
-            f"bench.faults: {asked.peer_rules} is no file; docs/benchmarks.md says how to make it",
-            file=sys.stderr,
-        )
-        return 64
     if unknown := [one for one in (*asked.only, *asked.skip) if not known(one)]:
         print(f"bench.faults: {', '.join(unknown)}: no such id; --list prints all", file=sys.stderr)
         return 64
@@ -212,7 +201,7 @@ def main() -> int:
             whole = asyncio.run(campaign(asked, book))
         except (KeyboardInterrupt, asyncio.CancelledError):
             whole = False
-        except (LabError, ProgramMissing, PeerBroken) as error:
+        except (LabError, ProgramMissing) as error:
             print(f"bench.faults: {error}", file=sys.stderr)
             return 1
     return conclude(asked, book, whole=whole)

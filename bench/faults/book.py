@@ -10,7 +10,7 @@ from bench.faults.facts import Trial, from_json, to_json
 
 
 class Book:
-    """All trials in a folder, and who had looked on; appended to, never rewritten."""
+    """All trials in a folder; appended to, never rewritten."""
 
     def __init__(self, folder: Path) -> None:
         folder.mkdir(parents=True, exist_ok=True)
@@ -45,6 +45,6 @@ class Book:
         """Trials that came to a result."""
         return [trial for trial in self.trials if not trial.error]
 
-    def times(self, observers: frozenset[str]) -> Counter[str]:
-        """How many valid trials there are of each id, with at least these observers."""
-        return Counter(t.id for t in self.valid if observers <= set(t.observers))
+    def times(self) -> Counter[str]:
+        """How many valid trials there are of each id."""
+        return Counter(trial.id for trial in self.valid)

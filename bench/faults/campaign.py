@@ -106,18 +106,15 @@ def _brief(row: Row | None, trial: Trial, name: str) -> str:
     if row is None or trial.kind != "fault":
         told = ", ".join(false_incidents(trial, name))
         return f"{name} {f'told falsely: {told}' if told else 'silent'}"
-    return _words(score(row, trial, name), name)
+    return _words(score(row, trial, name))
 
 
-def _words(one: Score, name: str) -> str:
-    who = "" if name == OURS else f"{name} "
-    words = [f"{who}told {one.told_s:.1f} s" if one.told_s is not None else f"{who}silent"]
+def _words(one: Score) -> str:
+    words = [f"told {one.told_s:.1f} s" if one.told_s is not None else "silent"]
     if one.named_s is not None:
         words.append(f"named {one.named_s:.1f} s")
     elif one.first:
         words.append(f"not named ({one.first})")
-    if one.true_s is not None:
-        words.append(f"true after {one.true_s:.1f} s")
     if one.unrelated:
         words.append(f"unrelated {', '.join(one.unrelated)}")
     if one.after:

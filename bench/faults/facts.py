@@ -11,9 +11,9 @@ SERIOUS = frozenset({"warning", "critical"})
 class Notice:
     """One thing that an observer told, as it arrived where a pager would be.
 
-    ``at`` in unix seconds. ``event``: opened, changed or closed. ``key`` is the incident's or the
-    alert's own identity, ``name`` its cause or alert name; ``about`` holds names, ids or addresses
-    of the members that it names.
+    ``at`` in unix seconds. ``event``: opened, changed or closed. ``key`` is the incident's
+    identity, ``name`` its cause; ``about`` holds names, ids or addresses of the members that it
+    names.
     """
 
     at: float
@@ -31,17 +31,6 @@ class Notice:
 
 
 @dataclass(frozen=True, slots=True)
-class Sighting:
-    """An alert inside Prometheus: ``state`` pending or firing, ``since`` its expression is true."""
-
-    at: float
-    state: str
-    name: str
-    since: float
-    about: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
 class Cost:
     """What an observer used from the end of its warming up to the end of the trial; MB are 10^6."""
 
@@ -56,7 +45,6 @@ class Seen:
 
     version: str
     notices: tuple[Notice, ...]
-    sightings: tuple[Sighting, ...] = ()
     cost: Cost | None = None
     died: bool = False
 
@@ -115,7 +103,6 @@ def _seen(data: dict[str, Any]) -> Seen:
     return Seen(
         data["version"],
         tuple(Notice(**one | {"about": tuple(one["about"])}) for one in data["notices"]),
-        tuple(Sighting(**one | {"about": tuple(one["about"])}) for one in data["sightings"]),
         Cost(**data["cost"]) if data["cost"] else None,
         data["died"],
     )

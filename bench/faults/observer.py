@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Protocol
 
-from bench.faults.facts import Cost, Notice, Seen, Sighting
+from bench.faults.facts import Cost, Notice, Seen
 from bench.faults.node_exporter import exporting
 from bench.watcher import Line, Watcher, watching
 from etcdscope import __version__
@@ -22,7 +22,7 @@ TOLD = frozenset({"opened", "changed", "closed"})
 
 
 class Observer(Protocol):
-    """One observer, running. Notices and sightings are all so far, oldest first."""
+    """One observer, running. Notices are all so far, oldest first."""
 
     @property
     def name(self) -> str: ...
@@ -33,7 +33,6 @@ class Observer(Protocol):
     @property
     def running(self) -> bool: ...
     def notices(self) -> list[Notice]: ...
-    def sightings(self) -> list[Sighting]: ...
 
 
 @dataclass
@@ -51,14 +50,13 @@ class Meter:
         """Return all that the observer told, with what it cost."""
         one = self.observer
         if not one.running:
-            told = tuple(one.notices()), tuple(one.sightings())
-            return Seen(one.version, *told, died=True)
+            return Seen(one.version, tuple(one.notices()), died=True)
         cost = Cost(
             time.monotonic() - self._since,
             sum(map(cpu_seconds, one.pids)) - self._before,
             sum(map(resident_mb, one.pids)),
         )
-        return Seen(one.version, tuple(one.notices()), tuple(one.sightings()), cost)
+        return Seen(one.version, tuple(one.notices()), cost)
 
 
 @dataclass(frozen=True)
@@ -79,9 +77,6 @@ class Etcdscope:
 
     def notices(self) -> list[Notice]:
         return [notice(line) for line in self.watcher.lines if line.event in TOLD]
-
-    def sightings(self) -> list[Sighting]:
-        return []
 
 
 @asynccontextmanager

@@ -18,7 +18,7 @@ from etcdscope_lab.cluster import Lab
 HEALTHY: Final = "healthy"
 # Every third of the specs with three members; the load there swings.
 SOAKED: Final = "three"
-# What healing, recovering and starting processes take, measured without the peer.
+# What healing, recovering and starting processes take.
 AROUND_S: Final = 12.0
 # Until an ordinary fault is named, where its window need not be waited for.
 NAMED_S: Final = 5.0

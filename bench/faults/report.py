@@ -10,7 +10,6 @@ from bench.faults.rows import Haste, Row
 from bench.faults.score import Score, false_incidents, left_over, score
 
 OURS = "etcdscope"
-TITLES = {OURS: "etcdscope", "stock": "peer, stock", "fast": "peer, fast"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,9 +36,8 @@ def results(rows: Sequence[Row], trials: Sequence[Trial]) -> list[Result]:
 
 
 def observers(trials: Iterable[Trial]) -> list[str]:
-    """Return who looked on in any of them, ourselves first."""
-    seen = {name for trial in trials for name in trial.observers}
-    return [name for name in TITLES if name in seen]
+    """Return who looked on in any of them."""
+    return sorted({name for trial in trials for name in trial.observers})
 
 
 # --- the table of faults ----------------------------------------------------------------------
@@ -47,20 +45,17 @@ def observers(trials: Iterable[Trial]) -> list[str]:
 
 def fault_table(found: Sequence[Result]) -> str:
     """One line a fault."""
-    peers = [name for name in observers(t for r in found for t in r.trials) if name != OURS]
     head = [
         "fault", "goal s", "told s", "named s", "told", "cause", "member", "first word",
         "unrelated", "after healing", "closed s",
     ]  # fmt: skip
-    for name in peers:
-        head += [f"{TITLES[name]}: told s", "named s", "true s"]
-    return markdown(head, [_line(one, peers) for one in found])
+    return markdown(head, [_line(one) for one in found])
 
 
-def _line(one: Result, peers: Sequence[str]) -> list[str]:
+def _line(one: Result) -> list[str]:
     ours = one.scores[OURS]
     first = sorted({s.first for s in ours if s.first and s.first not in right_names(one.row)})
-    cells = [
+    return [
         one.row.id,
         str(one.row.haste.value),
         middle(s.told_s for s in ours),
@@ -73,20 +68,12 @@ def _line(one: Result, peers: Sequence[str]) -> list[str]:
         ", ".join(sorted({name for s in ours for name in s.after})) or "–",
         middle(s.closed_s for s in ours),
     ]
-    for name in peers:
-        theirs = one.scores.get(name, ())
-        cells += [
-            middle(s.told_s for s in theirs),
-            middle(s.named_s for s in theirs),
-            middle(s.true_s for s in theirs),
-        ]
-    return cells
 
 
 def right_names(row: Row) -> frozenset[str]:
     """Return every name that would be right to say first."""
     return frozenset[str]().union(
-        *({*harm.truth.names, *harm.truth.at_first} for harm in row.harms)
+        *({*harm.truth.causes, *harm.truth.at_first} for harm in row.harms)
     )
 
 
@@ -100,7 +87,7 @@ _SOFT = (Haste.SOFT, Haste.PATIENT)
 def summary(found: Sequence[Result], trials: Sequence[Trial]) -> str:
     """One column an observer."""
     names = observers(trials)
-    lines = [["", *(TITLES[name] for name in names)]]
+    lines = [["", *names]]
 
     def add(what: str, of: Callable[[str], str]) -> None:
         lines.append([what, *(of(name) for name in names)])
@@ -214,7 +201,7 @@ def page(rows: Sequence[Row], trials: Sequence[Trial], how: str) -> str:
 def work_table(works: Sequence[Trial]) -> str:
     """One line a planned work: what each observer paged."""
     names = observers(works)
-    head = ["work", "runs", *(TITLES[name] for name in names)]
+    head = ["work", "runs", *names]
     lines = []
     for work in dict.fromkeys(t.id for t in works):
         mine = [t for t in works if t.id == work]

@@ -26,22 +26,17 @@ class About(Enum):
 class Truth:
     """What is right to tell of one kind of harm.
 
-    ``causes`` are etcdscope's ids and ``alerts`` the mixin's names, any of which names the cause.
-    ``effects``, of both vocabularies, follow from it: telling them is neither right nor wrong.
+    ``causes`` are etcdscope's ids, any of which names the cause.
+    ``effects`` follow from it: telling them is neither right nor wrong.
     ``note``: it harms nobody yet, so that a note is the right report. ``at_first``: what the
     harm is, truly, until it goes on: a right first page, but not the name of the cause.
     """
 
     causes: tuple[str, ...]
-    alerts: tuple[str, ...] = ()
     effects: frozenset[str] = frozenset()
     about: About = About.TARGET
     note: bool = False
     at_first: tuple[str, ...] = ()
-
-    @property
-    def names(self) -> frozenset[str]:
-        return frozenset((*self.causes, *self.alerts))
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,13 +6,9 @@ names the right member. ``told_s`` is the first page of whatever name: the benef
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import Final
 
-from bench.faults.facts import Notice, Sighting, Trial, still_open
+from bench.faults.facts import Notice, Trial, still_open
 from bench.faults.rows import About, Harm, Row
-
-# Clocks of one machine: an alert's activeAt may be a little before the injection's own time.
-EARLY_S: Final = 0.05
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,7 +16,7 @@ class Score:
     """One observer's result in one trial; seconds since the injection, None for never.
 
     With two harms at once, ``cause``, ``exact`` and ``named_s`` want both; each is counted from its
-    own injection. ``true_s``: since when an alert that would name it was true in Prometheus.
+    own injection.
     ``closed_s`` counts from the healing; None where something was still open at the end. ``after``:
     incidents that paged for the first time after the healing.
     """
@@ -30,7 +26,6 @@ class Score:
     cause: bool
     exact: bool
     named_s: float | None
-    true_s: float | None
     unrelated: tuple[str, ...]
     pages: int
     closed_s: float | None
@@ -52,7 +47,7 @@ def score(row: Row, trial: Trial, observer: str) -> Score:
     meant = [n for n in during if any(_reports(harm, n) for harm in row.harms)]
     told = min((page.at for page in meant), default=None)
     named = [_first_exact(harm, n, trial, meant) for n, harm in enumerate(row.harms)]
-    causes = [any(p.name in harm.truth.names for p in meant) for harm in row.harms]
+    causes = [any(p.name in harm.truth.causes for p in meant) for harm in row.harms]
     exact = all(after is not None for after in named)
     return Score(
         told_s=None if told is None else max(told - trial.began[0], 0.0),
@@ -60,7 +55,6 @@ def score(row: Row, trial: Trial, observer: str) -> Score:
         cause=all(causes),
         exact=exact,
         named_s=max(after for after in named if after is not None) if exact else None,
-        true_s=_true_after(row, trial, seen.sightings),
         unrelated=tuple(sorted(_unrelated(row, trial, notices))),
         pages=len({page.key for page in notices if page.pages}),
         closed_s=_closed_after(notices, trial.healed),
@@ -79,9 +73,9 @@ def broken_promise(row: Row, trial: Trial, observer: str) -> str:
     if result.named_s is None or result.named_s > row.promise.within:
         return "not named in time"
     for harm in row.harms:
-        first = next(n for n in pages if n.name in harm.truth.names)
+        first = next(n for n in pages if n.name in harm.truth.causes)
         later = {n.name for n in pages if n.key == first.key and n.at > first.at}
-        if others := later - harm.truth.names:
+        if others := later - {*harm.truth.causes}:
             return f"{first.name} was replaced by {', '.join(sorted(others))}"
     mentioned = any(row.promise.mentions in n.says + n.steps for n in pages)
     return "" if mentioned else f"no mention of {row.promise.mentions!r}"
@@ -121,7 +115,7 @@ def left_over(trial: Trial, observer: str) -> tuple[str, ...]:
 
 def is_exact(harm: Harm, n: int, trial: Trial, notice: Notice) -> bool:
     """Return whether the notice names the harm's cause and a right member."""
-    return notice.name in harm.truth.names and _about(harm, n, trial, notice)
+    return notice.name in harm.truth.causes and _about(harm, n, trial, notice)
 
 
 def _reports(harm: Harm, notice: Notice) -> bool:
@@ -167,7 +161,7 @@ def _unrelated(row: Row, trial: Trial, notices: Sequence[Notice]) -> Iterator[st
 def _related(harm: Harm, n: int, trial: Trial, notice: Notice) -> bool:
     if notice.name in harm.truth.effects:
         return True
-    if notice.name not in harm.truth.names:
+    if notice.name not in harm.truth.causes:
         return False
     return not notice.about or _about(harm, n, trial, notice)
 
@@ -178,14 +172,3 @@ def _closed_after(notices: Sequence[Notice], healed: float) -> float | None:
         return None
     ends = [notice.at for notice in notices if notice.event == "closed" and notice.key in pages]
     return max(max(ends, default=healed) - healed, 0.0)
-
-
-def _true_after(row: Row, trial: Trial, sightings: Sequence[Sighting]) -> float | None:
-    began = trial.began[0]
-    names = frozenset[str]().union(*(harm.truth.names for harm in row.harms))
-    since = (
-        max(one.since - began, 0.0)
-        for one in sightings
-        if one.name in names and one.since >= began - EARLY_S
-    )
-    return min(since, default=None)

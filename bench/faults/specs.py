@@ -7,7 +7,7 @@ from etcdscope_lab.spec import KIB, MIB, Distance, LabSpec, LoadSpec
 
 # Changing load, a fifth of it linearizable reads; with the watches and leases of API servers.
 LOAD: Final = LoadSpec(rate=60, shape="sine", period_s=30, low=0.3, reads=0.2)
-# One rule of the mixin (etcdGRPCRequestsSlow) reads a histogram that only this flag brings.
+# Only this flag brings the histogram of request latency, which a rule of the mixin reads too.
 FLAGS: Final = ("--metrics=extensive",)
 
 SERIES: Final = "3.5"

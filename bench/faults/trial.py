@@ -13,7 +13,6 @@ from typing import Final
 
 from bench.faults.facts import Seen, Trial, still_open
 from bench.faults.observer import Etcdscope, Meter, Observer, etcdscope_beside, incident_lines
-from bench.faults.peer import FAST, STOCK, Programs, Tempo, peer_beside
 from bench.faults.rows import NEWEST, SPARE, TWO_FOLLOWERS, Harm, Row, Start
 from bench.faults.score import all_named
 from bench.faults.variation import Draw
@@ -28,9 +27,9 @@ LOOK_S: Final = 0.2
 
 @dataclass(frozen=True, slots=True)
 class Schedule:
-    """Seconds. ``warm``: before anything is done. ``settle``: after everything was named, when
-    nobody else is waited for. ``close``: at most, until all is told to be over. ``recovery``: at
-    least, after the healing and after planned work, in which nothing new may be paged.
+    """Seconds. ``warm``: before anything is done. ``settle``: after everything was named.
+    ``close``: at most, until all is told to be over. ``recovery``: at least, after the healing and
+    after planned work, in which nothing new may be paged.
     """
 
     warm: float = 7.0
@@ -38,31 +37,22 @@ class Schedule:
     close: float = 60.0
     recovery: float = 35.0
     window: float | None = None  # in place of the row's own
-    at_least: float = 0.0  # the row's own window, if it is shorter
     whole: bool = False  # the fault lasts its whole window, although all was named
 
     def lasts(self, row: Row) -> float:
         """Return for how long a fault is there, at the most."""
-        return self.window or max(row.window, self.at_least)
-
-
-# Prometheus needs a past: at 15 s, two scrapes of every member for a rate. And it needs time: the
-# mixin's shortest hold (a minute, no leader) is a page after up to 30 + 60 + 30 s at 15 s.
-WITH_PEER: Final = Schedule(warm=35.0, at_least=150.0, whole=True)
-ALONE: Final = Schedule()
+        return self.window or row.window
 
 
 @dataclass(frozen=True, slots=True)
 class Company:
-    """Who looks on besides etcdscope: the peer, each tempo with a data directory in ``folder``.
+    """How etcdscope looks on; a row that needs a data directory gets one in ``folder``.
 
     ``recordings``: where `watch --record` writes. ``remote``: etcdscope sees neither the members'
     processes nor their logs.
     """
 
     folder: Path
-    peer: Programs | None = None
-    tempos: tuple[Tempo, ...] = (FAST, STOCK)
     recordings: Path | None = None
     remote: bool = False
 
@@ -106,10 +96,6 @@ async def beside(
             recording /= f"{lab.lab_id}-{time.time_ns()}.recording"
         ours = etcdscope_beside(lab, recording, data_dir, remote=company.remote, disks=disks)
         observers: list[Observer] = [await stack.enter_async_context(ours)]
-        if company.peer:
-            for tempo in company.tempos:
-                peer = peer_beside(lab, company.peer, tempo, company.folder)
-                observers.append(await stack.enter_async_context(peer))
         stand = Stand(lab, observers, recording)
         yield stand
 
@@ -237,7 +223,7 @@ async def _whom(lab: Lab, target: str, hit: frozenset[str], follower: int) -> st
 
 
 async def _endure(row: Row, trial: Trial, stand: Stand, pace: Schedule) -> None:
-    """Wait for the window to end; or, if nobody else is waited for, until all was named."""
+    """Wait for the window to end; or, unless it must last, until all was named."""
     left = trial.began[-1] + pace.lasts(row) - time.time()
 
     def named() -> bool:

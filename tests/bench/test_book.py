@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from bench.faults.book import Book
-from bench.faults.facts import Cost, Notice, Seen, Sighting, Trial
+from bench.faults.facts import Cost, Notice, Seen, Trial
 from bench.faults.report import fault_table, page, results
 from bench.faults.table import FAULTS
 
@@ -17,7 +17,6 @@ OURS = Seen(
     ),
     cost=Cost(50.0, 1.5, 60.0),
 )
-STOCK = Seen("3.5", (), (Sighting(115.0, "pending", "etcdMembersDown", 112.0),), Cost(50.0, 1, 90))
 TRIAL = Trial(
     id="leader-killed",
     kind="fault",
@@ -30,7 +29,7 @@ TRIAL = Trial(
     healed=120.0,
     hit=(("m1",),),
     identities={"m1": ("a1", "10.0.0.1")},
-    observers={"etcdscope": OURS, "stock": STOCK},
+    observers={"etcdscope": OURS},
     replay=True,
 )
 
@@ -44,8 +43,7 @@ def test_what_was_written_is_read_again(tmp_path: Path) -> None:
 
     assert book.trials == [TRIAL, failed]
     assert book.valid == [TRIAL]
-    assert book.times(frozenset({"etcdscope"})) == {"leader-killed": 1}
-    assert book.times(frozenset({"etcdscope", "fast"})) == {}
+    assert book.times() == {"leader-killed": 1}
 
 
 def test_a_line_that_was_cut_short_costs_only_itself(tmp_path: Path) -> None:
@@ -59,15 +57,13 @@ def test_a_line_that_was_cut_short_costs_only_itself(tmp_path: Path) -> None:
     assert Book(tmp_path).trials == [TRIAL, TRIAL]
 
 
-def test_the_table_shows_the_peer_beside_us() -> None:
+def test_the_table_shows_when_a_fault_was_reported_and_closed() -> None:
     head, _, line = fault_table(results(FAULTS, [TRIAL])).splitlines()
 
     cells = dict(zip(head.strip("| ").split(" | "), line.strip("| ").split(" | "), strict=False))
     assert cells["told s"] == "0.5"
     assert cells["cause"] == "1/1"
     assert cells["closed s"] == "1"
-    assert cells["peer, stock: told s"] == "–"
-    assert cells["true s"] == "12"
 
 
 def test_the_page_tells_of_trials_without_a_result_and_of_false_pages() -> None:
@@ -79,6 +75,6 @@ def test_the_page_tells_of_trials_without_a_result_and_of_false_pages() -> None:
     text = page(FAULTS, [TRIAL, failed, work], "how")
 
     assert "- leader-frozen: no leader for 20 s" in text
-    assert "| compaction | 1 | member-down | 0 |" in text
-    assert "| false incidents, planned work | 1 in 1 min, 1 runs (member-down) | 0 in" in text
+    assert "| compaction | 1 | member-down |" in text
+    assert "| false incidents, planned work | 1 in 1 min, 1 runs (member-down) |" in text
     assert "Replay agrees in 2/2 recordings." in text

@@ -46,14 +46,11 @@ async def test_a_budget_that_does_not_hold_the_next_trial_begins_none(tmp_path: 
     assert said == []
 
 
-def test_a_line_says_who_reported_what() -> None:
-    assert brief(TRIAL) == (
-        "leader-killed: told 0.5 s, named 0.5 s, closed 1.0 s; stock silent, true after 12.0 s;"
-        " replay agrees"
-    )
+def test_a_line_says_what_was_reported() -> None:
+    assert brief(TRIAL) == "leader-killed: told 0.5 s, named 0.5 s, closed 1.0 s; replay agrees"
 
 
 def test_a_line_says_what_a_healthy_run_reported() -> None:
     healthy = replace(TRIAL, id="healthy", kind="healthy", replay=False, started=time.time())
 
-    assert brief(healthy) == "healthy: etcdscope silent; stock silent; REPLAY DIFFERS"
+    assert brief(healthy) == "healthy: etcdscope silent; REPLAY DIFFERS"

@@ -1,16 +1,16 @@
-"""What pages are worth: named, exact, unrelated, closed; for us and for the peer alike."""
+"""What pages are worth: named, exact, unrelated, closed."""
 
 from collections.abc import Sequence
 
 import pytest
-from bench.faults.facts import Notice, Seen, Sighting, Trial
+from bench.faults.facts import Notice, Seen, Trial
 from bench.faults.rows import About, Haste, Promise, Row, Truth, harm, row
 from bench.faults.score import all_named, broken_promise, false_incidents, left_over, score
 
-DOWN = Truth(("member-down",), ("etcdMembersDown",), frozenset({"leader-changed"}))
-SLOW = Truth(("wal-fsync-slow",), ("etcdHighFsyncDurations",))
-LOST = Truth(("quorum-lost",), (), frozenset(), About.CLUSTER)
-ALONE = Truth(("member-isolated",), (), frozenset(), About.OTHERS)
+DOWN = Truth(("member-down",), frozenset({"leader-changed"}))
+SLOW = Truth(("wal-fsync-slow",))
+LOST = Truth(("quorum-lost",), frozenset(), About.CLUSTER)
+ALONE = Truth(("member-isolated",), frozenset(), About.OTHERS)
 
 KILLED = row("killed", Haste.HARD, harm("kill", "leader", DOWN))
 BOTH = row("both", Haste.HARD, harm("kill", "", DOWN), harm("slow-disk", "", SLOW))
@@ -36,9 +36,8 @@ def trial(
     *,
     began: tuple[float, ...] = (BEGAN,),
     hit: tuple[tuple[str, ...], ...] = (("m1",),),
-    sightings: Sequence[Sighting] = (),
 ) -> Trial:
-    seen = Seen("1", tuple(notices), tuple(sightings))
+    seen = Seen("1", tuple(notices))
     return Trial(
         id="x",
         kind="fault",
@@ -61,10 +60,10 @@ def trial(
         pytest.param([], None, False, None, id="silence"),
         pytest.param([page(101, "member-down", "m1")], 1.0, True, 1.0, id="by name"),
         pytest.param([page(101, "member-down", "a1")], 1.0, True, 1.0, id="by id"),
-        pytest.param([page(160, "etcdMembersDown")], None, False, None, id="after the healing"),
-        pytest.param([page(120, "etcdMembersDown")], 20.0, True, None, id="without a member"),
+        pytest.param([page(160, "member-down")], None, False, None, id="after the healing"),
+        pytest.param([page(120, "member-down")], 20.0, True, None, id="without a member"),
         pytest.param(
-            [page(120, "etcdMembersDown", "10.0.0.1")], 20.0, True, 20.0, id="by instance"
+            [page(120, "member-down", "10.0.0.1")], 20.0, True, 20.0, id="by address"
         ),
         pytest.param([page(101, "member-down", "m2")], 1.0, True, None, id="the wrong member"),
         pytest.param([page(101, "member-frozen", "m1")], 1.0, False, None, id="the wrong cause"),
@@ -125,7 +124,7 @@ def test_one_incident_about_the_wrong_one_of_two_faults_is_not_exact() -> None:
     [
         pytest.param(page(101, "member-down", "m1"), (), id="the cause"),
         pytest.param(page(101, "leader-changed", "m2"), (), id="an effect"),
-        pytest.param(page(101, "etcdMembersDown"), (), id="the cause, about nobody"),
+        pytest.param(page(101, "member-down"), (), id="the cause, about nobody"),
         pytest.param(page(101, "member-down", "m2"), ("member-down",), id="about another"),
         pytest.param(page(101, "db-fragmented"), ("db-fragmented",), id="something else"),
         pytest.param(page(150, "db-fragmented"), ("db-fragmented",), id="after the healing"),
@@ -177,29 +176,16 @@ def test_closing_counts_from_the_healing(ends: list[Notice], closed: float | Non
     assert score(KILLED, trial(reported), "one").closed_s == closed
 
 
-def test_a_true_expression_is_known_apart_from_its_hold_time() -> None:
-    pending = [
-        Sighting(95.0, "pending", "etcdMembersDown", 90.0),
-        Sighting(104.0, "pending", "etcdNoLeader", 102.0),
-        Sighting(106.0, "pending", "etcdMembersDown", 105.0),
-    ]
-
-    one = score(KILLED, trial([], sightings=pending), "one")
-
-    assert not one.detected
-    assert one.true_s == 5.0
-
-
 def test_every_page_is_false_where_nothing_is_wrong() -> None:
     reported = [
         page(50, "quota-near", key="before"),
         page(120, "member-down", "m1"),
         page(121, "wal-fsync-slow", "m1"),
-        page(122, "etcdNoLeader", key="k2"),
+        page(122, "leader-missing", key="k2"),
         page(123, "leader-changed", key="k3", severity="info"),
     ]
 
-    assert false_incidents(trial(reported), "one") == ("etcdNoLeader", "member-down")
+    assert false_incidents(trial(reported), "one") == ("leader-missing", "member-down")
     assert left_over(trial(reported), "one") == ("quota-near",)
 
 

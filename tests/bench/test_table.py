@@ -9,7 +9,7 @@ from bench.faults.plan import Job, Wanted, jobs, known
 from bench.faults.rows import About, Row
 from bench.faults.specs import SPECS
 from bench.faults.table import FAULTS
-from bench.faults.trial import ALONE, Company
+from bench.faults.trial import Company, Schedule
 from bench.faults.works import WORKS
 
 from etcdscope_lab.faults import FAULTS as KINDS
@@ -42,7 +42,7 @@ def test_the_table_is_large_and_every_look_alike_has_another() -> None:
 
 
 def planned(wanted: Wanted, done: Counter[str] | None = None) -> list[Job]:
-    return jobs(wanted, done or Counter(), Company(Path("nowhere")), ALONE)
+    return jobs(wanted, done or Counter(), Company(Path("nowhere")), Schedule())
 
 
 def test_everything_comes_once_before_anything_comes_twice() -> None:

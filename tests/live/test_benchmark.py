@@ -3,21 +3,18 @@
 One fault at a time on three members is `test_faults.py`'s; no injection is made in both.
 """
 
-import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 import pytest_asyncio
-from bench.faults.peer import FAST, Programs
 from bench.faults.rows import Haste, Row
 from bench.faults.score import Score, score
 from bench.faults.specs import SPECS
 from bench.faults.table import FAULTS
-from bench.faults.trial import ALONE, Company, Stand, beside, take_before, take_fault, warm_up
+from bench.faults.trial import Company, Schedule, Stand, beside, take_before, take_fault, warm_up
 from tests.recordings import recorded
 
-from etcdscope.model.records import replace
 from etcdscope_lab.cluster import Lab
 
 pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.asyncio(loop_scope="module")]
@@ -25,22 +22,13 @@ pytestmark = [pytest.mark.live, pytest.mark.etcd, pytest.mark.asyncio(loop_scope
 OURS = "etcdscope"
 # On a machine that others use as well; the benchmark itself reports what it was.
 GENEROUS = {Haste.HARD: 10.0, Haste.SOFT: 25.0}
-PACE = replace(ALONE, warm=5.0, settle=1.0, window=30.0, recovery=5.0)
+PACE = Schedule(warm=5.0, settle=1.0, window=30.0, recovery=5.0)
 ROWS = {row.id: row for row in FAULTS}
 SHARED = (
     "five-leader-disk-slow",
     "kill-and-freeze",
     "unseen-and-kill",
 )
-# Ours, not the mixin's: what its alert of that name would be without a hold time.
-RULES = """
-groups:
-- name: test
-  rules:
-  - alert: etcdMembersDown
-    expr: up{job=~".*etcd.*"} == 0
-    labels: {severity: critical}
-"""
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -74,22 +62,15 @@ async def test_each_fault_is_named_with_its_member(stand: Stand, fault: str) -> 
     assert one.pages == len(row.harms), one
 
 
-async def test_a_peer_gets_its_credit_and_a_replay_agrees(tmp_path: Path) -> None:
-    rules = tmp_path / "rules.yml"
-    rules.write_text(RULES)
-    programs = await asyncio.to_thread(Programs.of, rules)
+async def test_a_trial_is_measured_and_its_replay_agrees(tmp_path: Path) -> None:
     row = ROWS["follower-killed"]
 
     with recorded() as evidence:
-        company = Company(tmp_path, programs, tempos=(FAST,), recordings=evidence.directory)
+        company = Company(tmp_path, recordings=evidence.directory)
         async with Lab.start(SPECS["three"]) as lab:
-            trial = await take_fault(row, 1, lab, company, replace(PACE, settle=8.0))
-    ours, theirs = score(row, trial, OURS), score(row, trial, FAST.name)
+            trial = await take_fault(row, 1, lab, company, PACE)
+    ours = score(row, trial, OURS)
 
     assert right(row, ours), ours
-    assert theirs.exact, trial.observers[FAST.name]
-    assert theirs.unrelated == ()
-    assert theirs.true_s is not None
-    assert theirs.closed_s is not None
     assert trial.replay
     assert all(seen.cost and not seen.died for seen in trial.observers.values())

@@ -71,8 +71,8 @@ async def carry_out(plan: Plan, setup: Setup, directory: Path) -> Run:
         if plan.busy_core:
             spin = process(*trial.pinned, "sh", "-c", "while :; do :; done")
             await stack.enter_async_context(spin)
-        await stack.enter_async_context(_background(keep_writing(lab, run.writes)))
-        await stack.enter_async_context(_background(_read_chat(chat, run.chat)))
+        await stack.enter_async_context(background(keep_writing(lab, run.writes)))
+        await stack.enter_async_context(background(_read_chat(chat, run.chat)))
         api = await stack.enter_async_context(trial.agent(chat.url))
         await trial.inject()
         await trial.hold()
@@ -112,7 +112,7 @@ class Trial:
         flags = ("--slack", chat_url, "--record", self.directory / AGENT_RECORDING)
         async with (
             self._etcdscope((*argv, *flags), "agent.log") as agent,
-            _background(self._read_lines(agent)),
+            background(self._read_lines(agent)),
         ):
             if not await _until(lambda: self.run.agent_answers()[-1].level == "ok", START_SECONDS):
                 said = self.run.agent_answers()[-1].summary or "nothing; see agent.log"
@@ -193,7 +193,7 @@ class Trial:
         try:
             yield running
         finally:
-            await _stop(running)
+            await stop_group(running)
 
     async def _read_lines(self, agent: Process) -> None:
         assert agent.stdout
@@ -201,14 +201,19 @@ class Trial:
             self.run.lines.append(json.loads(line))
 
 
+def memory_directory() -> Path | None:
+    """Return a directory in memory for a lab's data, if there is one with enough room."""
+    has_room = _MEMORY.is_dir() and shutil.disk_usage(_MEMORY).free > _MEMORY_NEEDED_BYTES
+    return _MEMORY if has_room else None
+
+
 def _spec(plan: Plan, setup: Setup) -> LabSpec:
-    has_memory = _MEMORY.is_dir() and shutil.disk_usage(_MEMORY).free > _MEMORY_NEEDED_BYTES
     return LabSpec(
         members=plan.members,
         version=plan.etcd,
         network="namespaces",
         load=LoadSpec(rate=setup.load_rate, reads=0.2, workers=2, watches=5, leases=0),
-        directory=_MEMORY if has_memory else None,
+        directory=memory_directory(),
         heartbeat_ms=plan.heartbeat_ms,
         election_ms=plan.election_ms,
         auth=plan.rights is not None,
@@ -234,7 +239,7 @@ async def _get(url: str) -> dict[str, Any]:
     return {}
 
 
-async def _stop(running: Process) -> None:
+async def stop_group(running: Process) -> None:
     """End the process group, because `unshare` does not pass a signal on."""
     for signal_number in (signal.SIGTERM, signal.SIGKILL):
         if running.returncode is None:
@@ -245,7 +250,7 @@ async def _stop(running: Process) -> None:
 
 
 @asynccontextmanager
-async def _background(work: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
+async def background(work: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
     task = asyncio.create_task(work)
     try:
         yield
