@@ -19,6 +19,7 @@ from etcdscope.surfaces.view.incident_history import IncidentHistory
 RECORDINGS = Path(__file__).parents[1] / "recorded" / "incidents"
 IN_CI = {
     "a-kill-then-a-partition",
+    "no-login-finishes",
     "one-slow-disk-shows-first",
     "quota-fills-then-a-kill",
     "thin-link-slows-reads",
@@ -37,13 +38,15 @@ def recordings():
 
 
 @pytest.mark.parametrize("path", [*recordings()])
-async def test_every_incident_has_a_true_picture_and_a_short_timeline(path, tmp_path):
+async def test_every_incident_has_a_true_picture_and_a_short_timeline(path, tmp_path, caplog):
     replayer, live = Replayer(), []
     async with History.open(tmp_path) as history:
         for evaluation in open_recording(path):
             history.append(KEY, evaluation, replayer.evaluate(evaluation))
             live.append((evaluation.now, replayer.state.verdict))
         await history.flush()
+        assert "cannot store" not in caplog.text
+        has_members = any(verdict and verdict.members for _, verdict in live)
         now, archive = replayer.state.window.now, history.archive
         handle = ClusterHandle(
             "", lambda: replayer.state, archive=archive, stored_as=lambda: (KEY,)
@@ -58,7 +61,7 @@ async def test_every_incident_has_a_true_picture_and_a_short_timeline(path, tmp_
             events = await past.events_of(incident)
             told = await course.read_course(incident, events, verdicts, now, draw)
 
-            assert picture.service
+            assert bool(picture.service) == has_members
             assert_shows_the_evidence(picture.chart, incident, known)
             assert_agrees_with_the_status(picture.service, live)
             assert_is_short([one for one in told.moments if not one.restates])

@@ -96,7 +96,7 @@ def clients_not_served(window: Window, limits: Limits) -> Iterator[Finding]:
     """
     if (seconds := seconds_without_login(window)) and seconds >= limits["login"]:
         summary = f"New clients cannot log in: no login has finished for {seconds:.0f} s"
-        waited = Evidence("login_seconds", seconds, Unit.SECONDS, limits["login"], "Authenticate")
+        waited = Evidence("login_seconds", seconds, "s", limits["login"], "Authenticate")
         yield Finding(CLUSTER, Severity.CRITICAL, f"{summary}; {_CAUSE_UNKNOWN}", (waited,))
     if not (failing := failing_voters(window)):
         return
