@@ -154,14 +154,19 @@ async def test_alertmanager_follows_an_incident_from_start_to_end(
         assert worse["annotations"]["was"] == "wal-fsync-slow, warning"
 
         outbox.put([now(changed, severity=Severity.CRITICAL, cause="disk-hung")])
-        await alertmanager.shows(("disk-hung", "m1", "critical"))
+        await until(lambda: outbox.health()[0].delivered == 3)
+        (same_outage,) = await alertmanager.shows((SLOW, "m1", "critical"))
+        assert same_outage["annotations"]["cause"] == "disk-hung"
+
+        outbox.put([now(changed, severity=Severity.CRITICAL, cause="data-diverged")])
+        await alertmanager.shows(("data-diverged", "m1", "critical"))
 
         outbox.put([now(changed)])  # back to what has been ended before
         await alertmanager.shows((SLOW, "m1", "warning"))
 
         outbox.put([now(closed)])
         await alertmanager.shows()
-        assert outbox.health()[0].delivered == 5
+        assert outbox.health()[0].delivered == 6
 
 
 async def test_alertmanager_gets_the_current_state_after_an_outage(
