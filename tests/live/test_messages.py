@@ -91,7 +91,8 @@ async def test_a_dead_member_and_a_hung_disk_are_one_outage_with_its_cause(role)
         assert await watched.quiet()
         await until(lambda: "Resolved" in messages[-1]["text"])
 
-    first, _ = map(json.dumps, messages)
+    assert len(messages) == 2, "\n".join(map(json.dumps, messages))
+    first = json.dumps(messages[0])
     assert f"Disk of {hung} hangs" in first
     assert "Quorum lost" in first
     assert delay <= 15
