@@ -67,6 +67,15 @@ def test_members_that_are_running_are_not_to_be_started(ports, away, starts) -> 
         assert any("clientAuth" in step.say for step in steps) is not starts
 
 
+def test_members_that_respond_are_running_without_a_recent_probe_of_their_ports() -> None:
+    leaderless = {RAFT_LEAD: [""] * 12, RAFT_STATE: ["pre-candidate"] * 12}
+    seen = window({"m1": CLOSED, "m2": leaderless, "m3": leaderless}, away={"m1": refused(12.0)})
+
+    (finding,) = quorum_lost(seen)
+
+    assert quorum_lost.runbook_variants[finding.variant][0].say.startswith("etcd is running")
+
+
 def never_answered(seen: Window) -> Window:
     targets = {key: replace(target, last_ok=None) for key, target in seen.targets.items()}
     return replace(seen, members=(), targets=targets)

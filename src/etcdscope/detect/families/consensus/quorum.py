@@ -233,8 +233,14 @@ def _quorum_lost_finding(
 
 
 def _variant(window: Window) -> str:
-    """Return the runbook's variant: there is nothing to start if a quorum of voters is running."""
-    running = sum(port_state(window, m.id) is PortState.OPEN for m in window.voters)
+    """Return the runbook's variant: there is nothing to start if a quorum of voters is running.
+
+    The port of a member that responds is probed too rarely to be known at every moment.
+    """
+    running = sum(
+        status(window, m.id).responds or port_state(window, m.id) is PortState.OPEN
+        for m in window.voters
+    )
     return _STILL_RUNNING if running >= window.quorum else ""
 
 
