@@ -9,8 +9,8 @@ slower fleet intervals above ten clusters, so that this figure is somewhat below
 totals are printed too. Agents run `serve` with a data directory and cannot see the members'
 processes. Prometheus scrapes and evaluates the rules every 15 s; it has no Alertmanager.
 
-All monitors run at the same time. Each has a real cluster of its own: three members, mutual TLS,
-and only two writes a second, so that the load adds little noise. Two more clusters stay
+All monitors run at the same time. Each has a real cluster of its own: three members and
+ten writes a second, with mutual TLS unless --no-tls is given. Two more clusters stay
 unmonitored. Every cluster is also measured before the monitors start and after they stop. The CPU
 added to etcd is a cluster's CPU while it is monitored, minus its own CPU without a monitor, scaled
 by the drift of the unmonitored clusters. The same arithmetic between those two shows the noise.
@@ -41,10 +41,11 @@ from typing import Final
 from tests.e2e.prometheus import query
 from tests.etcd.servers import free_port
 
-from bench.capacity.fleet import SPEC, WARM_UP_SECONDS, enter_all, fleet_agent, real_clusters
+from bench.capacity.fleet import SPEC, enter_all, fleet_agent, real_clusters
 from bench.markdown import by_cause, table
 from bench.monitors import HERE, baseline, process, prometheus
 from etcdscope.model.records import replace
+from etcdscope.sources.registry.source import FIRST_SCAN_DELAY_SECONDS
 from etcdscope_lab.cluster import Lab, LoadSpec
 from etcdscope_lab.process_usage import cpu_seconds, proportional_mb, resident_mb, written_mb
 
@@ -52,12 +53,14 @@ THIS, BEFORE, PROMETHEUS = "this", "before", "Prometheus"
 ONE, FURTHER, ALL = "one cluster", "each further cluster", "all names"
 CPU, ETCD_CPU, WRITTEN = "CPU, ms a second", "CPU added to etcd, ms a second", "MB written a day"
 PSS, RSS = "PSS, MB", "RSS, MB"
-LOAD: Final = LoadSpec(rate=2, workers=1, watches=1, leases=0)
+LOAD: Final = LoadSpec(rate=10, workers=1, watches=1, leases=0)
 # With raft heartbeats every 100 ms, the idle clusters alone take half a core, and delay each other.
 IDLE_SPEC: Final = replace(SPEC, load=LOAD, heartbeat_ms=1000, election_ms=5000)
 CONTROLS: Final = 2
 # Until the load has opened its connections and watches.
 LOAD_START_SECONDS: Final = 3.0
+# A minute after its start, the agent counts the keys. It repeats that only once an hour.
+WARM_UP_SECONDS: Final = FIRST_SCAN_DELAY_SECONDS + 15.0
 DAY_SECONDS: Final = 86_400
 
 # By figure, such as CPU.
@@ -162,7 +165,8 @@ async def measure(
     codes = {THIS: HERE, BEFORE: before} if before else {THIS: HERE}
     sizes = (1, options.clusters)
     runs = [*product([*codes, PROMETHEUS] if options.peer_rules else codes, sizes)]
-    async with real_clusters(len(runs) + CONTROLS, IDLE_SPEC) as labs:
+    spec = replace(IDLE_SPEC, tls=not options.no_tls)
+    async with real_clusters(len(runs) + CONTROLS, spec) as labs:
         lab_of = dict(zip(runs, labs, strict=False))
         await asyncio.sleep(LOAD_START_SECONDS)
         first = await etcd_cpu(labs, options.unmonitored / 2)
@@ -201,6 +205,7 @@ def parse_options() -> argparse.Namespace:
     add = parser.add_argument
     add("--before", metavar="COMMIT", help="a commit to compare with")
     add("--peer-rules", type=Path, metavar="FILE", help="run Prometheus too, with these rules")
+    add("--no-tls", action="store_true", help="run the clusters without TLS")
     add("--clusters", type=int, default=12, help="the number of names")
     add("--seconds", type=float, default=180.0, help="of the measurement")
     add("--warm-up", type=float, default=WARM_UP_SECONDS, help="seconds before the measurement")

@@ -154,9 +154,7 @@ async def fleet_agent(
 
 
 def _table(name: str, lab: Lab) -> str:
-    files = lab.certificates
-    assert files
-    return (
-        f"[clusters.{name}]\nendpoints = {json.dumps(lab.endpoints)}\n"
-        f"cacert = '{files.ca}'\ncert = '{files.cert}'\nkey = '{files.key}'\n"
-    )
+    table = f"[clusters.{name}]\nendpoints = {json.dumps(lab.endpoints)}\n"
+    if files := lab.certificates:
+        table += f"cacert = '{files.ca}'\ncert = '{files.cert}'\nkey = '{files.key}'\n"
+    return table

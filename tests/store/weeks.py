@@ -39,11 +39,11 @@ def write_history(directory: Path, cluster: str, readings: Iterable[Reading]) ->
     """Store the samples of the readings, as an agent would have."""
     directory.mkdir(exist_ok=True)
     sampler, names = Sampler(), samples.NameTable()
-    slots = [*(sampler.add(Evaluation(one.at, (one,))) for one in readings), sampler.rest()]
+    slots = [slot for one in readings for slot in sampler.add(Evaluation(one.at, (one,)))]
     with closing(open_for_writing(directory / FILE)) as connection:
         with transaction(connection):
             row = ledger.cluster_id(connection, cluster)
-            for slot in filter(None, slots):
+            for slot in filter(None, (*slots, sampler.rest())):
                 samples.keep(connection, names, row, slot)
         while [*samples.compact(connection, row, lambda: None)]:
             pass

@@ -34,7 +34,7 @@ class Schedule(Struct, frozen=True):
     ``stagger``: the delay between the polls of two members at the normal interval.
     ``fleet_interval``: replaces ``interval`` in an agent with many clusters.
     ``covered_interval``: the interval while a heartbeat covers the member, if that is longer than
-        the default interval of scrapes. A source with 0 keeps its usual interval.
+        a round of polls. A source with 0 keeps its usual interval.
     """
 
     interval: float

@@ -73,6 +73,8 @@ DEFAULT_SCRAPE_SECONDS = 5.0
 # An agent with many clusters scrapes a healthy one this often. Parsing, evaluating and storing a
 # scrape every five seconds would be half of its work.
 FLEET_SCRAPE_SECONDS = 10.0
+# While heartbeats show that all is well, any agent scrapes no more often than a Prometheus does.
+CALM_SCRAPE_SECONDS = 15.0
 _AUXILIARY = frozenset(
     {
         SourceName.ALARMS,

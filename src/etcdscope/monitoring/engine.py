@@ -27,7 +27,7 @@ from etcdscope.scheduling.evaluations import Waiting, can_wait, next_evaluation
 from etcdscope.scheduling.polls import LastPoll
 from etcdscope.scheduling.process_budget import ProcessBudget
 from etcdscope.scheduling.profile import CHECK, FLEET, SINGLE, Profile
-from etcdscope.scheduling.readings import is_unusual, state_changed
+from etcdscope.scheduling.readings import as_calm_scrape, is_unusual, state_changed
 from etcdscope.scheduling.scheduled_step import scheduled_step
 from etcdscope.scheduling.state import OVERDUE_SECONDS, ClusterSchedule, MemberEvent, MemberPace
 from etcdscope.scheduling.urgency import (
@@ -306,6 +306,9 @@ class Engine:
                 if overdue_timer:
                     overdue_timer.cancel()
             self._track_responses(reading, previous)
+            calm = source.schedule.covered_interval != 0 and self.schedule.is_calm_member(endpoint)
+            if calm and source.name is SourceName.METRICS:
+                reading = as_calm_scrape(reading)
             duration = max(self._clock.now() - started, 1.0)  # a poll for hashes waits a minute
             lag_ratio = (self._clock.late() - lag_before) / duration
             peers_respond = self._peer_responses.rule_out_lag(endpoint)
@@ -317,9 +320,8 @@ class Engine:
                 await self._clock.sleep(PAUSE_AFTER_BUG_SECONDS)
             stagger = self._stagger(source, endpoint)
             failed = reading.failure in CONNECTION_FAILURES
-            await self._timers.wait_for_poll(
-                source, LastPoll(source.name, endpoint, source.schedule, started, stagger, failed)
-            )
+            last = LastPoll(source.name, endpoint, source.schedule, started, stagger, failed, calm)
+            await self._timers.wait_for_poll(source, last)
 
     async def read(self, source: Source, endpoint: str, at: float) -> Reading:
         """Poll once. Failures become readings."""

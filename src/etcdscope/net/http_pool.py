@@ -23,8 +23,9 @@ from etcdscope.net.http_connection import (
     dial,
 )
 
-# Idle connections are closed after three of the slowest polls, so those to former endpoints end.
-IDLE_SECONDS = 15.0
+# Idle connections are closed, so that those to former endpoints end. They outlast two pauses
+# between the scrapes of a healthy cluster.
+IDLE_SECONDS = 35.0
 # How long a server is left alone whose answers take too much CPU time.
 COSTLY_PAUSE_SECONDS = 60.0
 # The metrics of a member have 200 kB.

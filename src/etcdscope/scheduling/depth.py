@@ -51,7 +51,7 @@ def is_stable(schedule: ClusterSchedule, state: State, now: float) -> bool:
         and state.reported is not None
         and not activity.triggered
         and now - activity.unchanged_since(schedule.profile) >= STABLE_AFTER_SECONDS
-        and now - activity.detectors_ran_at < schedule.profile.detector_interval
+        and now - activity.detectors_ran_at < schedule.detector_interval
     )
 
 

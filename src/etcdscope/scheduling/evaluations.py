@@ -114,7 +114,7 @@ def end_of_round(waiting: Waiting) -> float | None:
     schedule = waiting.schedule
     if schedule.pace is not ClusterPace.ROUTINE or not schedule.has_member(MemberPace.COVERED):
         return None
-    after, interval = waiting.next_tick, schedule.profile.round_interval
+    after, interval = waiting.next_tick, schedule.round_interval
     return after + interval - (after - schedule.phase - ROUND_SECONDS) % interval
 
 

@@ -13,7 +13,7 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.model.protocols import Schedule
-from etcdscope.model.source import FAST_POLL_SOURCES, SourceName
+from etcdscope.model.source import CALM_SCRAPE_SECONDS, FAST_POLL_SOURCES, SourceName
 from etcdscope.scheduling.profile import FLEET
 from etcdscope.scheduling.state import TRIAGE_SECONDS, ClusterPace, ClusterSchedule, MemberPace
 
@@ -34,6 +34,7 @@ class LastPoll(Struct, frozen=True):
     """The poll of one source at one endpoint that has just ended. Polls of a target never overlap.
 
     ``intervals``: as the source declares them. ``stagger``: its delay behind the first member's.
+    ``calm``: the member was covered then, and its cluster calm.
     """
 
     source: SourceName
@@ -42,6 +43,7 @@ class LastPoll(Struct, frozen=True):
     started: float
     stagger: float = 0.0
     failed: bool = False
+    calm: bool = False
 
 
 class Review(Enum):
@@ -96,6 +98,7 @@ def reviews(before: ClusterSchedule, after: ClusterSchedule) -> list[Review]:
 def _sparing_inputs(schedule: ClusterSchedule) -> tuple[object, ...]:
     return (
         schedule.lacks_slot,
+        bool(schedule.activity.triggers),
         schedule.uncovered_at,
         schedule.has_member(MemberPace.IN_TRIAGE),
         schedule.missing,
@@ -222,13 +225,14 @@ def after_return(schedule: ClusterSchedule, last: LastPoll, now: float) -> float
     return None
 
 
-def slowed_down(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+def slowed_down(schedule: ClusterSchedule, last: LastPoll, now: float) -> float | None:
     """An agent that lacks CPU multiplies all intervals but those of Status and the raft status."""
     if schedule.overload.slowdown == 1.0 or last.source in FAST_POLL_SOURCES:
         return None
     covered = schedule.member(last.endpoint) is MemberPace.COVERED
     interval = _covered(schedule, last) if covered else _usual(schedule, last)
-    return last.started + max(schedule.overload.slowdown * last.intervals.interval, interval)
+    at = last.started + max(schedule.overload.slowdown * last.intervals.interval, interval)
+    return max(at, calm_member(schedule, last, now) or at)
 
 
 def unexplained_problem(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
@@ -246,8 +250,20 @@ def peer_status(schedule: ClusterSchedule, last: LastPoll, now: float) -> float 
     return None
 
 
+def calm_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+    """In a calm cluster, a covered member has a round only every CALM_SCRAPE_SECONDS.
+
+    Outside a fleet, Status is polled more often, because it shows etcd's alarms.
+    """
+    if not (last.calm and schedule.is_calm_member(last.endpoint)):
+        return None
+    is_status = last.source is SourceName.STATUS
+    round_interval = schedule.profile.alarm_interval if is_status else CALM_SCRAPE_SECONDS
+    return _on_grid(schedule, last, _covered(schedule, last, round_interval))
+
+
 def covered_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
-    """A covered member is polled once a round, or at the source's longer interval for that."""
+    """Any other covered member is polled once a round, or at the source's longer interval for that."""
     if schedule.member(last.endpoint) is not MemberPace.COVERED:
         return None
     return _on_grid(schedule, last, _covered(schedule, last))
@@ -272,6 +288,7 @@ SPARING_RULES: Final = (
     slowed_down,
     unexplained_problem,
     peer_status,
+    calm_member,
     covered_member,
     beside_missing_member,
     usual_interval,
@@ -295,11 +312,12 @@ def _usual(schedule: ClusterSchedule, last: LastPoll) -> float:
     return last.intervals.interval
 
 
-def _covered(schedule: ClusterSchedule, last: LastPoll) -> float:
+def _covered(schedule: ClusterSchedule, last: LastPoll, round_interval: float = 0.0) -> float:
     usual = _usual(schedule, last)
     if not usual or last.intervals.covered_interval == 0:
         return usual
-    return max(usual, schedule.profile.round_interval, last.intervals.covered_interval or 0.0)
+    round_interval = round_interval or schedule.profile.round_interval
+    return max(usual, round_interval, last.intervals.covered_interval or 0.0)
 
 
 def _on_grid(schedule: ClusterSchedule, last: LastPoll, interval: float) -> float:

@@ -4,10 +4,12 @@ from typing import Final
 
 from msgspec import Struct
 
-from etcdscope.model.source import DEFAULT_SCRAPE_SECONDS, FLEET_SCRAPE_SECONDS
+from etcdscope.model.source import CALM_SCRAPE_SECONDS, DEFAULT_SCRAPE_SECONDS, FLEET_SCRAPE_SECONDS
 
 # A process with more clusters than this has the profile FLEET.
 FEW_CLUSTERS: Final = 10
+# The evaluation of a round begins within this time after its polls.
+ROUND_MARGIN_SECONDS: Final = 0.5
 
 
 class Profile(Struct, frozen=True, kw_only=True):
@@ -16,6 +18,8 @@ class Profile(Struct, frozen=True, kw_only=True):
     ``tick``: the shortest time between two evaluations.
     ``verdict_interval``: between two verdicts while nothing changes, less a margin for early ticks.
     ``round_interval``: between two *rounds*, in which a covered member's sources are polled.
+        A calm cluster has a round only every CALM_SCRAPE_SECONDS.
+    ``alarm_interval``: between two polls of a calm member's Status, which shows etcd's alarms.
     ``cover_after``: how long a cluster must be unchanged before the heartbeat begins.
     """
 
@@ -23,12 +27,13 @@ class Profile(Struct, frozen=True, kw_only=True):
     tick: float = 0.25
     verdict_interval: float
     round_interval: float = DEFAULT_SCRAPE_SECONDS
+    alarm_interval: float = DEFAULT_SCRAPE_SECONDS
     cover_after: float = 10.0
 
     @property
     def detector_interval(self) -> float:
         """Return the most seconds between two runs of all detectors: a little over one round."""
-        return self.round_interval + 0.5
+        return self.round_interval + ROUND_MARGIN_SECONDS
 
 
 # Where nothing is wrong, `check` waits for nothing but the responses.
@@ -36,5 +41,9 @@ CHECK: Final = Profile(name="check", tick=0.01, verdict_interval=0.0)
 SINGLE: Final = Profile(name="single", verdict_interval=0.9)
 # Without the heartbeat a fleet costs several times as much, so it must not wait long for it.
 FLEET: Final = Profile(
-    name="fleet", verdict_interval=2.4, round_interval=FLEET_SCRAPE_SECONDS, cover_after=6.0
+    name="fleet",
+    verdict_interval=2.4,
+    round_interval=FLEET_SCRAPE_SECONDS,
+    alarm_interval=CALM_SCRAPE_SECONDS,
+    cover_after=6.0,
 )

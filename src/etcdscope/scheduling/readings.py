@@ -10,7 +10,8 @@ from etcdscope.detect.facts.liveness import (
     silence_duration,
 )
 from etcdscope.diagnose.anomalies import NON_TRIGGERING_FAILURES, is_slow, was_recently_slow
-from etcdscope.model.reading import Reading
+from etcdscope.model.reading import Observation, Reading
+from etcdscope.model.records import replace
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     COMMITTED_INDEX,
@@ -20,10 +21,11 @@ from etcdscope.model.signal import (
     RAFT_APPLIED,
     RAFT_COMMIT,
     RAFT_STATUS_SECONDS,
+    SCRAPE_INTERVAL,
     Kind,
     Signal,
 )
-from etcdscope.model.source import SourceName
+from etcdscope.model.source import CALM_SCRAPE_SECONDS, SourceName
 from etcdscope.model.timeseries.window import Window
 
 STATE_KINDS = frozenset({Kind.STATE, Kind.FACT})
@@ -36,6 +38,13 @@ AFTER_SCRAPE_SECONDS = 1.0
 # A healthy member may have this many committed entries that are not applied yet.
 MAX_UNAPPLIED_ENTRIES = 10
 INDEXES = ((RAFT_COMMIT, RAFT_APPLIED), (COMMITTED_INDEX, APPLIED_INDEX))
+
+
+def as_calm_scrape(reading: Reading) -> Reading:
+    """Return a scrape whose values stay fresh until the next round of a calm cluster."""
+    calm = Observation(SCRAPE_INTERVAL, CALM_SCRAPE_SECONDS)
+    observations = (calm if one.signal is SCRAPE_INTERVAL else one for one in reading.observations)
+    return replace(reading, observations=tuple(observations))
 
 
 def has_new_scrape(window: Window, since: float) -> bool:

@@ -8,9 +8,10 @@ from typing import Final
 from msgspec import Struct, field
 
 from etcdscope.model.records import replace
+from etcdscope.model.source import CALM_SCRAPE_SECONDS
 from etcdscope.scheduling.activity import Activity
 from etcdscope.scheduling.overload import Overload
-from etcdscope.scheduling.profile import SINGLE, Profile
+from etcdscope.scheduling.profile import ROUND_MARGIN_SECONDS, SINGLE, Profile
 
 # A response is overdue this long after twice the target's usual response time.
 OVERDUE_SECONDS: Final = 0.25
@@ -111,8 +112,26 @@ class ClusterSchedule(Struct, frozen=True):
             return ClusterPace.RATIONED
         return ClusterPace.FAST if self.suspects_fault else ClusterPace.ROUTINE
 
+    @property
+    def is_calm(self) -> bool:
+        """Return whether heartbeats show that all is well, and no problem is open."""
+        is_routine = self.pace is ClusterPace.ROUTINE and not self.activity.triggers
+        return is_routine and self.has_member(MemberPace.COVERED)
+
+    @property
+    def round_interval(self) -> float:
+        return CALM_SCRAPE_SECONDS if self.is_calm else self.profile.round_interval
+
+    @property
+    def detector_interval(self) -> float:
+        """Return the most seconds between two runs of all detectors: a little over one round."""
+        return self.round_interval + ROUND_MARGIN_SECONDS
+
     def member(self, endpoint: str) -> MemberPace:
         return self.members.get(endpoint, MemberPace.RESPONDING)
+
+    def is_calm_member(self, endpoint: str) -> bool:
+        return self.member(endpoint) is MemberPace.COVERED and self.is_calm
 
     def has_member(self, pace: MemberPace) -> bool:
         return pace in self.members.values()

@@ -61,11 +61,7 @@ class MetricsSource:
     # A scrape costs a member 7 ms of CPU. Scrapes are staggered so that they never slow down a
     # quorum at the same time.
     schedule = Schedule(
-        interval=DEFAULT_SCRAPE_SECONDS,
-        timeout=4.0,
-        fast_interval=1.0,
-        stagger=0.04,
-        covered_interval=0.0,
+        interval=DEFAULT_SCRAPE_SECONDS, timeout=4.0, fast_interval=1.0, stagger=0.04
     )
 
     def __init__(
@@ -78,12 +74,13 @@ class MetricsSource:
         own_calls: Callable[[str], CallCounts] | None = None,
     ) -> None:
         if interval:
-            self.schedule = replace(self.schedule, interval=interval)
+            self.schedule = replace(self.schedule, interval=interval, covered_interval=0.0)
         elif in_fleet:
             interval = FLEET_SCRAPE_SECONDS
             self.schedule = replace(self.schedule, fleet_interval=interval)
         # The window needs the interval to decide when values are stale, including during a replay.
-        self._interval = (Observation(SCRAPE_INTERVAL, interval),) if interval else ()
+        # 0 stands for the default. The engine replaces it while a cluster is calm.
+        self._interval = Observation(SCRAPE_INTERVAL, interval or 0.0)
         self._http = http
         self._urls: UrlLookup = {} if urls is None else urls
         self._parsers: dict[str, IncrementalParser] = {}
@@ -126,7 +123,7 @@ class MetricsSource:
         # Date the reading by the start of the response. On a slow link, the rest of the body may
         # arrive after the member has died.
         return poll.result(
-            (*observations, *start_times, duration, *self._interval), parser.member, response.begins
+            (*observations, *start_times, duration, self._interval), parser.member, response.begins
         )
 
     def _without_own_calls(

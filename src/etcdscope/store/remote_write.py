@@ -8,7 +8,7 @@ it would begin a new series.
 
 import struct
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cache, lru_cache
 from typing import Any, Final
@@ -60,13 +60,21 @@ class HistoryExporter:
         self,
         cluster: str,
         evaluation: Evaluation,
-        incidents: Iterable[Incident],
+        incidents: Collection[Incident],
         labels: Mapping[str, str] | None = None,
     ) -> None:
         """Add one evaluation. ``incidents``: those that are open. ``labels``: of the cluster."""
+        for step in self._clusters[cluster].sampler.add(evaluation):
+            self._send_step(cluster, step, incidents, labels)
+
+    def _send_step(
+        self,
+        cluster: str,
+        step: SampleStep,
+        incidents: Iterable[Incident],
+        labels: Mapping[str, str] | None,
+    ) -> None:
         last = self._clusters[cluster]
-        if (step := last.sampler.add(evaluation)) is None:
-            return
         shown = [replace(one, summary=last.summaries.get(one.id, one.summary)) for one in incidents]
         constant = dict(_incidents(cluster, shown))
         if labels:

@@ -16,7 +16,9 @@ from etcdscope.model.reading import Histogram, Reading, Value
 from etcdscope.model.signal import TABLE, Kind, Signal, Unit
 from etcdscope.model.source import SourceName
 
-SLOT: Final = 5.0  # seconds; the normal scrape interval of /metrics
+SLOT: Final = 5.0  # seconds; the scrape interval of a cluster that is viewed
+# An evaluation that follows the last one later than this comes after a pause of the agent.
+_MOST_SLOTS: Final = 4
 
 
 class SeriesKey(Struct, frozen=True, gc=False):
@@ -55,14 +57,26 @@ class Sampler:
         self._number: int | None = None
         self._values: dict[str, _Values] = {}  # of the current slot, by member
 
-    def add(self, evaluation: Evaluation) -> SampleStep | None:
-        """Add an evaluation; return the previous slot once a new one starts."""
-        number = int(evaluation.now // SLOT) if isfinite(evaluation.now) else 0
+    def add(self, evaluation: Evaluation) -> list[SampleStep]:
+        """Add an evaluation, and return the slots that have ended before it.
+
+        The evaluation of a calm cluster has the readings of several slots, in their order.
+        """
+        last, done = _slot_number(evaluation.now), []
+        if self._number is None or not 0 <= last - self._number <= _MOST_SLOTS:
+            done += self._begin(last)
+        elif not self._values:  # the slot is written already
+            self._number = min(self._number + 1, last)
+        for reading in evaluation.readings:
+            done += self._begin(min(max(_slot_number(reading.ended), self._number or 0), last))
+            self._take(reading)
+        return done + self._begin(last)
+
+    def _begin(self, number: int) -> list[SampleStep]:
+        """Make a slot the current one, and return the previous one if it has values."""
         done = None if number == self._number else self.rest()
         self._number = number
-        for reading in evaluation.readings:
-            self._take(reading)
-        return done
+        return [done] if done else []
 
     def has_ended(self, now: float) -> bool:
         """Return whether the current slot has values, and its time is over."""
@@ -92,6 +106,10 @@ class Sampler:
         ]
         values.update({(seen.signal, seen.key): seen.value for seen in reading.observations})
         values.update(worse)
+
+
+def _slot_number(at: float) -> int:
+    return int(at // SLOT) if isfinite(at) else 0
 
 
 def _slot(number: int, by_member: dict[str, _Values]) -> SampleStep:

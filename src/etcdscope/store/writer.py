@@ -152,7 +152,7 @@ class StoreWriter:
                 self._resume_sampler(self._connection, known or 0, cluster)
         sampler = self._samplers.setdefault(cluster, Sampler())
         for evaluations in frames(batch.evaluations):
-            slots = [slot for evaluation in evaluations if (slot := sampler.add(evaluation))]
+            slots = [slot for evaluation in evaluations for slot in sampler.add(evaluation)]
             self._note(evaluations[-1].now)
             yield _Parcel(cluster, Batch(), flight.framed(evaluations), slots)
         batch.evaluations = []
@@ -213,9 +213,9 @@ class StoreWriter:
         after = (slot[0][0] + 1) * SLOT if slot else -inf
         for (data,) in reversed(rows(connection, _LAST_FRAMES, (cluster, after))):
             for evaluation in _decoded(data):
-                done = sampler.add(evaluation) if evaluation.now >= after else None
+                done = sampler.add(evaluation) if evaluation.now >= after else []
                 if done:
-                    self._pending.append(_Parcel(name, Batch(), slots=[done]))
+                    self._pending.append(_Parcel(name, Batch(), slots=done))
 
     def _deliver(self) -> None:
         with translated(self._path), transaction(self._connection):

@@ -2,13 +2,15 @@
 
 from collections.abc import Iterator
 from datetime import tzinfo
-from math import isfinite
+from math import inf, isfinite
 from typing import Final
 
 import numpy as np
 
+from etcdscope.model.source import CALM_SCRAPE_SECONDS
 from etcdscope.model.text.formatting import elapsed, member_name, moment, size, value
 from etcdscope.store.chunks import Floats
+from etcdscope.store.sampler import SLOT
 from etcdscope.surfaces.html_file import Html, tag
 from etcdscope.surfaces.report.availability import Availability, Interval, ServiceState
 from etcdscope.surfaces.report.blocks import ChartBlock, ServiceBlock
@@ -99,13 +101,18 @@ def line_chart(block: ChartBlock, zone: tzinfo) -> Html:
 
 
 def _path(times: Floats, heights: Floats, span: Interval) -> Iterator[str]:
-    """Yield a line that breaks where nothing was observed; a single value is a dot."""
-    connected = False
+    """Yield a line that breaks where nothing was observed; a single value is a dot.
+
+    The slots between two scrapes of a calm cluster are no such break.
+    """
+    previous, drawn = -inf, -inf
     for at, height in zip(times.tolist(), heights.tolist(), strict=True):
         if isfinite(height):
             point = f"{_position(at, span):.2f} {100 * (1 - max(height, 0)):.1f}"
+            connected = drawn == previous > -inf or at - drawn <= CALM_SCRAPE_SECONDS + SLOT
             yield f"L{point}" if connected else f"M{point}h.01"
-        connected = isfinite(height)
+            drawn = at
+        previous = at
 
 
 def _amount(number: float, unit: str) -> str:

@@ -15,7 +15,7 @@ from etcdscope.model.protocols import Clock, Schedule
 from etcdscope.model.reading import CONNECTION_FAILURES, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import CURRENT_REVISION, DELETED_SCOPES
-from etcdscope.model.source import SourceName
+from etcdscope.model.source import CALM_SCRAPE_SECONDS, SourceName
 from etcdscope.model.text.printable import one_line
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.deletion import DeletedScope, DeletedScopes
@@ -30,7 +30,8 @@ _ROOTS: Final = (b"/registry/", b"/kubernetes.io/")
 _NAMESPACES: Final = b"namespaces/"
 _CRDS: Final = b"apiextensions.k8s.io/customresourcedefinitions/"
 _DELETE: Final = 1  # mvccpb.Event.DELETE
-_PROGRESS_SECONDS: Final = 5.0
+# After a silence this long, the member has some seconds to show that it keeps up with the others.
+_SILENCE_SECONDS, _PROGRESS_SECONDS = CALM_SCRAPE_SECONDS, 5.0
 _RECONNECT_SECONDS: Final = 2.0
 # After a refusal, and in a cluster without Kubernetes, the pause doubles up to the last.
 _FIRST_PAUSE_SECONDS, _LAST_PAUSE_SECONDS = 30.0, 900.0
@@ -150,7 +151,7 @@ class ScopeDeletionSource:
     async def _next_response(self, stream: MessageStream) -> Message | None:
         """Return None if the member has fallen behind. Errors: TimeoutError if it is silent."""
         with suppress(TimeoutError):
-            async with asyncio.timeout(_PROGRESS_SECONDS):
+            async with asyncio.timeout(_SILENCE_SECONDS):
                 return await anext(stream, None)
         expected = self._cluster_revision()
         stream.send(progress_request={})
