@@ -27,7 +27,7 @@ from etcdscope.scheduling.evaluations import Waiting, can_wait, next_evaluation
 from etcdscope.scheduling.polls import LastPoll
 from etcdscope.scheduling.process_budget import ProcessBudget
 from etcdscope.scheduling.profile import CHECK, FLEET, SINGLE, Profile
-from etcdscope.scheduling.readings import as_calm_scrape, is_unusual, state_changed
+from etcdscope.scheduling.readings import as_calm_scrape, hashes_agree, is_unusual, state_changed
 from etcdscope.scheduling.scheduled_step import scheduled_step
 from etcdscope.scheduling.state import OVERDUE_SECONDS, ClusterSchedule, MemberEvent, MemberPace
 from etcdscope.scheduling.urgency import (
@@ -44,7 +44,7 @@ STALL_SECONDS = 1.0
 # The first polls after a stall have their responses within this time, even from distant members.
 REFRESH_AFTER_STALL_SECONDS = 0.5
 PAUSE_AFTER_BUG_SECONDS = 1.0
-# A fleet's evaluations can be many seconds apart. The lag is sampled this often in between, because
+# Evaluations can be many seconds apart. The lag is sampled this often in between, because
 # the sum of many short lags would otherwise look like one stall.
 LAG_SAMPLE_SECONDS = 1.5
 
@@ -111,6 +111,7 @@ class Engine:
         self._endpoints = PolledEndpoints(self.given)
         self._peer_responses = PeerResponses()
         self._lag_recorded_at, self._recorded_lag = 0.0, 0.0
+        self._lag_while_awake = 0.0  # the total lag when the agent was last known to be running
 
     @property
     def schedule(self) -> ClusterSchedule:
@@ -137,9 +138,9 @@ class Engine:
 
     async def _wait_for_evaluation(self) -> None:
         while True:
-            lag_before = self._clock.late()
+            self._lag_while_awake = self._clock.late()
             await self._timers.wait_for_evaluation(next_evaluation(self._waiting()))
-            lag = self._clock.late() - lag_before
+            lag = self._clock.late() - self._lag_while_awake
             self._adapt_to_lag()
             if stalled := lag > STALL_SECONDS:  # all readings are old, so poll before evaluating
                 await self._clock.sleep(REFRESH_AFTER_STALL_SECONDS)
@@ -242,7 +243,9 @@ class Engine:
         self._record_lag()
 
     def _sample_lag(self, now: float) -> None:
-        if self.schedule.profile is FLEET and now - self._lag_recorded_at > LAG_SAMPLE_SECONDS:
+        if now - self._lag_recorded_at <= LAG_SAMPLE_SECONDS:
+            return
+        if self.schedule.profile is FLEET or self.schedule.is_calm:
             self._adapt_to_lag()
 
     def _record_lag(self) -> None:
@@ -353,6 +356,8 @@ class Engine:
     def _enqueue(self, reading: Reading, previous: Reading | None) -> None:
         """Keep a reading for the next evaluation, which a state change brings forward."""
         self._inbox.append(reading)
+        if self._is_routine_hash(reading, previous):
+            return
         window = self.state.window
         if not state_changed(window, (reading,)):
             if not self._has_unusual_reading:
@@ -364,6 +369,13 @@ class Engine:
             self._timers.report(reading.endpoint, MemberEvent.PORT_CHANGED)
         if reading.failure not in NON_TRIGGERING_FAILURES:
             self._suspect_fault()
+
+    def _is_routine_hash(self, reading: Reading, previous: Reading | None) -> bool:
+        """Every hash is a new value. In a calm cluster, equal hashes wait for the next round."""
+        if reading.source is not SourceName.HASHES or not self.schedule.is_calm:
+            return False
+        worked = previous is not None and previous.failure is None and reading.failure is None
+        return worked and hashes_agree(self._inbox)
 
     def _start_overdue_timer(
         self, source: Source, previous: Reading | None, lag_before: float
@@ -400,6 +412,17 @@ class Engine:
         self._inbox.append(reading)
         self._peer_responses.count(reading.endpoint)
         self._sample_lag(reading.at)
+        if self.schedule.is_calm:
+            self._wake_if_needed()
+
+    def _wake_if_needed(self) -> None:
+        """The evaluation loop of a calm cluster sleeps until the next round, unless woken."""
+        lag = self._clock.late()
+        stalled = lag - self._lag_while_awake > STALL_SECONDS
+        if not stalled:
+            self._lag_while_awake = lag
+        if stalled or self._has_unusual_reading or self._is_shown():
+            self._timers.state_changed.set()
 
     def _on_surprise(self, endpoints: Collection[str], surprise: Surprise) -> None:
         self._has_unusual_reading = True

@@ -87,8 +87,10 @@ def can_wait(waiting: Waiting) -> bool:
     return verdict_is_fresh or schedule.has_member(MemberPace.COVERED)
 
 
-def verdict_due(waiting: Waiting) -> float:
-    """The profile's interval between two verdicts has passed."""
+def verdict_due(waiting: Waiting) -> float | None:
+    """The profile's interval between two verdicts has passed, unless the cluster is calm."""
+    if waiting.schedule.is_calm and not waiting.shown:
+        return None
     return waiting.next_tick + waiting.idle_seconds
 
 

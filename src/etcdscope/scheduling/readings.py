@@ -1,6 +1,6 @@
 """What new readings mean to the scheduler: a changed state, an unusual number, or neither."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from math import inf
 from typing import cast
 
@@ -10,6 +10,7 @@ from etcdscope.detect.facts.liveness import (
     silence_duration,
 )
 from etcdscope.diagnose.anomalies import NON_TRIGGERING_FAILURES, is_slow, was_recently_slow
+from etcdscope.model.cluster import Hashed
 from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import (
@@ -45,6 +46,13 @@ def as_calm_scrape(reading: Reading) -> Reading:
     calm = Observation(SCRAPE_INTERVAL, CALM_SCRAPE_SECONDS)
     observations = (calm if one.signal is SCRAPE_INTERVAL else one for one in reading.observations)
     return replace(reading, observations=tuple(observations))
+
+
+def hashes_agree(readings: Iterable[Reading]) -> bool:
+    """Return whether the hashes in these readings that can be compared are equal."""
+    values = (o.value for r in readings if r.source is SourceName.HASHES for o in r.observations)
+    hashes = {(h.revision, h.compact_revision, h.hash) for h in values if isinstance(h, Hashed)}
+    return len(hashes) == len({one[:2] for one in hashes})
 
 
 def has_new_scrape(window: Window, since: float) -> bool:
