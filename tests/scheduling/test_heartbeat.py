@@ -32,27 +32,51 @@ def pages(events):
 
 
 @pytest.mark.parametrize(
-    ("settings", "events", "scrapes"),
+    ("settings", "events", "statuses"),
     [
-        pytest.param("", (), 4, id="near"),
+        pytest.param("", (), 6, id="near"),
         pytest.param("fleet=30", (), 2, id="in a fleet", marks=pytest.mark.replay),
-        pytest.param("", ("0s all far=120ms varies=20ms",), 4, id="far", marks=pytest.mark.replay),
+        pytest.param("", ("0s all far=120ms varies=20ms",), 6, id="far", marks=pytest.mark.replay),
         pytest.param(
-            "", ("0s m4 added learner", "1s m4 started"), 4, id="learner", marks=pytest.mark.replay
+            "", ("0s m4 added learner", "1s m4 started"), 6, id="learner", marks=pytest.mark.replay
         ),
     ],
 )
-def test_a_healthy_member_is_polled_once_for_each_scrape(settings, events, scrapes):
+def test_a_healthy_member_is_scraped_every_fifteen_seconds(settings, events, statuses):
     result = run(*events, "61s end", settings=settings)
 
-    polls = polls_between(result, 40.5, 60.5)
+    polls = polls_between(result, 30.5, 60.5)
     members = {member for _, member in polls}
     assert len(members) == 3 + ("0s m4 added learner" in events)
-    for source in (SourceName.METRICS, SourceName.RAFTVARS, SourceName.STATUS):
-        assert {polls[source, member] for member in members} == {scrapes}
+    expected = {SourceName.METRICS: 2, SourceName.RAFTVARS: 2, SourceName.STATUS: statuses}
+    for source, count in expected.items():
+        assert {polls[source, member] for member in members} == {count}
     verdicts = [shown.verdict for shown in result.shown if shown.at > 30]
     assert {verdict.level for verdict in verdicts} == {Level.OK}
     assert all(member.reachable and member.db_bytes for v in verdicts for member in v.members)
+
+
+@pytest.mark.replay
+def test_a_calm_cluster_is_evaluated_once_a_round_although_it_is_hashed():
+    result = run("151s end")
+
+    assert [round(shown.at) for shown in result.shown if shown.at > 40] == [*range(45, 151, 15)]
+
+
+@pytest.mark.replay
+def test_a_scrape_interval_that_the_user_has_set_also_holds_in_a_calm_cluster():
+    polls = polls_between(run("61s end", settings="scrape-interval=5s"), 30.5, 60.5)
+
+    assert polls[SourceName.METRICS, "m1"] == 6
+
+
+@pytest.mark.replay
+@pytest.mark.parametrize("settings", ["", "fleet=30"])
+@pytest.mark.parametrize("member", ["m1", "m2"])
+def test_a_disk_that_slows_down_just_after_a_scrape_is_named_within_ten_seconds(member, settings):
+    result = run(f"31s {member} fsync=200ms", "41s end", settings=settings, until=pages)
+
+    assert [event.incident.cause for event in pages(result.events)] == ["wal-fsync-slow"]
 
 
 @pytest.mark.replay

@@ -22,6 +22,7 @@ from etcdscope.scheduling.urgency import demand_of
 # A cluster of a fleet. Whatever happens to m1 begins at second 101.
 ROUTINE = ClusterSchedule(FLEET)
 COVERED = replace(ROUTINE, members={"m1": MemberPace.COVERED, "m2": MemberPace.COVERED})
+WITH_OLD_WARNING = replace(COVERED, activity=Activity(triggers={"quota-near": -600.0}))
 FAST = ROUTINE.after_failure(101.0)
 RATIONED = replace(COVERED.after_failure(101.0), lacks_slot=True)
 FROZEN = RATIONED.after_event("m1", MemberEvent.TIMED_OUT, 101.0)
@@ -50,8 +51,13 @@ POLLS = [
     (overloaded(ROUTINE), "m1 raftvars", 100.0, 100.5, "usual_interval"),
     (overloaded(FAST), "m1 certificate", 100.0, 101.1, "sweep_after_failure"),
     (overloaded(FAST), "m1 certificate", 102.0, 132.0, "overloaded"),
+    (COVERED, "m1 metrics calm", 105.0, 120.0, "calm_member"),
+    (COVERED, "m1 status calm", 105.0, 120.0, "calm_member"),
+    (replace(COVERED, profile=SINGLE), "m1 metrics calm", 105.0, 120.0, "calm_member"),
+    (replace(COVERED, profile=SINGLE), "m1 status calm", 105.0, 110.0, "calm_member"),
+    (COVERED, "m1 ports calm", 100.0, 200.0, "calm_member"),
     (COVERED, "m1 raftvars", 100.0, 110.0, "covered_member"),
-    (COVERED, "m1 ports", 100.0, 200.0, "covered_member"),
+    (WITH_OLD_WARNING, "m1 metrics calm", 100.0, 110.0, "covered_member"),
     (overloaded(COVERED), "m1 metrics", 100.0, 130.0, "slowed_down"),
     (FROZEN, "m1 ports", 100.0, 101.1, "ports_in_triage"),
     (FROZEN, "m1 ports", 102.0, 102.5, "ports_in_triage"),
@@ -76,6 +82,7 @@ POLLS = [
 def test_the_next_poll(schedule, poll, started, at, rule):
     member, source, *how = poll.split()
     last = LastPoll(SourceName(source), member, INTERVALS[source], started, failed="failed" in how)
+    last = replace(last, calm="calm" in how)
 
     due = next_poll(schedule, last, started + (1.0 if "slow" in how else 0.0))
 
@@ -92,7 +99,8 @@ def test_the_table_has_every_rule_for_polls():
         (ROUTINE, 100.0, 102.4, "verdict_due"),
         (replace(ROUTINE, profile=SINGLE), 100.0, 100.9, "verdict_due"),
         (replace(ROUTINE, profile=CHECK), 100.0, 100.01, "verdict_due"),
-        (COVERED, 109.0, 110.3, "end_of_round"),
+        (COVERED, 106.0, 120.3, "end_of_round"),
+        (WITH_OLD_WARNING, 109.0, 110.3, "end_of_round"),
         (replace(FAST, activity=FOUND), 103.0, 103.25, "fault_in_progress"),
         (overloaded(replace(FAST, activity=FOUND)), 103.0, 105.4, "fault_in_progress"),
         (FROZEN, 101.0, 101.5, "cause_unknown"),

@@ -19,8 +19,8 @@ from etcdscope.store.unreadable import report_unreadable
 
 log = logging.getLogger(__name__)
 
-# New rows before they are merged: ten minutes. Merging rewrites a page for each series.
-READY: Final = 120
+# New rows before they are merged: half an hour. Merging rewrites a page for each series.
+READY: Final = 360
 MOST_SERIES: Final = 100_000
 _SLICE: Final = 256  # series per step of merging or deleting
 

@@ -41,7 +41,7 @@ _STEADY: Final = 600.0
 # New rows reuse free pages. The file shrinks only if more pages and a larger share are free.
 _SPARE_PAGES, _SPARE_SHARE = 1_024, 0.1
 # By this time after its end, the samples of an hour have been merged.
-_MERGED_SECONDS: Final = 900.0
+_MERGED_SECONDS: Final = samples.READY * SLOT + 300.0
 # Of one clean-up. The summaries of a migrated month must not hold up the merging of new rows.
 _SUMMARY_STEPS: Final = 40
 
