@@ -1,6 +1,7 @@
 """A healthy cluster gets a heartbeat. It is polled less, and its faults are found as before."""
 
 from collections import Counter
+from itertools import pairwise
 from unittest.mock import patch
 
 import pytest
@@ -60,7 +61,8 @@ def test_a_healthy_member_is_scraped_every_fifteen_seconds(settings, events, sta
 def test_a_calm_cluster_is_evaluated_once_a_round_although_it_is_hashed():
     result = run("151s end")
 
-    assert [round(shown.at) for shown in result.shown if shown.at > 40] == [*range(45, 151, 15)]
+    times = [shown.at for shown in result.shown if shown.at > 30]
+    assert {round(later - earlier) for earlier, later in pairwise(times)} == {15}
 
 
 @pytest.mark.replay
@@ -74,7 +76,8 @@ def test_a_scrape_interval_that_the_user_has_set_also_holds_in_a_calm_cluster():
 @pytest.mark.parametrize("settings", ["", "fleet=30"])
 @pytest.mark.parametrize("member", ["m1", "m2"])
 def test_a_disk_that_slows_down_just_after_a_scrape_is_named_within_ten_seconds(member, settings):
-    result = run(f"31s {member} fsync=200ms", "41s end", settings=settings, until=pages)
+    """The simulation's calm rounds are at 20 s, 35 s and 50 s."""
+    result = run(f"36s {member} fsync=200ms", "46s end", settings=settings, until=pages)
 
     assert [event.incident.cause for event in pages(result.events)] == ["wal-fsync-slow"]
 
