@@ -52,7 +52,7 @@ spec:
           resources:
             requests: {cpu: 200m, memory: 192Mi}
             limits: {memory: 256Mi}
-          # /healthz fails if the agent has evaluated no cluster for 15 s. An etcd outage does not fail the
+          # /healthz fails if the agent has evaluated no cluster for 30 s. An etcd outage does not fail the
           # probe, because restarting the agent would not help.
           startupProbe:
             httpGet: {path: /healthz, port: http}

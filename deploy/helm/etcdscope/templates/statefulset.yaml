@@ -105,7 +105,7 @@ spec:
             capabilities: {drop: [ALL]}
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
-          # /healthz fails if the agent has evaluated no cluster for 15 s. An etcd outage does not fail the
+          # /healthz fails if the agent has evaluated no cluster for 30 s. An etcd outage does not fail the
           # probe, because restarting the agent would not help.
           startupProbe:
             httpGet: {path: /healthz, port: http}
