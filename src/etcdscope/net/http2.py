@@ -48,6 +48,8 @@ HEADER_BYTES: Final = 16_384
 _MOST_UNSENT: Final = 4 << 20
 # RFC 7541, 6.3: the table for our headers has the size 0, which fits whatever a server allows.
 _NO_TABLE: Final = b"\x20"
+# grpc-go sends this PING after a request, to size its window for large ones (bdp_estimator.go).
+_BANDWIDTH_PROBE: Final = bytes((2, 4, 16, 16, 9, 14, 7, 7))
 
 
 def frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
@@ -140,6 +142,7 @@ class Http2Connection(asyncio.Protocol):
         self.error: BaseException | None = None
         self.transport: asyncio.Transport
         self._incoming, self._outgoing = b"", bytearray()
+        self._deferred = b""  # a frame that is sent with the next request
         self._streams: dict[int, Http2Stream] = {}
         self._blocked: dict[int, Http2Stream] = {}  # those that wait for a window
         self._last_stream = -1
@@ -187,7 +190,8 @@ class Http2Connection(asyncio.Protocol):
             self._budget.asked()
         self._streams[number] = stream
         stream.window, stream.unsent = self._stream_window, body
-        self._outgoing += frame(_HEADERS, _END_HEADERS, number, headers)
+        self._outgoing += self._deferred + frame(_HEADERS, _END_HEADERS, number, headers)
+        self._deferred = b""
         self._send_body(stream)
 
     def send(self, stream: Http2Stream, data: bytes) -> None:
@@ -311,7 +315,7 @@ class Http2Connection(asyncio.Protocol):
         if kind == _WINDOW_UPDATE:
             self._on_window(number, _NUMBER.unpack(payload)[0] & _31_BITS)
         elif kind == _PING and not flags & _ACK:
-            self._outgoing += frame(_PING, _ACK, 0, payload[:8])
+            self._on_ping(payload[:8])
         elif kind == _SETTINGS and not flags & _ACK:
             self._on_settings(payload)
         elif kind == _RST_STREAM:
@@ -320,6 +324,14 @@ class Http2Connection(asyncio.Protocol):
             self._on_goaway(_NUMBER.unpack_from(payload)[0] & _31_BITS)
         elif kind == _PUSH_PROMISE:
             raise ValueError("it uses HTTP/2 server push, although that is disabled")
+
+    def _on_ping(self, payload: bytes) -> None:
+        """An answer of its own to each bandwidth probe would cost both sides another packet."""
+        acknowledgement = frame(_PING, _ACK, 0, payload)
+        if self._budget and payload == _BANDWIDTH_PROBE:
+            self._deferred = acknowledgement
+        else:
+            self._outgoing += acknowledgement
 
     def _on_headers(self, kind: int, flags: int, number: int, payload: bytes) -> None:
         if self._budget:

@@ -263,7 +263,7 @@ def calm_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float
 
 
 def covered_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
-    """Any other covered member is polled once a round, or at the source's longer interval for that."""
+    """Any other covered member is polled once a round, or at the source's longer interval."""
     if schedule.member(last.endpoint) is not MemberPace.COVERED:
         return None
     return _on_grid(schedule, last, _covered(schedule, last))

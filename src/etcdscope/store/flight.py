@@ -1,7 +1,8 @@
 """The flight recorder: all evaluations, exactly and in their original order.
 
 It writes a row for each batch and later merges them into rows of two minutes, which are far
-smaller. Rows are ordered by id, not by time: clocks jump.
+smaller. The long batches of a calm cluster are kept as they are. Rows are ordered by id, not by
+time: clocks jump.
 """
 
 import logging
@@ -20,6 +21,7 @@ from etcdscope.store.sampler import SLOT
 log = logging.getLogger(__name__)
 
 SPAN: Final = 120.0  # seconds in a merged row; longer rows save only 4 % and need more memory
+_LONG_SECONDS: Final = 25.0  # a batch this long is not worth decoding and encoding again
 _SLICE: Final = 16  # rows per deletion: a clock that jumps ahead must not empty the history
 
 _SPANS: Final = "SELECT id, begin, end FROM flight_fresh WHERE cluster = ? ORDER BY id"
@@ -62,7 +64,13 @@ def compact(connection: apsw.Connection, cluster: int, pause: Callable[[], None]
     """
     fresh = rows(connection, _SPANS, (cluster,))
     complete, sampled = _end_of_first_span(fresh), _last_sampled(fresh)
-    if complete is None or sampled is None:
+    if sampled is None:
+        return False
+    first, begin, end = fresh[0]
+    if end - begin >= _LONG_SECONDS:
+        _replace(connection, cluster, first, rows(connection, _DATA, (cluster, first))[0][1])
+        return True
+    if complete is None:
         return False
     last = min(complete, sampled)
     merger, merged = Merger(pause), []
@@ -76,7 +84,7 @@ def compact(connection: apsw.Connection, cluster: int, pause: Callable[[], None]
         if merger.full:
             break
     if merged:
-        _replace(connection, cluster, merged[-1], merger)
+        _replace(connection, cluster, merged[-1], _encoded(merger))
     return True
 
 
@@ -98,13 +106,16 @@ def _last_sampled(fresh: Sequence[tuple[Any, ...]]) -> int | None:
     return next(earlier, None)
 
 
-def _replace(connection: apsw.Connection, cluster: int, last: int, merger: Merger) -> None:
-    """Replace the new rows up to ``last`` by one."""
-    data = b""
+def _encoded(merger: Merger) -> bytes:
     try:
-        data = merger.encode(level=9)
+        return merger.encode(level=9)
     except FrameError as error:
         log.warning("lost damaged rows of the flight recorder: %s", error)
+        return b""
+
+
+def _replace(connection: apsw.Connection, cluster: int, last: int, data: bytes) -> None:
+    """Replace the new rows up to ``last`` by one."""
     with transaction(connection):
         if data:
             connection.execute(_MERGED, (len(data), data, cluster, last))
