@@ -243,6 +243,17 @@ async def test_what_costs_more_than_it_says_ends_the_connection(packets: list[by
         await asking
 
 
+async def test_only_the_bandwidth_probe_of_grpc_is_acknowledged_with_the_next_request() -> None:
+    wire, probe = Wire(), bytes((2, 4, 16, 16, 9, 14, 7, 7))
+
+    wire.say(frame(PING, 0, 0, probe), frame(PING, 0, 0, bytes(8)))
+    at_once = [*wire.sent()]
+    (await wire.ask()).cancel()
+
+    assert at_once == [(PING, 1, 0, bytes(8))]
+    assert next(wire.sent()) == (PING, 1, 0, probe)
+
+
 async def test_a_server_that_does_not_read_is_given_up() -> None:
     wire = Wire()
     asking = await wire.ask()

@@ -250,7 +250,7 @@ class Outbox:
         for delivery in self.deliveries:
             delivery.stop_pacing()
         if self.uptime:
-            self.uptime.save()
+            self.uptime.stop()
         try:
             async with asyncio.timeout(seconds):
                 while not all(delivery.idle for delivery in self.deliveries):  # noqa: ASYNC110  # once, at the end

@@ -5,10 +5,11 @@ from typing import Final
 
 from msgspec import Struct
 
+from etcdscope.model.source import CALM_SCRAPE_SECONDS
 from etcdscope.sinks.queue import Queue
 
-# After a crash, a gap seems longer by about this time. Each write syncs a disk that etcd may use.
-SAVE_EVERY_SECONDS: Final = 10.0
+# Each write syncs a disk that etcd may use. A crash is assumed to happen halfway to the next one.
+SAVE_EVERY_SECONDS: Final = 40.0
 # The gap is reported for this long, so that even a starved agent evaluates it.
 REPORT_SECONDS: Final = 30.0
 _RECORD: Final = "uptime"
@@ -59,13 +60,19 @@ class Uptime:
         now = self._queue.clock.now()
         self._present = ObservedPeriod(self._present.since if self._present else now, now)
         if now - self._saved_until >= SAVE_EVERY_SECONDS:
-            self.save()
+            self._save(SAVE_EVERY_SECONDS / 2)
 
-    def save(self) -> None:
+    def stop(self) -> None:
+        """Save the end of this run. A calm cluster is also observed between two evaluations."""
+        if self._present:
+            self._save(min(self._queue.clock.now() - self._present.until, CALM_SCRAPE_SECONDS))
+
+    def _save(self, further_seconds: float) -> None:
         # A run that ends before it has measured the gap leaves that to the next one.
         if self._present and self._measured_at is not None:
             self._saved_until = self._present.until
-            self._queue.save_record(_RECORD, "", self._present)
+            period = ObservedPeriod(self._present.since, self._present.until + further_seconds)
+            self._queue.save_record(_RECORD, "", period)
 
     def measure_gap(self, of_partner: Iterable[ObservedPeriod] = (), unasked: str = "") -> None:
         """Measure the gap that this run has ended. ``of_partner``: its runs that came first."""
@@ -76,7 +83,7 @@ class Uptime:
         ends += [one.until for one in of_partner]
         if ends and max(ends) < start:
             self._gap = AgentPresence(gap=start - max(ends), unasked=unasked)
-        self.save()
+        self._save(SAVE_EVERY_SECONDS / 2)
 
     def presence(self) -> AgentPresence:
         if self._gap.gap and self._queue.clock.now() - (self._measured_at or 0.0) > REPORT_SECONDS:

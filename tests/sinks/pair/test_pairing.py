@@ -169,8 +169,35 @@ async def test_one_agent_reports_a_gap_however_close_their_starts_are(order, del
                     uptime.evaluated()
                 await asyncio.sleep(1)
             gaps = [uptime.presence().gap or 0 for uptime in uptimes]
+            for uptime in uptimes:
+                uptime.stop()
 
     assert sum(gap >= 100 for gap in gaps) == 1
+
+
+@pytest.mark.parametrize("seconds", [1, 14, 44, 46, 89, 100])
+@pytest.mark.parametrize(("stops", "error"), [(True, 1), (False, 25)], ids=["stop", "crash"])
+@simulated
+async def test_the_gap_after_a_calm_run_is_about_right(stops, error, seconds, tmp_path):
+    queues = {name: {"path": tmp_path / name} for name in "ab"}
+    async with paired(**queues) as pair:
+        uptime = pair.outboxes["a"].uptime
+        for second in range(seconds):
+            if second % 15 == 0:
+                uptime.evaluated()
+                uptime.measure_gap()
+            await asyncio.sleep(1)
+        if stops:
+            uptime.stop()
+            await asyncio.sleep(0.5)
+    await asyncio.sleep(100)
+
+    async with paired(**queues) as pair:
+        uptime = pair.outboxes["a"].uptime
+        uptime.evaluated()
+        uptime.measure_gap()
+
+    assert uptime.presence().gap == pytest.approx(100, abs=error)
 
 
 @pytest.mark.parametrize("mistake", [closed, changed])
@@ -314,8 +341,8 @@ async def test_a_status_repeats_nothing_that_the_partner_has():
     [
         ("member-down", 0, 0),
         ("node-not-ready", 0, 0),
-        ("member-down", 300, 980),
-        ("wal-fsync-slow", 0, 980),
+        ("member-down", 300, 970),
+        ("wal-fsync-slow", 0, 970),
     ],
 )
 @simulated

@@ -226,6 +226,21 @@ async def test_heartbeats_stop_when_evaluation_does():
     assert counts == [0, 1, 1, 2, 2, 2, 2]
 
 
+async def test_a_short_interval_of_heartbeats_holds_between_two_calm_rounds():
+    clock = FakeClock()
+    async with receiving() as there:
+        options = HeartbeatOptions(heartbeat=(there.url,), heartbeat_interval="5s")
+        outbox = Outbox(options.queues(clock), clock)
+        (delivery,) = outbox.deliveries
+        outbox.evaluated([])
+        for _ in range(10):
+            await delivery.deliver_once()
+            clock.advance(5)
+        await delivery.close()
+
+    assert len(there.requests) == 4
+
+
 @pytest.mark.parametrize(("method", "expected"), [(None, ("POST", b"{}")), ("get", ("GET", b""))])
 async def test_a_heartbeat_uses_the_configured_method(method, expected):
     async with receiving() as there:

@@ -8,6 +8,7 @@ from typing import Final
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.protocols import Clock
+from etcdscope.model.source import CALM_SCRAPE_SECONDS
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import (
     Post,
@@ -20,6 +21,8 @@ from etcdscope.sinks.receivers import receiver
 DEFAULT_INTERVAL: Final = "1m"
 # An older evaluation does not prove that the agent still works.
 MAX_EVALUATION_AGE_SECONDS: Final = 60.0
+# A calm cluster is evaluated only this often, which must not slow down a shorter interval.
+ROUND_SECONDS: Final = CALM_SCRAPE_SECONDS + 1.0
 _BODIES: Final = {"POST": b"{}", "GET": b""}
 
 
@@ -63,7 +66,7 @@ class HeartbeatOptions:
 
 
 class HeartbeatSink:
-    """Calls only after a new evaluation. Heartbeats are not queued: a late one would be false."""
+    """Calls only after a new or recent evaluation. No call is queued: a late one would be false."""
 
     def __init__(
         self, switch: Receiver, name: str, interval: float, clock: Clock, method: str
@@ -80,7 +83,8 @@ class HeartbeatSink:
 
     async def deliver(self, messages: Sequence[object]) -> None:  # noqa: ARG002
         now = self._clock.now()
-        fresh = self._evaluated_at > max(self._sent_at, now - MAX_EVALUATION_AGE_SECONDS)
+        since = min(self._sent_at, now - ROUND_SECONDS)
+        fresh = self._evaluated_at > max(since, now - MAX_EVALUATION_AGE_SECONDS)
         if fresh and now - self._sent_at >= self._interval:
             await self.post.send(self._body, {}, now)
             self._sent_at = now
