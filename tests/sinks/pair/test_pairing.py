@@ -187,6 +187,7 @@ async def test_the_gap_after_a_calm_run_is_about_right(stops, error, seconds, tm
                 uptime.evaluated()
                 uptime.measure_gap()
             await asyncio.sleep(1)
+        ended = pair.outboxes["a"].queue.clock.now()
         if stops:
             uptime.stop()
             await asyncio.sleep(0.5)
@@ -197,7 +198,7 @@ async def test_the_gap_after_a_calm_run_is_about_right(stops, error, seconds, tm
         uptime.evaluated()
         uptime.measure_gap()
 
-    assert uptime.presence().gap == pytest.approx(100, abs=error)
+    assert uptime.presence().gap == pytest.approx(uptime.observing_since - ended, abs=error)
 
 
 @pytest.mark.parametrize("mistake", [closed, changed])
