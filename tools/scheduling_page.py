@@ -3,7 +3,6 @@
 import inspect
 import re
 from collections.abc import Callable, Iterable, Sequence
-from math import inf
 from pathlib import Path
 
 from etcdscope.model.records import replace
@@ -44,7 +43,7 @@ _CALM = ClusterSchedule(members={ENDPOINT: MemberPace.COVERED})
 _IN_TRIAGE = ClusterSchedule(lacks_slot=True).after_event(ENDPOINT, MemberEvent.TIMED_OUT, 0.0)
 SITUATIONS = {
     "calm": _CALM,
-    "covered": replace(_CALM, activity=Activity(triggers={"an old warning": -inf})),
+    "covered": replace(_CALM, activity=Activity(has_warning=True)),
     "routine": ClusterSchedule(),
     "fast": ClusterSchedule(suspects_fault=True),
     "rationed, in triage": _IN_TRIAGE,
@@ -60,7 +59,7 @@ TEXT = """\
 ## Seconds between two polls
 
 The second figure is that of a fleet, which is a process with more than {few} clusters.
-A *covered* member also gets its canary read every second. Its cluster is *calm* if no fault is suspected, and no warning is open.
+A *covered* member also gets its canary read every second. A cluster is *calm* if all its members are covered, no fault is suspected, and no warning is open.
 [The scrape interval](connecting.md#scrape-interval) can be changed.
 
 {intervals}

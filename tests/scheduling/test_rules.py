@@ -22,7 +22,7 @@ from etcdscope.scheduling.urgency import demand_of
 # A cluster of a fleet. Whatever happens to m1 begins at second 101.
 ROUTINE = ClusterSchedule(FLEET)
 COVERED = replace(ROUTINE, members={"m1": MemberPace.COVERED, "m2": MemberPace.COVERED})
-WITH_OLD_WARNING = replace(COVERED, activity=Activity(triggers={"quota-near": -600.0}))
+WITH_OLD_WARNING = replace(COVERED, activity=Activity(has_warning=True))
 FAST = ROUTINE.after_failure(101.0)
 RATIONED = replace(COVERED.after_failure(101.0), lacks_slot=True)
 FROZEN = RATIONED.after_event("m1", MemberEvent.TIMED_OUT, 101.0)
@@ -57,6 +57,13 @@ POLLS = [
     (replace(COVERED, profile=SINGLE), "m1 status calm", 105.0, 110.0, "calm_member"),
     (COVERED, "m1 ports calm", 100.0, 200.0, "calm_member"),
     (COVERED, "m1 raftvars", 100.0, 110.0, "covered_member"),
+    (
+        replace(COVERED, activity=Activity(members=3)),
+        "m1 metrics calm",
+        100.0,
+        110.0,
+        "covered_member",
+    ),
     (WITH_OLD_WARNING, "m1 metrics calm", 100.0, 110.0, "covered_member"),
     (overloaded(COVERED), "m1 metrics", 100.0, 130.0, "slowed_down"),
     (FROZEN, "m1 ports", 100.0, 101.1, "ports_in_triage"),

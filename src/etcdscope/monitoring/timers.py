@@ -40,6 +40,8 @@ class Timers:
             for review in reviews(before, schedule):
                 self._reviews[review].set()
                 self._reviews[review].clear()
+            if before.is_calm and not schedule.is_calm:  # the evaluation waits for a calm round
+                self.state_changed.set()
 
     def report(self, endpoint: str, event: MemberEvent) -> None:
         self.update(self._schedule.after_event(endpoint, event, self._clock.now()))

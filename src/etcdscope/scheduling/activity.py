@@ -36,6 +36,7 @@ class Activity(Struct, frozen=True, kw_only=True):
     ``triggered``: one of them has not expired. ``unexplained``: a problem has no named cause.
     ``changed_at``: when a trigger, finding or blind spot last began or ended.
     ``rationed_since``: the first of the consecutive detector runs in a rationed cluster.
+    ``members``: how many the cluster has. ``has_warning``: one is open, if only about the agent.
     """
 
     verdict_at: float = -inf
@@ -48,6 +49,8 @@ class Activity(Struct, frozen=True, kw_only=True):
     triggered: bool = False
     unexplained: bool = False
     needs_peer_metrics: bool = False
+    members: int = 0
+    has_warning: bool = False
 
     def unchanged_since(self, profile: Profile) -> float:
         """In a fleet some response is always late, so only findings count there."""
@@ -79,6 +82,8 @@ class Activity(Struct, frozen=True, kw_only=True):
             triggered=triggered,
             unexplained=is_unexplained(state.tracking, state.judged.findings, suspected=triggered),
             needs_peer_metrics=rationed and _needs_peer_metrics(state.window),
+            members=len(state.window.members),
+            has_warning=any(one.severity > Severity.INFO for one in state.incidents),
         )
 
 

@@ -98,7 +98,7 @@ def reviews(before: ClusterSchedule, after: ClusterSchedule) -> list[Review]:
 def _sparing_inputs(schedule: ClusterSchedule) -> tuple[object, ...]:
     return (
         schedule.lacks_slot,
-        bool(schedule.activity.triggers),
+        schedule.is_calm,
         schedule.uncovered_at,
         schedule.has_member(MemberPace.IN_TRIAGE),
         schedule.missing,

@@ -3,6 +3,7 @@
 from collections.abc import Collection, Mapping
 from enum import Enum, auto
 from math import inf
+from operator import countOf
 from typing import Final
 
 from msgspec import Struct, field
@@ -114,9 +115,11 @@ class ClusterSchedule(Struct, frozen=True):
 
     @property
     def is_calm(self) -> bool:
-        """Return whether heartbeats show that all is well, and no problem is open."""
-        is_routine = self.pace is ClusterPace.ROUTINE and not self.activity.triggers
-        return is_routine and self.has_member(MemberPace.COVERED)
+        """Return whether every member has a heartbeat, and no problem is suspected or open."""
+        activity = self.activity
+        if self.pace is not ClusterPace.ROUTINE or activity.triggers or activity.has_warning:
+            return False
+        return countOf(self.members.values(), MemberPace.COVERED) >= max(activity.members, 1)
 
     @property
     def round_interval(self) -> float:
@@ -131,6 +134,7 @@ class ClusterSchedule(Struct, frozen=True):
         return self.members.get(endpoint, MemberPace.RESPONDING)
 
     def is_calm_member(self, endpoint: str) -> bool:
+        """Other endpoints, such as those of API servers, keep their own intervals."""
         return self.member(endpoint) is MemberPace.COVERED and self.is_calm
 
     def has_member(self, pace: MemberPace) -> bool:
