@@ -39,9 +39,9 @@ def cluster(m3, m1=SERVING, away=None, before=None):
 
 
 def reads(pattern, usual=0.002):
-    """One read a second: "." is fast, "s" stalls, and "x" fails."""
+    """One read a second: "." is fast, "s" stalls, "x" fails, and "?" could not be timed."""
     aged = [(len(pattern) - 0.9 - number, read) for number, read in enumerate(pattern)]
-    took = [(age, usual + 0.3 * (read == "s")) for age, read in aged if read != "x"]
+    took = [(age, usual + 0.3 * (read == "s")) for age, read in aged if read not in "x?"]
     return {
         RAFT_LEAD: "m1",
         LINEARIZABLE_OK: ago(*((age, float(read != "x")) for age, read in aged)),
@@ -102,6 +102,9 @@ def test_without_a_leader_the_member_that_receives_nothing_is_the_one_that_is_cu
         pytest.param("..s....s..", "well", id="two stalls"),
         pytest.param(".s..x...s.", "badly", id="three in three moments"),
         pytest.param(".......sss", "badly", id="it has become slow"),
+        pytest.param(".sss??????????", "badly", id="a starved agent sees no recovery"),
+        pytest.param("..ss??????????", "well", id="nor does it continue a brief stall"),
+        pytest.param(".sss?????????.", "well", id="a timed read shows the recovery"),
         pytest.param("........xx", "not at all", id="the last two failed"),
         pytest.param("x", "unknown", id="the first one failed"),
     ],

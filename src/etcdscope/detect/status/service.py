@@ -102,7 +102,22 @@ def latest_reads(window: Window, member: str) -> tuple[Read, ...]:
     if window.now - results[-1].at > max_read_age(window):
         return ()
     stalled = _stalled_at(window, member, over=window.now - results[0].at)
-    return tuple(Read(at, not ok, not ok or at in stalled) for at, ok in results)
+    untimed_from = _stalled_until_untimed(window, member, results[-1].at)
+    return tuple(
+        Read(at, not ok, not ok or at in stalled or at > untimed_from) for at, ok in results
+    )
+
+
+def _stalled_until_untimed(window: Window, member: str, last_read_at: float) -> float:
+    """Return the end of the last timed read, if it and those before it stalled, else infinity.
+
+    An agent that lacks CPU cannot time its reads, so they do not show that the stalls are over.
+    """
+    times = window.columns(member, LINEARIZABLE_SECONDS).times[-BAD_READS:]
+    if len(times) < BAD_READS or times[-1] >= last_read_at:
+        return inf
+    stalled = _stalled_at(window, member, over=window.now - times[0])
+    return times[-1] if stalled.issuperset(times) else inf
 
 
 def _stalled_at(window: Window, member: str, over: float) -> set[float]:
