@@ -178,7 +178,7 @@ test-etcd: $(VENV)/dev ## operations, backups and the main faults on another etc
 .PHONY: test-etcd-live
 test-etcd-live: $(VENV)/dev ## the campaigns of test-live on another etcd: ETCD=3.6
 	export TESTED_ETCD=$(or $(ETCD),$(error name a version, as in ETCD=3.6))
-	$(PYTEST) -m live $(patsubst %,tests/live/test_%.py,faults network planned space operations tls)
+	$(PYTEST) -m live $(patsubst %,tests/live/test_%.py,faults network planned space operations tls write_latency)
 
 .PHONY: dist
 dist: $(VENV)/runtime ## wheel, source archive and Helm chart, in dist/
