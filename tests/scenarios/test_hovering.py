@@ -41,7 +41,7 @@ pytestmark = pytest.mark.replay
 def test_it_is_reported_once(cause: str, well: str, over: str, under: str) -> None:
     scenario = parse(
         "cluster m1 m2 m3 leader=m1 term=2 writes=50/s\n"
-        f"1s {well}\n10s {over}\n30s {under}\n50s {over}\n65s {well}\n85s end\n----\n"
+        f"1s {well}\n10s {over}\n50s {under}\n80s {over}\n95s {well}\n125s end\n----\n"
     )
 
     told = [e.kind for e in events_of(scenario) if e.incident and e.incident.cause == cause]

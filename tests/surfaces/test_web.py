@@ -387,7 +387,7 @@ async def test_port_0_reports_the_actual_port(host: str) -> None:
     ("judged", "now", "status", "text"),
     [
         pytest.param(AT, AT + STALE_SECONDS - 1, 200, "ok\n", id="fresh"),
-        pytest.param(AT, AT + 20, 503, "The last evaluation was 20 s ago.\n", id="stale"),
+        pytest.param(AT, AT + 40, 503, "The last evaluation was 40 s ago.\n", id="stale"),
         pytest.param(0.0, AT, 503, "No evaluation yet.\n", id="just begun"),
     ],
 )
