@@ -52,7 +52,7 @@ def test_a_gap_is_one_message_with_its_length(events, paired):
     ((_, message),) = run_pair([THREE, "145s end"], events, paired=paired).chat
 
     assert message.about.summary.startswith("Nobody observed etcd for")
-    assert 75 <= message.about.evidence[0].value <= 90
+    assert 70 <= message.about.evidence[0].value <= 85  # 75 s; the time of a crash is estimated
 
 
 @pytest.mark.parametrize("seed", [1])
