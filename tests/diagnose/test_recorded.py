@@ -1,7 +1,7 @@
 """Recordings of real problems that are easy to miss, misdiagnose or page twice for.
 
-`python -m bench.faults --record` and `python -m bench.kubeadm` recorded them on etcd 3.4.23 and
-3.5.30, on a machine with little idle CPU. They are cut to the moments and sources that matter.
+The benchmarks and the drill recorded them on etcd 3.4.23, 3.5.30 and 3.6.14, on a machine with
+little idle CPU. They are cut to the moments and sources that matter.
 """
 
 from pathlib import Path
@@ -52,6 +52,7 @@ PAGES = {
     "late-agent-and-a-shutdown": [],
     "late-agent-and-a-silent-host": ["member-down"],
     "late-agent-and-a-throttled-member": ["member-isolated", "cpu-starved"],
+    "leader-leaves-its-slow-disk": ["wal-fsync-slow"],
     "learner-joins-and-dies": ["member-down"],
     "learner-starts-late": [],
     "link-is-cut-while-a-disk-fills": ["link-one-way", "disk-full"],

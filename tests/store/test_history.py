@@ -26,6 +26,7 @@ from etcdscope.model.protocols import Evaluation, StoreError, StoreHealth
 from etcdscope.model.records import replace
 from etcdscope.model.signal import TABLE
 from etcdscope.runtime.threads import Breaks
+from etcdscope.store import samples
 from etcdscope.store.archive import Archive
 from etcdscope.store.charts import Wanted
 from etcdscope.store.database import FILE
@@ -53,6 +54,12 @@ async def _kept(history: History, evaluations: Sequence[Evaluation], cluster: st
         if number % batch == 0:
             await history.flush()
     await history.flush()
+
+
+@pytest.fixture
+def early_merges(monkeypatch):
+    """Merge the samples after ten minutes, so that a test need not store half an hour."""
+    monkeypatch.setattr(samples, "READY", 120)
 
 
 async def _all(
@@ -132,6 +139,7 @@ async def test_evaluations_survive_a_restart_and_merging(tmp_path: Path) -> None
 
 
 @pytest.mark.exhaustive
+@pytest.mark.usefixtures("early_merges")
 async def test_breaks_hold_up_no_other_writer(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -314,6 +322,7 @@ async def test_workers_write_their_clusters_into_one_file(tmp_path: Path) -> Non
 
 
 @pytest.mark.exhaustive
+@pytest.mark.usefixtures("early_merges")
 async def test_expired_data_is_deleted(tmp_path: Path) -> None:
     keep = StoreSettings(flight_seconds=600, samples_seconds=600, events_seconds=300)
     cluster = Cluster(members=1)

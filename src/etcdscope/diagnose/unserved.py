@@ -8,8 +8,9 @@ from typing import Final
 
 from etcdscope.detect.causality import NOT_SERVED
 from etcdscope.detect.detector import Detector
-from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.leader import leader, leader_changes
 from etcdscope.detect.status.members import FOLLOWING, status
+from etcdscope.detect.status.service import READ_LOOKBACK_SECONDS
 from etcdscope.diagnose.causes import DISTURBING, OUTAGE, STOPS_WRITES, SYMPTOMS, subjects_overlap
 from etcdscope.diagnose.lifecycle.state import Tracking
 from etcdscope.diagnose.tracks import NO_DETECTOR
@@ -43,11 +44,16 @@ def without_repetition(
 
 
 def _suffers_from_leader(window: Window, unserved: Finding, tracking: Tracking) -> bool:
-    """Every request passes through the leader, and reads show its fault for seconds longer."""
+    """Every request passes through the leader, and reads show its fault for seconds longer.
+
+    That is so after it has handed over, too.
+    """
     if status(window, unserved.subject.name).condition not in FOLLOWING:
         return False
+    former = (old for _, old, _ in leader_changes(window, READ_LOOKBACK_SECONDS))
+    leaders = {leader(window), *(m for m in former if status(window, m).condition in FOLLOWING)}
     return any(
-        entry.incident.subject == Subject.member(leader(window))
+        entry.incident.subject in map(Subject.member, leaders)
         and entry.incident.severity >= unserved.severity
         and entry.incident.cause in DISTURBING - SYMPTOMS
         for entry in tracking.open
