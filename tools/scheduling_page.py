@@ -59,7 +59,8 @@ TEXT = """\
 ## Seconds between two polls
 
 The second figure is that of a fleet, which is a process with more than {few} clusters.
-A *covered* member also gets its canary read every second. A cluster is *calm* if all its members are covered, no fault is suspected, and no warning is open.
+A *covered* member also gets its canary read every second.
+A cluster is *calm* if all its members are covered, no fault is suspected, and no warning is open.
 [The scrape interval](connecting.md#scrape-interval) can be changed.
 
 {intervals}
@@ -87,7 +88,8 @@ For all others:
 {profiles}
 
 A state change, such as a failed poll or a new leader, is evaluated within half a second.
-Otherwise the earliest deadline decides. A stable cluster that nobody views waits for a scrape, so a calm one is evaluated every {calm:g} s.
+Otherwise the earliest deadline decides. A stable cluster that nobody views waits for a scrape,
+so a calm one is evaluated every {calm:g} s.
 
 {deadlines}
 
