@@ -1,6 +1,6 @@
 """etcdscope beside Prometheus, the etcd-mixin and Alertmanager, on real clusters. Needs root.
 
-    python -m bench.beside_prometheus --peer-rules etcd-mixin.rules.yaml    # 28 minutes
+    python -m bench.beside_prometheus --peer-rules etcd-mixin.rules.yaml    # all rows at once
     python -m bench.beside_prometheus --peer-rules FILE --only isolated crash --window 150
     python -m bench.beside_prometheus --report DIRECTORY                    # judge a run again
 
