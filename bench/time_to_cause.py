@@ -35,7 +35,7 @@ from bench.capacity.fleet import SPEC, WARM_UP_SECONDS, FleetAgent, enter_all, f
 from bench.capacity.outage import ZONE_FAULTS, Score, score
 from bench.markdown import by_cause, table
 from bench.monitors import HERE, baseline
-from etcdscope.model.source import CALM_SCRAPE_SECONDS
+from etcdscope.model.source import STEADY_SCRAPE_SECONDS
 from etcdscope_lab.cluster import Lab
 
 FAULTS: Final = ("killed", "frozen", "isolated", "quorum", "slow-disk")
@@ -128,7 +128,7 @@ async def run_round(
     async with AsyncExitStack() as stack:
         lanes = await enter_all(stack, (start_lane(before) for _ in faults))
         await asyncio.sleep((1 - IDLE_SHARE) * warm_up)
-        idle = IDLE_SHARE * warm_up + chance.uniform(0, CALM_SCRAPE_SECONDS)
+        idle = IDLE_SHARE * warm_up + chance.uniform(0, STEADY_SCRAPE_SECONDS)
         cpu = await asyncio.gather(*(a.cpu_percent(idle) for lane in lanes for a in lane.agents))
         print(
             f"{target}; idle CPU: this {mean(cpu[::2]):.2f} %, before {mean(cpu[1::2]):.2f} %",

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 from etcdscope.model.records import replace
-from etcdscope.model.source import CALM_SCRAPE_SECONDS, FLEET_SCRAPE_SECONDS, SourceName
+from etcdscope.model.source import FLEET_SCRAPE_SECONDS, STEADY_SCRAPE_SECONDS, SourceName
 from etcdscope.scheduling import depth, evaluations, polls
 from etcdscope.scheduling.activity import Activity
 from etcdscope.scheduling.profile import CHECK, FEW_CLUSTERS, FLEET, SINGLE
@@ -39,11 +39,11 @@ INTERVALS = {
     SourceName.PORTS: PortsSource.schedule,
     SourceName.CERTIFICATE: CertificatesSource.schedule,
 }
-_CALM = ClusterSchedule(members={ENDPOINT: MemberPace.COVERED})
+_STEADY = ClusterSchedule(members={ENDPOINT: MemberPace.COVERED})
 _IN_TRIAGE = ClusterSchedule(lacks_slot=True).after_event(ENDPOINT, MemberEvent.TIMED_OUT, 0.0)
 SITUATIONS = {
-    "calm": _CALM,
-    "covered": replace(_CALM, activity=Activity(has_warning=True)),
+    "steady": _STEADY,
+    "covered": replace(_STEADY, activity=Activity(has_warning=True)),
     "routine": ClusterSchedule(),
     "fast": ClusterSchedule(suspects_fault=True),
     "rationed, in triage": _IN_TRIAGE,
@@ -60,7 +60,7 @@ TEXT = """\
 
 The second figure is that of a fleet, which is a process with more than {few} clusters.
 A *covered* member also gets its canary read every second.
-A cluster is *calm* if all its members are covered, no fault is suspected, and no warning is open.
+A cluster is *steady* if all its members are covered, no fault is suspected, and no warning is open.
 [The scrape interval](connecting.md#scrape-interval) can be changed.
 
 {intervals}
@@ -89,7 +89,7 @@ For all others:
 
 A state change, such as a failed poll or a new leader, is evaluated within half a second.
 Otherwise the earliest deadline decides. A stable cluster that nobody views waits for a scrape,
-so a calm one is evaluated every {calm:g} s.
+so a steady one is evaluated every {steady:g} s.
 
 {deadlines}
 
@@ -123,7 +123,9 @@ def rules(listed: Iterable[Callable[..., object]]) -> str:
 
 
 def interval(schedule: ClusterSchedule, source: SourceName) -> str:
-    last = polls.LastPoll(source, ENDPOINT, INTERVALS[source], started=0.0, calm=schedule.is_calm)
+    last = polls.LastPoll(
+        source, ENDPOINT, INTERVALS[source], started=0.0, steady=schedule.is_steady
+    )
     due = (polls.next_poll(replace(schedule, profile=p), last, 0.0).at for p in (SINGLE, FLEET))
     return "; ".join(dict.fromkeys(f"{seconds:g}" for seconds in due))
 
@@ -139,7 +141,7 @@ def transitions(pace: MemberPace) -> str:
 def page() -> str:
     return TEXT.format(
         few=FEW_CLUSTERS,
-        calm=CALM_SCRAPE_SECONDS,
+        steady=STEADY_SCRAPE_SECONDS,
         triage=TRIAGE_SECONDS,
         intervals=table(
             ("source", *SITUATIONS),
@@ -153,7 +155,7 @@ def page() -> str:
         sparing=rules(polls.SPARING_RULES),
         full=rules(polls.FULL_RULES),
         profiles=table(
-            ("profile", "tick, s", "between verdicts, s", "round unless calm, s"),
+            ("profile", "tick, s", "between verdicts, s", "round unless steady, s"),
             (
                 (p.name, p.tick, p.verdict_interval, p.round_interval)
                 for p in (CHECK, SINGLE, FLEET)

@@ -172,7 +172,7 @@ async def run_rows(rows: Sequence[Row], run: Run, programs: Programs, folder: Pa
         ):
             say(f"warming up for {run.warm_up_seconds:.0f} s")
             await asyncio.sleep(run.warm_up_seconds)
-            await _say_how_calm(prometheus)
+            await _say_how_steady(prometheus)
             for position, site in enumerate(ready):
                 delay = position * SECONDS_BETWEEN_ROWS
                 group.create_task(site.attempt(site.carry_out(prometheus, delay)))
@@ -212,7 +212,7 @@ async def _stopping(sites: Sequence[Site]) -> AsyncIterator[None]:
         await asyncio.gather(*(site.stack.aclose() for site in sites), return_exceptions=True)
 
 
-async def _say_how_calm(prometheus: Prometheus) -> None:
+async def _say_how_steady(prometheus: Prometheus) -> None:
     """On a machine that is too busy, alerts about slow requests are pending before any fault."""
     with suppress(LabError):
         pending = Counter(alert["labels"]["alertname"] for alert in await prometheus.alerts())

@@ -15,9 +15,9 @@ from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event
 from etcdscope.model.records import replace
 
-# Each variant with its settings and the seconds between two scrapes. A calm cluster has 15 s.
+# Each variant with its settings and the seconds between two scrapes. A steady cluster has 15 s.
 VARIANTS = {
-    "calm": ({}, 15.0),
+    "steady": ({}, 15.0),
     "5s": ({"scrape-interval": "5s"}, 5.0),
     "15s": ({"scrape-interval": "15s"}, 15.0),
     "30s": ({"scrape-interval": "30s"}, 30.0),

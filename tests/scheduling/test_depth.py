@@ -46,7 +46,7 @@ def counted(
     return at
 
 
-def test_detectors_of_a_calm_cluster_run_when_metrics_have_come() -> None:
+def test_detectors_of_a_steady_cluster_run_when_metrics_have_come() -> None:
     ran = [at for at in counted(40) if at > 20.0]
 
     assert len(ran) == 8

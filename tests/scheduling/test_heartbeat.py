@@ -58,7 +58,7 @@ def test_a_healthy_member_is_scraped_every_fifteen_seconds(settings, events, sta
 
 
 @pytest.mark.replay
-def test_a_calm_cluster_is_evaluated_once_a_round_although_it_is_hashed():
+def test_a_steady_cluster_is_evaluated_once_a_round_although_it_is_hashed():
     result = run("151s end")
 
     times = [shown.at for shown in result.shown if shown.at > 30]
@@ -66,7 +66,7 @@ def test_a_calm_cluster_is_evaluated_once_a_round_although_it_is_hashed():
 
 
 @pytest.mark.replay
-def test_a_scrape_interval_that_the_user_has_set_also_holds_in_a_calm_cluster():
+def test_a_scrape_interval_that_the_user_has_set_also_holds_in_a_steady_cluster():
     polls = polls_between(run("61s end", settings="scrape-interval=5s"), 30.5, 60.5)
 
     assert polls[SourceName.METRICS, "m1"] == 6
@@ -76,7 +76,7 @@ def test_a_scrape_interval_that_the_user_has_set_also_holds_in_a_calm_cluster():
 @pytest.mark.parametrize("settings", ["", "fleet=30"])
 @pytest.mark.parametrize("member", ["m1", "m2"])
 def test_a_disk_that_slows_down_just_after_a_scrape_is_named_within_ten_seconds(member, settings):
-    """The simulation's calm rounds are at 20 s, 35 s and 50 s."""
+    """The simulation's steady rounds are at 20 s, 35 s and 50 s."""
     result = run(f"36s {member} fsync=200ms", "46s end", settings=settings, until=pages)
 
     assert [event.incident.cause for event in pages(result.events)] == ["wal-fsync-slow"]

@@ -51,20 +51,20 @@ POLLS = [
     (overloaded(ROUTINE), "m1 raftvars", 100.0, 100.5, "usual_interval"),
     (overloaded(FAST), "m1 certificate", 100.0, 101.1, "sweep_after_failure"),
     (overloaded(FAST), "m1 certificate", 102.0, 132.0, "overloaded"),
-    (COVERED, "m1 metrics calm", 105.0, 120.0, "calm_member"),
-    (COVERED, "m1 status calm", 105.0, 120.0, "calm_member"),
-    (replace(COVERED, profile=SINGLE), "m1 metrics calm", 105.0, 120.0, "calm_member"),
-    (replace(COVERED, profile=SINGLE), "m1 status calm", 105.0, 110.0, "calm_member"),
-    (COVERED, "m1 ports calm", 100.0, 200.0, "calm_member"),
+    (COVERED, "m1 metrics steady", 105.0, 120.0, "steady_member"),
+    (COVERED, "m1 status steady", 105.0, 120.0, "steady_member"),
+    (replace(COVERED, profile=SINGLE), "m1 metrics steady", 105.0, 120.0, "steady_member"),
+    (replace(COVERED, profile=SINGLE), "m1 status steady", 105.0, 110.0, "steady_member"),
+    (COVERED, "m1 ports steady", 100.0, 200.0, "steady_member"),
     (COVERED, "m1 raftvars", 100.0, 110.0, "covered_member"),
     (
         replace(COVERED, activity=Activity(members=3)),
-        "m1 metrics calm",
+        "m1 metrics steady",
         100.0,
         110.0,
         "covered_member",
     ),
-    (WITH_OLD_WARNING, "m1 metrics calm", 100.0, 110.0, "covered_member"),
+    (WITH_OLD_WARNING, "m1 metrics steady", 100.0, 110.0, "covered_member"),
     (overloaded(COVERED), "m1 metrics", 100.0, 130.0, "slowed_down"),
     (FROZEN, "m1 ports", 100.0, 101.1, "ports_in_triage"),
     (FROZEN, "m1 ports", 102.0, 102.5, "ports_in_triage"),
@@ -89,7 +89,7 @@ POLLS = [
 def test_the_next_poll(schedule, poll, started, at, rule):
     member, source, *how = poll.split()
     last = LastPoll(SourceName(source), member, INTERVALS[source], started, failed="failed" in how)
-    last = replace(last, calm="calm" in how)
+    last = replace(last, steady="steady" in how)
 
     due = next_poll(schedule, last, started + (1.0 if "slow" in how else 0.0))
 

@@ -15,7 +15,7 @@ from tests.simulation.world import World
 from etcdscope.app.access import EtcdRoute
 from etcdscope.model.reading import Observation
 from etcdscope.model.records import replace
-from etcdscope.model.source import CALM_SCRAPE_SECONDS, SourceName
+from etcdscope.model.source import STEADY_SCRAPE_SECONDS, SourceName
 from etcdscope.monitoring.engine import Engine
 from etcdscope.monitoring.fleet import ClusterWatcher
 from etcdscope.sources.hashes import HashesSource
@@ -47,7 +47,7 @@ def connected_to(world: World) -> Iterator[None]:
             LivenessSource=partial(LivenessSource, connect=connect),
             HashesSource=_hashes_with_certificate,
             Engine=partial(_engine, world),
-            _PHASES=repeat(world.scenario.amount("phase") / CALM_SCRAPE_SECONDS),
+            _PHASES=repeat(world.scenario.amount("phase") / STEADY_SCRAPE_SECONDS),
             _SHIFTS=repeat(0),
         ),
     ):

@@ -108,7 +108,7 @@ async def test_evaluations_round_trip(tmp_path: Path) -> None:
         assert history.health().failing_since is None
 
 
-async def test_long_batches_of_a_calm_cluster_are_kept_whole_and_in_order(tmp_path: Path) -> None:
+async def test_long_batches_of_a_steady_cluster_are_kept_whole_and_in_order(tmp_path: Path) -> None:
     judged = _first(4 * 60)
     rounds = [replace(one, now=START + 15 * number) for number, one in enumerate(judged[:24])]
     async with History.open(tmp_path) as history:

@@ -71,7 +71,7 @@ def _round_of_reads(*times: float) -> Evaluation:
     return Evaluation(times[-1], tuple(readings))
 
 
-def test_readings_of_a_calm_round_go_to_the_slots_of_their_own_times() -> None:
+def test_readings_of_a_steady_round_go_to_the_slots_of_their_own_times() -> None:
     sampler, key = Sampler(), SeriesKey("m1", "status_seconds", "")
     sampler.add(_round_of_reads(1.0))
 

@@ -47,7 +47,7 @@ async def watch(
     """Watch until cancelled; ``publish`` gets the events and the state of every evaluation.
 
     ``named`` makes the ``publish`` of each cluster by its name, where there are several. ``shown``:
-    somebody looks at the numbers, so that calm clusters too are evaluated every second.
+    somebody looks at the numbers, so that steady clusters too are evaluated every second.
     """
     each = named or (lambda _: publish or _nobody)
     await _live(settings, each, serves=False, troubled=troubled, shown=shown)

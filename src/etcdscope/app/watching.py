@@ -32,7 +32,7 @@ from etcdscope.model.protocols import Clock, LoopClock, Source
 from etcdscope.model.reading import Observation
 from etcdscope.model.records import replace
 from etcdscope.model.signal import PLACE
-from etcdscope.model.source import CALM_SCRAPE_SECONDS, SourceName
+from etcdscope.model.source import STEADY_SCRAPE_SECONDS, SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import REGISTRY_ENDPOINT
 from etcdscope.monitoring.engine import Deliver, Engine
@@ -73,7 +73,7 @@ _PHASES = count(0.0, (5**0.5 - 1) / 2)
 # A further shift by whole scrapes spreads rarer polls, such as the handshakes for certificates.
 _SHIFTS = cycle(range(9))
 # How often the source of hashes looks for work: `check` waits for it, and a fleet saves CPU.
-_HASH_LOOK_SECONDS = {CHECK: 0.1, FLEET: CALM_SCRAPE_SECONDS}
+_HASH_LOOK_SECONDS = {CHECK: 0.1, FLEET: STEADY_SCRAPE_SECONDS}
 # Builds the source that counts the keys, on the cluster's clients.
 Counting = Callable[[Clients], Awaitable["RegistrySource"]]
 
@@ -119,7 +119,7 @@ async def open_engine(
         connection = connection_of(route, settings.kubernetes, os.environ)
         start = replace(start, fit_to=partial(fit_to, connection=connection))
         in_fleet = profile() is FLEET
-        phase = next(_PHASES) % 1.0 * CALM_SCRAPE_SECONDS
+        phase = next(_PHASES) % 1.0 * STEADY_SCRAPE_SECONDS
         sources = await open_sources(
             settings, route, clients, window, stack, liveness=liveness, in_fleet=in_fleet
         )
@@ -156,7 +156,7 @@ async def open_engine(
             return {REGISTRY_ENDPOINT: counted}
 
         engine: Engine = Engine(
-            phase=phase + next(_SHIFTS) * CALM_SCRAPE_SECONDS,
+            phase=phase + next(_SHIFTS) * STEADY_SCRAPE_SECONDS,
             clock=clock,
             state=start,
             sources=sources,
@@ -306,7 +306,7 @@ def _hashes(
 
     def targets() -> HashTargets:
         nonlocal seen, found
-        if window() is not seen:  # a calm cluster has a new window only once a round
+        if window() is not seen:  # a steady cluster has a new window only once a round
             seen, found = window(), hash_targets(window())
         return found if always or found.corrupt else replace(found, revision=0)
 
@@ -314,7 +314,7 @@ def _hashes(
     anonymous = not (
         security.user or security.token or security.cert or route.through
     )  # a pod has a certificate
-    turn = phase / CALM_SCRAPE_SECONDS
+    turn = phase / STEADY_SCRAPE_SECONDS
     open_client = partial(clients.separate, deadline_seconds=LARGE_HASH_TIMEOUT_SECONDS)
     large = LargeHashes(large_at, open_client) if large_at and not route.through else None
     return HashesSource(

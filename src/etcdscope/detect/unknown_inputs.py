@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from etcdscope.model.finding import CLUSTER, BlindSpot
 from etcdscope.model.knowledge.version import version_of
 from etcdscope.model.signal import HAS_LEADER, SERVER_VERSION, VERSION, Signal
-from etcdscope.model.source import CALM_SCRAPE_SECONDS
+from etcdscope.model.source import STEADY_SCRAPE_SECONDS
 from etcdscope.model.text.formatting import elapsed, join_with_and
 from etcdscope.model.timeseries.measurements import MISSING, Measurements
 from etcdscope.model.timeseries.window import Window
@@ -45,7 +45,7 @@ def missing_series(
 def rare_scrapes(window: Window, needs: NeededBy) -> Iterator[BlindSpot]:
     """Report that brief faults may fall between the agent's scrapes."""
     interval = max((Measurements(window, m.id).scrape_interval for m in window.members), default=0)
-    if interval > CALM_SCRAPE_SECONDS:
+    if interval > STEADY_SCRAPE_SECONDS:
         reason = (
             f"metrics are read every {elapsed(interval)}, so a fault that only they show may go"
             f" unreported if it lasts less than {elapsed(_SCRAPES_PER_RATE * interval)}"

@@ -74,7 +74,7 @@ DEFAULT_SCRAPE_SECONDS = 5.0
 # scrape every five seconds would be half of its work.
 FLEET_SCRAPE_SECONDS = 10.0
 # While heartbeats show that all is well, any agent scrapes no more often than a Prometheus does.
-CALM_SCRAPE_SECONDS = 15.0
+STEADY_SCRAPE_SECONDS = 15.0
 _AUXILIARY = frozenset(
     {
         SourceName.ALARMS,

@@ -27,7 +27,7 @@ from etcdscope.scheduling.evaluations import Waiting, can_wait, next_evaluation
 from etcdscope.scheduling.polls import LastPoll
 from etcdscope.scheduling.process_budget import ProcessBudget
 from etcdscope.scheduling.profile import CHECK, FLEET, SINGLE, Profile
-from etcdscope.scheduling.readings import as_calm_scrape, hashes_agree, is_unusual, state_changed
+from etcdscope.scheduling.readings import as_steady_scrape, hashes_agree, is_unusual, state_changed
 from etcdscope.scheduling.scheduled_step import scheduled_step
 from etcdscope.scheduling.state import OVERDUE_SECONDS, ClusterSchedule, MemberEvent, MemberPace
 from etcdscope.scheduling.urgency import (
@@ -245,7 +245,7 @@ class Engine:
     def _sample_lag(self, now: float) -> None:
         if now - self._lag_recorded_at <= LAG_SAMPLE_SECONDS:
             return
-        if self.schedule.profile is FLEET or self.schedule.is_calm:
+        if self.schedule.profile is FLEET or self.schedule.is_steady:
             self._adapt_to_lag()
 
     def _record_lag(self) -> None:
@@ -309,9 +309,11 @@ class Engine:
                 if overdue_timer:
                     overdue_timer.cancel()
             self._track_responses(reading, previous)
-            calm = source.schedule.covered_interval != 0 and self.schedule.is_calm_member(endpoint)
-            if calm and source.name is SourceName.METRICS:
-                reading = as_calm_scrape(reading)
+            steady = source.schedule.covered_interval != 0 and self.schedule.is_steady_member(
+                endpoint
+            )
+            if steady and source.name is SourceName.METRICS:
+                reading = as_steady_scrape(reading)
             duration = max(self._clock.now() - started, 1.0)  # a poll for hashes waits a minute
             lag_ratio = (self._clock.late() - lag_before) / duration
             peers_respond = self._peer_responses.rule_out_lag(endpoint)
@@ -323,7 +325,9 @@ class Engine:
                 await self._clock.sleep(PAUSE_AFTER_BUG_SECONDS)
             stagger = self._stagger(source, endpoint)
             failed = reading.failure in CONNECTION_FAILURES
-            last = LastPoll(source.name, endpoint, source.schedule, started, stagger, failed, calm)
+            last = LastPoll(
+                source.name, endpoint, source.schedule, started, stagger, failed, steady
+            )
             await self._timers.wait_for_poll(source, last)
 
     async def read(self, source: Source, endpoint: str, at: float) -> Reading:
@@ -371,8 +375,8 @@ class Engine:
             self._suspect_fault()
 
     def _is_routine_hash(self, reading: Reading, previous: Reading | None) -> bool:
-        """Every hash is a new value. In a calm cluster, equal hashes wait for the next round."""
-        if reading.source is not SourceName.HASHES or not self.schedule.is_calm:
+        """Every hash is a new value. In a steady cluster, equal hashes wait for the next round."""
+        if reading.source is not SourceName.HASHES or not self.schedule.is_steady:
             return False
         worked = previous is not None and previous.failure is None and reading.failure is None
         return worked and hashes_agree(self._inbox)
@@ -412,11 +416,11 @@ class Engine:
         self._inbox.append(reading)
         self._peer_responses.count(reading.endpoint)
         self._sample_lag(reading.at)
-        if self.schedule.is_calm:
+        if self.schedule.is_steady:
             self._wake_if_needed()
 
     def _wake_if_needed(self) -> None:
-        """The evaluation loop of a calm cluster sleeps until the next round, unless woken."""
+        """The evaluation loop of a steady cluster sleeps until the next round, unless woken."""
         lag = self._clock.late()
         stalled = lag - self._lag_while_awake > STALL_SECONDS
         if not stalled:

@@ -40,7 +40,9 @@ class Timers:
             for review in reviews(before, schedule):
                 self._reviews[review].set()
                 self._reviews[review].clear()
-            if before.is_calm and not schedule.is_calm:  # the evaluation waits for a calm round
+            if (
+                before.is_steady and not schedule.is_steady
+            ):  # the evaluation waits for a steady round
                 self.state_changed.set()
 
     def report(self, endpoint: str, event: MemberEvent) -> None:

@@ -20,7 +20,7 @@ When a member of a large fleet freezes:
 4. If other clusters want it too, the member is left to ``missing_member`` once it has an incident.
 
 Each source declares its own intervals. `make docs` copies them here, in seconds. "covered" is the
-interval under a heartbeat, but at least one round, which lasts longest in a calm cluster.
+interval under a heartbeat, but at least one round, which lasts longest in a steady cluster.
 Without the raft status, Status takes its rate.
 
     source       usual        fleet        fast         covered      timeout

@@ -88,8 +88,8 @@ def can_wait(waiting: Waiting) -> bool:
 
 
 def verdict_due(waiting: Waiting) -> float | None:
-    """The profile's interval between two verdicts has passed, unless the cluster is calm."""
-    if waiting.schedule.is_calm and not waiting.shown:
+    """The profile's interval between two verdicts has passed, unless the cluster is steady."""
+    if waiting.schedule.is_steady and not waiting.shown:
         return None
     return waiting.next_tick + waiting.idle_seconds
 

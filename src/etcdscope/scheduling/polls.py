@@ -13,7 +13,7 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.model.protocols import Schedule
-from etcdscope.model.source import CALM_SCRAPE_SECONDS, FAST_POLL_SOURCES, SourceName
+from etcdscope.model.source import FAST_POLL_SOURCES, STEADY_SCRAPE_SECONDS, SourceName
 from etcdscope.scheduling.profile import FLEET
 from etcdscope.scheduling.state import TRIAGE_SECONDS, ClusterPace, ClusterSchedule, MemberPace
 
@@ -34,7 +34,7 @@ class LastPoll(Struct, frozen=True):
     """The poll of one source at one endpoint that has just ended. Polls of a target never overlap.
 
     ``intervals``: as the source declares them. ``stagger``: its delay behind the first member's.
-    ``calm``: the member was covered then, and its cluster calm.
+    ``steady``: the member was covered then, and its cluster steady.
     """
 
     source: SourceName
@@ -43,7 +43,7 @@ class LastPoll(Struct, frozen=True):
     started: float
     stagger: float = 0.0
     failed: bool = False
-    calm: bool = False
+    steady: bool = False
 
 
 class Review(Enum):
@@ -98,7 +98,7 @@ def reviews(before: ClusterSchedule, after: ClusterSchedule) -> list[Review]:
 def _sparing_inputs(schedule: ClusterSchedule) -> tuple[object, ...]:
     return (
         schedule.lacks_slot,
-        schedule.is_calm,
+        schedule.is_steady,
         schedule.uncovered_at,
         schedule.has_member(MemberPace.IN_TRIAGE),
         schedule.missing,
@@ -232,7 +232,7 @@ def slowed_down(schedule: ClusterSchedule, last: LastPoll, now: float) -> float 
     covered = schedule.member(last.endpoint) is MemberPace.COVERED
     interval = _covered(schedule, last) if covered else _usual(schedule, last)
     at = last.started + max(schedule.overload.slowdown * last.intervals.interval, interval)
-    return max(at, calm_member(schedule, last, now) or at)
+    return max(at, steady_member(schedule, last, now) or at)
 
 
 def unexplained_problem(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
@@ -250,15 +250,15 @@ def peer_status(schedule: ClusterSchedule, last: LastPoll, now: float) -> float 
     return None
 
 
-def calm_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
-    """In a calm cluster, a covered member has a round only every CALM_SCRAPE_SECONDS.
+def steady_member(schedule: ClusterSchedule, last: LastPoll, _now: float) -> float | None:
+    """In a steady cluster, a covered member has a round only every STEADY_SCRAPE_SECONDS.
 
     Outside a fleet, Status is polled more often, because it shows etcd's alarms.
     """
-    if not (last.calm and schedule.is_calm_member(last.endpoint)):
+    if not (last.steady and schedule.is_steady_member(last.endpoint)):
         return None
     is_status = last.source is SourceName.STATUS
-    round_interval = schedule.profile.alarm_interval if is_status else CALM_SCRAPE_SECONDS
+    round_interval = schedule.profile.alarm_interval if is_status else STEADY_SCRAPE_SECONDS
     return _on_grid(schedule, last, _covered(schedule, last, round_interval))
 
 
@@ -288,7 +288,7 @@ SPARING_RULES: Final = (
     slowed_down,
     unexplained_problem,
     peer_status,
-    calm_member,
+    steady_member,
     covered_member,
     beside_missing_member,
     usual_interval,

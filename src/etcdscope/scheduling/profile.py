@@ -4,7 +4,11 @@ from typing import Final
 
 from msgspec import Struct
 
-from etcdscope.model.source import CALM_SCRAPE_SECONDS, DEFAULT_SCRAPE_SECONDS, FLEET_SCRAPE_SECONDS
+from etcdscope.model.source import (
+    DEFAULT_SCRAPE_SECONDS,
+    FLEET_SCRAPE_SECONDS,
+    STEADY_SCRAPE_SECONDS,
+)
 
 # A process with more clusters than this has the profile FLEET.
 FEW_CLUSTERS: Final = 10
@@ -18,8 +22,8 @@ class Profile(Struct, frozen=True, kw_only=True):
     ``tick``: the shortest time between two evaluations.
     ``verdict_interval``: between two verdicts while nothing changes, less a margin for early ticks.
     ``round_interval``: between two *rounds*, in which a covered member's sources are polled.
-        A calm cluster has a round only every CALM_SCRAPE_SECONDS.
-    ``alarm_interval``: between two polls of a calm member's Status, which shows etcd's alarms.
+        A steady cluster has a round only every STEADY_SCRAPE_SECONDS.
+    ``alarm_interval``: between two polls of a steady member's Status, which shows etcd's alarms.
     ``cover_after``: how long a cluster must be unchanged before the heartbeat begins.
     """
 
@@ -44,6 +48,6 @@ FLEET: Final = Profile(
     name="fleet",
     verdict_interval=2.4,
     round_interval=FLEET_SCRAPE_SECONDS,
-    alarm_interval=CALM_SCRAPE_SECONDS,
+    alarm_interval=STEADY_SCRAPE_SECONDS,
     cover_after=6.0,
 )

@@ -26,7 +26,7 @@ from etcdscope.model.signal import (
     Kind,
     Signal,
 )
-from etcdscope.model.source import CALM_SCRAPE_SECONDS, SourceName
+from etcdscope.model.source import STEADY_SCRAPE_SECONDS, SourceName
 from etcdscope.model.timeseries.window import Window
 
 STATE_KINDS = frozenset({Kind.STATE, Kind.FACT})
@@ -41,10 +41,12 @@ MAX_UNAPPLIED_ENTRIES = 10
 INDEXES = ((RAFT_COMMIT, RAFT_APPLIED), (COMMITTED_INDEX, APPLIED_INDEX))
 
 
-def as_calm_scrape(reading: Reading) -> Reading:
-    """Return a scrape whose values stay fresh until the next round of a calm cluster."""
-    calm = Observation(SCRAPE_INTERVAL, CALM_SCRAPE_SECONDS)
-    observations = (calm if one.signal is SCRAPE_INTERVAL else one for one in reading.observations)
+def as_steady_scrape(reading: Reading) -> Reading:
+    """Return a scrape whose values stay fresh until the next round of a steady cluster."""
+    steady = Observation(SCRAPE_INTERVAL, STEADY_SCRAPE_SECONDS)
+    observations = (
+        steady if one.signal is SCRAPE_INTERVAL else one for one in reading.observations
+    )
     return replace(reading, observations=tuple(observations))
 
 

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec import Struct, field
 
 from etcdscope.model.records import replace
-from etcdscope.model.source import CALM_SCRAPE_SECONDS
+from etcdscope.model.source import STEADY_SCRAPE_SECONDS
 from etcdscope.scheduling.activity import Activity
 from etcdscope.scheduling.overload import Overload
 from etcdscope.scheduling.profile import ROUND_MARGIN_SECONDS, SINGLE, Profile
@@ -114,7 +114,7 @@ class ClusterSchedule(Struct, frozen=True):
         return ClusterPace.FAST if self.suspects_fault else ClusterPace.ROUTINE
 
     @property
-    def is_calm(self) -> bool:
+    def is_steady(self) -> bool:
         """Return whether every member has a heartbeat, and no problem is suspected or open."""
         activity = self.activity
         if self.pace is not ClusterPace.ROUTINE or activity.triggers or activity.has_warning:
@@ -123,7 +123,7 @@ class ClusterSchedule(Struct, frozen=True):
 
     @property
     def round_interval(self) -> float:
-        return CALM_SCRAPE_SECONDS if self.is_calm else self.profile.round_interval
+        return STEADY_SCRAPE_SECONDS if self.is_steady else self.profile.round_interval
 
     @property
     def detector_interval(self) -> float:
@@ -133,9 +133,9 @@ class ClusterSchedule(Struct, frozen=True):
     def member(self, endpoint: str) -> MemberPace:
         return self.members.get(endpoint, MemberPace.RESPONDING)
 
-    def is_calm_member(self, endpoint: str) -> bool:
+    def is_steady_member(self, endpoint: str) -> bool:
         """Other endpoints, such as those of API servers, keep their own intervals."""
-        return self.member(endpoint) is MemberPace.COVERED and self.is_calm
+        return self.member(endpoint) is MemberPace.COVERED and self.is_steady
 
     def has_member(self, pace: MemberPace) -> bool:
         return pace in self.members.values()

@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from etcdscope.model.source import CALM_SCRAPE_SECONDS
+from etcdscope.model.source import STEADY_SCRAPE_SECONDS
 from etcdscope.sinks.queue import Queue
 
 # Each write syncs a disk that etcd may use. A crash is assumed to happen halfway to the next one.
@@ -63,9 +63,9 @@ class Uptime:
             self._save(SAVE_EVERY_SECONDS / 2)
 
     def stop(self) -> None:
-        """Save the end of this run. A calm cluster is also observed between two evaluations."""
+        """Save the end of this run. A steady cluster is also observed between two evaluations."""
         if self._present:
-            self._save(min(self._queue.clock.now() - self._present.until, CALM_SCRAPE_SECONDS))
+            self._save(min(self._queue.clock.now() - self._present.until, STEADY_SCRAPE_SECONDS))
 
     def _save(self, further_seconds: float) -> None:
         # A run that ends before it has measured the gap leaves that to the next one.

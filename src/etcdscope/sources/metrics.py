@@ -79,7 +79,7 @@ class MetricsSource:
             interval = FLEET_SCRAPE_SECONDS
             self.schedule = replace(self.schedule, fleet_interval=interval)
         # The window needs the interval to decide when values are stale, including during a replay.
-        # 0 stands for the default. The engine replaces it while a cluster is calm.
+        # 0 stands for the default. The engine replaces it while a cluster is steady.
         self._interval = Observation(SCRAPE_INTERVAL, interval or 0.0)
         self._http = http
         self._urls: UrlLookup = {} if urls is None else urls

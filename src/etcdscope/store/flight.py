@@ -1,7 +1,7 @@
 """The flight recorder: all evaluations, exactly and in their original order.
 
 It writes a row for each batch and later merges them into rows of two minutes, which are far
-smaller. The long batches of a calm cluster are kept as they are. Rows are ordered by id, not by
+smaller. The long batches of a steady cluster are kept as they are. Rows are ordered by id, not by
 time: clocks jump.
 """
 

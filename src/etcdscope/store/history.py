@@ -106,11 +106,11 @@ class History:
         evaluation: Evaluation,
         events: Sequence[Event] = (),
         *,
-        calm: bool = False,
+        steady: bool = False,
     ) -> None:
         """Add one evaluation and its events. Never blocks; events are written immediately.
 
-        ``calm``: all is well, so that the evaluation may wait for a larger batch.
+        ``steady``: all is well, so that the evaluation may wait for a larger batch.
         """
         weight = 1 + sum(len(reading.observations) + 1 for reading in evaluation.readings)
         with self._mutex:
@@ -128,8 +128,8 @@ class History:
             self._schedule.within(SLOT)  # for the samples of its slot, which a report needs
         elif self._values > self._settings.waiting_values // 4:  # long before any are dropped
             self._schedule.begin()
-        elif calm:
-            self._schedule.within(self._settings.calm_flush_seconds)
+        elif steady:
+            self._schedule.within(self._settings.steady_flush_seconds)
         else:
             self._schedule.within(self._settings.flush_seconds)
 
@@ -139,7 +139,7 @@ class History:
         self._memory[cluster, key] = value
         with self._mutex:
             self._batch(cluster).memory[key] = data
-        self._schedule.within(_PROMPT_SECONDS if promptly else self._settings.calm_flush_seconds)
+        self._schedule.within(_PROMPT_SECONDS if promptly else self._settings.steady_flush_seconds)
 
     async def recall(self, cluster: str, key: str) -> Made:
         if (cluster, key) in self._memory:

@@ -60,7 +60,7 @@ class Sampler:
     def add(self, evaluation: Evaluation) -> list[SampleStep]:
         """Add an evaluation, and return the slots that have ended before it.
 
-        The evaluation of a calm cluster has the readings of several slots, in their order.
+        The evaluation of a steady cluster has the readings of several slots, in their order.
         """
         last, done = _slot_number(evaluation.now), []
         if self._number is None or not 0 <= last - self._number <= _MOST_SLOTS:

@@ -14,7 +14,7 @@ class StoreSettings:
     """
 
     flush_seconds: float = 15.0  # the longest time in the buffer, which `kill -9` loses
-    calm_flush_seconds: float = 50.0  # the same while all is well, which makes four rounds
+    steady_flush_seconds: float = 50.0  # the same while all is well, which makes four rounds
     flight_seconds: float = 7 * _DAY
     flight_bytes: int = 2**30
     samples_seconds: float = 30 * _DAY

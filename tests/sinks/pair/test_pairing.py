@@ -178,7 +178,7 @@ async def test_one_agent_reports_a_gap_however_close_their_starts_are(order, del
 @pytest.mark.parametrize("seconds", [1, 14, 44, 46, 89, 100])
 @pytest.mark.parametrize(("stops", "error"), [(True, 1), (False, 25)], ids=["stop", "crash"])
 @simulated
-async def test_the_gap_after_a_calm_run_is_about_right(stops, error, seconds, tmp_path):
+async def test_the_gap_after_a_steady_run_is_about_right(stops, error, seconds, tmp_path):
     queues = {name: {"path": tmp_path / name} for name in "ab"}
     async with paired(**queues) as pair:
         uptime = pair.outboxes["a"].uptime

@@ -226,7 +226,7 @@ async def test_heartbeats_stop_when_evaluation_does():
     assert counts == [0, 1, 1, 2, 2, 2, 2]
 
 
-async def test_a_short_interval_of_heartbeats_holds_between_two_calm_rounds():
+async def test_a_short_interval_of_heartbeats_holds_between_two_steady_rounds():
     clock = FakeClock()
     async with receiving() as there:
         options = HeartbeatOptions(heartbeat=(there.url,), heartbeat_interval="5s")

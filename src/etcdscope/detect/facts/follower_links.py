@@ -22,7 +22,7 @@ from etcdscope.model.signal import (
     RAFT_LEAD,
     Signal,
 )
-from etcdscope.model.source import CALM_SCRAPE_SECONDS
+from etcdscope.model.source import STEADY_SCRAPE_SECONDS
 from etcdscope.model.timeseries.measurements import Measurements
 from etcdscope.model.timeseries.window import Window, cached_per_window
 
@@ -137,7 +137,7 @@ def _scrapes(window: Window, member: str, leader_id: str, span: float) -> list[S
     # A follower always receives from its leader, so a Prometheus has dropped this metric.
     if not window.keys(member, PEER_RECEIVED_BYTES):
         return []
-    over = span + CALM_SCRAPE_SECONDS + 1.0
+    over = span + STEADY_SCRAPE_SECONDS + 1.0
 
     def values(signal: Signal, key: str) -> dict[float, float]:
         return {one.at: one.value for one in window.samples(member, signal, key, over=over)}

@@ -5,11 +5,11 @@ from typing import Final
 
 from etcdscope.diagnose.policy.kinds import is_part_of_outage
 from etcdscope.model.incident import Incident, needing_attention
-from etcdscope.model.source import CALM_SCRAPE_SECONDS
+from etcdscope.model.source import STEADY_SCRAPE_SECONDS
 from etcdscope.sinks.queue import Queue
 
 # A working partner's last known evaluation is younger than this.
-FRESH_SECONDS: Final = CALM_SCRAPE_SECONDS + 15.0
+FRESH_SECONDS: Final = STEADY_SCRAPE_SECONDS + 15.0
 # On a machine that shuts down, etcd may stop this long before the agent.
 SHUTDOWN_SECONDS: Final = 120.0
 _RECORD: Final = "pair-absence"

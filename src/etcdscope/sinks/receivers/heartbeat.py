@@ -8,7 +8,7 @@ from typing import Final
 from etcdscope.inputs.durations import parse_duration
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.protocols import Clock
-from etcdscope.model.source import CALM_SCRAPE_SECONDS
+from etcdscope.model.source import STEADY_SCRAPE_SECONDS
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import (
     Post,
@@ -21,8 +21,8 @@ from etcdscope.sinks.receivers import receiver
 DEFAULT_INTERVAL: Final = "1m"
 # An older evaluation does not prove that the agent still works.
 MAX_EVALUATION_AGE_SECONDS: Final = 60.0
-# A calm cluster is evaluated only this often, which must not slow down a shorter interval.
-ROUND_SECONDS: Final = CALM_SCRAPE_SECONDS + 1.0
+# A steady cluster is evaluated only this often, which must not slow down a shorter interval.
+ROUND_SECONDS: Final = STEADY_SCRAPE_SECONDS + 1.0
 _BODIES: Final = {"POST": b"{}", "GET": b""}
 
 

@@ -7,7 +7,7 @@ from typing import Final
 
 import numpy as np
 
-from etcdscope.model.source import CALM_SCRAPE_SECONDS
+from etcdscope.model.source import STEADY_SCRAPE_SECONDS
 from etcdscope.model.text.formatting import elapsed, member_name, moment, size, value
 from etcdscope.store.chunks import Floats
 from etcdscope.store.sampler import SLOT
@@ -103,13 +103,13 @@ def line_chart(block: ChartBlock, zone: tzinfo) -> Html:
 def _path(times: Floats, heights: Floats, span: Interval) -> Iterator[str]:
     """Yield a line that breaks where nothing was observed; a single value is a dot.
 
-    The slots between two scrapes of a calm cluster are no such break.
+    The slots between two scrapes of a steady cluster are no such break.
     """
     previous, drawn = -inf, -inf
     for at, height in zip(times.tolist(), heights.tolist(), strict=True):
         if isfinite(height):
             point = f"{_position(at, span):.2f} {100 * (1 - max(height, 0)):.1f}"
-            connected = drawn == previous > -inf or at - drawn <= CALM_SCRAPE_SECONDS + SLOT
+            connected = drawn == previous > -inf or at - drawn <= STEADY_SCRAPE_SECONDS + SLOT
             yield f"L{point}" if connected else f"M{point}h.01"
             drawn = at
         previous = at

@@ -27,7 +27,7 @@ from etcdscope.model.reading import Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.runs import starts_a_run
 from etcdscope.model.signal import ALARMS, MEMBER_LIST, REVISION, TABLE, Kind, Signal
-from etcdscope.model.source import CALM_SCRAPE_SECONDS, SourceName
+from etcdscope.model.source import STEADY_SCRAPE_SECONDS, SourceName
 from etcdscope.model.timeseries.sliding import slide
 from etcdscope.model.timeseries.window import Window
 from etcdscope.store.charts import Wanted
@@ -37,8 +37,8 @@ from etcdscope.surfaces.view.incident_history import IncidentHistory
 # Seconds of readings to load: detectors need longer ones only for slow trends.
 LOOKBACK: Final = 125.0
 LOOKBACK_SCRAPES: Final = 5
-# Seconds without an evaluation after which there is no state. A calm cluster has one a round.
-GAP: Final = CALM_SCRAPE_SECONDS + 5.0
+# Seconds without an evaluation after which there is no state. A steady cluster has one a round.
+GAP: Final = STEADY_SCRAPE_SECONDS + 5.0
 # Seconds of samples to load.
 SAMPLED: Final = GAP
 # The last verdict is looked for among so many events: first a few, then many.

@@ -13,7 +13,7 @@ from aiohttp.http_exceptions import HttpProcessingError
 from aiohttp.typedefs import Handler, Middleware
 
 from etcdscope.model.incident import Event
-from etcdscope.model.source import CALM_SCRAPE_SECONDS
+from etcdscope.model.source import STEADY_SCRAPE_SECONDS
 from etcdscope.model.text.addresses import host_port, is_loopback
 from etcdscope.runtime.threads import in_thread
 from etcdscope.surfaces.view.cluster import ClusterPresenter
@@ -31,8 +31,8 @@ from etcdscope.surfaces.web.routes import BASE, Presenters
 from etcdscope.surfaces.web.silences import LocalSilences
 from etcdscope.surfaces.web.write_access import TOKENS, AgentTokens, has_bearer_token
 
-# /healthz fails if the last evaluation is older; a calm cluster has one with each scrape.
-STALE_SECONDS: Final = 2 * CALM_SCRAPE_SECONDS
+# /healthz fails if the last evaluation is older; a steady cluster has one with each scrape.
+STALE_SECONDS: Final = 2 * STEADY_SCRAPE_SECONDS
 # Maximum size of a request with log lines.
 MAX_BODY_BYTES: Final = 1024 * 1024
 # A request with log lines must be complete within this time; so many may arrive at once.

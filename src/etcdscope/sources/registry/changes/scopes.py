@@ -15,7 +15,7 @@ from etcdscope.model.protocols import Clock, Schedule
 from etcdscope.model.reading import CONNECTION_FAILURES, Observation, Reading
 from etcdscope.model.records import replace
 from etcdscope.model.signal import CURRENT_REVISION, DELETED_SCOPES
-from etcdscope.model.source import CALM_SCRAPE_SECONDS, SourceName
+from etcdscope.model.source import STEADY_SCRAPE_SECONDS, SourceName
 from etcdscope.model.text.printable import one_line
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.deletion import DeletedScope, DeletedScopes
@@ -31,7 +31,7 @@ _NAMESPACES: Final = b"namespaces/"
 _CRDS: Final = b"apiextensions.k8s.io/customresourcedefinitions/"
 _DELETE: Final = 1  # mvccpb.Event.DELETE
 # After a silence this long, the member has some seconds to show that it keeps up with the others.
-_SILENCE_SECONDS, _PROGRESS_SECONDS = CALM_SCRAPE_SECONDS, 5.0
+_SILENCE_SECONDS, _PROGRESS_SECONDS = STEADY_SCRAPE_SECONDS, 5.0
 _RECONNECT_SECONDS: Final = 2.0
 # After a refusal, and in a cluster without Kubernetes, the pause doubles up to the last.
 _FIRST_PAUSE_SECONDS, _LAST_PAUSE_SECONDS = 30.0, 900.0

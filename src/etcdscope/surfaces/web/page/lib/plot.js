@@ -48,8 +48,8 @@ function drawDashes({ ctx, bbox }, y) {
 
 const has = (line, i) => line.values[i] !== null && line.values[i] !== undefined;
 
-/** A calm cluster is scraped every 15 s, and a value may fall into the next slot of 5 s. */
-const CALM_SPACE = 21;
+/** A steady cluster is scraped every 15 s, and a value may fall into the next slot of 5 s. */
+const STEADY_SPACE = 21;
 
 /** The maximum seconds between two values without a gap; some signals are polled twice a minute. */
 export function patience(at, lines, step) {
@@ -63,7 +63,7 @@ export function patience(at, lines, step) {
     }
   }
   spaces.sort((a, b) => a - b);
-  return Math.max(CALM_SPACE, 2.5 * Math.max(step, spaces[Math.floor(spaces.length / 2)] ?? step));
+  return Math.max(STEADY_SPACE, 2.5 * Math.max(step, spaces[Math.floor(spaces.length / 2)] ?? step));
 }
 
 /** The parts of [begin, end] without any value for more than `most` seconds. */
