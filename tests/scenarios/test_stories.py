@@ -5,6 +5,7 @@ from tests.simulation.run import run_scenario
 from tests.simulation.scenario import parse
 from tests.virtual_time import T0
 
+from etcdscope.model.incident import EventKind
 from etcdscope.surfaces.replay.report import ClusterReport
 
 pytestmark = pytest.mark.replay
@@ -51,3 +52,18 @@ def test_an_outage_continues_an_earlier_freeze_and_has_its_own_times(killed_at):
     assert "member-frozen" not in outage.effects
     assert 0 <= outage.since - T0 - killed_at <= 30
     assert outage.closed_at - outage.since == pytest.approx(110, abs=30)
+
+
+def test_a_former_leader_explains_the_slow_reads_of_a_follower_only_for_a_while():
+    run = run_scenario(
+        parse("""cluster m1 m2 m3 leader=m1 writes=50/s
+        20s  m1 fsync=300ms
+        60s  m1 hands-over to=m2  m3 reads=700ms
+        85s  end""")
+    )
+
+    opened = [event.incident for event in run.events if event.kind is EventKind.OPENED]
+    assert [(one.cause, one.subject.name) for one in opened] == [
+        ("wal-fsync-slow", "a1"),
+        ("clients-not-served", "a3"),
+    ]
