@@ -64,7 +64,9 @@ async def manifests_edited(person: OnCall) -> None:
             not check.causes or "check again in a minute" in str(check),
             f"the plugin does not consider a restart: {check.report['summary']}",
         )
-        person.expect("member remove" not in str(check), "the plugin prints a replacement")
+        person.expect(
+            "member remove" not in check.printed_commands, "the plugin prints a replacement"
+        )
         await person.until_ready()
 
 

@@ -49,6 +49,12 @@ class Check:
         """Return the causes of the warnings and critical incidents."""
         return [one["cause"] for one in self.report["incidents"] if one["severity"] != "info"]
 
+    @property
+    def printed_commands(self) -> str:
+        """Return the commands that a terminal shows without --verbose, which folds alternatives."""
+        steps = (step for one in self.report["incidents"] for step in one["runbook"])
+        return "\n".join(step.get("run") or "" for step in steps if not step.get("alternative"))
+
     def steps(self, cause: str, beginning_at: str = "") -> list[Step]:
         """Return the runbook of a cause, from the first step that has these words."""
         for incident in self.report["incidents"]:
