@@ -5,6 +5,7 @@ from tests.simulation.run import run_scenario
 from tests.simulation.scenario import parse
 from tests.virtual_time import T0
 
+from etcdscope.model.finding import Severity
 from etcdscope.model.incident import EventKind
 from etcdscope.surfaces.replay.report import ClusterReport
 
@@ -67,3 +68,29 @@ def test_a_former_leader_explains_the_slow_reads_of_a_follower_only_for_a_while(
         ("wal-fsync-slow", "a1"),
         ("clients-not-served", "a3"),
     ]
+
+
+def test_requests_that_hung_in_an_election_make_no_incident_critical():
+    run = run_scenario(
+        parse("""cluster m1 m2 m3 leader=m1 writes=50/s
+        kubernetes
+        30s  m1 hands-over to=m2  cp-2 waits=7s
+        38s  cp-2 waits=1.2s
+        100s  end""")
+    )
+
+    slow = [e for e in run.events if e.incident and e.incident.cause == "apiserver-etcd-slow"]
+    assert [(e.kind, e.incident.severity) for e in slow] == [(EventKind.OPENED, Severity.WARNING)]
+
+
+def test_an_election_does_not_end_the_incident_of_a_slow_api_server():
+    run = run_scenario(
+        parse("""cluster m1 m2 m3 leader=m1 writes=50/s
+        kubernetes
+        10s  cp-2 waits=7s
+        60s  m1 hands-over to=m2
+        115s  end""")
+    )
+
+    slow = [e for e in run.events if e.incident and e.incident.cause == "apiserver-etcd-slow"]
+    assert [(e.kind, e.incident.severity) for e in slow] == [(EventKind.OPENED, Severity.CRITICAL)]

@@ -5,6 +5,7 @@ from math import inf
 
 from msgspec import Struct
 
+from etcdscope.detect.facts.leader import leader_changes
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, nodes, pods
 from etcdscope.model.finding import Subject
 from etcdscope.model.reading import Failure, TargetHealth
@@ -101,6 +102,12 @@ def seconds_since_etcd_failure(window: Window, endpoint: str) -> float:
 def scraped_since_etcd_failure(window: Window, endpoint: str) -> float:
     """Return the longest span of metrics that has no scrape from before the last etcd failure."""
     return seconds_since_etcd_failure(window, endpoint) - APISERVER_SCRAPE_INTERVAL_SECONDS
+
+
+def scraped_since_election(window: Window) -> float:
+    """Return the longest span of metrics that has no scrape from before the last new leader."""
+    changes = leader_changes(window, APISERVER_LOOKBACK_SECONDS + 2 * PERSISTENT_FAULT_SECONDS)
+    return window.now - changes[-1][0] - APISERVER_SCRAPE_INTERVAL_SECONDS if changes else inf
 
 
 def kubernetes_only_reasons(window: Window) -> tuple[str, ...] | None:

@@ -23,6 +23,7 @@ from etcdscope.detect.facts.apiservers import (
     is_single_process,
     pod_readiness,
     request_rate,
+    scraped_since_election,
     scraped_since_etcd_failure,
     write_failure_rates,
 )
@@ -256,7 +257,7 @@ def apiserver_etcd_slow(window: Window, limits: Limits) -> Iterator[Finding]:
     Means:   If etcd itself is quick, the network or the API server is slow. If etcd is slow as
              well, its own incident names the cause. Where etcd is not monitored, it may be either.
     Not:     lists, whose latency grows with their size; they are not counted. Requests that hung
-             while the API server was without etcd, and end after its return.
+             during an election, or while the API server was without etcd.
     """
     slowest = {
         endpoint: max(slow)
@@ -302,8 +303,12 @@ def _check_operation_latency(
     if not (latency := p99(over=APISERVER_LOOKBACK_SECONDS)):
         return None
     # A request is counted when it ends. Skip the scrapes that include requests which started while
-    # etcd was unavailable.
-    connected_seconds = scraped_since_etcd_failure(window, endpoint) - latency.value
+    # etcd was unavailable. Writes that a former leader has dropped wait for etcd's timeout of 7 s:
+    # they open no finding and raise none, but an election does not end one either.
+    undisturbed = scraped_since_etcd_failure(window, endpoint)
+    if not limits.hysteresis_applied:
+        undisturbed = min(undisturbed, scraped_since_election(window))
+    connected_seconds = undisturbed - latency.value
     if connected_seconds < APISERVER_LOOKBACK_SECONDS:
         latency = p99(over=connected_seconds) if connected_seconds > 0 else NO_SAMPLES
     if (
