@@ -106,6 +106,22 @@ def test_a_check_separates_an_api_server_from_its_kubelet(name, summary, command
     assert incident.runbook[0].run == command
 
 
+@pytest.mark.replay
+@pytest.mark.parametrize(("age", "causes"), [("20s", set()), ("200s", {"apiserver-unready"})])
+def test_a_check_gives_the_api_server_of_a_new_node_time_to_start(age, causes):
+    scenario = parse(f"""cluster m1 m2 m3 leader=m1 writes=50/s
+        kubernetes
+        0s  cp-4 joined ago={age}  cp-4 apiserver-stopped
+        60s  end""")
+
+    checked = check_at(scenario, 5.0)
+
+    assert causes_of(checked) == causes
+    assert checked.verdict.level is Level.WARNING
+    (unready,) = (one for one in checked.incidents if one.cause == "apiserver-unready")
+    assert unready.summary.startswith("API server cp-4 does not answer")
+
+
 def test_a_check_looks_before_it_says_healthy():
     checked = check_at(named("kubernetes-healthy"), 5.0)
 

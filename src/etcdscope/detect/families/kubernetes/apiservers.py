@@ -27,7 +27,7 @@ from etcdscope.detect.facts.apiservers import (
     scraped_since_etcd_failure,
     write_failure_rates,
 )
-from etcdscope.detect.facts.nodes import apiserver_name, apiservers, members_used_by, pods
+from etcdscope.detect.facts.nodes import apiserver_name, apiservers, members_used_by, nodes, pods
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
@@ -125,9 +125,10 @@ def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
     Means:   If the etcd check fails, the API server cannot use etcd; this is reported early. If
              its members are healthy, the path to them or its certificates are at fault.
              Otherwise the API server starts, stops, or waits for something of its own.
-    Not:     a restart, which may take two minutes, or 45 s for the only API server. If an API
-             server refuses the request, or has never answered at its own address while Kubernetes
-             calls its pod ready, etcdscope reports a blind spot.
+    Not:     a restart, which may take two minutes, or 45 s for the only API server. In the first
+             two minutes of a new node it is only a note, while another API server is ready. If an
+             API server refuses the request, or has never answered at its own address while
+             Kubernetes calls its pod ready, etcdscope reports a blind spot.
     """
     endpoints = [
         e
@@ -156,11 +157,11 @@ def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
             continue
         healthy = healthy_members_out_of_use(window, endpoint) if etcd_failed else ()
         refuses = window.targets[SourceName.APISERVER, endpoint].failure is Failure.REFUSED
+        severity, remark = _severity_of_unready(window, name, len(endpoints), none_ready=none_ready)
         yield Finding(
             apiserver_subject(window, endpoint),
-            Severity.CRITICAL if none_ready else Severity.WARNING,
-            f"API server {name} {_describe_path(window, endpoint) if healthy else reason}"
-            + (", and no other is ready" if none_ready and len(endpoints) > 1 else ""),
+            severity,
+            f"API server {name} {_describe_path(window, endpoint) if healthy else reason}{remark}",
             (
                 Evidence(
                     "unready_for", round(elapsed_seconds), "s", threshold, APISERVER_HEALTH.source
@@ -169,6 +170,18 @@ def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
             confidence=0.95,
             variant=_ETCD_IS_HEALTHY if healthy else _NOT_RUNNING if refuses else "",
         )
+
+
+def _severity_of_unready(
+    window: Window, name: str, apiserver_count: int, *, none_ready: bool
+) -> tuple[Severity, str]:
+    """Return the severity, and the end of the summary that gives the reason for it."""
+    if none_ready:
+        return Severity.CRITICAL, ", and no other is ready" if apiserver_count > 1 else ""
+    node = known.node(name) if (known := nodes(window)) else None
+    if node and window.now - node.created < RESTART_GRACE_SECONDS:
+        return Severity.INFO, "; its node has just joined"
+    return Severity.WARNING, ""
 
 
 def _describe_path(window: Window, endpoint: str) -> str:
