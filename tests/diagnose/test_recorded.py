@@ -90,6 +90,7 @@ PAGES = {
     "started-with-another-token": ["cluster-id-mixed"],
     "starved-leader-on-a-busy-host": ["member-frozen cpu-starved"],
     "stranger-left-lines-in-a-peers-log": ["member-unreachable"],
+    "survivors-are-cut-from-each-other": ["member-frozen quorum-lost"],
     "thin-link-pauses-at-first": ["link-saturated"],
     "thin-link-slows-reads": ["link-saturated"],
     "two-elections-in-a-row": ["member-isolated"],
@@ -152,6 +153,15 @@ def test_a_frozen_voter_does_not_count_for_the_bytes_that_were_on_their_way():
             margins.add(replayer.state.verdict.margin)
 
     assert margins == {0}
+
+
+@pytest.mark.replay
+def test_the_quorum_stays_lost_while_the_survivors_are_cut_off_from_each_other():
+    replayer = Replayer({})
+    for evaluation in open_recording(RECORDED / "survivors-are-cut-from-each-other.recording"):
+        replayer.evaluate(evaluation)
+
+    assert [one.cause for one in replayer.state.incidents][:1] == ["quorum-lost"]
 
 
 @pytest.mark.parametrize(

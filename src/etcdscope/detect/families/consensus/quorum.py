@@ -139,9 +139,13 @@ def quorum_lost(window: Window, limits: Limits) -> Iterator[Finding]:
     voter_states = voters(window)
     up = voter_states.available + voter_states.lagging
     if len(up) + len(voter_states.unsure) >= window.quorum:
-        yield from _detect_failed_election(window, up, voter_states.unavailable)
+        if up:
+            yield from _detect_failed_election(window, voter_states.unavailable)
         return
-    if unpolled_voters(window) or (not up and may_be_paused(window)):
+    if unpolled_voters(window):
+        return
+    if not up and may_be_paused(window):  # or those that respond are cut off from each other
+        yield from _detect_failed_election(window, voter_states.unavailable)
         return
     # If a remaining member still serves requests, the quorum exists, and the missing members are
     # unreachable only for etcdscope.
@@ -157,9 +161,7 @@ def quorum_lost(window: Window, limits: Limits) -> Iterator[Finding]:
         )
 
 
-def _detect_failed_election(
-    window: Window, up: Sequence[str], gone: Sequence[str]
-) -> Iterator[Finding]:
+def _detect_failed_election(window: Window, gone: Sequence[str]) -> Iterator[Finding]:
     """Yield a finding if a voter is down and the remaining quorum fails to elect a leader.
 
     This indicates a second fault: some voter responds to polls but does not take part in the
@@ -170,11 +172,10 @@ def _detect_failed_election(
     if (
         not unresponsive
         or not responsive
-        or not up
         or (leaderless_seconds := seconds_without_leader(window)) is None
     ):
         return
-    threshold = MAX_ELECTION_TIMEOUTS * election_timeout(window, up[0])[0]
+    threshold = MAX_ELECTION_TIMEOUTS * election_timeout(window, responsive[0])[0]
     if min(leaderless_seconds, *(observed(window, m).silent_for for m in unresponsive)) < threshold:
         return
     silent = [m.id for m in window.voters if m.id not in responsive]
