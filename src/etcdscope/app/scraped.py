@@ -74,10 +74,11 @@ async def look_back(
             async for span in source.readings(cluster, start, end):
                 if span.readings:
                     judge.add(*await past.read(span.readings[0].at))
+                report.interval = span.interval
                 for _, events in judge.judge(span):
                     report.take(events)
                     evaluated(judge.state)
-                report.interval, report.verdict = span.interval, judge.state.verdict
+                report.verdict = judge.state.verdict
                 done = (span.until - start) / (end - start)
                 progress(cluster.name, (number + done) / len(clusters))
             reports.append(report)

@@ -51,8 +51,11 @@ class ClusterReport:
                 self.blind_spots[spot.source, spot.subject.key()] = spot
             if event.incident is None:
                 continue
-            if event.incident.outage_began_at and event.incident.id in self._incidents:
-                self._take_outage(event.incident, event.incident.outage_began_at)
+            began = event.incident.outage_began_at
+            # Members that fail together go missing one by one, as their scrapes come up.
+            is_later = began and began - event.incident.opened_at > self.interval
+            if began and is_later and event.incident.id in self._incidents:
+                self._take_outage(event.incident, began)
             else:
                 self._incidents[event.incident.id] = self._worst(event.incident)
 
