@@ -13,6 +13,7 @@ from tests.kubernetes.stacked import kubelets, kubernetes, only_in_pods
 from tests.lab.looks import metric
 from tests.versions import ALL_SERIES, SERIES
 
+from etcdscope.runbooks.fix import SLOW_DISK
 from etcdscope.surfaces.operation.objects import schema
 from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
@@ -322,6 +323,9 @@ async def test_fix_moves_leadership_away_from_a_slow_disk():
 
         assert completed(result) == ["move-leader"]
         assert await lab.leader() != before
+        (left,) = (one for one in result["unresolved"] if one["cause"] in SLOW_DISK)
+        assert left["summary"].startswith(f"{before} has handed over the leadership")
+        assert "move-leader" not in str(left["runbook"])
 
 
 async def test_a_kubeconfig_is_enough_or_the_missing_right_is_named(tmp_path):

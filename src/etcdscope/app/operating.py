@@ -24,6 +24,7 @@ from etcdscope.operations.background import (
     awaits_disk_space,
     awaits_hashes,
     background_of,
+    left_after,
 )
 from etcdscope.operations.executor import (
     ExecutionError,
@@ -286,5 +287,6 @@ class _Run:
                 ended = replace(ended, keyspace=background.keyspace)
         else:
             summary = f"The plan is complete after {elapsed(self.clock.now() - began)}."
-            ended = replace(planned, status=OperationStatus.DONE, summary=summary)
+            left = tuple(left_after(planned.plan, incident) for incident in planned.unresolved)
+            ended = replace(planned, status=OperationStatus.DONE, summary=summary, unresolved=left)
         return replace(ended, completed=tuple(executor.completed))

@@ -13,13 +13,22 @@ from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import Incident, Level, warnings_and_critical
 from etcdscope.model.knowledge.defrag_defects import crashes_on_full_disk
 from etcdscope.model.margin import FollowerLinks
-from etcdscope.model.plan import ClusterState, Defragment, Disarm, MemberFacts, Plan, Precondition
+from etcdscope.model.plan import (
+    ClusterState,
+    Defragment,
+    Disarm,
+    MemberFacts,
+    MoveLeader,
+    Plan,
+    Precondition,
+)
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.signal import DB_IN_USE_BYTES, FS_FREE, HASHED, VERSION
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import KeyspaceCount
+from etcdscope.runbooks.advice import after_fix
 from etcdscope.runbooks.fix import FRAGMENTED, QUOTA_EXHAUSTED, SLOW_DISK, live_bytes
 from etcdscope.runbooks.preconditions import evaluate
 from etcdscope.sources.hashes import AUTH_FAILURES, FIRST_ROUND_DELAY_SECONDS, MAX_DB_BYTES
@@ -82,6 +91,15 @@ class Background(Struct, frozen=True, kw_only=True):
             disk_free_bytes=known.disk_free_bytes,
             fsync_seconds=known.fsync_seconds,
         )
+
+
+def left_after(plan: Plan, incident: Incident) -> Incident:
+    """Return an unresolved incident as it stands once the plan is complete."""
+    move = next((action for action in plan.actions if isinstance(action, MoveLeader)), None)
+    if not move or incident.cause not in SLOW_DISK or not incident.subject.touches(move.leader.id):
+        return incident
+    summary = f"{move.leader.label} has handed over the leadership, but its disk is still slow"
+    return replace(incident, summary=summary, runbook=tuple(after_fix(incident.runbook)))
 
 
 def background_of(state: State) -> Background:

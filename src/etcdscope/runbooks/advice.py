@@ -67,6 +67,11 @@ def without_fix(runbook: Iterable[Step]) -> Iterator[Step]:
             yield replace(step, alternative="") if step.alternative == _BY_HAND else step
 
 
+def after_fix(runbook: Iterable[Step]) -> Iterator[Step]:
+    """Yield the steps that are left once ``etcdscope fix`` has done its part."""
+    return (step for step in runbook if not step.offers_fix and step.alternative != _BY_HAND)
+
+
 def _platform(steps: Iterable[Step], seen: str) -> str:
     """Return the platform that the advice is about, unless a distribution has been recognised."""
     meant = next((one.platform for one in steps if isinstance(one, Remedy) and one.platform), "")
