@@ -113,7 +113,8 @@ class Cluster:
     scrape_interval: Annotated[
         str | None,
         Parameter(
-            help="How often to scrape a healthy cluster, 1s to 1m. Default: 5s; 10s in a fleet."
+            help="How often to scrape a healthy cluster, 1s to 1m. Default: 15s. With a warning"
+            " open, or while somebody views the cluster, 5s, or 10s in a fleet."
         ),
     ] = None
     logs: Annotated[

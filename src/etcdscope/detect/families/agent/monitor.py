@@ -322,7 +322,7 @@ def source_blind(window: Window, limits: Limits) -> Iterator[BlindSpot]:
     """A source reads nothing from a member that answers other sources (a blind spot).
 
     Signal:  failed polls of one source while another one succeeds; scrapes that lack a series which
-             a detector needs; or a --scrape-interval of more than ten seconds.
+             a detector needs; or a --scrape-interval of more than 15 seconds.
     Source:  any.
     Means:   Some facts about this member are missing.
     Next:    The finding contains the reason.
