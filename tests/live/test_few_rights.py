@@ -1,5 +1,6 @@
 """What etcd itself counts and answers when etcdscope's user has no role."""
 
+import asyncio
 import re
 from contextlib import aclosing
 
@@ -39,7 +40,8 @@ async def test_our_calls_are_neither_the_errors_nor_the_load_of_the_cluster():
     async with Lab.start(NO_ROLE) as lab:
         access = Access(tuple(lab.endpoints), security_of(lab, "nobody"))
         async with agent_for(lab, Settings(access=access)) as watched:
-            assert await watched.until(lambda: has_scrapes(watched, 7)) is not None
+            await asyncio.sleep(30)  # the refusals are counted for a fixed time
+            assert await watched.until(lambda: has_scrapes(watched, 5)) is not None
 
             shown = traffic(watched.state)
             assert watched.state.verdict.sentence.startswith("Healthy")

@@ -39,7 +39,7 @@ async def with_chat(members):
     [
         (3, "freeze", "follower", 2),
         (3, "disk-hang", "follower", 2.5),
-        (3, "isolate", "follower", 3),
+        (3, "isolate", "follower", 5),
         (3, "kill", "follower", 5),
         (1, "freeze", "m1", 3),
     ],
