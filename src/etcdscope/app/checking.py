@@ -52,9 +52,9 @@ from etcdscope.diagnose.verdict import verdict as verdict_of
 from etcdscope.etcd.settings import DEFAULT_ENDPOINTS
 from etcdscope.model.commands.changes import CHANGES_ENDPOINT
 from etcdscope.model.finding import BlindSpot, Limits, Severity, Subject
-from etcdscope.model.incident import Event, Incident, Level, MemberState, Verdict
+from etcdscope.model.incident import Event, Incident, Level, MemberState, Verdict, needing_attention
 from etcdscope.model.protocols import Evaluation
-from etcdscope.model.reading import Failure
+from etcdscope.model.reading import CONNECTION_FAILURES, Failure
 from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import APISERVER_START, KUBE_LEASES, KUBERNETES
 from etcdscope.model.source import DEFAULT_SCRAPE_SECONDS, FAST_POLL_SOURCES, SourceName
@@ -176,11 +176,13 @@ def _incidents(state: State, observe: float) -> tuple[Incident, ...]:
     """Return the incidents, but for one that only shows how long `check` itself took.
 
     A short check that reaches nobody could not judge, also if a lack of CPU made it a long one.
+    It can if an API server has failed as well.
     """
     if (
         observe > UNREACHABLE_AFTER_SECONDS
         or state.window.members
         or _through_kubernetes(state.window)
+        or any(apiserver_unready.id in (i.cause, *i.effects) for i in state.incidents)
     ):
         return state.incidents
     return tuple(i for i in state.incidents if i.cause != cluster_unreachable.id)
@@ -343,10 +345,19 @@ def _longer_timeout(state: State, observe: float) -> float | None:
         return rate_span(state.window) + 2 * DEFAULT_SCRAPE_SECONDS
     if decryption_in_doubt(state.window):
         return DECRYPTION_TIMEOUT
-    if "apiservers" in _unexplained_signs(state):
-        return KUBERNETES_TIMEOUT  # a refused connection is tried once more
+    if "apiservers" in _unexplained_signs(state) or _etcd_may_be_the_cause(state):
+        return KUBERNETES_TIMEOUT  # a refused connection is tried again
     timeout = WRITE_TIMEOUT if _awaits_a_write(state) else symptom_timeout(state, observe)
     return timeout or (STORED_HASHES_TIMEOUT if stored_hashes_pending(state.window) else None)
+
+
+def _etcd_may_be_the_cause(state: State) -> bool:
+    """Return whether only an API server is reported so far, although no member answers either."""
+    window = state.window
+    polls = [t for t in window.targets.values() if t.source is SourceName.STATUS]
+    is_silent = bool(polls) and all(t.failure in CONNECTION_FAILURES for t in polls)
+    causes = {incident.cause for incident in needing_attention(state.incidents)}
+    return is_silent and not _through_kubernetes(window) and causes == {apiserver_unready.id}
 
 
 def _awaits_peers(state: State) -> bool:
