@@ -14,6 +14,7 @@ from etcdscope.etcd.logs.traces import STAGE_EXPLANATIONS
 from etcdscope.model.cluster import CLIENT_AUTH, SERVER_AUTH, Role
 from etcdscope.model.commands.changes import CHANGES_ENDPOINT, WRITERS_ENDPOINT
 from etcdscope.model.knowledge.grpc_codes import BY_METRIC_NAME, MEMBER_FAULT_ERRORS
+from etcdscope.model.knowledge.login import LOGIN_STALLS
 from etcdscope.model.knowledge.place import PLATFORM_BY_PATH
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal import TABLE
@@ -38,6 +39,7 @@ TUNING_FLAGS: Final = KEPT_FLAGS | {
 }
 # These parts of a free text are kept.
 PHRASES: Final = (
+    LOGIN_STALLS,
     *MEMBER_FAULT_ERRORS,
     *PLATFORM_BY_PATH,
     "/health",
