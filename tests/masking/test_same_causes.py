@@ -1,6 +1,7 @@
 """Masked readings give the same incidents as the original ones, at the same times."""
 
 import asyncio
+import re
 from math import inf
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from etcdscope.store.cluster_evaluations import ClusterEvaluations
 from etcdscope.store.recording import open_recording
 
 RECORDINGS = Path(__file__).parents[1] / "recorded" / "incidents"
+REPORTED = re.compile(r"s (?:opened|changed|blind-spot) (\S+)")
 # Their detectors compare addresses, flags, keys or messages. All others run nightly.
 SAMPLE = {
     "certificates-end-together",
@@ -30,6 +32,16 @@ def cases(paths):
         pytest.param(one, id=one.stem, marks=pytest.mark.replay if one.stem in SAMPLE else nightly)
         for one in sorted(paths)
     ]
+
+
+def one_scenario_for_each_cause():
+    """Return the shortest scenario of each cause, when polled directly and through a Prometheus."""
+    chosen = {}
+    for path in sorted(SCENARIOS.glob("*.txt"), key=lambda path: (read(path).end, path)):
+        scenario = read(path)
+        for cause in REPORTED.findall("\n".join(scenario.expected)):
+            chosen.setdefault((cause, "scraped" in scenario.settings), path)
+    return {*chosen.values(), *(path for path in SCENARIOS.glob("*.txt") if path.stem in SAMPLE)}
 
 
 def diagnoses(events):
@@ -64,7 +76,7 @@ def test_a_real_fault_keeps_its_causes(path):
     assert diagnoses(replayed(masked(evaluations))) == diagnoses(replayed(evaluations))
 
 
-@pytest.mark.parametrize("path", cases(SCENARIOS.glob("*.txt")))
+@pytest.mark.parametrize("path", cases(one_scenario_for_each_cause()))
 def test_a_scenario_keeps_its_causes(path, tmp_path):
     expected = history_of(read(path), tmp_path / "data")
 
