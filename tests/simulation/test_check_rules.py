@@ -37,5 +37,8 @@ def test_a_check_breaks_no_rule(seed):
     assert not broken, f"At {at:.1f}s"
     has_load = scenario.amount("writes", "50/s")
     visible = (*NEVER_HEALTHY, *(SLOW if has_load and can_see else ()))
-    faults = [str(fault) for fault in lasting if fault.kind in visible]
+    # A learner that was added and has yet to start neither votes nor has clients.
+    learners = {member.id for member in verdict.members if member.is_learner}
+    awaited = [f for f in lasting if f.kind is Kind.NEVER_STARTED and f.members <= learners]
+    faults = [str(fault) for fault in lasting if fault.kind in visible and fault not in awaited]
     assert not (faults and verdict.sentence.startswith("Healthy")), f"At {at:.1f}s: {faults}"
