@@ -46,6 +46,15 @@ while :; do
   sleep 1
 done &
 while :; do
+  # etcd asks for a tenth of a core. That suffices on a node with cores of its own, but here it
+  # would starve whenever another node starts an API server.
+  for pid in $(pidof etcd); do
+    group=$(sed -En 's/^[0-9]+:cpu(,cpuacct)?:(\/k8s\.io\/)/\2/p' "/proc/$pid/cgroup")
+    [ -z "$group" ] || echo 2048 >"/sys/fs/cgroup/cpu$group/cpu.shares"
+  done
+  sleep 2
+done &
+while :; do
   # kubeadm writes kubeadm-flags.env last.
   if [ ! -e /run/kubelet.stopped ] && . /var/lib/kubelet/kubeadm-flags.env 2>/dev/null; then
     # shellcheck disable=SC2086
