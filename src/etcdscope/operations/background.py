@@ -98,7 +98,7 @@ def left_after(plan: Plan, incident: Incident) -> Incident:
     move = next((action for action in plan.actions if isinstance(action, MoveLeader)), None)
     if not move or incident.cause not in SLOW_DISK or not incident.subject.touches(move.leader.id):
         return incident
-    summary = f"{move.leader.label} has handed over the leadership, but its disk is still slow"
+    summary = f"{move.leader.label} has handed over the leadership, but that repairs no slow disk"
     return replace(incident, summary=summary, runbook=tuple(after_fix(incident.runbook)))
 
 
