@@ -24,8 +24,6 @@ PYTEST := PYTHONHASHSEED=$(or $(TEST_SEED),0) $(BIN)/python -m pytest -q $(if $(
 LANES := -n 2 --dist worksteal
 # System tests mostly wait, so several workers share two cores; a file stays in one worker.
 SYSTEM_LANES := -n 3 --dist loadfile --no-loadscope-reorder
-# Real clusters in `make test-live` wait for even longer.
-LIVE_LANES := -n 4 --dist loadfile --no-loadscope-reorder
 # Arguments of `make simulate`.
 SEEDS ?=
 # Arguments of `make drill`: the names of drills, and --lanes.
@@ -150,7 +148,7 @@ test-live: $(VENV)/dev browser ## exact alerts and delays on real clusters; need
 	$(call in_background,-m "live and cpu_bound" $(LANES))
 	failed=0
 	$(PYTEST) -m "live and browser" || failed=1
-	$(PYTEST) -m "live and not browser and not cpu_bound" $(LIVE_LANES) || failed=1
+	$(PYTEST) -m "live and not browser and not cpu_bound" $(SYSTEM_LANES) || failed=1
 	exit $$failed
 
 .PHONY: drill

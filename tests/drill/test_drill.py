@@ -37,13 +37,8 @@ def test_two_faults_are_repaired_by_the_printed_steps():
         assert outcome.commands
 
 
-@pytest.fixture(scope="module")
-def all_outcomes():
-    return outcomes(DRILLS)
-
-
 @pytest.mark.live
-@pytest.mark.timeout(3_600)
+@pytest.mark.timeout(1_200)
 @pytest.mark.parametrize("name", DRILLS)
-def test_the_drill_passes(name, all_outcomes):
-    assert all_outcomes[name].all_complaints == [], end_of_transcript(name)
+def test_the_drill_passes(name):
+    assert outcomes([name])[name].all_complaints == [], end_of_transcript(name)
