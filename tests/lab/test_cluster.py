@@ -1,6 +1,7 @@
 """A lab without faults: TLS, membership, load, the end of it."""
 
 import asyncio
+import json
 import signal
 import ssl
 import time
@@ -11,6 +12,7 @@ import pytest
 from tests.deadline import HANG_S
 from tests.lab.looks import connects, eventually, metric, put_seconds, replicates, state
 
+from etcdscope_lab.children import run, which
 from etcdscope_lab.cluster import Lab, LabError, LabSpec, LoadSpec
 from etcdscope_lab.queries import status
 from etcdscope_lab.spec import MIB, Distance
@@ -40,6 +42,15 @@ async def test_lab_serves_and_leaves_nothing(tmp_path: Path, exact) -> None:
 
     assert [state(pid) for pid in pids] == ["", "", ""]
     assert content(tmp_path) == []
+
+
+async def test_the_host_gets_no_address_that_appears_later() -> None:
+    """An IPv6 address does, and Chromium then aborts the requests for the demo's page."""
+    async with Lab.start(LabSpec(members=1, network="namespaces")) as lab:
+        interfaces = json.loads(await run((which("ip"), "-json", "address")))
+        addresses = [[one["local"] for one in each["addr_info"]] for each in interfaces]
+
+        assert [lab.network.observer] in addresses
 
 
 @pytest.mark.live

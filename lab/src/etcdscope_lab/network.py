@@ -171,6 +171,10 @@ class NamespaceNetwork:
             await _ip(
                 f"link add {self._interface} type veth peer name uplink netns {_path(self._hub)}"
             )
+        # An IPv6 address would appear up to two seconds later. At each new address, Chromium aborts
+        # its requests, and by then it may be loading the demo's page.
+        with contextlib.suppress(LabError):  # a kernel without IPv6
+            await _ip(f"link set {self._interface} addrgenmode none")
         await _ip(
             f"addr add {self.observer}/24 dev {self._interface}",
             f"link set {self._interface} up",
