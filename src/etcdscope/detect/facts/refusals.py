@@ -118,15 +118,21 @@ def requests_may_fail(window: Window, *, unless_known: bool = False) -> bool:
     ):
         return True
     failures = [calls for member in members for calls in failing_calls(window, member, latest=True)]
-    if all(map(_may_be_probes, failures)):
+    if all(_may_be_probes(window, one) for one in failures if one.key.startswith(_KV_SERVICE)):
         return False
     return failed_share(window, failures, latest=True) > MOST_REQUESTS
 
 
-def _may_be_probes(calls: FailingCalls) -> bool:
-    """On an idle cluster, the reads of a second etcdscope without a role are most requests."""
-    denied_reads = (calls.method, calls.code.name) == ("Range", "PERMISSION_DENIED")
-    return denied_reads and calls.rate < PROBE_BURST_PER_SECOND
+def _may_be_probes(window: Window, calls: FailingCalls) -> bool:
+    """On an idle cluster, the reads of a second etcdscope without a role are most requests.
+
+    The probes of one second can all fall between two scrapes that are closer than that.
+    """
+    if (calls.method, calls.code.name) != ("Range", "PERMISSION_DENIED"):
+        return False
+    steps = Measurements(window, calls.member).steps(GRPC_ERRORS, calls.key)
+    seconds = min(steps[-1].seconds, 1.0) if steps else 1.0
+    return calls.rate * seconds < PROBE_BURST_PER_SECOND
 
 
 def severity_of_calls(window: Window, limits: Limits, failing: FailingCalls) -> Severity | None:
