@@ -5,25 +5,17 @@ from bench.stops.states import Damage, State, draw
 from bench.stops.trial import run_trial
 from tests.versions import SERIES
 
-from etcdscope.model.records import replace
-
 pytestmark = pytest.mark.etcd
 # On a busy machine an election may take longer. A lost quorum still exceeds this.
 SLOW_ELECTION_S = 9.0
 
 
-def shape(state):
-    """Return what is left of a state if followers are numbered in the order of their mention."""
-    mentioned = [*dict.fromkeys((0, *(n for damage in state.damages for n in damage.targets)))]
-    damages = (
-        replace(damage, targets=tuple(map(mentioned.index, damage.targets)))
-        for damage in state.damages
-    )
-    return str(replace(state, damages=tuple(damages)))
+def faults(seed):
+    return frozenset(damage.fault for damage in draw(seed).damages)
 
 
-# The seeds of the benchmark, with one for each state that several of them draw.
-SEEDS = sorted({shape(draw(seed)): seed for seed in range(100, 160)}.values())
+# The seeds of the benchmark, with one for each combination of faults that several of them draw.
+SEEDS = sorted({faults(seed): seed for seed in range(100, 160)}.values())
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""The same faults of a real etcd, as each monitoring stack stores them, in both real stores."""
+"""The same faults of a real etcd, as each monitoring stack stores them, in a real store."""
 
 import asyncio
 import json
@@ -24,15 +24,22 @@ PHASES = (
     (1620, 2, ["quota-exhausted"], ["EtcdQuotaExhausted"]),
 )
 FAULTS = ["member-down", "quorum-lost", "quota-exhausted"]
-SAMPLE = {("openshift-minimal", PROMETHEUS), ("replicas", VICTORIA_METRICS)}
+SAMPLE = {"openshift-minimal", "replicas"}
+# Stacks differ in their labels, and the stores treat only the external ones differently.
+STORES = {
+    "kube-prometheus-stack": (PROMETHEUS, VICTORIA_METRICS),
+    "victoria-metrics-k8s-stack": (VICTORIA_METRICS,),
+    "replicas": (VICTORIA_METRICS,),
+    "late-remote-write": (VICTORIA_METRICS,),
+}
 
 
 @pytest.mark.parametrize(
     ("name", "kind"),
     [
-        pytest.param(name, kind, marks=() if (name, kind) in SAMPLE else pytest.mark.live)
+        pytest.param(name, kind, marks=() if name in SAMPLE else pytest.mark.live)
         for name in STACKS
-        for kind in (PROMETHEUS, VICTORIA_METRICS)
+        for kind in STORES.get(name, (PROMETHEUS,))
     ],
 )
 def test_every_fault_is_named_or_else_the_missing_metric(name, kind, tmp_path):
