@@ -29,13 +29,13 @@ jobs:
       image: python:3.11-bookworm
       options: --privileged --init --cgroupns=host --shm-size=8g
     steps:
-      - uses: actions/checkout@v4
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/checkout@v7
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: apt-get update && apt-get install -y --no-install-recommends iproute2 strace systemd tmux
       - run: make ${{ matrix.target }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: recordings of ${{ matrix.target }}
@@ -45,10 +45,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
-          node-version: 20
+          node-version: 24
       - run: make check-js
 
   etcd:
@@ -68,8 +68,8 @@ jobs:
     env:
       ETCD: ${{ matrix.etcd }}
     steps:
-      - uses: actions/checkout@v4
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/checkout@v7
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: apt-get update && apt-get install -y --no-install-recommends iproute2 strace
@@ -88,7 +88,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: make dist
       - name: Check that the tag is the version
         run: test -f "dist/etcdscope-${GITHUB_REF_NAME#v}.tar.gz"
@@ -103,7 +103,7 @@ jobs:
       contents: read
       packages: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - name: Derive the image's name from the forge and the repository
         run: |
           forge=${GITHUB_SERVER_URL#https://}
@@ -120,12 +120,18 @@ jobs:
           helm registry login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
         env:
           TOKEN: ${{ github.token }}
-      - name: Push the image
+      - name: Install the emulator that runs the build for arm64
+        run: sudo apt-get update && sudo apt-get install -y --no-install-recommends qemu-user-static
+      - name: Build, try and push the image for each architecture
         run: |
-          docker build --file deploy/container/Containerfile --tag "$IMAGE:$VERSION" \
-            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" .
-          docker run --rm "$IMAGE:$VERSION" --version | grep -F "$VERSION"
-          docker push "$IMAGE:$VERSION"
+          for architecture in amd64 arm64; do
+            image=$IMAGE:$VERSION-$architecture
+            docker build --file deploy/container/Containerfile --platform "linux/$architecture" --tag "$image" \
+              --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" .
+            docker run --rm --platform "linux/$architecture" "$image" --version | grep -F "$VERSION"
+            docker push "$image"
+          done
+          docker buildx imagetools create --tag "$IMAGE:$VERSION" "$IMAGE:$VERSION"-{amd64,arm64}
       - name: Push the chart, with that image as its default
         run: |
           sed -i "s|^  repository: \"\".*|  repository: $IMAGE|" deploy/helm/etcdscope/values.yaml

@@ -24,13 +24,13 @@ jobs:
       image: python:3.11-bookworm
       options: --privileged --init --cgroupns=host --tmpfs /dev/shm:exec,size=8g
     steps:
-      - uses: actions/checkout@v4
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/checkout@v7
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: apt-get update && apt-get install -y --no-install-recommends iproute2 procps
       - run: make test-kubernetes NODES=${{ matrix.nodes }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: logs with NODES=${{ matrix.nodes }}

@@ -42,13 +42,13 @@ jobs:
       # PYTHONHASHSEED, and the seed of Hypothesis.
       TEST_SEED: ${{ needs.seeds.outputs.test }}
     steps:
-      - uses: actions/checkout@v4
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/checkout@v7
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: apt-get update && apt-get install -y --no-install-recommends iproute2 strace systemd tmux
       - run: make ${{ matrix.targets }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: recordings of ${{ matrix.targets }}
@@ -67,11 +67,11 @@ jobs:
     env:
       ETCD: ${{ matrix.etcd }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: apt-get update && apt-get install -y --no-install-recommends iproute2 strace
       - run: bash .ci/install-etcd "$ETCD"
       - run: make test-etcd-live
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: recordings of etcd ${{ matrix.etcd }}
@@ -89,7 +89,7 @@ jobs:
       PYTHONHASHSEED: ${{ needs.seeds.outputs.test }}
       SEEDS: ${{ needs.seeds.outputs.simulation }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: make simulate
       - run: make test-rates
         if: ${{ !cancelled() }}
