@@ -70,7 +70,7 @@ def prometheus(lab: Lab, names: int, rules: Path, folder: Path, port: int) -> tu
     }
     config.write_text(json.dumps(settings))
     return (
-        *find("prometheus", "3.5").argv,
+        *find("prometheus").argv,
         f"--config.file={config}",
         f"--storage.tsdb.path={folder / 'prometheus'}",
         f"--web.listen-address=127.0.0.1:{port}",

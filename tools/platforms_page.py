@@ -15,7 +15,8 @@ TEXT = """\
 `make docs` generates this document from the answers that `tests/setups/` requires of `check` and
 of the agent. The tests run three real members with the settings of each platform. These are
 [imitations](../lab/README.md#imitations-of-platforms): the platforms themselves do not run, and
-there is no API server. 3.6.5 stands for etcd 3.5.30 with Status as 3.6.5 answers it.
+there is no API server. 3.5 is the newest such release in Debian, and 3.6.5 stands for that release
+with Status as 3.6.5 answers it.
 
 The {count} set-ups cover every pair of platform, version, the user's rights, and where etcdscope
 runs. It gets at most one endpoint, a certificate and a login.

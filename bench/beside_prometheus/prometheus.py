@@ -48,7 +48,7 @@ class Programs:
     @classmethod
     def of(cls, rules: Path) -> "Programs":
         """Find the programs. This blocks, and may download them."""
-        return cls(find("prometheus", "3.5"), find("alertmanager", "0.33"), rules.resolve())
+        return cls(find("prometheus"), find("alertmanager"), rules.resolve())
 
 
 @dataclass

@@ -45,7 +45,7 @@ _ETCDCTL: Final = (
 
 async def terminal(node: KubeadmNode, command: str) -> str:
     """Return what a command prints on the node, whatever its exit code."""
-    etcdutl, kubectl = find("etcdutl", "3.5").path.parent, find("kubectl", "1.36").path.parent
+    etcdutl, kubectl = find("etcdutl", "3.5").path.parent, find("kubectl").path.parent
     async with asyncio.timeout(COMMAND_S):
         return await node.shell(
             "set +e; shopt -s expand_aliases; exec 2>&1\n"
@@ -157,7 +157,7 @@ async def repair(cluster: KubeadmCluster, trouble: Trouble, out: Path) -> bool:
     Raises LabError or TimeoutError if the cluster stays broken.
     """
     hit, witness = cluster.nodes[trouble.hit], f"before-{trouble.id}"
-    kubectl = f"{find('kubectl', '1.36').path} --kubeconfig {cluster.kubeconfig}"
+    kubectl = f"{find('kubectl').path} --kubeconfig {cluster.kubeconfig}"
     await hit.until(f"{kubectl} create configmap {witness} || {kubectl} get configmap {witness}")
     await trouble.lay(cluster)
     await asyncio.sleep(SHOWS_S)

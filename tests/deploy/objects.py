@@ -34,8 +34,8 @@ def objects_in(folder: Path) -> list[Object]:
 
 
 def kubectl(*words: str | Path, given: str = "", home: Path | None = None) -> str:
-    """Run kubectl 1.36; its complaint is the assertion's."""
-    program = find("kubectl", "1.36").path
+    """Run kubectl; its complaint is the assertion's."""
+    program = find("kubectl").path
     environ = {"PATH": os.environ["PATH"], "HOME": str(home or "/nonexistent")}
     done = subprocess.run(
         [program, *words],
@@ -57,7 +57,7 @@ def kustomized(folder: Path) -> list[Object]:
 
 def helm(*words, values=None):
     return subprocess.run(
-        [find("helm", "4").path, *words, *(() if values is None else ("--values", "-"))],
+        [find("helm").path, *words, *(() if values is None else ("--values", "-"))],
         input=json.dumps(values),
         capture_output=True,
         text=True,

@@ -29,7 +29,7 @@ sed -E "s#/(etc/kubernetes|var/lib|run)#$PWD&#g" {DEPLOY}/kubeadm/prepare.sh > p
 
 
 async def shell(plane, script):
-    programs = find("kubectl", "1.36").path.parent, find("helm", "4").path.parent
+    programs = find("kubectl").path.parent, find("helm").path.parent
     folder, path = plane.kubeconfig.parent, ":".join(map(str, (*programs, os.environ["PATH"])))
     done = await asyncio.to_thread(
         subprocess.run,

@@ -29,7 +29,7 @@ def fetch(setup):
     if setup.kubernetes:
         find("kube-apiserver", KUBERNETES)
         find("kube-controller-manager", KUBERNETES)
-        wanted["kubectl"] = "1.36"
+        wanted["kubectl"] = None
     found = {name: find(name, version).argv for name, version in wanted.items()}
     return found | {"etcdscope": (sys.executable, "-m", "etcdscope")}
 

@@ -21,7 +21,7 @@ async def prometheus(
     file = folder / "prometheus.yml"
     file.write_text(json.dumps(config or {}, ensure_ascii=False), "utf-8")  # JSON is YAML too
     process = await asyncio.create_subprocess_exec(
-        find("prometheus", "3.5").path,
+        find("prometheus").path,
         f"--config.file={file}",
         f"--storage.tsdb.path={folder / 'prometheus'}",
         f"--web.listen-address=127.0.0.1:{port}",

@@ -22,7 +22,7 @@ pytestmark = pytest.mark.system
 
 @pytest.fixture
 async def lab() -> AsyncIterator[Lab]:
-    spec = LabSpec(members=3, version="3.5.30", network="loopback", tls=True)
+    spec = LabSpec(members=3, version="3.5", network="loopback", tls=True)
     async with Lab.start(spec) as started:
         yield started
 

@@ -31,7 +31,7 @@ Stacked = tuple[FakeKubernetes, Path, Lab]
 async def stacked(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Stacked]:
     spec = LabSpec(
         members=3,
-        version="3.5.30",
+        version="3.5",
         network="loopback",
         tls=True,
         metrics_listener=True,

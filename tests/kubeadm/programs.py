@@ -16,7 +16,7 @@ def link_programs(folder: Path) -> None:
     """Put the programs into a new folder; download missing ones."""
     iptables = unpacked_packages(cache_folder(), "iptables", firewall.PACKAGES)
     servers = find("kube-apiserver", "1.34").path.parent
-    programs = [*servers.glob("kube*"), find("kubectl", "1.36").path, find("helm", "4").path]
+    programs = [*servers.glob("kube*"), find("kubectl").path, find("helm").path]
     programs += [find(name, "3.5").path for name in ("etcd", "etcdctl", "etcdutl")]
     programs += runtime().glob("usr/bin/c*")
     shutil.copytree(Path(__file__).with_name("stand_ins"), folder)

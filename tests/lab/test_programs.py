@@ -19,6 +19,7 @@ from etcdscope_lab.programs import (
     ProgramRecipe,
     Report,
     Unavailable,
+    constraint,
     in_series,
     main,
     suites,
@@ -120,6 +121,10 @@ def test_program_that_nobody_has_ends_in_one_sentence_with_every_reason() -> Non
         ("3.5.30", "3.4", False),
         ("", "3.5", False),
         ("", None, True),
+        ("2.53.3", "2.53+", True),
+        ("3.0.0", "2.53+", True),
+        ("2.9.0", "2.53+", False),
+        ("", "2.53+", False),
     ],
 )
 def test_release_is_in_its_series(version: str, series: str | None, inside: bool) -> None:
@@ -163,6 +168,23 @@ def test_newest_cached_program_of_the_series_is_taken(tmp_path: Path) -> None:
         for series in (None, "3.4", "3.5", "3.6")
         for found in [cached.get(ETCD, series, quiet)]
     ] == ["3.5.30", "3.4.23", "3.5.30", None]
+
+
+@pytest.mark.parametrize(
+    ("cached", "taken"), [("2.42.0", None), ("2.53.3", "2.53.3"), ("4.1.0", "4.1.0")]
+)
+def test_any_version_from_the_oldest_on_is_accepted(tmp_path, cached, taken):
+    put(tmp_path / f"prometheus-{cached}+ds1-2/usr/bin/prometheus")
+    download = FakeOrigin("debian", [], program("3.5.3"))
+
+    found = Finder([Cached(tmp_path)], [download], alone).find(RECIPES["prometheus"], None, quiet)
+
+    assert found.version == (taken or "3.5.3")
+
+
+@pytest.mark.parametrize(("series", "written"), [(None, ""), ("1.34", "=1.34"), ("4+", ">=4")])
+def test_a_series_is_written_as_conda_reads_it(series, written):
+    assert constraint(series) == written
 
 
 def test_package_without_the_program_is_not_the_program(tmp_path: Path) -> None:

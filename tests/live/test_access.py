@@ -20,7 +20,7 @@ from etcdscope_lab.cluster import Lab, LabError, LabSpec
 
 pytestmark = pytest.mark.etcd
 
-SPEC = LabSpec(version="3.5.30", network="loopback")
+SPEC = LabSpec(version="3.5", network="loopback")
 
 
 async def checked(observe=0.0, watched=None, **flags):
@@ -91,7 +91,7 @@ async def test_the_grpc_proxy_is_not_taken_for_a_member(exact):
 
 
 async def test_pages_are_read_from_a_separate_http_port():
-    async with Lab.start(LabSpec(members=1, version="3.5.30", network="loopback")) as lab:
+    async with Lab.start(LabSpec(members=1, version="3.5", network="loopback")) as lab:
         member = lab.members[0]
         await member.kill()
         member.with_flags(f"--listen-client-http-urls=http://{member.address}:2382")

@@ -19,7 +19,7 @@ from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = pytest.mark.etcd
 
-SPEC = LabSpec(version="3.5.30", tls=True, auth=True)
+SPEC = LabSpec(version="3.5", tls=True, auth=True)
 HARD_FAULTS = [
     Case("kill", "leader", "member-down"),
     Case("kill", "majority", "quorum-lost", named=False),

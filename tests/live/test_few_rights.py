@@ -20,7 +20,7 @@ from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = pytest.mark.etcd
 
-NO_ROLE = LabSpec(version="3.5.30", members=1, auth=True, rights="no-role")
+NO_ROLE = LabSpec(version="3.5", members=1, auth=True, rights="no-role")
 
 
 async def handled(url, code):

@@ -71,7 +71,7 @@ async def test_without_the_right_to_read_keys_the_member_list_has_the_term():
 
 
 @pytest.mark.live
-@pytest.mark.parametrize(("user", "version"), [("root", "3.5.30"), ("reader", "3.5.16")])
+@pytest.mark.parametrize(("user", "version"), [("root", "3.5"), ("reader", "3.5.16")])
 async def test_the_agent_covers_voters_and_a_learner_and_finds_a_frozen_member(user, version):
     async with Lab.start(LabSpec(version=version, tls=True, auth=True)) as lab:
         await revoke_the_right_to_read(lab)

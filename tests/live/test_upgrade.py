@@ -159,7 +159,7 @@ async def test_after_the_steps_the_upgrade_works(lab: Lab, backup: Path, exact) 
         member.with_flags("--enable-v2")
         await lab.restart_member(member.name, version="3.5")
 
-    assert (await judged(lab, backup)).summary == "The cluster runs etcd 3.5.30 already."
+    assert (await judged(lab, backup)).summary == f"The cluster runs etcd {lab.version} already."
     refused = {"flags-refused": Level.CRITICAL, "v2-wal": Level.CRITICAL}  # --enable-v2
     await assert_found(lab, backup, TO_36, refused | {"version-first": Level.WARNING}, exact=exact)
 

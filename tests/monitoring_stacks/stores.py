@@ -71,14 +71,14 @@ def command(kind: str, folder: Path, port: int, external: Mapping[str, str]) -> 
     """Return the command of a database that receives remote write."""
     if kind == VICTORIA_METRICS:
         return (
-            *find(kind, "1").argv,
+            *find(kind).argv,
             f"-storageDataPath={folder}",
             f"-httpListenAddr=127.0.0.1:{port}",
         )
     config = folder / "prometheus.yml"
     config.write_text(json.dumps({"global": {"external_labels": external}}))
     return (
-        *find(kind, "3.5").argv,
+        *find(kind).argv,
         f"--config.file={config}",
         f"--storage.tsdb.path={folder / 'data'}",
         f"--web.listen-address=127.0.0.1:{port}",

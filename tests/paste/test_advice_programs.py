@@ -35,8 +35,8 @@ def test_bash_can_parse_every_command() -> None:
     assert errors("bash", "-n", text="\n".join(every_command())) == ""
 
 
-@pytest.mark.parametrize(("program", "series"), [("etcdctl", "3.5"), ("kubectl", "1.36")])
-def test_a_program_knows_every_flag(program: str, series: str) -> None:
+@pytest.mark.parametrize(("program", "series"), [("etcdctl", "3.5"), ("kubectl", None)])
+def test_a_program_knows_every_flag(program: str, series: str | None) -> None:
     path = str(find(program, series).path)
     call = re.compile(rf"(?:^|; |&& |\$\(|do |time ){program} ((?:'[^']*'|[^;|&$()'])*)")
     runs = (EXPANDED.sub("WORD", run.replace("$e", "URL")) for run in every_command())

@@ -142,7 +142,7 @@ def test_a_replacement_on_openshift_leaves_the_overrides_as_they_were(tmp_path, 
     file = tmp_path / "etcd.json"
     head = {"apiVersion": "operator.openshift.io/v1", "kind": "Etcd", "metadata": {"name": "c"}}
     file.write_text(json.dumps(head | {"spec": spec}))
-    patch = f"{find('kubectl', '1.36').path} patch --local -f etcd.json"
+    patch = f"{find('kubectl').path} patch --local -f etcd.json"
     oc = f"""oc() {{
         if test $1 = get; then {patch} --type=merge -p '{{}}' "${{@:4}}"
         else new=$({patch} -o json "${{@:4}}") && echo "$new" >etcd.json; fi

@@ -4,7 +4,7 @@ from dataclasses import astuple, dataclass
 
 from etcdscope_lab.platforms import PLATFORMS
 
-VERSIONS = ("3.4", "3.5.16", "3.5.30", "3.6.5")
+VERSIONS = ("3.4", "3.5.16", "3.5", "3.6.5")
 RIGHTS = ("root", "read-only", "no-role")
 HOSTS = ("member", "elsewhere")
 DIMENSIONS = (tuple(PLATFORMS), VERSIONS, RIGHTS, HOSTS)
@@ -12,7 +12,7 @@ DIMENSIONS = (tuple(PLATFORMS), VERSIONS, RIGHTS, HOSTS)
 
 @dataclass(frozen=True)
 class Setup:
-    """``version`` 3.6.5 is etcd 3.5.30 with the Status of 3.6.5. ``host``: where etcdscope runs."""
+    """``version`` 3.6.5 is etcd 3.5 with the Status of 3.6.5. ``host``: where etcdscope runs."""
 
     platform: str
     version: str

@@ -18,7 +18,7 @@ def spec_of(setup):
     relayed = setup.version == "3.6.5"
     return LabSpec(
         like=setup.platform,
-        version="3.5.30" if relayed else setup.version,
+        version="3.5" if relayed else setup.version,
         status_as=setup.version if relayed else None,
         auth=True,
         rights=setup.rights,

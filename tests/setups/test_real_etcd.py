@@ -17,7 +17,7 @@ from etcdscope_lab.hosts import prepare_host
 
 pytestmark = pytest.mark.etcd
 
-SAMPLE = Setup("talos", "3.5.30", "read-only", "elsewhere")
+SAMPLE = Setup("talos", "3.5", "read-only", "elsewhere")
 EXIT_CODES = {"ok": 0, "warning": 1, "critical": 2, "unknown": 3}
 # How long the agent may take on a quiet machine.
 ANSWER_S = 30.0

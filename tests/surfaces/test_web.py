@@ -157,7 +157,7 @@ def test_without_a_margin_there_is_no_series_of_it() -> None:
 
 @pytest.mark.etcd
 def test_promtool_has_no_complaint_about_the_metrics() -> None:
-    promtool = find("promtool", "3.5")
+    promtool = find("promtool")
     window = slide(Window(), [Reading(SourceName.SELF, "", AT, observations=OWN_HEALTH)], AT)
     shown = {"a": replace(state(incident()), window=window), "b": State(())}
 

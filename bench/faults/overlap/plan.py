@@ -22,7 +22,7 @@ FAULTS: Final[dict[str, tuple[dict[str, Option], ...]]] = {
     "cpu-quota": ({"fraction": 0.015},),
 }
 LINK_FAULTS: Final = frozenset({"one-way", "cut-pair"})
-VERSIONS: Final = ("3.4", "3.5.16", "3.5.30")
+VERSIONS: Final = ("3.4", "3.5.16", "3.5")
 # Heartbeat and election timeout in milliseconds: etcd's defaults, k3s's and Kubespray's.
 TIMEOUTS: Final = {(100, 1_000): 4, (500, 5_000): 1, (250, 5_000): 1}
 # None: authentication is off.

@@ -13,12 +13,12 @@ class CondaError(Exception):
     """A package could not be installed; the message is a clause that says why."""
 
 
-def create_environment(prefix: Path, package: str, series: str | None, path: str | None) -> str:
+def create_environment(prefix: Path, package: str, constraint: str, path: str | None) -> str:
     """Install the package with the first client on `path`, and return the package's version."""
     client = next(filter(None, (shutil.which(name, path=path) for name in CLIENTS)), None)
     if client is None:
         raise CondaError(f"none of {', '.join(CLIENTS)} is installed")
-    wanted = f"{package}={series}" if series else package
+    wanted = f"{package}{constraint}"
     argv = [client, "create", "--yes", "--quiet", "--prefix", str(prefix)]
     argv += ["--override-channels", "--channel", "conda-forge", wanted]
     try:

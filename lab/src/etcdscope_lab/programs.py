@@ -1,6 +1,6 @@
 """Finds the programs that the lab and the tests run, or downloads them without installing them.
 
-    python -m etcdscope_lab.programs etcd@3.4 etcd@3.5 prometheus@3.5
+    python -m etcdscope_lab.programs etcd@3.4 etcd@3.5 prometheus
 
 Programs that are not on PATH come from Debian's archive or from conda-forge, and are unpacked into
 `$XDG_CACHE_HOME/etcdscope/programs/<package>-<version>/`.
@@ -27,6 +27,8 @@ Report = Callable[[str], None]
 # Debian suites to search for a version: sid has the newest, bookworm has etcd 3.4, trixie has what
 # sid has dropped.
 SUITES = ("sid", "bookworm", "trixie")
+# After a version, as in "2.53+".
+OR_NEWER = "+"
 
 
 @dataclass(frozen=True)
@@ -51,13 +53,18 @@ class Unavailable(Exception):
 
 @dataclass(frozen=True)
 class ProgramRecipe:
-    """The names of a program on PATH and in packages."""
+    """The names of a program on PATH and in packages.
+
+    A program with an `oldest` version is taken in that or any newer one, unless a series is asked
+    for. Debian's stable release or conda-forge must have it, so that no update of sid removes it.
+    """
 
     name: str
     packages: tuple[str, ...]  # Debian's, newest name first
     binary: str = ""  # file name in the package, if it is not `name`
     version_arguments: tuple[str, ...] = ("--version",)
     conda: str = ""  # the package of conda-forge
+    oldest: str = ""
 
     @property
     def file(self) -> str:
@@ -70,22 +77,32 @@ RECIPES = {
         ProgramRecipe("etcd", ("etcd-server",), conda="etcd"),
         ProgramRecipe("etcdctl", ("etcd-client",), version_arguments=("version",), conda="etcd"),
         ProgramRecipe("etcdutl", ("etcd-server",), version_arguments=("version",)),
-        ProgramRecipe("prometheus", ("prometheus",)),
-        ProgramRecipe("promtool", ("promtool", "prometheus")),
+        ProgramRecipe("prometheus", ("prometheus",), oldest="2.53"),
+        ProgramRecipe("promtool", ("promtool", "prometheus"), oldest="2.53"),
         ProgramRecipe(
-            "alertmanager", ("prometheus-alertmanager",), binary="prometheus-alertmanager"
+            "alertmanager",
+            ("prometheus-alertmanager",),
+            binary="prometheus-alertmanager",
+            oldest="0.28",
         ),
-        ProgramRecipe("victoria-metrics", ("victoria-metrics",), version_arguments=("-version",)),
-        ProgramRecipe("vmagent", ("victoria-metrics",), version_arguments=("-version",)),
+        *(
+            ProgramRecipe(
+                name, ("victoria-metrics",), version_arguments=("-version",), oldest="1.112"
+            )
+            for name in ("victoria-metrics", "vmagent")
+        ),
         ProgramRecipe(
             "kubectl",
             ("kubectl", "kubernetes-client"),
             version_arguments=("version", "--client"),
             conda="kubernetes-client",
+            oldest="1.33",  # kubectl supports API servers of the next minor version
         ),
         ProgramRecipe("kube-apiserver", (), conda="kubernetes-server"),
         ProgramRecipe("kube-controller-manager", (), conda="kubernetes-server"),
-        ProgramRecipe("helm", (), version_arguments=("version",), conda="kubernetes-helm"),
+        ProgramRecipe(
+            "helm", (), version_arguments=("version",), conda="kubernetes-helm", oldest="4"
+        ),
         ProgramRecipe("weed", (), version_arguments=("version",), conda="seaweedfs"),
         ProgramRecipe("age", ("age",)),
         ProgramRecipe("zstd", ("zstd",)),
@@ -111,6 +128,8 @@ class Finder:
     exclusive: Callable[[Report], AbstractContextManager[None]]
 
     def find(self, recipe: ProgramRecipe, series: str | None, report: Report) -> Program:
+        if series is None and recipe.oldest:
+            series = f"{recipe.oldest}{OR_NEWER}"
         if program := self._look(recipe, series, report):
             return program
         with self.exclusive(report):
@@ -233,7 +252,7 @@ class CondaForge:
         with tempfile.TemporaryDirectory(prefix=".unpacking-", dir=self.folder) as scratch:
             prefix = Path(scratch) / "environment"
             try:
-                version = create_environment(prefix, recipe.conda, series, self.path)
+                version = create_environment(prefix, recipe.conda, constraint(series), self.path)
             except CondaError as error:
                 raise Unavailable(f"conda-forge: {error}") from None
             check_runs(prefix, recipe)
@@ -251,12 +270,21 @@ def suites(series: str | None, own: str | None) -> list[str]:
     return [suite for suite in dict.fromkeys(asked) if suite]
 
 
+def constraint(series: str | None) -> str:
+    """Return a series as conda writes it after the name of a package."""
+    if not series:
+        return ""
+    return f">={series.removesuffix(OR_NEWER)}" if series.endswith(OR_NEWER) else f"={series}"
+
+
 def numbers(version: str) -> tuple[int, ...]:
     return tuple(int(number) for number in version.split(".") if number)
 
 
 def in_series(version: str, series: str | None) -> bool:
-    """Whether 3.5.30 is in 3.5 (yes) or in 3.5.3 (no)."""
+    """Whether 3.5.30 is in 3.5 (yes), in 3.4+ (yes) or in 3.5.3 (no)."""
+    if series and series.endswith(OR_NEWER):
+        return numbers(version) >= numbers(series.removesuffix(OR_NEWER))
     wanted = numbers(series) if series else ()
     return numbers(version)[: len(wanted)] == wanted
 
@@ -355,8 +383,8 @@ def finder(folder: Path) -> Finder:
 def find(program: str, version: str | None = None, report: Report = lambda _: None) -> Program:
     """Return a program that runs here; may block for minutes to download it.
 
-    `version` is a series ("3.5": the newest) or a release ("3.5.16"); None takes the program on
-    PATH, else in the cache, else in the machine's Debian release. Raises ProgramMissing.
+    `version` is a series ("3.5": the newest) or a release ("3.5.16"). None takes any version that
+    the recipe accepts: from PATH, else from the cache, else a download. Raises ProgramMissing.
     """
     if program not in RECIPES:
         raise ProgramMissing(f"unknown program {program}: write one of {', '.join(RECIPES)}.")

@@ -91,7 +91,7 @@ def _brief(alert: dict[str, Any]) -> tuple[str, str, str]:
 @pytest.fixture(scope="module")
 def program() -> Iterator[Path]:
     """Return Alertmanager, able to run where Debian's package is unpacked but not installed."""
-    with runnable(find("alertmanager", "0.33").path) as path:
+    with runnable(find("alertmanager").path) as path:
         yield path
 
 

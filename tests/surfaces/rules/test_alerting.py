@@ -98,7 +98,7 @@ def evaluate(series: Series, minutes: int, expected: Sequence[str], folder: Path
             {"rule_files": ["rules.yaml"], "evaluation_interval": every, "tests": [test]}
         )
     )
-    command = [*find("promtool", "3.5").argv, "test", "rules", str(folder / "test.yaml")]
+    command = [*find("promtool").argv, "test", "rules", str(folder / "test.yaml")]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
 
     assert done.returncode == 0, done.stdout + done.stderr
@@ -282,7 +282,7 @@ def test_nothing_scraped_is_an_alert(tmp_path: Path) -> None:
 def test_promtool_has_no_complaint(tmp_path: Path) -> None:
     file = tmp_path / "rules.yaml"
     file.write_text(formatted("prometheus", RuleSettings(runbook_url="https://wiki/etcd#")))
-    command = [*find("promtool", "3.5").argv, "check", "rules", "--lint=all", "--lint-fatal"]
+    command = [*find("promtool").argv, "check", "rules", "--lint=all", "--lint-fatal"]
     done = subprocess.run([*command, str(file)], capture_output=True, text=True, check=False)
 
     assert done.returncode == 0, done.stdout + done.stderr

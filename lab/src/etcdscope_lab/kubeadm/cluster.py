@@ -45,7 +45,7 @@ class KubeadmCluster:
         return (f"--cacert={ca}.crt", f"--cert={client}.crt", f"--key={client}.key")
 
     async def kubectl(self, *words: str) -> str:
-        return await run((*find("kubectl", "1.36").argv, f"--kubeconfig={self.kubeconfig}", *words))
+        return await run((*find("kubectl").argv, f"--kubeconfig={self.kubeconfig}", *words))
 
     async def etcdctl(self, *words: str) -> str:
         endpoints = ",".join(f"https://{node.address}:2379" for node in self.nodes)
