@@ -78,15 +78,22 @@ runtime: $(VENV)/runtime ## only what etcdscope and its lab need to run, in .ven
 .PHONY: setup
 setup: $(VENV)/dev ## everything that check and test need, in .venv
 
-.PHONY: check
-check: $(VENV)/dev ## format, lint, types, import rules, unit tests; no network
+.PHONY: lint
+lint: $(VENV)/dev
 	$(BIN)/python -m pip check # the set-up resolves no dependencies, so a pin may be missing
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/lint-imports
-	$(BIN)/mypy & types=$$! # it has one thread, and the tests leave it some time
-	$(PYTEST) -m "not system and not replay and not exhaustive" $(LANES)
-	wait $$types
+
+define types_and_unit_tests
+$(BIN)/mypy & types=$$! # it has one thread, and the tests leave it some time
+$(PYTEST) -m "not system and not replay and not exhaustive and not nightly" $(LANES)
+wait $$types
+endef
+
+.PHONY: check
+check: lint ## format, lint, types, import rules, unit tests; no network
+	$(types_and_unit_tests)
 
 .PHONY: check-js
 check-js: build/javascript/api.d.ts ## lint and types of the web UI's JavaScript; needs Node.js 18.18 or later, and npm
@@ -103,7 +110,46 @@ $(NODE_MODULES)/.package-lock.json: tools/javascript/package-lock.json
 	fi
 	npm ci --prefix tools/javascript
 
-REPLAYS := -m "replay and not system" $(LANES)
+# Runs a command beside the rest of the recipe.
+# However the recipe ends, it waits for the command, prints its output, and fails if that does.
+define in_background
+mkdir -p build
+$(1) >build/$@.log 2>&1 & background=$$!
+trap 'status=$$?; wait $$background || status=1; cat build/$@.log; exit $$status' EXIT
+endef
+
+# Tests that only compute get the CPU time that real clusters leave idle, and so take longer.
+IDLE_PYTEST := nice -n 19 env $(PYTEST) --timeout 3600
+
+.PHONY: test
+test: lint browser ## check, and beside it the main faults and repairs on real etcd, and the web UI in a browser
+	$(BIN)/python -m etcdscope_lab.programs $(QUICK_PROGRAMS)
+	$(call in_background,$(PYTEST) -m "quick and not slow and not live and not nightly")
+	renice -n 19 -p $$$$ >/dev/null # the real clusters come first
+	$(types_and_unit_tests)
+
+REPLAYS := -m "replay and not system and not nightly" $(LANES)
+EXHAUSTIVE := -m "exhaustive and not system and not replay and not nightly" $(LANES)
+
+# Chromium drops its connections whenever another test's lab adds a network interface.
+define system_tests
+$(BIN)/python -m etcdscope_lab.programs $(SLOW_PROGRAMS)
+failed=0
+$(PYTEST) -m "browser and slow and not live and not nightly" $(LANES) || failed=1
+$(PYTEST) -m "system and slow and not live and not browser and not nightly" $(SYSTEM_LANES) || failed=1
+exit $$failed
+endef
+
+.PHONY: test-slow
+test-slow: $(VENV)/dev browser ## the other tests of CI, with a sample of each matrix; needs micromamba, mamba or conda
+	compute() {
+	  failed=0
+	  $(IDLE_PYTEST) $(REPLAYS) || failed=1
+	  $(IDLE_PYTEST) $(EXHAUSTIVE) || failed=1
+	  return $$failed
+	}
+	$(call in_background,compute)
+	$(system_tests)
 
 .PHONY: replays
 replays: $(VENV)/dev ## the scenarios, seeds and other tests that simulate minutes of a cluster
@@ -111,44 +157,20 @@ replays: $(VENV)/dev ## the scenarios, seeds and other tests that simulate minut
 
 .PHONY: exhaustive
 exhaustive: $(VENV)/dev ## the other long unit tests: all recordings, and thousands of inputs
-	$(PYTEST) -m "exhaustive and not system and not replay" $(LANES)
-
-.PHONY: test
-test: check browser ## check, then the main faults and repairs on real etcd, and the web UI in a browser
-	$(BIN)/python -m etcdscope_lab.programs $(QUICK_PROGRAMS)
-	$(PYTEST) -m "quick and not slow and not live"
-
-# Starts tests that only compute, with the CPU time that the rest of the recipe leaves idle.
-# However the recipe ends, it waits for them, prints their output, and fails if they do.
-define in_background
-mkdir -p build
-nice -n 19 env $(PYTEST) $(1) --timeout 3600 >build/$@.log 2>&1 &
-trap 'status=$$?; wait $$! || status=1; cat build/$@.log; exit $$status' EXIT
-endef
-
-# Chromium drops its connections whenever another test's lab adds a network interface.
-define system_tests
-$(BIN)/python -m etcdscope_lab.programs $(SLOW_PROGRAMS)
-$(PYTEST) -m "browser and slow and not live" $(LANES)
-$(PYTEST) -m "system and slow and not live and not browser" $(SYSTEM_LANES)
-endef
-
-.PHONY: test-slow
-test-slow: exhaustive browser ## all other tests that pass on a machine of any speed; needs micromamba, mamba or conda
-	$(call in_background,$(REPLAYS))
-	$(system_tests)
+	$(PYTEST) $(EXHAUSTIVE)
 
 .PHONY: system-tests
 system-tests: $(VENV)/dev browser
 	$(system_tests)
 
 .PHONY: test-live
-test-live: $(VENV)/dev browser ## exact alerts and delays on real clusters; needs root and a quiet machine
+test-live: $(VENV)/dev browser ## exact alerts and delays on real clusters, and the rest of each matrix; needs root and a quiet machine
 	$(BIN)/python -m etcdscope_lab.programs $(SLOW_PROGRAMS)
-	$(call in_background,-m "live and cpu_bound" $(LANES))
+	$(call in_background,$(IDLE_PYTEST) -m "nightly and not system" $(LANES))
 	failed=0
-	$(PYTEST) -m "live and browser" || failed=1
-	$(PYTEST) -m "live and not browser and not cpu_bound" $(SYSTEM_LANES) || failed=1
+	$(PYTEST) -m "browser and (live or nightly)" || failed=1
+	$(PYTEST) -m "live and not browser" $(SYSTEM_LANES) || failed=1
+	$(PYTEST) -m "nightly and system and not live and not browser" $(SYSTEM_LANES) || failed=1
 	exit $$failed
 
 .PHONY: drill

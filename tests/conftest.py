@@ -3,7 +3,8 @@
 ``make check`` runs the unit tests. They start no process, reach no other host and wait for no
 clock, and whatever tries to fails here. A test that must is marked ``system`` and belongs to
 ``make test-slow``, unless it is also ``quick`` (``make test``) or ``live`` (``make test-live``).
-``etcd`` and ``browser`` include ``system``.
+``etcd`` and ``browser`` include ``system``. A ``nightly`` test of any kind runs only in
+``make test-live``.
 """
 
 import asyncio
@@ -22,7 +23,8 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 from tests.chromium import chromium
 from tests.directories import keep_temporary_files_in_memory
-from tests.stages import SPELLINGS, mentions, outside_the_samples, required_markers, start_order
+from tests.samples import left_out_of_check, left_out_of_ci
+from tests.stages import SPELLINGS, mentions, required_markers, start_order
 from tests.virtual_time import VirtualLoop
 
 from etcdscope_lab.spec import HostUnsupported
@@ -172,7 +174,7 @@ def pytest_ignore_collect(collection_path, config):
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(config, items):
     """Complete the markers before ``-m`` selects, and start the longest files first."""
-    for item in outside_the_samples(items):
+    for item in left_out_of_check(items):
         item.add_marker("exhaustive")
     for item in items:
         markers = {marker.name for marker in item.iter_markers()}
@@ -190,6 +192,8 @@ def pytest_collection_modifyitems(config, items):
                 )
         if MAY_SKIP and "browser" in markers and not chromium():
             item.add_marker(pytest.mark.skip(reason="needs Chromium"))
+    for item in left_out_of_ci(items, config.getoption("hypothesis_seed", None) or "0"):
+        item.add_marker("nightly")
     yield
     if required_markers(config.option.markexpr):
         items.sort(key=start_order)

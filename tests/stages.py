@@ -1,22 +1,18 @@
 """Which files a stage of the Makefile collects, and in which order its workers take them."""
 
 import re
-from collections import defaultdict
 from functools import cache
-from itertools import count
 
 # The markers that select a stage, and how a file with such tests spells them.
 SPELLINGS = {
     "browser": r"mark\.browser",
-    "cpu_bound": r"mark\.cpu_bound",
     "exhaustive": r"mark\.exhaustive",
     "live": r"mark\.live|\bexact\b",
+    "nightly": r"mark\.(nightly|sampled)",
     "quick": r"mark\.quick",
     "replay": r"mark\.replay",
     "system": r"mark\.(system|etcd|browser)",
 }
-# A prime, so that the sample of a cross product varies in each parameter.
-SAMPLE_STRIDE = 11
 # The system tests that take minutes. Started last, one would keep all other workers idle.
 LONGEST_FIRST = (
     "tests/drill/test_drill.py",
@@ -73,15 +69,6 @@ def required_markers(expression):
 @cache
 def mentions(path, marker):
     return re.search(SPELLINGS[marker], path.read_text(encoding="utf-8")) is not None
-
-
-def outside_the_samples(items):
-    """Yield the cases of ``exhaustive_sampled`` tests that `make check` leaves out."""
-    numbers = defaultdict(count)
-    for item in items:
-        sampled = item.get_closest_marker("exhaustive_sampled")
-        if sampled and next(numbers[item.function]) % SAMPLE_STRIDE:
-            yield item
 
 
 def start_order(item):

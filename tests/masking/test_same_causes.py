@@ -15,6 +15,8 @@ from etcdscope.store.archive import Archive
 from etcdscope.store.cluster_evaluations import ClusterEvaluations
 from etcdscope.store.recording import open_recording
 
+pytestmark = pytest.mark.replay
+
 RECORDINGS = Path(__file__).parents[1] / "recorded" / "incidents"
 REPORTED = re.compile(r"s (?:opened|changed|blind-spot) (\S+)")
 # Their detectors compare addresses, flags, keys or messages. All others run nightly.
@@ -27,9 +29,8 @@ SAMPLE = {
 
 
 def cases(paths):
-    nightly = (pytest.mark.system, pytest.mark.live, pytest.mark.cpu_bound)
     return [
-        pytest.param(one, id=one.stem, marks=pytest.mark.replay if one.stem in SAMPLE else nightly)
+        pytest.param(one, id=one.stem, marks=() if one.stem in SAMPLE else pytest.mark.nightly)
         for one in sorted(paths)
     ]
 

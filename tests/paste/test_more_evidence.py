@@ -24,7 +24,7 @@ SAMPLE = (
     "3.7.1.slow-disk-leader.log.gz",
 )
 IN_CI = [pytest.mark.exhaustive]
-LIVE = [pytest.mark.live, pytest.mark.system, pytest.mark.cpu_bound]
+NIGHTLY = [pytest.mark.exhaustive, pytest.mark.nightly]
 ADDITIONS = {
     "healthy lines": (
         '{"level":"info","caller":"mvcc/hash.go:151","msg":"storing new hash","hash":1}\n'
@@ -52,7 +52,7 @@ def sampled(paths):
     return pytest.mark.parametrize(
         "path",
         [
-            pytest.param(path, id=path.name, marks=IN_CI if path.name in SAMPLE else LIVE)
+            pytest.param(path, id=path.name, marks=IN_CI if path.name in SAMPLE else NIGHTLY)
             for path in paths
         ],
     )

@@ -44,10 +44,25 @@ def test_live(): ...
 @pytest.mark.live
 def test_live_browser(): ...
 
-@pytest.mark.system
-@pytest.mark.live
-@pytest.mark.cpu_bound
-def test_live_simulation(): ...
+@pytest.mark.replay
+@pytest.mark.nightly
+def test_nightly_replay(): ...
+
+@pytest.mark.browser
+@pytest.mark.nightly
+def test_nightly_browser(): ...
+
+@pytest.mark.etcd
+@pytest.mark.nightly
+def test_nightly_system(exact): ...
+"""
+MATRIX = """
+import pytest
+
+@pytest.mark.replay
+@pytest.mark.sampled(3)
+@pytest.mark.parametrize("case", range(20))
+def test_matrix(case): ...
 """
 
 
@@ -79,20 +94,26 @@ def test_hypothesis_tries_the_same_examples_whatever_was_imported(pytestconfig):
 @pytest.mark.system
 def test_each_test_belongs_to_exactly_one_stage(tmp_path):
     (tests := tmp_path / "test_kinds.py").write_text(KINDS)
-    stages = re.findall(r'-m "?([a-z_ ]+)', dry_run("test", "test-slow", "test-live"))
+    stages = re.findall(r'-m "([a-z() ]+)"', dry_run("test", "test-slow", "test-live"))
 
     selected = [re.findall(r"::(\S+)", pytest_output(tests, "--co", "-m", m)) for m in stages]
 
     assert selected == [
-        ["test_unit"],
         ["test_quick[any-main]"],
-        ["test_exhaustive"],
+        ["test_unit"],
         ["test_replay"],
+        ["test_exhaustive"],
         ["test_browser"],
         ["test_quick[any-other]", "test_system"],
-        ["test_live_simulation"],
-        ["test_live_browser"],
-        ["test_quick[exact-main]", "test_quick[exact-other]", "test_live"],
+        ["test_nightly_replay"],
+        ["test_live_browser", "test_nightly_browser"],
+        [
+            "test_quick[exact-main]",
+            "test_quick[exact-other]",
+            "test_nightly_system[exact]",
+            "test_live",
+        ],
+        ["test_nightly_system[any]"],
     ]
 
 
@@ -104,25 +125,47 @@ def test_the_parallel_jobs_run_what_the_script_runs():
 
     of_jobs = commands(javascript, *jobs["test"]["strategy"]["matrix"]["target"])
 
-    # The script has one of them in the background, with a longer timeout.
-    checks = re.compile(
-        r"^(?:nice -n 19 env )?(.*(?:\.venv/|node).*?)(?: --timeout .*)?$", re.MULTILINE
-    )
-    assert sorted(checks.findall(of_jobs)) == sorted(checks.findall(commands(*script)))
+    # The script has some of them in the background, with a longer timeout.
+    checks = re.compile(r"(?:\.venv/|node)\S* .*?(?= \|\| | >|$)", re.MULTILINE)
+    of_script = commands(*script).replace(" --timeout 3600", "")
+    assert sorted(checks.findall(of_jobs)) == sorted(checks.findall(of_script))
 
 
 @pytest.mark.system
-@pytest.mark.parametrize("failing", ["live and cpu_bound", "live and browser", "not browser", None])
-def test_all_live_stages_run_and_each_can_fail_the_target(failing, tmp_path):
-    (tmp_path / "stage").write_text(f'echo "ran $2"; case $2 in *"{failing}"*) exit 1; esac')
-    (tmp_path / "python").symlink_to(shutil.which("true"))
-    stand_ins = ("PYTEST=sh stage", "BIN=.", "--old-file=.venv/dev", "--old-file=browser")
-    words = ["make", "--silent", "--file", ROOT / "Makefile", *stand_ins, "test-live"]
+@pytest.mark.parametrize(("target", "stages"), [("test", 2), ("test-slow", 4), ("test-live", 4)])
+def test_all_stages_run_and_each_can_fail_the_target(target, stages, tmp_path):
+    (tmp_path / "stage").write_text('echo "ran $*"; [ "$*" != "$FAILING" ]')
+    for program in ("python", "mypy"):
+        (tmp_path / program).symlink_to(shutil.which("true"))
+    done = (f"--old-file={one}" for one in (".venv/dev", "browser", "lint"))
+    words = ["make", "--silent", "--file", ROOT / "Makefile", "PYTEST=sh stage", "BIN=.", *done]
 
-    made = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, check=False)
+    def make(failing):
+        environ = {"PATH": os.environ["PATH"], "FAILING": failing}
+        made = subprocess.run(
+            [*words, target], cwd=tmp_path, env=environ, capture_output=True, text=True, check=False
+        )
+        return re.findall("ran (.*)", made.stdout), bool(made.returncode)
 
-    assert made.stdout.count("ran live") == 3
-    assert bool(made.returncode) == bool(failing)
+    ran, failed = make(failing="none")
+
+    assert (len(ran), failed) == (stages, False)
+    assert [make(failing=stage) for stage in ran] == [(ran, True)] * stages
+
+
+@pytest.mark.system
+def test_the_seed_draws_the_sample_of_ci_and_the_other_cases_are_nightly(tmp_path):
+    (tests := tmp_path / "test_matrix.py").write_text(MATRIX)
+
+    def cases(expression, *options):
+        listed = pytest_output(tests, "--co", "-m", expression, *options)
+        return {*map(int, re.findall(r"::test_matrix\[(\d+)", listed))}
+
+    in_ci = cases("not nightly")
+
+    assert len(in_ci) == 3
+    assert cases("nightly") == {*range(20)} - in_ci
+    assert cases("not nightly", "--hypothesis-seed=17") != in_ci
 
 
 @pytest.mark.system

@@ -58,7 +58,7 @@ def faults() -> Iterator[tuple[str, str]]:
 FAULTS = dict(faults())
 # CI runs these, and `make test-live` the others.
 SAMPLE = ("apiserver-", "kube", "node-", "leader-", "membership-", "liveness-", "slow-")
-NIGHTLY = (pytest.mark.system, pytest.mark.live, pytest.mark.cpu_bound)
+NIGHTLY = (pytest.mark.replay, pytest.mark.nightly)
 
 
 def marks_of(name):
@@ -180,9 +180,8 @@ def test_the_causes_that_need_a_history_exist():
     assert NEEDED.keys() <= {detector.id for detector in DETECTORS}
 
 
-@pytest.mark.system
-@pytest.mark.live
-@pytest.mark.cpu_bound
+@pytest.mark.replay
+@pytest.mark.nightly
 @pytest.mark.parametrize("cause", [cause for cause, seconds in NEEDED.items() if seconds < inf])
 def test_the_advised_time_is_enough(cause):
     scenario = named(

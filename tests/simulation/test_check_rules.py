@@ -14,7 +14,7 @@ from tests.simulation.verdict_rules import contradictions, understatements
 SEEDS = [seed for seed in range(300) if "scraped" not in scenario_of(seed).settings]
 # CI runs the first ones, and `make test-live` the others.
 IN_CI = 20
-NIGHTLY = (pytest.mark.system, pytest.mark.live, pytest.mark.cpu_bound)
+NIGHTLY = (pytest.mark.replay, pytest.mark.nightly)
 CASES = [
     pytest.param(seed, marks=pytest.mark.replay if number < IN_CI else NIGHTLY)
     for number, seed in enumerate(SEEDS)

@@ -26,7 +26,7 @@ SEEDS = (
 )  # fmt: skip
 # `make test` runs these, and `make test-slow` the others.
 SAMPLE = (55, 359, 450)
-NIGHTLY = (pytest.mark.system, pytest.mark.live, pytest.mark.cpu_bound)
+NIGHTLY = (pytest.mark.replay, pytest.mark.nightly)
 # A lost node, an API server without a path to etcd, and a stopped kubelet.
 KUBERNETES_SEEDS = (
     pytest.param(1586, marks=pytest.mark.replay),

@@ -24,7 +24,7 @@ IN_CI = {
     "quota-fills-then-a-kill",
     "thin-link-slows-reads",
 }
-NIGHTLY = (pytest.mark.system, pytest.mark.live, pytest.mark.cpu_bound)
+NIGHTLY = (pytest.mark.replay, pytest.mark.nightly)
 KEY = "recorded"
 LONGEST_LINE = 200
 # An evaluation may be this far from the verdict that reports it.
