@@ -177,26 +177,30 @@ def pytest_collection_modifyitems(config, items):
     for item in left_out_of_check(items):
         item.add_marker("exhaustive")
     for item in items:
-        markers = {marker.name for marker in item.iter_markers()}
-        if markers & {"etcd", "browser"}:
-            item.add_marker("system")
-            markers.add("system")
-        if "system" in markers and not markers & {"quick", "live"}:
-            item.add_marker("slow")
-        if "live" in markers and "system" not in markers:
-            raise pytest.UsageError(f"{item.nodeid} is live, so mark it `system` too.")
-        for marker in markers & SPELLINGS.keys():
-            if not mentions(item.path, marker):
-                raise pytest.UsageError(
-                    f"Write pytest.mark.{marker} in {item.path} itself, or its stage will miss it."
-                )
-        if MAY_SKIP and "browser" in markers and not chromium():
-            item.add_marker(pytest.mark.skip(reason="needs Chromium"))
+        _complete_markers(item)
     for item in left_out_of_ci(items, config.getoption("hypothesis_seed", None) or "0"):
         item.add_marker("nightly")
     yield
     if required_markers(config.option.markexpr):
         items.sort(key=start_order)
+
+
+def _complete_markers(item):
+    markers = {marker.name for marker in item.iter_markers()}
+    if markers & {"etcd", "browser"}:
+        item.add_marker("system")
+        markers.add("system")
+    if "system" in markers and not markers & {"quick", "live"}:
+        item.add_marker("slow")
+    if "live" in markers and "system" not in markers:
+        raise pytest.UsageError(f"{item.nodeid} is live, so mark it `system` too.")
+    for marker in markers & SPELLINGS.keys():
+        if not mentions(item.path, marker):
+            raise pytest.UsageError(
+                f"Write pytest.mark.{marker} in {item.path} itself, or its stage will miss it."
+            )
+    if MAY_SKIP and "browser" in markers and not chromium():
+        item.add_marker(pytest.mark.skip(reason="needs Chromium"))
 
 
 def pytest_terminal_summary(terminalreporter, config):

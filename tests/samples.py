@@ -22,6 +22,7 @@ def left_out_of_check(items):
 def left_out_of_ci(items, seed):
     """Yield the cases of ``sampled(N)`` tests that are not among the N which the seed draws.
 
+    The cases in one file that share a marker are drawn together, also if they are of several tests.
     A case's place in the draw depends only on the seed and its name. Every worker therefore draws
     the same cases, and a new case displaces at most one other.
     """
@@ -30,7 +31,7 @@ def left_out_of_ci(items, seed):
         sampled = item.get_closest_marker("sampled")
         markers = {marker.name for marker in item.iter_markers()}
         if sampled and markers & SLOW and not markers & {"live", "nightly"}:
-            pools[item.function, sampled.args[0]].append(item)
-    for (_, size), pool in pools.items():
+            pools[item.path, id(sampled), sampled.args[0]].append(item)
+    for (*_, size), pool in pools.items():
         pool.sort(key=lambda item: sha256(f"{seed} {item.name}".encode()).digest())
         yield from pool[size:]

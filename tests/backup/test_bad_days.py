@@ -184,6 +184,7 @@ async def test_another_cluster_at_an_advertised_address_is_never_saved(tmp_path)
 
 
 @pytest.mark.slow
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("mode", ["tcp", "http"])
 async def test_behind_a_balancer_the_snapshot_comes_from_the_chosen_member(tmp_path, mode):
     async with (

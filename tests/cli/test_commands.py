@@ -269,6 +269,7 @@ def test_explain_prints_a_page_or_an_object(capsys: pytest.CaptureFixture[str]) 
 
 
 @pytest.mark.exhaustive
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
 def test_completion_knows_commands_and_flags(
     shell: str, capsys: pytest.CaptureFixture[str]

@@ -21,7 +21,8 @@ from tests.lab.looks import eventually
 
 from etcdscope_lab.cluster import Lab, LabSpec
 
-pytestmark = pytest.mark.etcd  # runs real programs; pip downloads
+# pip downloads every library. In CI, test_manifests.py checks what the Containerfile copies.
+pytestmark = [pytest.mark.etcd, pytest.mark.nightly]
 TOKEN = "kein-wort-davon"
 AGENT = 65532
 

@@ -74,6 +74,7 @@ def damaged(evaluations, dice):
         waiting = [one for one in waiting if one[0] > now]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", OUTAGES)
 def test_an_outage_is_never_healthy_even_if_no_detector_finds_it(name):
     evaluations = [(e.now, e.readings) for e in open_recording(RECORDED / f"{name}.recording")]

@@ -26,6 +26,8 @@ from etcdscope.model.finding import Severity, Subject
 from etcdscope.model.incident import EventKind
 
 pytestmark = pytest.mark.replay
+# Each cause also has a scenario, whose output would show a look-alike too.
+VARIANT = pytest.mark.sampled(20)
 
 NAMES = {"a1": "m1", "a2": "m2", "a3": "m3", "a4": "m4"}
 
@@ -61,6 +63,7 @@ def _who(subject: Subject) -> str:
     return "→".join(NAMES.get(end, end) for end in (subject.name, subject.to) if end)
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("happens", "cause"),
     [
@@ -75,6 +78,7 @@ def test_why_a_leaders_heartbeats_come_late(happens: str, cause: str) -> None:
     assert told(happens) == {cause}
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("happens", "causes"),
     [
@@ -90,6 +94,7 @@ def test_whose_disk_is_slow(happens: str, causes: set[str]) -> None:
     assert blamed == causes
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("happens", "cause"),
     [
@@ -123,6 +128,7 @@ def test_whether_the_rtt_metric_tells_the_truth(
     )
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("happens", "cause"),
     [
@@ -177,6 +183,7 @@ LIST = (
 )
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("happens", "cause"),
     [
@@ -196,6 +203,7 @@ def test_why_requests_take_long_to_apply(happens: str, cause: str) -> None:
 HUGE = "all puts=+15000/s keys=9000 grpc_started[etcdserverpb.KV/Txn]=+1/s"
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("happens", "causes"),
     [
@@ -220,6 +228,7 @@ def test_why_a_member_is_behind(happens: str, causes: set[str]) -> None:
     assert told(happens, notes=True) == causes
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("happens", "causes"),
     [
@@ -237,6 +246,7 @@ def test_whose_data_is_wrong(happens: str, causes: set[str]) -> None:
     assert told(happens) == causes
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("happens", "cause"),
     [
@@ -286,6 +296,7 @@ def test_whether_a_follower_ever_catches_up(m1: Signals, storm: bool) -> None:
 STILL = "m3 logs self-removed"
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("happens", "causes"),
     [
@@ -318,6 +329,7 @@ def test_whether_a_member_is_there_twice(m1: Signals, twice: bool) -> None:
     assert bool(found(member_id_duplicate, window({"m1": m1}))) is twice
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("happens", "causes"),
     [
@@ -340,6 +352,7 @@ def test_why_watches_are_behind(happens: str, causes: set[str]) -> None:
     assert told(happens, notes=True) == causes
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("happens", "cause"),
     [
@@ -357,6 +370,7 @@ def test_who_floods_it(happens: str, cause: str) -> None:
     assert told(happens, notes=True) == ({cause} if cause else set())
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("happens", "cause"),
     [
@@ -377,6 +391,7 @@ def test_whether_time_went_back(happens: str, cause: str) -> None:
     assert named - {"quorum-lost"} == ({cause} if cause else set())
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("happens", "causes"),
     [
@@ -392,6 +407,7 @@ def test_what_is_merely_one_failure_away(happens: str, causes: set[str]) -> None
 # --- what API servers see ------------------------------------------------------------------------
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("happens", "cause"),
     [
@@ -419,6 +435,7 @@ def test_which_etcd_an_api_server_uses(happens: str, cause: str) -> None:
     assert told(happens, 35, on="kubernetes") == ({cause} if cause else set())
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("happens", "causes"),
     [
@@ -450,6 +467,7 @@ def test_whose_watches_are_late(happens: str, causes: set[str]) -> None:
 USUAL = "namespaces=30,12KiB pods@shop=3000,20MiB events@shop=900,600KiB"
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("counted", "cause"),
     [
@@ -483,6 +501,7 @@ def test_whose_keys_fill_it(counted: str, cause: str) -> None:
 # --- what is not missed until it is needed -------------------------------------------------------
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("happens", "cause"),
     [

@@ -11,18 +11,17 @@ from etcdscope_lab.spec import HostUnsupported
 
 pytestmark = pytest.mark.etcd
 
-IN_CI = ("wiped", "nospace-old-revisions")
+IN_CI = "wiped"
 
 
-def outcomes(names):
-    """Run the drills side by side, because they mostly wait."""
-
+def outcome_of(name):
     async def collect():
-        return {one.name: one async for one in outcomes_of([DRILLS[name] for name in names])}
+        return [one async for one in outcomes_of([DRILLS[name]])]
 
     if not may_make_namespaces():
         raise HostUnsupported(NAMESPACES_WANTED)
-    return asyncio.run(collect())
+    (outcome,) = asyncio.run(collect())
+    return outcome
 
 
 def end_of_transcript(name):
@@ -30,15 +29,16 @@ def end_of_transcript(name):
 
 
 @pytest.mark.timeout(1_200)
-def test_two_faults_are_repaired_by_the_printed_steps():
+def test_a_fault_is_repaired_by_the_printed_steps():
     """A busy machine has faults of its own, so only `make test-live` judges the chat."""
-    for name, outcome in outcomes(IN_CI).items():
-        assert outcome.complaints == [], end_of_transcript(name)
-        assert outcome.commands
+    outcome = outcome_of(IN_CI)
+
+    assert outcome.complaints == [], end_of_transcript(IN_CI)
+    assert outcome.commands
 
 
 @pytest.mark.live
 @pytest.mark.timeout(1_200)
 @pytest.mark.parametrize("name", DRILLS)
 def test_the_drill_passes(name):
-    assert outcomes([name])[name].all_complaints == [], end_of_transcript(name)
+    assert outcome_of(name).all_complaints == [], end_of_transcript(name)

@@ -13,6 +13,7 @@ from tests.sinks.services import any_json
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = pytest.mark.etcd
+VARIANT = pytest.mark.sampled(1)
 
 CAUSE = "certificate-expiring"
 EXPIRING = LabSpec(members=1, network="loopback", tls=True, certificate_days=20)
@@ -36,6 +37,7 @@ def states(chat):
     return [body["text"].partition(":")[0] for body in chat.accepted]
 
 
+@VARIANT
 async def test_check_shows_an_accepted_cause_and_does_not_count_it(tmp_path):
     config = tmp_path / "etcdscope.toml"
     async with Lab.start(EXPIRING) as lab:
@@ -52,6 +54,7 @@ async def test_check_shows_an_accepted_cause_and_does_not_count_it(tmp_path):
     assert "certificate" not in accepted.out.splitlines()[0]
 
 
+@VARIANT
 async def test_an_accepted_warning_pages_once_it_is_critical_and_each_end_has_its_reason(tmp_path):
     config, limits = tmp_path / "etcdscope.toml", f"[limits.{CAUSE}]\n"
     async with Lab.start(EXPIRING) as lab, any_json() as chat:
@@ -74,6 +77,7 @@ async def test_an_accepted_warning_pages_once_it_is_critical_and_each_end_has_it
     assert "warning_days from 30 to 10" in chat.accepted[-1]["attachments"][0]["text"]
 
 
+@VARIANT
 async def test_pruned_pods_and_jobs_are_a_note_and_a_later_loss_pages(tmp_path):
     config = tmp_path / "etcdscope.toml"
     async with Lab.start(LabSpec(members=1, network="loopback")) as lab, any_json() as chat:

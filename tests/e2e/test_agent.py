@@ -210,6 +210,7 @@ async def test_an_incident_goes_on_over_a_crash_of_the_agent(
 
 
 @pytest.mark.etcd
+@pytest.mark.nightly
 async def test_a_receiver_that_was_away_gets_everything_in_order(
     lab: Lab, tmp_path: Path, exact
 ) -> None:

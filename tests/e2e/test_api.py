@@ -138,6 +138,7 @@ def _is_drawn(lanes: dict[str, Any], ranges: dict[str, Any]) -> None:
 
 
 @pytest.mark.etcd
+@pytest.mark.nightly
 async def test_a_crash_of_the_agent_loses_no_incident(lab: Lab, tmp_path: Path, exact) -> None:
     where, data = ",".join(lab.endpoints), ("--data-dir", tmp_path)
     async with agent(where, *data) as first:

@@ -446,6 +446,7 @@ async def test_a_dead_endpoint_beside_a_good_one_is_noticed_and_no_more() -> Non
 
 
 @pytest.mark.etcd
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("series", ["3.4", "3.5"])
 async def test_the_wrong_scheme_is_reported_of_a_real_etcd(series: str) -> None:
     async with cluster(tls=True, series=series) as secret, cluster(series=series) as plain:

@@ -61,6 +61,7 @@ async def disturbed(lab, disturb, *flags):
     return code, next(iter(command.lines), None)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("workload", ["put", "read", "watch", "kubernetes"])
 async def test_a_run_reports_each_write_and_leaves_no_key(lab, workload):
     before, _ = await state(lab)
@@ -128,6 +129,7 @@ async def test_an_election_stops_the_run(lab):
     assert (await state(lab))[1] == 0
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("sent", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
 async def test_the_keys_go_away_after_a_signal(lab, sent):
     await disturbed(lab, lambda command: command.end(sent), "--duration=10m")

@@ -79,6 +79,7 @@ def test_every_command_is_offered(script: Path) -> None:
     assert {"check", "watch", "top", "serve", "replay", "logs", "explain", "lab"} <= offered
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
 def test_install_completion_says_where_and_touches_only_the_start_up_file(
     shell: str, tmp_path: Path

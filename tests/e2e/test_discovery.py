@@ -32,6 +32,7 @@ def groups(**endpoints):
     )
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("workers", ["1", "2"])
 async def test_an_incident_outlasts_renames_damaged_files_and_restarts(tmp_path, workers, exact):
     config, targets, data = tmp_path / "etcdscope.toml", tmp_path / "etcd.json", tmp_path / "data"

@@ -115,6 +115,7 @@ async def test_trouble_of_one_cluster_is_its_own(pair: Pair, tmp_path: Path, exa
 
 
 @pytest.mark.etcd
+@pytest.mark.nightly
 async def test_a_crash_of_the_agent_loses_no_incident_of_any_cluster(
     pair: Pair, tmp_path: Path, exact
 ) -> None:

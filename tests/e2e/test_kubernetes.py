@@ -138,6 +138,7 @@ async def test_an_api_that_hangs_keeps_nobody_from_seeing_etcd(lab: Lab, tmp_pat
 
 
 @pytest.mark.etcd
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("hangs", [False, True], ids=["gone", "hangs"])
 async def test_an_agent_that_is_started_while_no_api_server_answers_knows_where_etcd_was(
     lab: Lab, tmp_path: Path, hangs: bool

@@ -22,6 +22,8 @@ from etcdscope_lab.cluster import Lab, LabSpec, LoadSpec
 from etcdscope_lab.programs import find
 
 pytestmark = [pytest.mark.system, pytest.mark.etcd]
+# Scenarios and unit tests deny the agent these sources too.
+VARIANT = pytest.mark.sampled(1)
 
 
 @asynccontextmanager
@@ -100,6 +102,7 @@ async def test_failing_requests_are_critical_if_only_the_metrics_can_be_read():
     assert not watch.events("sighted"), watch
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("spec", "login", "reason"),
     [
@@ -132,6 +135,7 @@ async def test_clusters_that_cannot_be_evaluated_page_once(tmp_path, spec, login
     assert (page["severity"], page["evidence"][0]["value"]) == ("warning", reason)
 
 
+@VARIANT
 async def test_prometheus_relabels_its_targets_and_then_loses_two(tmp_path, unused_tcp_port):
     file = tmp_path / "targets.json"
     job = {"job_name": "etcd", "file_sd_configs": [{"files": [str(file)]}]}
@@ -167,6 +171,7 @@ async def test_prometheus_relabels_its_targets_and_then_loses_two(tmp_path, unus
     assert partial.code == 3, partial.told
 
 
+@VARIANT
 async def test_the_leaders_metrics_tell_a_removed_member_from_a_dead_one(tmp_path, unused_tcp_port):
     async with Lab.start(LabSpec(members=4, version="3.5", network="loopback")) as lab:
         leader = await lab.leader()
@@ -189,6 +194,7 @@ async def test_the_leaders_metrics_tell_a_removed_member_from_a_dead_one(tmp_pat
 
 
 @pytest.mark.slow
+@VARIANT
 async def test_an_etcd_that_rejects_the_certificate_is_not_ok(tmp_path, unused_tcp_port):
     limits = tmp_path / "limits.toml"
     limits.write_text("[limits.cluster-unobserved]\nwarning = 8\n")

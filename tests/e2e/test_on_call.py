@@ -140,6 +140,7 @@ async def test_receivers_test_prints_each_reply():
     assert "[TEST]" in pager.accepted[0]["payload"]["summary"]
 
 
+@pytest.mark.nightly
 async def test_silences_reach_workers_through_another_agent(tmp_path, exact):
     config, front_config = tmp_path / "agent.toml", tmp_path / "front.toml"
     async with Lab.start(THREE) as lab, any_json() as receiver:
@@ -214,6 +215,7 @@ async def test_a_reload_changes_clusters_and_thresholds_and_keeps_the_incident(t
     assert "Traceback" not in str(served.run)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("workers", ["1", "2"])
 async def test_replacing_10_of_50_clusters_during_incidents_repeats_no_message(tmp_path, workers):
     config, names = tmp_path / "etcdscope.toml", [f"c{number}" for number in range(60)]

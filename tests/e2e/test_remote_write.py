@@ -106,6 +106,7 @@ async def test_an_agent_without_a_disk_reads_its_history_from_prometheus(
     assert not second.run.events("opened", cause=cause), "the incident goes on"
 
 
+@pytest.mark.nightly
 async def test_prometheus_shows_one_leader_soon_after_an_election(tmp_path, unused_tcp_port, exact):
     async def only_leader(url, other_than=""):
         async with asyncio.timeout(HANG_S):  # without stale markers it takes five minutes

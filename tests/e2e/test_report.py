@@ -32,6 +32,7 @@ async def test_an_outage_counts_as_unavailable_and_the_time_before_as_not_observ
     assert "The cluster refuses writes" in postmortem.out
 
 
+@pytest.mark.nightly
 async def test_commands_find_an_agent_by_its_address_or_its_file(tmp_path):
     data, config = tmp_path / "data", tmp_path / "etcdscope.toml"
     tokens = {"ETCDSCOPE_TOKEN": "reader", "ETCDSCOPE_WRITE_TOKEN": "writer"}

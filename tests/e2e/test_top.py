@@ -15,6 +15,8 @@ from tests.e2e.terminals import Terminal, terminal
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = pytest.mark.system
+# Further ways to end it, and further states of the terminal.
+VARIANT = pytest.mark.sampled(3)
 
 
 @pytest.fixture
@@ -116,6 +118,7 @@ async def test_sigterm_gives_the_terminal_back() -> None:
         await top.gave_back()
 
 
+@VARIANT
 @pytest.mark.parametrize("told", [signal.SIGTERM, signal.SIGHUP])
 @pytest.mark.parametrize("after_s", [0.6, 1.2, 3.0])
 async def test_it_ends_at_once_whenever_it_is_asked_to(
@@ -136,6 +139,7 @@ async def test_it_ends_when_its_terminal_is_gone() -> None:
             assert await top.process.wait() == 129
 
 
+@VARIANT
 async def test_it_ends_when_its_terminal_goes_while_it_starts() -> None:
     async with terminal("top", "--endpoints", "127.0.0.1:9") as top:
         await top.until(lambda s: "etcdscope" in s)
@@ -155,6 +159,7 @@ async def _unread(top: Terminal) -> None:
     await until(lambda: top.is_full)
 
 
+@VARIANT
 @pytest.mark.parametrize("told", [signal.SIGTERM, signal.SIGHUP])
 async def test_it_ends_though_nobody_reads_its_terminal(told: signal.Signals) -> None:
     async with terminal("top", "--endpoints", "127.0.0.1:9", columns=200, rows=60) as top:
@@ -167,6 +172,7 @@ async def test_it_ends_though_nobody_reads_its_terminal(told: signal.Signals) ->
         await top.gave_back()
 
 
+@VARIANT
 async def test_who_reads_the_terminal_again_sees_the_whole_screen() -> None:
     async with terminal("top", "--endpoints", "127.0.0.1:9", columns=200, rows=60) as top:
         await top.until(lambda s: "No etcd member answers" in s)
@@ -236,6 +242,7 @@ async def one_member() -> AsyncIterator[Lab]:
 
 
 @pytest.mark.etcd
+@VARIANT
 async def test_of_an_agent_with_several_clusters_it_shows_the_fleet(
     one_member: Lab, tmp_path: Path
 ) -> None:
@@ -269,6 +276,7 @@ async def test_of_an_agent_with_one_cluster_it_shows_that(one_member: Lab) -> No
         await top.until(lambda s: "Healthy: 1 of 1 member" in s and "MEMBER" in s)
 
 
+@VARIANT
 async def test_an_agent_that_wants_its_token_says_how() -> None:
     async with agent("127.0.0.1:9", ETCDSCOPE_TOKEN="kein-wort") as served:
         async with terminal("top", "--agent", served.url) as top:

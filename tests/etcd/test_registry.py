@@ -56,6 +56,7 @@ def restored(start_etcd: Start, series: str, tmp_path: Path) -> Etcd:
     return start_etcd(f"--data-dir={folder}")
 
 
+@pytest.mark.sampled(1)
 async def test_a_live_scan_of_the_recorded_data_gives_what_the_snapshot_gives(
     restored: Etcd,
 ) -> None:
@@ -70,6 +71,7 @@ async def test_a_live_scan_of_the_recorded_data_gives_what_the_snapshot_gives(
     assert keyspace.helm.keys == 60
 
 
+@pytest.mark.sampled(1)
 async def test_small_pages_count_the_same(restored: Etcd) -> None:
     async with EtcdClient(restored.client_url, deadline_seconds=HANG_S) as client:
         limits = ReadLimits(page_keys=500, page_bytes=1 << 20)
@@ -82,6 +84,7 @@ async def test_small_pages_count_the_same(restored: Etcd) -> None:
     assert prefixes == {p: row["keys"] for p, row in expected()["prefixes"].items()}
 
 
+@pytest.mark.sampled(1)
 async def test_the_file_of_a_running_etcd_is_read(restored: Etcd, tmp_path: Path) -> None:
     path = tmp_path / "restored" / "member" / "snap" / "db"
 
@@ -159,6 +162,7 @@ sys.exit(main())
 """
 
 
+@pytest.mark.sampled(1)
 async def test_ctrl_c_ends_a_scan_and_shows_what_was_counted(restored: Etcd) -> None:
     """Standard error is a terminal, so that the progress is seen, and when to interrupt."""
     words = ["registry", "--json", "--rate", "2MB", "--endpoints", restored.client_url]
@@ -197,6 +201,7 @@ def read_until(terminal: int, wanted: "re.Pattern[bytes] | None") -> bytes:
     return shown
 
 
+@pytest.mark.sampled(1)
 async def test_the_agent_counts_and_finds_its_counts_again(restored: Etcd, tmp_path: Path) -> None:
     """Its own source, on a clock that jumps over the minute before the first count."""
     clock = Time()
@@ -222,6 +227,7 @@ async def test_the_agent_counts_and_finds_its_counts_again(restored: Etcd, tmp_p
     assert (await nearest(tmp_path / "history", clock.now())).total == last.total
 
 
+@pytest.mark.sampled(1)
 async def test_each_cause_of_the_registry_is_found_where_it_was_injected(etcd: Etcd) -> None:
     events = ((b"/registry/events/ci/e%05d" % n, b"k8s\0" + b"x" * 300) for n in range(21_000))
     clock = Time()

@@ -21,6 +21,7 @@ from etcdscope_lab.gateway import encoded
 pytestmark = [pytest.mark.etcd, pytest.mark.parametrize("version", VERSIONS)]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("age", ["snapshots", pytest.param("purged", marks=pytest.mark.slow)])
 async def test_inspect_predicts_whether_etcd_starts(version, age):
     trials = [trial async for trial in damage_trials(version, age, range(14), same_pages=True)]
@@ -29,6 +30,7 @@ async def test_inspect_predicts_whether_etcd_starts(version, age):
     assert [one for one in trials if one.report.starts != one.started] == []
 
 
+@pytest.mark.sampled(1)
 async def test_what_kill_9_leaves_under_load_is_intact(version):
     trials = [trial async for trial in kill_trials(version, 1)]
 

@@ -160,6 +160,7 @@ async def reaches(watched, condition):
     assert await watched.until(lambda: watched.state and condition(watched.state)) is not None
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("compacted", [False, True])
 async def test_the_loss_of_all_keys_pages_and_outlasts_a_restart(tmp_path, compacted):
     async with Lab.start(LabSpec(1, SERIES, "loopback")) as lab:
@@ -241,6 +242,7 @@ async def full_cluster(junk, other):
             yield watched
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("junk", "other"),
     [

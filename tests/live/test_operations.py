@@ -11,7 +11,7 @@ import pytest
 from tests.e2e.commands import run, running
 from tests.kubernetes.stacked import kubelets, kubernetes, only_in_pods
 from tests.lab.looks import metric
-from tests.versions import ALL_SERIES, SERIES
+from tests.versions import OLDER_SERIES, SERIES
 
 from etcdscope.runbooks.fix import SLOW_DISK
 from etcdscope.surfaces.operation.objects import schema
@@ -22,6 +22,10 @@ from etcdscope_lab.gateway import encoded
 from etcdscope_lab.writes import MB, WRITTEN, contents, fill, fragment, steady_writes, term_of
 
 pytestmark = pytest.mark.etcd
+# Beside the main path of each command. tests/operations runs the plans on simulated clusters.
+VARIANT = pytest.mark.sampled(3)
+OLDER = pytest.mark.sampled(1)
+VERSIONS = (SERIES, *(pytest.param(one, marks=OLDER) for one in OLDER_SERIES))
 QUOTA = 16 << 20
 EVERY_MEMBER = ("--min-free=0", "--min-free-ratio=0", "--pause=0s")
 
@@ -32,7 +36,7 @@ def spec(version=SERIES, **options):
     return LabSpec(version=version, extra_flags=("--logger=zap",), **usual | options)
 
 
-@pytest.fixture(params=ALL_SERIES)
+@pytest.fixture(params=VERSIONS)
 async def lab(request):
     async with Lab.start(spec(request.param, tls=True, auth=True)) as started:
         yield started
@@ -125,6 +129,7 @@ async def test_fix_ends_nospace_with_mutual_tls_and_authentication(lab):
     await fix_nospace(lab)
 
 
+@VARIANT
 async def test_live_data_that_fills_the_quota_is_named_and_left_alone(lab):
     await fill_with_live_data(lab)
 
@@ -134,6 +139,7 @@ async def test_live_data_that_fills_the_quota_is_named_and_left_alone(lab):
     assert result["largest_prefixes"][0]["bytes"] > QUOTA / 2
 
 
+@VARIANT
 async def test_a_stale_alarm_is_disarmed_only_with_consent_and_never_beside_corrupt(lab):
     await lab.call("maintenance/alarm", action="ACTIVATE", alarm="NOSPACE", memberID="7")
     assert "not confirmed" in (await refusal(lab, "fix"))["summary"]
@@ -178,6 +184,7 @@ async def test_leadership_moves_from_any_endpoint_but_not_to_a_frozen_member(lab
     assert await lab.leader() == other.name
 
 
+@VARIANT
 async def test_a_user_without_the_root_role_changes_nothing(lab):
     flags = [flag.replace("=root", "=reader") for flag in flags_of(lab)]
     await fill(lab, b"/data/", keys=20)
@@ -189,6 +196,7 @@ async def test_a_user_without_the_root_role_changes_nothing(lab):
     await command(lab, "fix", "--yes")
 
 
+@VARIANT
 async def test_fix_continues_after_a_kill_behind_each_action(lab):
     """Each run makes progress. A new revision after the compaction can make a run repeat that."""
     lease = (await lab.call("lease/grant", TTL=3600))["ID"]
@@ -223,6 +231,7 @@ async def test_fix_continues_after_a_kill_behind_each_action(lab):
     await lab.call("kv/put", key=encoded(b"/after"))
 
 
+@VARIANT
 async def test_the_loss_of_a_member_stops_a_run_and_the_next_one_finishes(lab):
     await fragment(lab, 8 * MB)
     earlier = len(defragmentations(lab))
@@ -240,6 +249,7 @@ async def test_the_loss_of_a_member_stops_a_run_and_the_next_one_finishes(lab):
     assert len(defragmentations(lab)) == earlier + 3
 
 
+@VARIANT
 @pytest.mark.parametrize("words", [("defrag", *EVERY_MEMBER), ("fix",)], ids=["lock", "nospace"])
 async def test_two_runs_never_defragment_two_members_at_once(words):
     async with Lab.start(spec()) as lab:
@@ -256,7 +266,7 @@ async def test_two_runs_never_defragment_two_members_at_once(words):
         assert not await contents(lab, b"/etcdscope/")
 
 
-@pytest.mark.parametrize("version", ALL_SERIES)
+@pytest.mark.parametrize("version", VERSIONS)
 async def test_defrag_under_load_loses_no_write_and_pages_nobody(version, exact):
     loaded = spec(version, tls=True, auth=True, quota_bytes=None, load=LoadSpec(rate=10))
     async with Lab.start(loaded) as lab:
@@ -282,7 +292,8 @@ async def test_defrag_under_load_loses_no_write_and_pages_nobody(version, exact)
             assert "leader-transferred" in [one["cause"] for one in incidents]
 
 
-@pytest.mark.parametrize("version", ALL_SERIES)
+@VARIANT
+@pytest.mark.parametrize("version", VERSIONS)
 async def test_fix_changes_the_membership_only_for_a_named_member(version):
     async with Lab.start(spec(version, tls=True, auth=True)) as lab:
         learner = await lab.add_member(learner=True)
@@ -298,6 +309,7 @@ async def test_fix_changes_the_membership_only_for_a_named_member(version):
         assert [bool(one.get("isLearner")) for one in members] == [False] * 4
 
 
+@VARIANT
 async def test_a_single_member_is_warned_about_and_defragmented_once_despite_a_timeout():
     async with Lab.start(spec(members=1, quota_bytes=None)) as lab:
         await fill(lab, b"/data/", keys=300, writes=300)

@@ -18,6 +18,7 @@ def faults(seed):
 SEEDS = sorted({faults(seed): seed for seed in range(100, 160)}.values())
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("damage", "approvals", "reason"),
     [

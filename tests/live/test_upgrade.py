@@ -124,6 +124,7 @@ async def old_backup(lab: Lab, backup: Path) -> AsyncIterator[None]:
     os.utime(backup)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("trap", "check", "level"),
     [

@@ -60,6 +60,7 @@ def test_check_finds_the_leak_and_the_slower_disk_in_their_own_cluster(kind, tmp
     assert not steady.keys() & {"quota-forecast", "disk-slower"}
 
 
+@pytest.mark.nightly
 async def test_an_agent_without_a_history_warns_from_its_start(tmp_path):
     with database(PROMETHEUS, tmp_path) as (url, _):
         write_samples(url, scrapes(time.time(), "leaks", a_day=550 * MIB))

@@ -41,6 +41,7 @@ async def assert_acts_as_planned(lab, endpoints, *words):
         assert logged(lab) - before == Counter(named), ran.told
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "own_url",
     [pytest.param(False, id="only"), pytest.param(True, id="too")],

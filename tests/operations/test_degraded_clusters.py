@@ -14,6 +14,7 @@ from etcdscope_lab.gateway import encoded
 from etcdscope_lab.writes import fill
 
 pytestmark = pytest.mark.etcd
+VARIANT = pytest.mark.sampled(2)
 
 
 async def full_with_a_voter_down(lab):
@@ -21,6 +22,7 @@ async def full_with_a_voter_down(lab):
     await (await followers(lab))[0].kill()
 
 
+@VARIANT
 async def test_fix_ends_nospace_with_four_of_five_voters():
     async with Lab.start(spec(members=5)) as lab:
         await full_with_a_voter_down(lab)
@@ -32,6 +34,7 @@ async def test_fix_ends_nospace_with_four_of_five_voters():
         await lab.call("kv/put", key=encoded(b"/after"))
 
 
+@VARIANT
 async def test_with_two_of_three_voters_a_refusal_and_ctrl_c_name_the_outage_until_it_is_fixed():
     async with Lab.start(spec(tls=True, auth=True)) as lab:
         await full_with_a_voter_down(lab)
@@ -55,6 +58,7 @@ async def test_with_two_of_three_voters_a_refusal_and_ctrl_c_name_the_outage_unt
         await lab.call("kv/put", key=encoded(b"/after"))
 
 
+@VARIANT
 async def test_a_learner_as_the_only_endpoint_leads_to_a_request_for_a_voter():
     async with Lab.start(spec(members=1)) as lab:
         learner = await lab.add_member(learner=True)
@@ -68,6 +72,7 @@ async def test_a_learner_as_the_only_endpoint_leads_to_a_request_for_a_voter():
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="a small file system needs root")
+@VARIANT
 async def test_a_full_disk_that_cannot_be_seen_needs_a_flag_and_is_named(tmp_path):
     async with Lab.start(spec("3.4", members=1)) as lab, haproxy(tmp_path, lab.endpoints) as url:
         (member,) = lab.members

@@ -70,6 +70,7 @@ def test_a_member_that_stays_full_stops_the_run_before_the_others_are_blocked():
 
 
 @pytest.mark.exhaustive
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("alarms", [(), ALARM], ids=["lock", "nospace"])
 @pytest.mark.parametrize("seconds", [0.1, 1.0, 40.0])
 def test_concurrent_runs_never_block_two_members(alarms, seconds):

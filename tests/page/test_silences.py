@@ -16,6 +16,7 @@ pytestmark = [pytest.mark.etcd, pytest.mark.browser, pytest.mark.asyncio(loop_sc
 COMMENT = "<b>new disk</b> for @all"
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("token", ["", "write"])
 async def test_an_incident_is_silenced_and_the_silence_is_expired(pages, token):
     async with (

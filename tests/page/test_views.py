@@ -115,6 +115,7 @@ LOOKS: dict[str, tuple[tuple[int, int], Theme]] = {
     "desktop": (DESKTOP, "light"),
     "phone": (PHONE, "dark"),
 }
+ON_A_PHONE = pytest.mark.sampled(10)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="session")
@@ -128,7 +129,9 @@ async def agent() -> AsyncIterator[str]:
         yield url
 
 
-@pytest_asyncio.fixture(loop_scope="session", params=[*LOOKS])
+@pytest_asyncio.fixture(
+    loop_scope="session", params=["desktop", pytest.param("phone", marks=ON_A_PHONE)]
+)
 async def look(request: pytest.FixtureRequest, pages: Pages, agent: str) -> AsyncIterator[OpenPage]:
     size, theme = LOOKS[request.param]
     async with pages.at(agent, "#/fleet", size=size, theme=theme) as opened:

@@ -233,6 +233,7 @@ def answers(texts: Iterable[str]) -> set[str]:
 
 
 @pytest.mark.exhaustive
+@pytest.mark.sampled(40)
 @pytest.mark.parametrize("key", sorted(OUTPUTS))
 def test_a_narrow_screen_gives_no_false_all_clear_and_no_false_alarm(key: str) -> None:
     whole, lines = name_of(OUTPUTS[key]), OUTPUTS[key].splitlines()
@@ -247,6 +248,7 @@ def test_a_narrow_screen_gives_no_false_all_clear_and_no_false_alarm(key: str) -
 
 
 @pytest.mark.exhaustive
+@pytest.mark.sampled(8)
 @pytest.mark.parametrize("key", sorted(one for one in OUTPUTS if "-ok." in one))
 def test_half_a_last_row_is_no_trouble(key: str) -> None:
     text = OUTPUTS[key].strip()

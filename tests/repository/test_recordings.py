@@ -53,6 +53,7 @@ async def test_fleet(tmp_path):
 """
 
 
+@pytest.mark.nightly
 def test_only_failed_tests_leave_recordings_and_the_printed_commands_replay_them(tmp_path):
     (tests := tmp_path / "test_agents.py").write_text(TESTS)
 

@@ -11,7 +11,7 @@ import yaml
 from hypothesis import settings
 from hypothesis.internal.conjecture import providers
 from tests.nested import pytest_output
-from tests.stages import LIVE_FIRST, LONGEST_FIRST, required_markers
+from tests.stages import LIVE_FIRST, LONGEST_FIRST, mentions, required_markers
 
 ROOT = Path(__file__).parents[2]
 KINDS = """
@@ -59,15 +59,31 @@ def test_nightly_system(exact): ...
 MATRIX = """
 import pytest
 
-@pytest.mark.replay
+pytestmark = pytest.mark.replay
+VARIANT = pytest.mark.sampled(3)
+
+@VARIANT
+@pytest.mark.parametrize("case", range(10))
+def test_first(case): ...
+
+@VARIANT
+@pytest.mark.parametrize("case", range(10, 20))
+def test_second(case): ...
+
 @pytest.mark.sampled(3)
-@pytest.mark.parametrize("case", range(20))
-def test_matrix(case): ...
+@pytest.mark.parametrize("case", range(20, 30))
+def test_third(case): ...
 """
 
 
 def test_the_listed_files_exist():
     assert [file for file in LONGEST_FIRST + LIVE_FIRST if not (ROOT / file).is_file()] == []
+
+
+def test_ci_runs_all_tests_of_released_interfaces_and_stored_data():
+    files = [*ROOT.glob("tests/releases/*.py"), ROOT / "tests/deploy/test_released_values.py"]
+
+    assert [one.name for one in files if mentions(one, "nightly") or mentions(one, "live")] == []
 
 
 @pytest.mark.parametrize(
@@ -159,12 +175,12 @@ def test_the_seed_draws_the_sample_of_ci_and_the_other_cases_are_nightly(tmp_pat
 
     def cases(expression, *options):
         listed = pytest_output(tests, "--co", "-m", expression, *options)
-        return {*map(int, re.findall(r"::test_matrix\[(\d+)", listed))}
+        return {*map(int, re.findall(r"::test_\w+\[(\d+)", listed))}
 
     in_ci = cases("not nightly")
 
-    assert len(in_ci) == 3
-    assert cases("nightly") == {*range(20)} - in_ci
+    assert [case < 20 for case in sorted(in_ci)] == [True] * 3 + [False] * 3
+    assert cases("nightly") == {*range(30)} - in_ci
     assert cases("not nightly", "--hypothesis-seed=17") != in_ci
 
 

@@ -20,11 +20,12 @@ from etcdscope_lab.spec import MIB
 
 pytestmark = pytest.mark.etcd
 
+VARIANT = pytest.mark.sampled(2)
 CLUSTERS = [
     pytest.param(("3.5", True), id="3.5 with mutual TLS and authentication"),
-    pytest.param(("3.4", True), id="3.4 with mutual TLS and authentication"),
-    pytest.param(("3.5", False), id="3.5"),
-    pytest.param(("3.4", False), id="3.4"),
+    pytest.param(("3.4", True), id="3.4 with mutual TLS and authentication", marks=VARIANT),
+    pytest.param(("3.5", False), id="3.5", marks=VARIANT),
+    pytest.param(("3.4", False), id="3.4", marks=VARIANT),
 ]
 
 

@@ -98,6 +98,7 @@ def test_no_command_deletes_what_cannot_be_told_from_other_data(changes):
 
 
 @pytest.mark.etcd
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("keys", "fault", "commands"),
     [

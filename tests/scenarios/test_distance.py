@@ -25,6 +25,7 @@ def opened(lines: Sequence[str]) -> dict[str, float]:
     return {found[2]: float(found[1]) for found in told if found}
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("seed", [1, 4])
 @pytest.mark.parametrize("name", ["leader-killed", "member-frozen", "wal-fsync-slow-leader"])
 def test_a_fault_is_reported_as_from_near(name: str, seed: int) -> None:

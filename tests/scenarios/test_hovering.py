@@ -16,6 +16,7 @@ from etcdscope.model.timeseries.window import Window
 pytestmark = pytest.mark.replay
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("cause", "well", "over", "under"),
     [

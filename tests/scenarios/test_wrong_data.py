@@ -9,6 +9,8 @@ from etcdscope.model.finding import Severity
 from etcdscope.model.incident import EventKind
 
 pytestmark = pytest.mark.replay
+# Each of the three faults has a scenario; these tests cross them with other outages.
+VARIANT = pytest.mark.sampled(8)
 
 FAULTS = {
     "split-brain": "5s m3 stopped\n6s m3 isolated\n7s m3 lists m3\n7s m3 started",
@@ -26,6 +28,7 @@ def kinds(events):
     return [(e.kind, e.incident.cause) for e in events]
 
 
+@VARIANT
 @pytest.mark.parametrize("cause", FAULTS)
 @pytest.mark.parametrize(
     "stop",
@@ -44,6 +47,7 @@ def test_the_incident_lasts_until_the_member_is_removed(cause, stop):
     assert events[-1].at > T0 + 60
 
 
+@pytest.mark.nightly
 def test_the_incident_outlasts_the_grace_period_of_a_shutdown():
     events = notifications(FAULTS["split-brain"], "30.1s m3 stopped", "350s end")
 
@@ -62,6 +66,7 @@ def test_the_incident_ends_when_the_member_returns_with_the_right_data():
     assert events[-1].at > T0 + 50
 
 
+@VARIANT
 @pytest.mark.parametrize("cause", FAULTS)
 def test_a_lost_quorum_still_pages_at_once(cause):
     events = notifications(FAULTS[cause], "30.1s m3 killed", "40.1s m2 killed", "45s end")
@@ -70,6 +75,7 @@ def test_a_lost_quorum_still_pages_at_once(cause):
     assert (EventKind.CLOSED, cause) not in kinds(events)
 
 
+@VARIANT
 @pytest.mark.parametrize("cause", ["data-diverged", "auth-diverged"])
 @pytest.mark.parametrize(
     "outage",
@@ -86,6 +92,7 @@ def test_the_loss_of_healthy_peers_neither_resolves_nor_repeats_the_incident(cau
     assert [kind for kind, reported in kinds(events) if reported == cause] == [EventKind.OPENED]
 
 
+@VARIANT
 @pytest.mark.parametrize(
     ("cause", "repair"), [("data-diverged", "data=0"), ("auth-diverged", "auth_revision=14")]
 )
@@ -98,6 +105,7 @@ def test_the_incident_ends_once_the_returned_peers_agree_with_the_member(cause, 
     assert events[-1].at > T0 + 60
 
 
+@VARIANT
 @pytest.mark.parametrize("cause", FAULTS)
 @pytest.mark.parametrize(
     ("outage", "paged"),
@@ -133,6 +141,7 @@ def test_the_original_leader_is_never_blamed_for_a_split(peer):
 @pytest.mark.xfail(
     strict=True, reason="the agent adopts the forced member's list, which alone is still confirmed"
 )
+@VARIANT
 @pytest.mark.parametrize(("forced", "peer"), [("m3", "m1"), ("m3", "m2"), ("m2", "m1")])
 def test_a_split_keeps_its_member_when_the_original_side_loses_a_voter(forced, peer):
     split = FAULTS["split-brain"].replace("m3", forced)

@@ -90,6 +90,7 @@ def test_a_cluster_that_somebody_watches_keeps_its_frequent_polls():
 
 
 @pytest.mark.replay
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("fault", "cause"),
     [

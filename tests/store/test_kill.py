@@ -41,6 +41,7 @@ def _last_printed(process: subprocess.Popen[str], lines: int) -> int:
     return int([process.stdout.readline() for _ in range(lines)][-1])
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("time", range(TIMES))
 async def test_kill_9_loses_nothing_that_was_written(tmp_path: Path, time: int) -> None:
     chance = random.Random(time)

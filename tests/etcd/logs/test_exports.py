@@ -110,6 +110,7 @@ def two_members(tmp_path_factory):
 
 
 @pytest.mark.exhaustive
+@pytest.mark.sampled(6)
 @pytest.mark.parametrize("form", EXPORTS)
 def test_an_export_gives_the_result_of_the_plain_log(form, two_members, tmp_path):
     records, plain = two_members

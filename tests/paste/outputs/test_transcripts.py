@@ -16,6 +16,7 @@ def both_orders(one: str, other: str) -> set[str]:
 
 
 @pytest.mark.exhaustive_sampled
+@pytest.mark.sampled(12)
 @pytest.mark.parametrize(("form", "other"), FORMS)
 @pytest.mark.parametrize("well", ["members", "status"])
 @pytest.mark.parametrize(
@@ -38,6 +39,7 @@ def test_a_member_list_hides_no_unhealthy_endpoint() -> None:
 
 
 @pytest.mark.exhaustive_sampled
+@pytest.mark.sampled(12)
 @pytest.mark.parametrize(("form", "other"), FORMS)
 @pytest.mark.parametrize(
     ("command", "name"),

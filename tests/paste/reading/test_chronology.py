@@ -25,6 +25,7 @@ def ordered(lines: list[bytes], size: int = 1000) -> list[bytes]:
 
 
 @pytest.mark.exhaustive_sampled
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("log", LOGS, ids=lambda log: log.name)
 def test_a_real_log_reads_the_same_backwards(log: Path) -> None:
     lines = gzip.decompress(log.read_bytes()).decode().splitlines()

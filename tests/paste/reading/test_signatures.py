@@ -21,6 +21,7 @@ def flood(line: str, times: int = 4_500) -> str:
 
 
 @pytest.mark.exhaustive
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("form", FLOODS)
 def test_a_warning_counts_after_a_flood_of_names(form: str) -> None:
     assert answer(flood(FLOODS[form]) + FSYNC % 7).name == "disk-slow"
