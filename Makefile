@@ -123,7 +123,8 @@ IDLE_PYTEST := nice -n 19 env $(PYTEST) --timeout 3600
 
 .PHONY: test
 test: lint browser ## check, and beside it the main faults and repairs on real etcd, and the web UI in a browser
-	$(BIN)/python -m etcdscope_lab.programs $(QUICK_PROGRAMS)
+	@$(BIN)/python -m etcdscope_lab.programs $(QUICK_PROGRAMS)
+	echo "Checking types and running the unit tests. The tests on real etcd run meanwhile, and report at the end."
 	$(call in_background,$(PYTEST) -m "quick and not slow and not live and not nightly")
 	renice -n 19 -p $$$$ >/dev/null # the real clusters come first
 	$(types_and_unit_tests)
@@ -142,7 +143,7 @@ endef
 
 .PHONY: test-slow
 test-slow: $(VENV)/dev browser ## the other tests of CI, with a sample of each matrix; needs micromamba, mamba or conda
-	compute() {
+	@compute() {
 	  failed=0
 	  $(IDLE_PYTEST) $(REPLAYS) || failed=1
 	  $(IDLE_PYTEST) $(EXHAUSTIVE) || failed=1

@@ -112,6 +112,7 @@ def test_a_compaction_counts_for_the_revision(verify, tmp_path):
     assert verify(put(tmp_path / "file", data))[1][0]["revision"] == 99
 
 
+@pytest.mark.exhaustive_sampled
 @pytest.mark.parametrize("damage", DAMAGED)
 def test_damage_is_found_also_in_a_directory(verify, tmp_path, damage):
     data, problem = DAMAGED[damage]

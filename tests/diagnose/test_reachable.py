@@ -24,6 +24,7 @@ def one(verdict: Verdict, name: str) -> MemberState:
     return next(m for m in verdict.members if m.name == name)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("dies", ["m1", "m3"])
 def test_member_that_is_down_is_not_reachable(tmp_path: Path, dies: str) -> None:
     path = tmp_path / "scenario.txt"
@@ -50,6 +51,7 @@ def test_a_frozen_member_is_unreachable_as_soon_as_it_is_reported(
     assert 6.0 < first < 6.6
 
 
+@pytest.mark.exhaustive
 def test_single_member_is_down_while_its_host_refuses_connections(tmp_path: Path) -> None:
     reported = verdicts(tmp_path, "5.1s m1 killed", "60s m1 started", "75s end", members="m1")
 

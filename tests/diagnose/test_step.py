@@ -60,6 +60,7 @@ def kinds(effects: Sequence[Event], *wanted: EventKind) -> list[tuple[EventKind,
     return [(e.kind, round(e.at - T0, 2)) for e in effects if e.kind in wanted]
 
 
+@pytest.mark.exhaustive
 def test_same_evaluations_give_the_same_events() -> None:
     evaluations = swept(ScenarioEvent(5.0, "m2", "killed"), seconds=10)
 
@@ -88,6 +89,7 @@ def test_no_data_is_no_finding() -> None:
     assert state.verdict.level == "unknown"
 
 
+@pytest.mark.exhaustive
 def test_verdict_is_reported_at_the_start_and_when_it_changes() -> None:
     _, effects = run(State(DETECTORS), swept(ScenarioEvent(5.0, "m2", "killed"), seconds=12))
     reported = [e.verdict.level.value for e in effects if e.verdict]
@@ -97,6 +99,7 @@ def test_verdict_is_reported_at_the_start_and_when_it_changes() -> None:
     assert len(reported) < 5
 
 
+@pytest.mark.exhaustive
 def test_blind_spot_is_reported_after_a_delay_and_at_its_end() -> None:
     """The second failure, at once after the first, shows it; it is reported two seconds later."""
     blind = ScenarioEvent(5.0, "m2", "blind", settings={"metrics": "refused"})
@@ -111,6 +114,7 @@ def test_blind_spot_is_reported_after_a_delay_and_at_its_end() -> None:
     ]
 
 
+@pytest.mark.exhaustive
 def test_short_blind_spot_is_not_reported() -> None:
     blind = ScenarioEvent(5.0, "m2", "blind", settings={"metrics": "refused"})
     _, effects = run(
@@ -150,6 +154,7 @@ def test_commands_are_filled_whatever_members_advertise(url: str, run: str) -> N
     assert [s.run for i in state.incidents for s in i.runbook if not s.verifies] == [run]
 
 
+@pytest.mark.exhaustive
 def test_incidents_are_worst_first() -> None:
     killed = ScenarioEvent(5.0, "m2", "killed")
     expiring = ScenarioEvent(0.0, "m1", "", settings={"certificate": "1d"})
@@ -158,6 +163,7 @@ def test_incidents_are_worst_first() -> None:
     assert [i.cause for i in state.incidents] == ["certificate-expiring", "member-down"]
 
 
+@pytest.mark.exhaustive
 def test_restored_incident_continues() -> None:
     evaluations = swept(ScenarioEvent(5.0, "m2", "killed"), seconds=30)
     state, _ = run(State(DETECTORS), evaluations[:40])
@@ -171,6 +177,7 @@ def test_restored_incident_continues() -> None:
     assert kinds(effects, EventKind.OPENED, EventKind.CLOSED) == []
 
 
+@pytest.mark.exhaustive
 def test_restored_incident_closes_after_the_first_polls() -> None:
     killed, started = ScenarioEvent(2.0, "m2", "killed"), ScenarioEvent(8.0, "m2", "started")
     evaluations = swept(killed, started, seconds=30)

@@ -60,6 +60,7 @@ def test_each_sign_is_good_bad_or_unknown(seen, signs):
     assert result.sentence.startswith("Healthy") == (not signs)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("state", [{}, NEARLY_FULL, NOSPACE])
 def test_less_data_makes_a_sign_unknown_but_never_wrong(state):
     truth = verdict(cluster(state), ()).vital_signs

@@ -120,6 +120,7 @@ def runbooks_of_entries(platform):
         yield name, advise(steps, platform, cluster)
 
 
+@pytest.mark.exhaustive_sampled
 @pytest.mark.parametrize("runbooks", [runbooks_of_causes, runbooks_of_entries])
 @pytest.mark.parametrize("platform", PLACES)
 def test_data_is_saved_before_a_step_erases_or_replaces_it(runbooks, platform):

@@ -10,7 +10,7 @@ from tests.simulation.truth import is_known
 from tests.simulation.wording_rules import wording_violations
 
 # `make test` runs these, and `make test-slow` the others.
-SAMPLE = {"leader-killed", "monitor-restarted", "scraped-leader-killed", "wal-fsync-slow-follower"}
+SAMPLE = {"leader-killed", "scraped-leader-killed"}
 # The rules judge every scenario whose faults the simulation knows, even with `--rewrite`.
 BEYOND_THE_RULES = {
     "db-fragmented": "fragmentation is no kind of fault",

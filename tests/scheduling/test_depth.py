@@ -64,6 +64,7 @@ def test_verdict_is_renewed_every_second_while_detectors_rest() -> None:
     assert len(set(indexes.values())) >= 5  # Status is polled every two seconds
 
 
+@pytest.mark.replay
 def test_detectors_run_at_every_tick_after_a_failed_poll_and_then_less_often() -> None:
     ran = [at for at in counted(40, ScenarioEvent(10.1, "m2", "killed")) if at > 10.25]
 

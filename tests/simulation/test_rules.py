@@ -13,6 +13,9 @@ from etcdscope.model.records import replace
 from etcdscope.model.vitals import VitalSign
 
 
+pytestmark = pytest.mark.replay
+
+
 @pytest.fixture(scope="module")
 def run():
     """Return a run with one page at 5 s, which is resolved at 40 s."""

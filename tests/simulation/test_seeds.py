@@ -24,8 +24,8 @@ SEEDS = (
     1, 55, 89, 90, 94, 112, 194, 201, 203, 227, 238, 281, 283, 308, 309,
     314, 359, 405, 418, 430, 450, 470, 480, 499, 528, 552, 566, 633, 811, 904,
 )  # fmt: skip
-# `make test` runs these, and `make test-slow` a sample of the others.
-SAMPLE = (55, 359, 450)
+# `make test` runs this one, and `make test-slow` a sample of the others.
+SAMPLE = (55,)
 NIGHTLY = (pytest.mark.replay, pytest.mark.nightly)
 # A lost node, an API server without a path to etcd, and a stopped kubelet.
 KUBERNETES_SEEDS = (
@@ -39,7 +39,7 @@ print(*run.events, *run.notifications, *run.shown, sep="\\n")
 """
 
 
-@pytest.mark.sampled(4)
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize(
     "seed", [pytest.param(n, marks=() if n in SAMPLE else pytest.mark.replay) for n in SEEDS]
 )

@@ -37,6 +37,7 @@ def test_a_matcher_that_cannot_be_meant_is_refused(text):
         parse_matchers([text])
 
 
+@pytest.mark.exhaustive
 @given(st.text(min_size=1), st.text())
 def test_a_printed_matcher_is_parsed_as_the_same(name, value):
     matcher = LabelMatcher(f"x{name}", "!=", value)

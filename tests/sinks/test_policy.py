@@ -109,6 +109,7 @@ def test_a_webhook_has_the_waits_that_it_is_given(waits, at):
     assert webhook.sees(400, FROZEN).times == [at]
 
 
+@pytest.mark.exhaustive_sampled
 @pytest.mark.parametrize("pause", [12, 100, 1200])
 def test_the_third_episode_is_sent_once_with_the_count(pause):
     chat = Monitor().sees_episodes(7, 3, pause, FROZEN)

@@ -64,6 +64,7 @@ def test_any_evaluations_round_trip(judged: list[Evaluation]) -> None:
     assert not str(tally)
 
 
+@pytest.mark.exhaustive
 @settings(deadline=None, max_examples=40)
 @given(st.lists(st.lists(evaluations, min_size=1, max_size=2), min_size=1, max_size=3))
 def test_merged_frames_hold_the_same_evaluations(parts: list[list[Evaluation]]) -> None:

@@ -101,6 +101,7 @@ async def rebuilt(kept: Kept, at: float) -> State:
 # --- a moment --------------------------------------------------------------------------------
 
 
+@pytest.mark.exhaustive_sampled
 @pytest.mark.parametrize("after_the_evaluation", [0.0, 0.5, 0.9])
 async def test_rebuilt_state_equals_the_original(kept: Kept, after_the_evaluation) -> None:
     at = BEGAN + 100 + after_the_evaluation

@@ -75,6 +75,7 @@ def silence(value="prod", operator="="):
     return Silence(id="s", matchers=matchers, starts_at=now - 900, ends_at=now + 900, comment="x")
 
 
+@pytest.mark.exhaustive_sampled
 @pytest.mark.parametrize("skew", [0, 3600, -3600])
 @pytest.mark.parametrize("delay", [0, 3, 15])
 @pytest.mark.parametrize("order", ["ab", "ba"])

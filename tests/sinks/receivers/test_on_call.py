@@ -127,6 +127,7 @@ async def test_a_name_stays_text_in_a_card():
     assert "m1␍␊Bcc: x@example.com < at>all< /at>" in card_lines(service.accepted[0])[1]
 
 
+@pytest.mark.exhaustive
 async def test_a_name_stays_text_in_any_service_of_apprise():
     async with any_json() as service:
         await deliver(to_apprise(service.url), MARKUP)

@@ -27,6 +27,7 @@ def test_the_recorded_snapshot_is_counted_as_etcd_itself_counts_it(recorded: Key
     agrees(recorded)
 
 
+@pytest.mark.exhaustive
 def test_its_history_is_that_of_the_file(recorded: KeyspaceCount) -> None:
     history_agrees(recorded)
     assert (
