@@ -3,9 +3,11 @@
 import asyncio
 import shlex
 import shutil
+from pathlib import Path
 
 import pytest
 from tests.e2e.commands import run
+from tests.versions import is_before
 
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.operations.local_files import with_local_files
@@ -20,6 +22,13 @@ pytestmark = pytest.mark.etcd
 def files_of(member):
     cluster = ClusterState(members=(MemberFacts(endpoint=member.client_url),))
     return with_local_files(cluster).members[0]
+
+
+def copy_the_open_file(pid, target):
+    """Follow the step for releases whose snapshot of a deleted file never ends."""
+    files = Path(f"/proc/{pid}/fd").iterdir()
+    deleted = next(one for one in files if str(one.resolve()).endswith("/snap/db (deleted)"))
+    target.write_bytes(deleted.read_bytes())
 
 
 async def test_nothing_may_be_stopped_until_a_defragmentation_has_written_the_file(tmp_path):
@@ -38,7 +47,9 @@ async def test_nothing_may_be_stopped_until_a_defragmentation_has_written_the_fi
 
         etcdctl = await asyncio.to_thread(find, "etcdctl", "3.5")
         for command in (one.get("run", "") for one in incident["runbook"]):
-            if " etcdctl " in command:
+            if "snapshot save" in command and is_before("3.5.30", lab.version):
+                copy_the_open_file(second.pid, tmp_path / "rescued")
+            elif " etcdctl " in command:
                 script = command.replace(" etcdctl ", f" {shlex.join(map(str, etcdctl.argv))} ")
                 step = await asyncio.create_subprocess_shell(script, cwd=tmp_path)
                 assert await step.wait() == 0

@@ -20,7 +20,8 @@ from etcdscope.model.timeseries.window import Window
         Step("Do not stop or restart any member."),
         remedy(Procedure.SAVE_MEMBER, "Save its data now.", "rescued"),
         Step(
-            "If that fails, find the open file, and copy that path to another disk.",
+            "If that does not end, as with etcd 3.5.16, press Ctrl-C. If it has saved nothing, find"
+            " the open file, and copy that path to another disk.",
             "find /proc/[0-9]*/fd -lname '*/member/snap/db (deleted)'   # on the host of {member}",
         ),
         Step(
