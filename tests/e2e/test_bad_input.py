@@ -19,6 +19,7 @@ from tests.deadline import HANG_S
 from tests.e2e.commands import Ran, run, running
 from tests.etcd import servers
 from tests.etcd.servers import Talk, free_port, serving
+from tests.versions import skip_before
 
 from etcdscope.model.public.contract import schema
 from etcdscope_lab.certificates import Authority, Certificates
@@ -385,6 +386,7 @@ async def both(*words: str | Path, **environ: str) -> tuple[Ran, Ran]:
 @pytest.mark.etcd
 async def test_auth_without_a_user_is_a_matter_of_permission() -> None:
     async with cluster() as lab:
+        skip_before("3.5.30", lab.version, "an etcd that hides its status without a login")
         await lab.call("auth/user/add", name="root", password=SECRET)
         await lab.call("auth/user/grant", user="root", role="root")
         await lab.call("auth/enable")

@@ -11,8 +11,10 @@ import pytest
 from tests.e2e.commands import assert_pages, run, running
 from tests.e2e.prometheus import prometheus, query
 from tests.etcd.servers import saying, serving
+from tests.versions import skip_before
 
 from etcdscope_lab.cluster import Lab, LabSpec
+from etcdscope_lab.programs import find
 
 pytestmark = [pytest.mark.system, pytest.mark.etcd]
 
@@ -138,6 +140,7 @@ HOSTILE = (
 async def test_labels_that_a_member_invents_make_no_clusters_and_break_no_query(
     tmp_path: Path, unused_tcp_port: int
 ) -> None:
+    skip_before("3.0", find("prometheus").version, "a Prometheus with UTF-8 in the names of labels")
     async with serving(saying(HOSTILE.encode())) as port:
         scraped = config(tmp_path)
         target = {"targets": [f"127.0.0.1:{port}"], "labels": {"k8s.zone": "a", "team": "😀"}}

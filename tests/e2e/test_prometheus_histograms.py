@@ -10,8 +10,10 @@ from aiohttp.test_utils import RawTestServer
 from tests.deadline import HANG_S
 from tests.e2e.commands import run
 from tests.e2e.prometheus import prometheus, query
+from tests.versions import skip_before
 
 from etcdscope_lab.cluster import Lab, LabSpec
+from etcdscope_lab.programs import find
 
 pytestmark = pytest.mark.etcd
 FSYNC = "etcd_disk_wal_fsync_duration_seconds"
@@ -36,6 +38,7 @@ def with_slow_fsyncs(page, fsyncs):
 
 
 async def test_a_slow_disk_is_never_overlooked(tmp_path, unused_tcp_port):
+    skip_before("3.0", find("prometheus").version, "a Prometheus with these scrape settings")
     async with (
         Lab.start(LabSpec(members=1, version="3.5", network="loopback")) as lab,
         ClientSession() as session,

@@ -7,6 +7,7 @@ import pytest
 from tests.deadline import HANG_S
 from tests.live.test_faults import LOAD, Case, breaks_and_heals
 from tests.live.watched import security_of, watching
+from tests.versions import skip_before
 
 from etcdscope.app.checking import check
 from etcdscope.app.settings import Settings
@@ -91,6 +92,7 @@ async def test_a_jwt_replaces_the_login(lab):
 
 
 async def test_a_reader_learns_that_this_release_answers_status_only_to_root(lab):
+    skip_before("3.5.30", lab.version, "an etcd that gives its status only to root")
     access = Access(tuple(lab.endpoints), security_of(lab, "reader"))
 
     checked = await check(Settings(access=access), observe=3.0)

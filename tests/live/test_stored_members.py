@@ -13,6 +13,7 @@ import pytest
 import pytest_asyncio
 from tests.deadline import HANG_S
 from tests.etcd.writer import Writer
+from tests.versions import skip_before
 
 from etcdscope.app.settings import Settings
 from etcdscope.app.upgrading import upgrade
@@ -90,6 +91,7 @@ async def test_one_rolling_upgrade_can_leave_a_learner(lab: Lab, tmp_path: Path)
 async def test_they_are_gone_after_the_steps(lab: Lab, tmp_path: Path) -> None:
     for member in lab.members:
         await lab.restart_member(member.name, version="3.5")
+    skip_before("3.5.26", lab.version, "an etcd that repairs its stored members")
     members, file = {member.member_id: False for member in lab.members}, tmp_path / "after.db"
 
     async with asyncio.timeout(HANG_S):  # etcd repairs its list soon after the start

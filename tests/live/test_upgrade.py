@@ -9,6 +9,7 @@ from pathlib import Path
 import aiohttp
 import pytest
 from tests.etcd.writer import Writer
+from tests.versions import is_before
 
 from etcdscope.app.settings import Settings
 from etcdscope.app.upgrading import upgrade
@@ -162,7 +163,8 @@ async def test_after_the_steps_the_upgrade_works(lab: Lab, backup: Path, exact) 
 
     assert (await judged(lab, backup)).summary == f"The cluster runs etcd {lab.version} already."
     refused = {"flags-refused": Level.CRITICAL, "v2-wal": Level.CRITICAL}  # --enable-v2
-    await assert_found(lab, backup, TO_36, refused | {"version-first": Level.WARNING}, exact=exact)
+    patch = {"version-first": Level.CRITICAL if is_before("3.5.26", lab.version) else Level.WARNING}
+    await assert_found(lab, backup, TO_36, refused | patch, exact=exact)
 
     # A Raft snapshot clears the WAL.
     for flags in (("--snapshot-count=1",), ()):
@@ -172,4 +174,4 @@ async def test_after_the_steps_the_upgrade_works(lab: Lab, backup: Path, exact) 
         for _ in range(5):
             await lab.call("kv/put", key="a2V5", value="dmFsdWU=")
 
-    await assert_found(lab, backup, TO_36, {"version-first": Level.WARNING}, exact=exact)
+    await assert_found(lab, backup, TO_36, patch, exact=exact)

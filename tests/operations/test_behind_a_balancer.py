@@ -10,6 +10,7 @@ import pytest
 from tests.e2e.commands import run
 from tests.haproxy import haproxy
 from tests.live.test_operations import EVERY_MEMBER, alarms, spec
+from tests.versions import is_before
 
 from etcdscope_lab.access import flags_of
 from etcdscope_lab.cluster import Lab
@@ -57,12 +58,14 @@ async def test_actions_reach_the_planned_member_if_all_advertise_a_balancer(tmp_
             await member.start()
         await lab.ready()
         endpoints = shared if own_url else ",".join(lab.endpoints)
+        # Older releases crash if the disk fills, and the balancer hides which disk is whose.
+        risk = ["--allow-unknown-disk-space"] * is_before("3.5.17", lab.version)
 
         for _ in range(ROUNDS):
-            await assert_acts_as_planned(lab, endpoints, "defrag", *EVERY_MEMBER)
+            await assert_acts_as_planned(lab, endpoints, "defrag", *EVERY_MEMBER, *risk)
             await assert_acts_as_planned(lab, endpoints, "move-leader", "--observe=0s")
             await fill(lab, b"/data/", keys=20)
-            await assert_acts_as_planned(lab, endpoints, "fix")
+            await assert_acts_as_planned(lab, endpoints, "fix", *risk)
             assert not await alarms(lab)
 
         if not own_url:
