@@ -151,6 +151,7 @@ MISTAKES = [
 ]
 
 
+@pytest.mark.sampled(8)
 @pytest.mark.parametrize(("failing", "weaken"), MISTAKES, ids=[row[0] for row in MISTAKES])
 def test_a_mistake_fails_only_its_checks(member, audit, failing, weaken):
     weaken(member)

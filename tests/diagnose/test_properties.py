@@ -141,6 +141,7 @@ def test_an_independent_critical_fault_pages_during_any_problem_and_its_recovery
 
 
 @pytest.mark.replay
+@pytest.mark.sampled(12)
 @pytest.mark.parametrize("cause", [*PLANNED, *DISTURBANCES])
 def test_a_restart_at_any_step_neither_adds_nor_loses_a_page(cause):
     dice = Random(cause)

@@ -215,6 +215,7 @@ def with_real_names(whole: dict[str, Any], incidents: list[str]) -> dict[str, An
 
 
 @pytest.mark.etcd
+@pytest.mark.nightly
 async def test_nothing_that_is_asked_makes_the_agent_fail(tmp_path: Path) -> None:
     """Schemathesis asks by the document: right, wrong and at the edges."""
     # 3.4 runs without pre-vote, which is an incident (a note) to ask for.

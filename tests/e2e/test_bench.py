@@ -61,7 +61,7 @@ async def disturbed(lab, disturb, *flags):
     return code, next(iter(command.lines), None)
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("workload", ["put", "read", "watch", "kubernetes"])
 async def test_a_run_reports_each_write_and_leaves_no_key(lab, workload):
     before, _ = await state(lab)

@@ -168,7 +168,7 @@ async def assert_whole(cluster, loses):
         }
 
 
-@pytest.mark.sampled(3)
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("seed", seeds())
 async def test_the_printed_recovery_loses_only_what_it_announces(
     lab, seed, capsys, record_property

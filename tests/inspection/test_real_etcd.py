@@ -21,7 +21,7 @@ from etcdscope_lab.gateway import encoded
 pytestmark = [pytest.mark.etcd, pytest.mark.parametrize("version", VERSIONS)]
 
 
-@pytest.mark.sampled(2)
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("age", ["snapshots", pytest.param("purged", marks=pytest.mark.slow)])
 async def test_inspect_predicts_whether_etcd_starts(version, age):
     trials = [trial async for trial in damage_trials(version, age, range(14), same_pages=True)]

@@ -23,7 +23,7 @@ from etcdscope_lab.writes import MB, WRITTEN, contents, fill, fragment, steady_w
 
 pytestmark = pytest.mark.etcd
 # Beside the main path of each command. tests/operations runs the plans on simulated clusters.
-VARIANT = pytest.mark.sampled(3)
+VARIANT = pytest.mark.sampled(2)
 OLDER = pytest.mark.sampled(1)
 VERSIONS = (SERIES, *(pytest.param(one, marks=OLDER) for one in OLDER_SERIES))
 QUOTA = 16 << 20

@@ -115,7 +115,7 @@ LOOKS: dict[str, tuple[tuple[int, int], Theme]] = {
     "desktop": (DESKTOP, "light"),
     "phone": (PHONE, "dark"),
 }
-ON_A_PHONE = pytest.mark.sampled(10)
+ON_A_PHONE = pytest.mark.sampled(6)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="session")

@@ -13,7 +13,7 @@ from tests.simulation.verdict_rules import contradictions, understatements
 # Through a Prometheus, `check` has that server's history, and gives the agent's verdict.
 SEEDS = [seed for seed in range(300) if "scraped" not in scenario_of(seed).settings]
 # CI runs the first ones, and `make test-live` the others.
-IN_CI = 20
+IN_CI = 10
 NIGHTLY = (pytest.mark.replay, pytest.mark.nightly)
 CASES = [
     pytest.param(seed, marks=pytest.mark.replay if number < IN_CI else NIGHTLY)

@@ -12,7 +12,6 @@ from etcdscope.model.finding import Subject
 from etcdscope.model.records import replace
 from etcdscope.model.vitals import VitalSign
 
-
 pytestmark = pytest.mark.replay
 
 

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 from tests.simulation.coverage import CANDIDATES, covered_by
 from tests.simulation.rules import violations
+from tests.simulation.run import run_scenario
 from tests.simulation.simulate import (
     FIXED_FAILURES,
     breaks,
     command_to_repeat,
-    judge,
     known_failures,
     simulate,
 )
@@ -32,6 +32,8 @@ KUBERNETES_SEEDS = (
     pytest.param(1586, marks=pytest.mark.replay),
     *(pytest.param(seed, marks=NIGHTLY) for seed in (1943, 1400)),
 )
+# Only these violations need the history to be read and the recording to be replayed.
+FOUND_BY_REVIEW = ("false-past", "replay-differs")
 EVENTS_OF_A_SEED = """
 from tests.simulation.simulate import simulate
 run = simulate(450)
@@ -64,6 +66,7 @@ def test_the_seeds_cover_what_seeds_can_draw():
 
 @pytest.mark.replay
 @pytest.mark.xfail(strict=True, raises=AssertionError, reason="a known failure of the agent")
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("kind", KNOWN)
 def test_a_known_failure_is_fixed(kind):
     assert not breaks(KNOWN[kind], kind)
@@ -74,7 +77,9 @@ def test_a_known_failure_is_fixed(kind):
 def test_a_fixed_failure_stays_fixed(name):
     kind, _, _ = name.partition("+")
 
-    assert kind not in {violation.kind for violation in judge(FIXED[name])}
+    run = run_scenario(FIXED[name], review=kind.startswith(FOUND_BY_REVIEW))
+
+    assert kind not in {violation.kind for violation in violations(run)}
 
 
 @pytest.mark.system

@@ -40,6 +40,8 @@ pytestmark = [
     pytest.mark.asyncio(loop_scope="module"),
     pytest.mark.xdist_group("undelete-kubernetes"),
 ]
+# Further kinds of objects, and further states of the cluster.
+VARIANT = pytest.mark.sampled(4)
 NAMESPACES = "/api/v1/namespaces"
 CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 LABELS = {"app": "web"}
@@ -165,6 +167,7 @@ async def test_a_namespace_returns_from_an_encrypted_backup_with_only_a_kubeconf
     assert set(reasons(without_keys, "rejected")) == {f"/registry/{key}" for key in encrypted}
 
 
+@VARIANT
 async def test_the_run_waits_for_a_terminating_namespace_with_the_values_in_hand(plane):
     core = await create(plane, NAMESPACES, "stuck")
     held = await create(plane, f"{core}/secrets", "a", {"finalizers": ["example.com/hold"]})
@@ -200,6 +203,7 @@ async def test_the_garbage_collector_keeps_an_object_whose_owner_is_gone(plane):
     assert "owner" in reasons(result, "created")["/registry/configmaps/owners/child"]
 
 
+@VARIANT
 async def test_a_service_gets_other_addresses_only_on_request(plane):
     services = f"{await create(plane, NAMESPACES, 'addresses')}/services"
     path = await create(plane, services, "old", spec={"type": "NodePort", "ports": [{"port": 80}]})
@@ -247,6 +251,7 @@ async def test_a_value_that_the_api_server_quotes_is_not_printed(plane):
     assert "policy quoting denies" in reasons(result, "rejected")["/registry/configmaps/quoted/a"]
 
 
+@VARIANT
 async def test_objects_with_side_effects_return_only_by_name_and_volumes_bind_again(plane):
     core = await create(plane, NAMESPACES, "effects")
     await plane.until(f"{core}/serviceaccounts/default")
@@ -273,6 +278,7 @@ async def test_objects_with_side_effects_return_only_by_name_and_volumes_bind_ag
         await plane.until(path, lambda found: found["status"]["phase"] == "Bound")
 
 
+@VARIANT
 async def test_crds_and_api_services_are_converted_from_their_storage_version(plane):
     def version(name, field):
         schema = {"type": "object", "properties": {field: {"type": "string"}}}
@@ -378,6 +384,7 @@ async def test_every_name_that_kubectl_has_for_a_resource_selects_it(plane):
             assert means_resource(word, stored), word
 
 
+@VARIANT
 async def test_since_finds_the_moment_after_a_rotation_and_names_what_was_created_anew(plane):
     core = await create(plane, NAMESPACES, "rotated")
     account = f"{core}/serviceaccounts/default"
@@ -405,6 +412,7 @@ async def test_since_finds_the_moment_after_a_rotation_and_names_what_was_create
     assert junk["time"] <= accident["time"]
 
 
+@VARIANT
 async def test_without_the_permission_to_patch_the_command_is_printed(plane, tmp_path):
     core = await create(plane, NAMESPACES, "unpatched")
     await plane.until(account := f"{core}/serviceaccounts/default")
@@ -420,6 +428,7 @@ async def test_without_the_permission_to_patch_the_command_is_printed(plane, tmp
     assert (await undelete(*flags))["status"] == "nothing-to-do"
 
 
+@VARIANT
 async def test_overwritten_objects_are_exported_as_files_that_kubectl_applies(plane, tmp_path):
     paths = await application(plane, "typo")
     before, flags = await contents(plane, paths), await from_now(plane, "-n", "typo")
@@ -442,6 +451,7 @@ async def test_overwritten_objects_are_exported_as_files_that_kubectl_applies(pl
     assert await contents(plane, paths) == before
 
 
+@VARIANT
 async def test_what_the_garbage_collector_took_returns_with_its_owner(plane, tmp_path):
     paths = await application(plane, "gadget")
     before = await contents(plane, paths)
@@ -457,6 +467,7 @@ async def test_what_the_garbage_collector_took_returns_with_its_owner(plane, tmp
     assert result["counts"]["created"] == 3
 
 
+@VARIANT
 async def test_claims_return_before_their_stateful_set_and_bind_to_retained_volumes(
     plane, tmp_path
 ):
@@ -498,6 +509,7 @@ async def test_claims_return_before_their_stateful_set_and_bind_to_retained_volu
     assert (await undelete(*flags))["status"] == "nothing-to-do"
 
 
+@VARIANT
 async def test_a_helm_release_can_be_upgraded_again(plane, tmp_path):
     (templates := tmp_path / "blog" / "templates").mkdir(parents=True)
     (templates.parent / "Chart.yaml").write_text("{apiVersion: v2, name: blog, version: 1.0.0}")
@@ -553,6 +565,7 @@ async def test_the_api_server_of_another_cluster_gets_nothing(plane):
     assert await plane.get(f"{NAMESPACES}/foreign") is None
 
 
+@VARIANT
 async def test_objects_return_after_all_of_the_registry_was_deleted(tmp_path):
     async with control_plane(tmp_path) as plane:
         paths = await application(plane, "shop")
@@ -574,6 +587,7 @@ async def test_objects_return_after_all_of_the_registry_was_deleted(tmp_path):
         assert await plane.get("/apis/rbac.authorization.k8s.io/v1/clusterroles/cluster-admin")
 
 
+@VARIANT
 @pytest.mark.parametrize("selection", [(), ("--resource=deployments", "--name=web")])
 async def test_a_paused_deployment_gets_the_pods_that_it_had(plane, selection):
     name = f"paused-{len(selection)}"

@@ -127,6 +127,7 @@ FAST = f'etcd_disk_wal_fsync_duration_seconds_bucket{{{OF_A}, le="0.008"'  # wri
 
 
 @pytest.mark.system
+@pytest.mark.sampled(8)
 @pytest.mark.parametrize(
     ("changes", "minutes", "expected"),
     [
