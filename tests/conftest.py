@@ -194,6 +194,8 @@ def _complete_markers(item):
         item.add_marker("slow")
     if "live" in markers and "system" not in markers:
         raise pytest.UsageError(f"{item.nodeid} is live, so mark it `system` too.")
+    if "sampled" in markers and not item.get_closest_marker("sampled").args:
+        raise pytest.UsageError(f"Say how many cases of {item.nodeid} CI runs, as in sampled(3).")
     for marker in markers & SPELLINGS.keys():
         if not mentions(item.path, marker):
             raise pytest.UsageError(

@@ -256,3 +256,9 @@ def test_unknown_program_is_answered_with_those_that_are_known(
 ) -> None:
     assert main(["etdc@3.5"]) == 1
     assert capsys.readouterr().err.startswith("unknown program etdc: write one of etcd, etcdctl,")
+
+
+@pytest.mark.parametrize("version", ["v3.5", "3.5.x", "latest"])
+def test_a_version_that_is_no_number_is_refused(version, capsys):
+    assert main([f"etcd@{version}"]) == 1
+    assert "write the version as numbers" in capsys.readouterr().err

@@ -185,6 +185,13 @@ def test_the_seed_draws_the_sample_of_ci_and_the_other_cases_are_nightly(tmp_pat
 
 
 @pytest.mark.system
+def test_a_sample_without_a_size_is_refused_with_the_name_of_its_test(tmp_path):
+    (tests := tmp_path / "test_matrix.py").write_text(MATRIX.replace("sampled(3)", "sampled"))
+
+    assert "how many cases of test_matrix.py::test_first[0]" in pytest_output(tests, "--co")
+
+
+@pytest.mark.system
 def test_only_the_check_of_javascript_needs_node():
     assert re.search(r"\b(node|npm)\b", commands("check-js"))
     assert not re.search(r"\b(node|npm)\b", commands("test", "test-slow"))

@@ -388,6 +388,8 @@ def find(program: str, version: str | None = None, report: Report = lambda _: No
     """
     if program not in RECIPES:
         raise ProgramMissing(f"unknown program {program}: write one of {', '.join(RECIPES)}.")
+    if version and not re.fullmatch(r"\d+(\.\d+)*\+?", version):
+        raise ProgramMissing(f"{program} {version}: write the version as numbers, such as 3.5.")
     return finder(cache_folder()).find(RECIPES[program], version, report)
 
 
