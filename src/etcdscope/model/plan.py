@@ -25,7 +25,14 @@ class MemberFacts(Struct, frozen=True, kw_only=True):
     scraped_as: str = ""  # from Prometheus' labels, which do not have etcd's name of the member
     endpoint: str = ""  # client URL
     peer_url: str = ""
+    # The next seven are set only if they were matched to this member, since steps act on them.
     node: str = ""  # in Kubernetes
+    pod: str = ""
+    namespace: str = ""  # of the pod
+    statefulset: str = ""  # that owns the pod
+    claim: str = ""  # of the volume that holds the data
+    unit: str = ""  # of systemd, without ".service"
+    pid: int | None = None  # as a shell on the member's host sees it
     data_dir: str = ""
     wal_dir: str = ""  # only if the WAL is known to be outside the data directory
     paths_from_user: bool = False  # not from the cluster, so commands may have them in quotes
