@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from etcdscope.detect.catalog import DETECTORS
+from etcdscope.reference import errors
 from etcdscope.surfaces.explain.causes import cause
 from etcdscope.surfaces.explain.page import ManualPage
 
@@ -144,6 +145,24 @@ def _page() -> Iterator[str]:
         yield from ("", f"## {chapter.title}")
         for shown in _pages(chapter):
             yield from _entry(shown)
+    yield from _errors()
+
+
+def _errors() -> Iterator[str]:
+    """Yield the table that leads a search for one of etcd's errors to its causes."""
+    yield from (
+        "",
+        "## From an error of etcd to its cause",
+        "",
+        "The table has only faults of the cluster, and no mistakes such as a wrong password.",
+        "`etcdscope explain 'TEXT'` gives all reasons for these and other errors, and what to do.",
+        "",
+        "| error | possible causes |",
+        "|---|---|",
+    )
+    for text, error in sorted(errors().items()):
+        if text.startswith("etcdserver: ") and error.causes:
+            yield f"| `{text}` | {', '.join(f'[`{name}`](#{name})' for name in error.causes)} |"
 
 
 def _pages(chapter: Chapter) -> list[ManualPage]:
