@@ -38,6 +38,8 @@ BENCH ?=
 SOAK ?= 2h
 # Arguments of `make fuzz`; see docs/security.md.
 FUZZ ?=
+# The address at which the result of `make site` will be published.
+SITE_URL ?=
 
 .PHONY: help
 help: ## list the targets
@@ -226,7 +228,14 @@ format: $(VENV)/dev ## format the code with ruff
 	$(BIN)/ruff check --fix .
 
 .PHONY: docs
-docs: $(VENV)/dev ## generate the reference docs and the dashboards
+docs: reference site ## generate the reference docs and the dashboards, and build the site
+
+.PHONY: site
+site: $(VENV)/dev ## build the manual's site into build/site/html; fails on a broken link
+	$(BIN)/python -m tools.site $(SITE_URL)
+
+.PHONY: reference
+reference: $(VENV)/dev ## generate the reference docs and the dashboards
 	$(BIN)/python tools/detectors_page.py
 	$(BIN)/python -m tools.rules_page
 	$(BIN)/python -m tools.scheduling_page

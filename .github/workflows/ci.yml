@@ -138,3 +138,27 @@ jobs:
           grep -Fx "  repository: $IMAGE" deploy/helm/etcdscope/values.yaml
           helm package deploy/helm/etcdscope
           helm push "etcdscope-$VERSION.tgz" "oci://$IMAGE/charts"
+
+  site:
+    needs: release
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: read
+      pages: write
+      id-token: write
+    environment:
+      name: github-pages
+      url: ${{ steps.deployment.outputs.page_url }}
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/configure-pages@v6
+        id: pages
+      - run: make site
+        env:
+          SITE_URL: ${{ steps.pages.outputs.base_url }}
+      - uses: actions/upload-pages-artifact@v5
+        with:
+          path: build/site/html
+      - uses: actions/deploy-pages@v5
+        id: deployment

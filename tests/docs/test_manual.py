@@ -1,4 +1,4 @@
-"""The manual's links lead somewhere, and its commands parse."""
+"""The files that the manual names exist, and its commands parse. test_site.py checks its links."""
 
 import re
 import shlex
@@ -20,28 +20,11 @@ COMMAND = re.compile(r"(?:^ *|\$ |\| |&& |sudo |\w=\S+ )etcdscope ([a-z-].*)", r
 each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 
 
-def prose(page):
-    return CODE_BLOCK.sub("", page.read_text())
-
-
-def anchors(page):
-    headings = re.findall(r"^#+ (.*)", prose(page), re.MULTILINE)
-    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
-
-
 def commands(page):
     for block in CODE_BLOCK.findall(page.read_text()):
         for line in COMMAND.findall(block.replace("\\\n", " ")):
             words = shlex.split(line.replace("REVISION", "1"), comments=True)
             yield [*takewhile(lambda word: not re.match(r"\d?[|&<>;]", word), words)]
-
-
-@each_page
-def test_links_lead_to_a_file_and_heading(page):
-    for file, anchor in set(re.findall(r"\]\(([\w./-]*)#?([\w-]*)\)", prose(page))):
-        target = page.parent / file if file else page
-        assert target.exists(), file
-        assert not anchor or anchor in anchors(target), f"{file}#{anchor}"
 
 
 @each_page
@@ -69,12 +52,6 @@ def test_the_readme_has_commands_and_lists_every_page():
 
     assert "check" in {words[0] for words in commands(readme)}
     assert [page.name for page in MANUAL if f"docs/{page.name}" not in readme.read_text()] == []
-
-
-def test_the_index_lists_every_page():
-    index = (ROOT / "docs/README.md").read_text()
-
-    assert [page.name for page in MANUAL if f"]({page.name}" not in index] == ["README.md"]
 
 
 def test_the_command_reference_is_current():
