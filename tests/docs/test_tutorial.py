@@ -96,7 +96,8 @@ async def test_the_tutorial_leads_from_a_page_to_a_post_mortem(clone, unused_tcp
         await first.run("etcdscope lab up")
         await first.run("eval", suffix=' && test -n "$ETCDCTL_ENDPOINTS"')
         # A busy machine can add a warning about its CPU or disk.
-        assert "quorum 2 of 3" in await first.run("etcdscope check", codes=(0, 1))
+        checked = await first.run("etcdscope check", codes=(0, 1))
+        assert "tolerates 1 more failure" in checked.lower()
 
         pager.type("python3 tools/pager.py")
         await wait_for(pager.output, "Waiting for messages")

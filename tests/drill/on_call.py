@@ -66,7 +66,8 @@ class OnCall:
         """Return the first result of `check` that does not repeat the advice."""
         proof = next((step.run for step in followed.proof if step.run), "")
         while True:
-            result = await (self._run(self._pastes_into, "check", proof) if proof else self.check())
+            pasted = proof and await self._run(self._pastes_into, "check", f"{proof} --verbose")
+            result = pasted or await self.check()
             advice = first_advice(result.output)
             if result.code == 0 or (advice and advice.steps != followed.steps):
                 return result
@@ -75,20 +76,17 @@ class OnCall:
                 raise Failed(f"The steps have not repaired it: {headline}")
             await asyncio.sleep(READING_S)
 
-    async def check(self, *flags):
-        return await self._run(self._checks_in, "check", " ".join((self._check, *flags)))
+    async def check(self):
+        return await self._run(self._checks_in, "check", f"{self._check} --verbose")
 
     async def _choose(self, result):
         """Return the advice, and its main steps or those of the last alternative that applies."""
         advice = first_advice(result.output)
         if advice is None:
             raise Failed(f"`check` exits with {result.code}, and has no step.")
-        if not any(words.applies(one.say, self._facts) for one in advice.alternatives):
-            return advice, advice.steps
-        advice = first_advice((await self.check("--verbose")).output)
         fitting = [one for one in advice.alternatives if words.applies(one.say, self._facts)]
         if not fitting:
-            raise Failed("`check --verbose` lacks the alternative that `check` has offered.")
+            return advice, advice.steps
         self._transcript.add("person", f"chooses: {fitting[-1].say}")
         self._remember(fitting[-1].say)
         return advice, fitting[-1].steps

@@ -413,7 +413,9 @@ async def test_two_clusters_given_as_one_are_critical() -> None:
         reported, machine = await both("--endpoints", both_of_them)
 
     assert reported.code == 2
-    assert " belongs to cluster " in reported.out.splitlines()[0]
+    title, verdict = reported.out.splitlines()[:2]
+    assert "different clusters" in title
+    assert " belongs to cluster " in verdict
     assert machine.json["verdict"] == "critical"
     mixed = [i for i in machine.json["incidents"] if i["cause"] == "cluster-id-mixed"]
     assert {i["severity"] for i in mixed} == {"critical"}

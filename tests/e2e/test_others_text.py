@@ -93,6 +93,7 @@ def assert_harmless(text: str, what: object) -> None:
 
 COMMANDS = (
     "check --endpoints {endpoint}",
+    "check --verbose --endpoints {endpoint}",
     "check --json --endpoints {endpoint}",
     "registry --endpoints {endpoint}",
     "registry --csv --endpoints {endpoint}",

@@ -69,7 +69,7 @@ async def an_outage_is_notified_and_shown_without_the_api_server(admin):
 
     assert "nothing can be deployed" in page["impact"], page
     assert "not affected" not in page["impact"], page
-    assert "add --kubernetes" not in await admin.run("! etcdscope check")
+    assert "add --kubernetes" not in await admin.run("! etcdscope check --verbose")
     admin.incident = page["incident"]
     await admin.run(f"! {KUBECTL} get secret etcdscope-token --request-timeout=5s")
     for shown in (

@@ -1,22 +1,26 @@
 """The members of a cluster as rows of text."""
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 
+from rich.cells import cell_len
 from rich.text import Text
 
 from etcdscope.model.cluster import Role
+from etcdscope.model.commands.change_wording import plural
 from etcdscope.model.incident import Incident, Level, MemberState, Verdict, warnings_and_critical
 from etcdscope.model.status import Condition, Service
 from etcdscope.model.text.formatting import duration, host, share, size
 from etcdscope.model.text.printable import truncate_middle
 from etcdscope.surfaces.lines import WrappedLine, line
-from etcdscope.surfaces.symbols import CROWN, DIM, Sign, marks
+from etcdscope.surfaces.symbols import CROWN, DIM, SEVERITIES, Sign, marks
 
 Cell = tuple[str, str]
 # Cloud providers use node names of about 60 characters.
 NAME = 80
 # A member in one of these conditions cannot be leader, even if its peers still say so.
 DOWN = (Condition.DOWN, Condition.STARTING, Condition.FROZEN, Condition.ISOLATED, Condition.STALLED)
+_WELL = ("leader", "follower", "learner", "up")
 
 
 def margin_and_quorum(verdict: Verdict) -> str:
@@ -57,6 +61,50 @@ def rows(verdict: Verdict, incidents: Sequence[Incident], width: int | None) -> 
     lines = _table([_cells(m, signs[m.id], verdict) for m in shown], width)
     healthy = [m for m in ordered if m not in shown]
     return [*lines, _healthy_line(healthy, signs, verdict)] if healthy else lines
+
+
+def members_in_one_line(verdict: Verdict, faults: Sequence[Incident], room: int) -> str:
+    """Return the members' states and the margin. Where names do not fit, members are counted."""
+    states = [
+        (member, _marked_state(member, verdict, faults)) for member in verdict.members_by_name
+    ]
+    unwell = [(member, state) for member, state in states if state not in _WELL]
+    up = len(states) - len(unwell)
+    counts = Counter(state for _, state in unwell)
+    forms = (
+        [f"{member.name} {state}" for member, state in states],
+        [*(f"{member.name} {state}" for member, state in unwell), *[f"{up} up"] * bool(up)],
+        [*(f"{number} {state}" for state, number in counts.items()), *[f"{up} up"] * bool(up)],
+    )
+    texts = [" · ".join((*form, _tolerance(verdict))) for form in forms]
+    return next((text for text in texts if cell_len(text) <= room), texts[-1])
+
+
+def _marked_state(member: MemberState, verdict: Verdict, faults: Sequence[Incident]) -> str:
+    """Add the sign of its fault to a member whose state does not show that it has one."""
+    state = _state(member, verdict)
+    own = [fault.severity for fault in faults if fault.subject.touches(member.id)]
+    return f"{state} {SEVERITIES[max(own)].shape}" if own and state in _WELL else state
+
+
+def _state(member: MemberState, verdict: Verdict) -> str:
+    if member.seen_by_peers:
+        return "leader" if member.id == verdict.leader else "up"
+    if member.condition not in ("", Condition.SERVING):
+        return member.condition
+    if not member.reachable:
+        return Condition.SILENT
+    if service_of(member):
+        return "serves badly" if member.serves == Service.BADLY else "not serving"
+    return role(member).removeprefix(f"{CROWN} ")
+
+
+def _tolerance(verdict: Verdict) -> str:
+    if verdict.voters < 2 or verdict.margin is None or verdict.margin < 0:
+        return margin_and_quorum(verdict)
+    if verdict.margin == 0:
+        return "tolerates no more failures"
+    return f"tolerates {plural(verdict.margin, 'more failure')}"
 
 
 def _healthy(member: MemberState) -> bool:

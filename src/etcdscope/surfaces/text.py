@@ -74,29 +74,32 @@ def check(
     zone: tzinfo | None = None,
     verbose: bool = False,
 ) -> list[Text]:
-    """Return what ``check`` prints. ``began``: when it started."""
+    """Return all that ``check`` has found; ``brief`` has the short form for faults.
+
+    ``began``: when it started.
+    """
     how_to_expand = "" if verbose else "--verbose shows their steps"
     lines = [verdict_line(verdict.level, verdict.sentence), *_cluster_facts(verdict), EMPTY]
     for incident in needing_attention(incidents):
         sign = SEVERITIES[incident.severity]
         repeated = verdict.sentence.startswith(incident.summary)
-        title = [] if repeated else [_title(sign, f"{incident.summary}.", f"bold {sign.style}")]
+        title = [] if repeated else [title_line(sign, f"{incident.summary}.", f"bold {sign.style}")]
         about = about_incident(incident, at, zone, began)
         body = [line("  ", about), *indented(explanation(incident, how_to_expand=how_to_expand), 2)]
         lines += [*title, *body, EMPTY]
     lines += [*members, EMPTY] if (members := rows(verdict, incidents, width)) else []
     notes = [i for i in incidents if i.severity is Severity.INFO and not i.accepted]
-    for section in (
-        [_note(i) for i in notes],
-        [one for i in incidents if i.accepted for one in _accepted(i)],
+    for part in (
+        [note_line(i) for i in notes],
+        [one for i in incidents if i.accepted for one in accepted_lines(i)],
         blind_spot_lines(blind_spots, verdict.names),
         [line("  note: ", notice) for notice in notices],
     ):
-        lines += [*section, EMPTY] if section else []
+        lines += [*part, EMPTY] if part else []
     while lines[-1] == EMPTY:
         lines.pop()
     printed = fold(lines, width)
-    if width is not None and _screen_lines(printed, width) > SCREEN_LINES:
+    if width is not None and screen_lines(printed, width) > SCREEN_LINES:
         printed += fold([EMPTY, lines[0]], width)
     return printed
 
@@ -107,17 +110,17 @@ def check_fleet(verdicts: Mapping[str, Verdict], width: int | None = None) -> li
     return fold(lines, width)
 
 
-def _screen_lines(printed: Sequence[Text], width: int) -> int:
+def screen_lines(printed: Sequence[Text], width: int) -> int:
     """Return the lines that a terminal needs; it wraps the commands itself."""
     return sum(max(ceil(text.cell_len / width), 1) for text in printed)
 
 
 def verdict_line(level: Level, sentence: str) -> WrappedLine:
     sign = LEVELS[level]
-    return _title(sign, sentence, "bold" if sign is BLIND else f"bold {sign.style}")
+    return title_line(sign, sentence, "bold" if sign is BLIND else f"bold {sign.style}")
 
 
-def _title(sign: Sign, sentence: str, style: str) -> WrappedLine:
+def title_line(sign: Sign, sentence: str, style: str) -> WrappedLine:
     return WrappedLine(Text(f"{sign.shape} ", style), Text(sentence, style))
 
 
@@ -132,12 +135,12 @@ def _cluster_facts(verdict: Verdict) -> list[WrappedLine]:
     return [line("  ", (text, DIM))] if text else []
 
 
-def _accepted(incident: Incident) -> list[WrappedLine]:
-    about = f"{_cause(incident)} · {acceptance_note(incident)}"
-    return [_note(incident), line("    ", (about, DIM))]
+def accepted_lines(incident: Incident) -> list[WrappedLine]:
+    about = f"{cause_label(incident)} · {acceptance_note(incident)}"
+    return [note_line(incident), line("    ", (about, DIM))]
 
 
-def _note(incident: Incident) -> WrappedLine:
+def note_line(incident: Incident) -> WrappedLine:
     sign = incident_sign(incident)
     return WrappedLine(
         Text.assemble("  ", (sign.shape, sign.style), " "), Text(f"{incident.summary}.")
@@ -151,7 +154,7 @@ def about_incident(
     incident: Incident, at: float, zone: tzinfo | None, began: float | None = None
 ) -> Text:
     """Return confidence, cause and start. A start after ``began`` is only our first look at it."""
-    words = [certainty(incident.confidence), _cause(incident)]
+    words = [certainty(incident.confidence), cause_label(incident)]
     if began is None or incident.since < began:
         seconds = lasted(incident, at)
         ago = f" ({elapsed(seconds)})" if seconds >= 1.0 else ""
@@ -161,7 +164,7 @@ def about_incident(
     return Text(" · ".join(words), style=DIM)
 
 
-def _cause(incident: Incident) -> str:
+def cause_label(incident: Incident) -> str:
     if incident.subject.kind in ("cluster", "self"):
         return incident.cause
     return f"{incident.cause} on {subject_label(incident.subject, incident.names)}"
@@ -175,16 +178,16 @@ def explanation(incident: Incident, *, how_to_expand: str = "") -> list[WrappedL
     runbook = outline(incident.runbook)
     verification = runbook.verification if incident.open else ()
     return [
-        *_section("why", _why(incident)),
-        *_section("what it means", [line("  ", incident.impact)] if incident.impact else []),
-        *_section(
+        *section("why", _why(incident)),
+        *section("what it means", [line("  ", incident.impact)] if incident.impact else []),
+        *section(
             "what to do" if incident.open else "steps at that time", runbook_lines(runbook.steps)
         ),
-        *_section(
+        *section(
             "how to see that it worked",
             [one for step in verification for one in step_lines("", step)],
         ),
-        *_section(
+        *section(
             f"alternatives ({how_to_expand})" if how_to_expand else "alternatives",
             [*_alternative_steps(runbook.alternatives, folded=bool(how_to_expand))],
         ),
@@ -204,16 +207,27 @@ def _alternative_steps(
             yield from step_lines(f"{one.letter}{number}.", step, "    ")
 
 
-def _section(title: str, lines: list[WrappedLine]) -> list[WrappedLine]:
+def section(title: str, lines: list[WrappedLine]) -> list[WrappedLine]:
     return [line("", (title, "bold")), *lines] if lines else []
 
 
 def _why(incident: Incident) -> list[WrappedLine]:
+    return [*evidence_lines(incident), *doubt_lines(incident)]
+
+
+def evidence_lines(incident: Incident) -> list[WrappedLine]:
+    """Return what supports the cause, what speaks against it, and what it explains."""
     lines = [_fact(e, incident.names) for e in incident.evidence if e.for_]
     lines += [_fact(e, incident.names) for e in incident.evidence if not e.for_]
     lines += [line("  − ", f"not {r.cause}: {r.by}") for r in incident.ruled_out]
     if incident.effects:
         lines.append(line("  → ", f"explains {', '.join(incident.effects)}"))
+    return lines
+
+
+def doubt_lines(incident: Incident) -> list[WrappedLine]:
+    """Return the other possible causes, and the test that decides."""
+    lines: list[WrappedLine] = []
     if incident.confidence < SURE:
         lines += [line("  ~ ", _alternative(a)) for a in incident.alternatives]
     if incident.next_test:
@@ -340,7 +354,7 @@ class EventPrinter:
         if event.kind is EventKind.CLOSED:
             self._causes.pop(incident.id, None)
             self._faults.pop(incident.id, None)
-            body = Text(f"{_cause(incident)}: {incident.note or 'resolved'}")
+            body = Text(f"{cause_label(incident)}: {incident.note or 'resolved'}")
             if incident.merged_into:
                 return [self._first(event, SEVERITIES[incident.severity], "merged", body)]
             word = "resolved" if incident.ended_by in ("", "recovery") else "closed"

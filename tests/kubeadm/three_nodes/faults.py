@@ -89,7 +89,7 @@ async def two_nodes_lost(person: OnCall) -> None:
     await asyncio.gather(*(node.power_off() for node in lost))
 
     await person.expect_message("critical: Kubernetes cannot save changes.*Quorum lost")
-    person.log(said := await person.plugin("check 2>&1"))
+    person.log(said := await person.plugin("check --verbose 2>&1"))
     person.expect(re.search(r"control.plane\s+node|Quorum lost", said), "the plugin is no help")
 
     check = await person.check(on=survivor)

@@ -6,6 +6,7 @@ here, since cyclopts takes a quarter of the whole run to load and to read it.
 
 import os
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from etcdscope.cli.process.logging_setup import open_log
@@ -89,16 +90,14 @@ def print_verdict(
 
         write_json(check_object(*found, checked.at))
     else:
-        from etcdscope.surfaces import text
+        from etcdscope.model.incident import needing_attention
+        from etcdscope.surfaces import brief, text
 
+        is_brief = needing_attention(checked.incidents) and not verbose
+        render = brief.check if is_brief else partial(text.check, verbose=verbose)
         notes = (*notices, *checked.notices)
         at, began = checked.at, checked.at - checked.seconds
-        write(
-            lambda width: text.check(
-                *found, notices=notes, at=at, began=began, width=width, verbose=verbose
-            ),
-            colour,
-        )
+        write(lambda width: render(*found, notices=notes, at=at, began=began, width=width), colour)
     return checked.verdict.exit_code(strict=strict)
 
 

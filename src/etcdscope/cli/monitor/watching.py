@@ -63,7 +63,7 @@ def check(
     verbose: Annotated[
         bool,
         Parameter(
-            help="Also print the steps of each alternative, such as the replacement of a member.",
+            help="Print all evidence, steps, members and blind spots of a fault, not one screen.",
             negative="",
         ),
     ] = False,

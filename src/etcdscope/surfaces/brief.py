@@ -1,0 +1,308 @@
+"""What ``check`` prints about faults without ``--verbose``. Pure functions.
+
+One fault fits a terminal of 80×24. Several are printed in the order in which their steps are to
+be run, and the last screen has the verdict and the first step.
+"""
+
+from collections.abc import Iterator, Sequence
+from datetime import tzinfo
+
+from msgspec import Struct
+from rich.cells import cell_len
+from rich.text import Text
+
+from etcdscope.diagnose.sentence import headline_incident
+from etcdscope.model.commands.change_wording import plural
+from etcdscope.model.finding import BlindSpot, Severity
+from etcdscope.model.incident import Incident, Level, Step, Verdict, needing_attention
+from etcdscope.model.records import replace
+from etcdscope.model.runbook import Outline, outline
+from etcdscope.model.source import SourceName
+from etcdscope.model.text.formatting import join_with_and, subject_label
+from etcdscope.surfaces.lines import (
+    EMPTY,
+    WrappedLine,
+    fold,
+    indented,
+    line,
+    runbook_lines,
+    step_lines,
+)
+from etcdscope.surfaces.members import members_in_one_line
+from etcdscope.surfaces.symbols import DIM, SEVERITIES
+from etcdscope.surfaces.text import (
+    about_incident,
+    accepted_lines,
+    blind_spot_lines,
+    cause_label,
+    doubt_lines,
+    evidence_lines,
+    note_line,
+    screen_lines,
+    section,
+    title_line,
+    verdict_line,
+)
+
+# The last of the 24 rows is for the prompt. A pipe and a narrower terminal get the same text.
+COLUMNS, ROWS = 80, 23
+# More evidence than this delays the steps, even where it fits.
+MOST_EVIDENCE = 3
+EVERYTHING = "--verbose shows everything."
+READ_FIRST = "These steps can delete data. Read them all {where} before you begin."
+
+
+class _Shown(Struct, frozen=True, kw_only=True):
+    """How much is printed. ``steps`` and ``evidence`` count from the first one."""
+
+    steps: int
+    evidence: int = 0
+    title: bool = False
+    gaps: bool = False
+    doubt: bool = False
+    alternatives: bool = False
+    notices: bool = False
+    notes: bool = False
+    blind_spots: bool = False
+    verification: bool = False
+    impact: bool = False
+
+
+class _Report(Struct, frozen=True):
+    """The result of a check, and the ``columns`` of the screen that it has to fit."""
+
+    verdict: Verdict
+    incidents: Sequence[Incident]
+    blind_spots: Sequence[BlindSpot]
+    notices: Sequence[str]
+    at: float
+    began: float | None
+    zone: tzinfo | None
+    columns: int
+
+    @property
+    def faults(self) -> list[Incident]:
+        return needing_attention(self.incidents)
+
+    def fits(self, lines: Sequence[WrappedLine]) -> bool:
+        return screen_lines(fold(lines, self.columns), self.columns) <= ROWS
+
+
+def check(
+    verdict: Verdict,
+    incidents: Sequence[Incident],
+    blind_spots: Sequence[BlindSpot],
+    *,
+    notices: Sequence[str] = (),
+    at: float,
+    began: float | None = None,
+    width: int | None = None,
+    zone: tzinfo | None = None,
+) -> list[Text]:
+    """Return the text for incidents of which at least one needs attention."""
+    columns = max(width or COLUMNS, COLUMNS)
+    report = _Report(verdict, incidents, blind_spots, notices, at, began, zone, columns)
+    return fold(_one_fault(report) if len(report.faults) == 1 else _several_faults(report), width)
+
+
+# --- one fault ---------------------------------------------------------------------------------
+
+
+def _one_fault(report: _Report) -> list[WrappedLine]:
+    """Begin with what is never left out, and add each further part that still fits."""
+    (fault,) = report.faults
+    steps = outline(fault.runbook).steps
+    shown = _Shown(steps=_through_first_command(steps))
+
+    def add(more: _Shown) -> _Shown:
+        return more if report.fits(_screen(report, fault, more)) else shown
+
+    shown = add(replace(shown, title=True))
+    shown = add(replace(shown, steps=len(steps)))
+    shown = add(replace(shown, evidence=1))
+    for count in _places_to_stop(steps, after=shown.steps):
+        shown = add(replace(shown, steps=count))
+    shown = add(replace(shown, doubt=True))
+    shown = add(replace(shown, alternatives=True))
+    shown = add(replace(shown, gaps=True))
+    shown = add(replace(shown, notices=True))
+    shown = add(replace(shown, notes=True))
+    if report.verdict.level is Level.UNKNOWN:  # the blind spots are then what has to be repaired
+        shown = add(replace(shown, blind_spots=True))
+    for count in range(2, MOST_EVIDENCE + 1):
+        shown = add(replace(shown, evidence=count))
+    shown = add(replace(shown, verification=True))
+    shown = add(replace(shown, impact=True))
+    lines = _screen(report, fault, shown)
+    return lines if report.fits(lines) else [*lines, EMPTY, *_head(report, titled=False)]
+
+
+def _through_first_command(steps: Sequence[Step]) -> int:
+    """Return the number of steps that are always shown."""
+    with_command = (number for number, step in enumerate(steps, 1) if step.run)
+    instructions = (number for number, step in enumerate(steps, 1) if not _introduces(step))
+    return next(with_command, next(instructions, len(steps)))
+
+
+def _places_to_stop(steps: Sequence[Step], *, after: int) -> Iterator[int]:
+    """Yield the numbers of steps after which neither a heading nor a procedure is left open."""
+    for count in range(after + 1, len(steps)):
+        if not (_introduces(steps[count - 1]) or _splits_a_procedure(steps, count)):
+            yield count
+
+
+def _introduces(step: Step) -> bool:
+    return step.heading or bool(step.branch)
+
+
+def _splits_a_procedure(steps: Sequence[Step], count: int) -> bool:
+    return 0 < count < len(steps) and steps[count - 1].destructive and steps[count].destructive
+
+
+def _screen(report: _Report, fault: Incident, shown: _Shown) -> list[WrappedLine]:
+    gap = [EMPTY] * shown.gaps
+    title = [] if _is_in_verdict(fault, report.verdict) else [_fault_title(fault)]
+    body = _fault_lines(report, fault, shown)
+    return [*_head(report, titled=shown.title), *gap, *title, *body, *gap, *_foot(report, shown)]
+
+
+# --- several faults ----------------------------------------------------------------------------
+
+
+def _several_faults(report: _Report) -> list[WrappedLine]:
+    """Leave out no step of a fault, since those of the next one may depend on it."""
+    shown = _Shown(steps=0, evidence=1, doubt=True, alternatives=True, notices=True, notes=True)
+    lines = [*_head(report), EMPTY]
+    for fault in report.faults:
+        all_steps = replace(shown, steps=len(outline(fault.runbook).steps))
+        lines += [_fault_title(fault), *_fault_lines(report, fault, all_steps)]
+        lines.append(EMPTY)
+    lines += _foot(report, shown)
+    if report.fits(lines):
+        return lines
+    first_step = _first_step(report)
+    head = _head(report, titled=report.fits([*_head(report), *first_step]))
+    return [*lines, EMPTY, *head, *first_step]
+
+
+def _first_step(report: _Report) -> list[WrappedLine]:
+    runbooks = [(fault, outline(fault.runbook).steps) for fault in report.faults]
+    total = sum(len(steps) for _, steps in runbooks)
+    if not total:
+        return []
+    fault, steps = next((fault, steps) for fault, steps in runbooks if steps)
+    count = _through_first_command(steps)
+    lines = _first_steps(steps, count, "above")
+    if count < total:
+        lines.append(line("  ", f"… Scroll up for {plural(total - count, 'more step')}."))
+    heading = f"what to do first, for {cause_label(fault)}"
+    return [EMPTY, *indented(section(heading, lines), 2)]
+
+
+# --- the parts ---------------------------------------------------------------------------------
+
+
+def _head(report: _Report, *, titled: bool = True) -> list[WrappedLine]:
+    """Return the title that a message has, and the verdict.
+
+    The verdict stands alone where it says something else, such as that the fault is ending.
+    """
+    verdict, fault = report.verdict, headline_incident(report.faults)
+    has_title = titled and fault.title_parts and verdict.level is not Level.UNKNOWN
+    if not (has_title and _is_in_verdict(fault, verdict)):
+        return [verdict_line(verdict.level, verdict.sentence)]
+    return [verdict_line(verdict.level, f"{fault.title}."), line("  ", verdict.sentence)]
+
+
+def _is_in_verdict(fault: Incident, verdict: Verdict) -> bool:
+    return fault.summary in verdict.sentence
+
+
+def _fault_title(fault: Incident) -> WrappedLine:
+    sign = SEVERITIES[fault.severity]
+    return title_line(sign, f"{fault.summary}.", f"bold {sign.style}")
+
+
+def _fault_lines(report: _Report, fault: Incident, shown: _Shown) -> list[WrappedLine]:
+    runbook = outline(fault.runbook)
+    about = about_incident(fault, report.at, report.zone, report.began)
+    why = [*evidence_lines(fault)[: shown.evidence], *(doubt_lines(fault) if shown.doubt else ())]
+    impact = [line("  ", fault.impact)] if shown.impact and fault.impact else []
+    is_complete = shown.verification and shown.steps == len(runbook.steps)
+    proof = [text for step in runbook.verification for text in step_lines("", step)]
+    lines = [
+        line("", ("why", "bold"), (f" ({about.plain})", DIM)) if why else line("", about),
+        *why,
+        *section("what it means", impact),
+        *section("what to do", _what_to_do(runbook, shown)),
+        *section("how to see that it worked", proof if is_complete else []),
+    ]
+    return indented(lines, 2)
+
+
+def _what_to_do(runbook: Outline, shown: _Shown) -> list[WrappedLine]:
+    lines = _first_steps(runbook.steps, shown.steps, "with --verbose")
+    hidden = len(runbook.steps) - shown.steps
+    listed = runbook.alternatives if shown.alternatives and not hidden else ()
+    left_out = [
+        plural(number, noun)
+        for number, noun in (
+            (hidden, "more step"),
+            (len(runbook.alternatives) - len(listed), "alternative"),
+        )
+        if number
+    ]
+    if left_out:
+        lines.append(line("  ", f"… --verbose has {join_with_and(left_out)}."))
+    for alternative in listed:
+        pointer = f" ({plural(len(alternative.steps), 'step')} in --verbose)"
+        lines.append(line(f"  {alternative.letter}. ", alternative.title, (pointer, DIM)))
+    return lines
+
+
+def _first_steps(steps: Sequence[Step], count: int, rest: str) -> list[WrappedLine]:
+    """Return so many steps. ``rest``: where the others are.
+
+    Half of a destructive procedure leaves a cluster for which a new check has other steps.
+    """
+    warning = line("  ", (READ_FIRST.format(where=rest), "bold"))
+    return [*[warning] * _splits_a_procedure(steps, count), *runbook_lines(steps[:count])]
+
+
+def _foot(report: _Report, shown: _Shown) -> list[WrappedLine]:
+    verdict, room = report.verdict, report.columns - 2
+    members = members_in_one_line(verdict, report.faults, room)
+    lines = [line("  ", members)] if verdict.members else []
+    for incident in report.incidents if shown.notes else ():
+        if incident.accepted:
+            lines += accepted_lines(incident)
+        elif incident.severity is Severity.INFO:
+            lines.append(note_line(incident))
+    if shown.notices:
+        lines += [line("  note: ", notice) for notice in report.notices]
+    if shown.blind_spots:
+        spots = blind_spot_lines(report.blind_spots, verdict.names)
+        return [*lines, *spots, line("  ", (EVERYTHING, DIM))]
+    return [*lines, line("  ", (_not_seen(report, room), DIM))]
+
+
+def _not_seen(report: _Report, room: int) -> str:
+    """Return one row that names as many sources of blind spots as fit, and counts the others."""
+    subjects: dict[str, set[str]] = {}
+    for spot in report.blind_spots:
+        source = "host data" if spot.source == SourceName.HOST else spot.source
+        whose = subjects.setdefault(source, set())
+        if spot.subject.kind != "cluster":
+            whose.add(subject_label(spot.subject, report.verdict.names))
+    if not subjects:
+        return EVERYTHING
+    parts = [
+        f"{source} of {join_with_and(sorted(whose))}" if whose else source
+        for source, whose in subjects.items()
+    ]
+    for count in range(len(parts), 0, -1):
+        others = [f"{len(parts) - count} more"] * (count < len(parts))
+        text = f"Not seen: {'; '.join((*parts[:count], *others))}. {EVERYTHING}"
+        if cell_len(text) <= room:
+            return text
+    return f"Not seen: {plural(len(parts), 'source')} of data. {EVERYTHING}"
