@@ -18,7 +18,8 @@ class Channel(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         """Print the title and the details of a message."""
         message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        texts = [part["text"] for part in (message, *message["attachments"])]
+        (details,) = message["attachments"]
+        texts = filter(None, (message["text"], details["text"], details.get("title_link")))
         sys.stdout.write(html.unescape("\n".join(texts)) + "\n\n")
         sys.stdout.flush()
         self.send_response_only(HTTPStatus.OK)

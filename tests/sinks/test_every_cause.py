@@ -64,7 +64,7 @@ def test_a_message_has_cluster_fault_impact_one_step_and_link(detector):
     pages = detector.id in paged_summaries()
     for one in incidents_of(detector):
         message = chat(opened(one))
-        first, *lines, link = message.splitlines()
+        first, link, *lines = message.splitlines()
 
         assert first.startswith("*[prod-eu-1] critical: ")
         assert one.summary in message

@@ -5,7 +5,9 @@ from tests.sinks.fakes import FakeClock, changed, closed, incident, opened, rece
 
 from etcdscope.model.finding import Severity
 from etcdscope.model.protocols import DeliveryError
+from etcdscope.model.records import replace
 from etcdscope.sinks.http import Receiver
+from etcdscope.sinks.notification import NotificationThread
 from etcdscope.sinks.receivers.slack import SlackOptions, SlackSink, message
 
 HOOK = "/services/T000/B000/XXXsecretXXX"
@@ -23,6 +25,15 @@ def test_first_message_says_what_is_broken_and_what_to_do() -> None:
         "`etcdctl move-leader a1`",
         "Started 2026-11-22 06:49:10 UTC · cause=wal-fsync-slow",
     ]
+
+
+def test_the_link_is_outside_the_text_that_slack_folds() -> None:
+    thread = NotificationThread(url="https://example.com/#/c/prod/incident/i1")
+
+    (details,) = message(replace(opened(incident()), thread=thread))["attachments"]
+
+    assert (details["title"], details["title_link"]) == ("Open in etcdscope", thread.url)
+    assert thread.url not in details["text"]
 
 
 def test_last_message_says_how_it_ended() -> None:

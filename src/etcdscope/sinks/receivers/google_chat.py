@@ -75,7 +75,7 @@ def text(event: Message) -> str:
     heading = heading_of(event)
 
     def render(details: Sequence[str]) -> str:
-        lines = (f"*{heading.title}*", *details, heading.url)
+        lines = (f"*{heading.title}*", heading.url, *details)
         return _MARKUP.sub("< ", "\n".join(line for line in lines if line))
 
     return render(fitting_lines(event, lambda lines: len(render(lines)) <= MAX_CHARACTERS, "`{}`"))

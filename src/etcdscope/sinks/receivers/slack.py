@@ -62,16 +62,20 @@ class SlackSink:
 
 
 def message(event: Message) -> dict[str, Any]:
-    """Return the message: a title, which phones show, and below it a coloured bar with details."""
+    """Return the message: a title, which phones show, and below it a coloured bar with details.
+
+    Slack folds the text in the bar at five line breaks or 700 characters, but never its title.
+    """
     heading = heading_of(event)
 
     def text(lines: Sequence[str]) -> str:
-        return "\n".join(line for line in (*lines, heading.url) if line).translate(_ESCAPES)
+        return "\n".join(line for line in lines if line).translate(_ESCAPES)
 
     details = text(fitting_lines(event, lambda lines: len(text(lines)) <= MAX_CHARACTERS, "`{}`"))
+    link = {"title": "Open in etcdscope", "title_link": heading.url} if heading.url else {}
     return {
         "text": f"*{heading.title}*".translate(_ESCAPES),
         "attachments": [
-            {"color": _COLOURS[heading.severity], "text": details, "mrkdwn_in": ["text"]}
+            {"color": _COLOURS[heading.severity], **link, "text": details, "mrkdwn_in": ["text"]}
         ],
     }
