@@ -102,8 +102,11 @@ class Service:
             return web.Response(status=400, text=error.message)
         if "routing_key" in body and body["routing_key"] not in self.keys:
             return web.Response(status=400, text="Invalid routing key")
-        self.accepted.append(body)
+        self.take(body)
         return web.Response(status=202)
+
+    def take(self, body):
+        self.accepted.append(body)
 
     @asynccontextmanager
     async def running(self):
@@ -112,8 +115,36 @@ class Service:
             yield self
 
 
+@dataclass
+class PagerDuty(Service):
+    """Has the rules of PagerDuty's Events API, and a person who acknowledges every page at once.
+
+    A trigger with the key of an open alert is only added to its log, and an acknowledged alert
+    notifies nobody. After a resolve, the same key opens a new alert. A resolve of an unknown key
+    is ignored. ``pages``: the payloads that reached the person. ``open``: the last payloads by key.
+    ``open_counts``: how many alerts were open after each event.
+    """
+
+    schema: dict = field(default_factory=lambda: _EVENT)
+    max_bytes: int = 512_000
+    pages: list = field(default_factory=list)
+    open: dict = field(default_factory=dict)
+    open_counts: list = field(default_factory=list)
+
+    def take(self, body):
+        super().take(body)
+        key = body["dedup_key"]
+        if body["event_action"] == "resolve":
+            self.open.pop(key, None)
+        else:
+            if key not in self.open:
+                self.pages.append(body["payload"])
+            self.open[key] = body["payload"]
+        self.open_counts.append(len(self.open))
+
+
 def pagerduty():
-    return Service(_EVENT, 512_000).running()
+    return PagerDuty().running()
 
 
 def teams():

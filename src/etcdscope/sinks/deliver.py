@@ -105,6 +105,11 @@ class ReceiverQueue:
         return self.waits != NO_WAITS and EventKind.OPENED in self.wants
 
     @property
+    def has_alerts(self) -> bool:
+        """Return whether it keeps an alert for each thread, which people can acknowledge."""
+        return self.alerts or (self.pages and not self.summarizes)
+
+    @property
     def name(self) -> str:
         return self.qualified(self.sink.name)
 

@@ -11,6 +11,7 @@ from etcdscope.model.incident_labels import UNNAMED
 from etcdscope.model.records import replace
 from etcdscope.model.thread_state import ThreadState
 from etcdscope.sinks.alert_identity import AlertIdentity
+from etcdscope.sinks.alert_keys import AlertKeys
 from etcdscope.sinks.present import Present
 
 
@@ -40,7 +41,7 @@ class Notification(Event, frozen=True):
 
     ``reminder``: nothing has changed, but the incident is still open. ``state``: what the
     notification policy remembers after this message. ``present``: of the cluster. ``alert``: the
-    cause and subject in the labels of its alert.
+    cause and subject in the labels of its alert. ``keys``: of its alerts at a pager.
     """
 
     thread: NotificationThread = NotificationThread()
@@ -48,6 +49,7 @@ class Notification(Event, frozen=True):
     state: ThreadState = ThreadState()
     present: Present = Present()
     alert: AlertIdentity | None = None
+    keys: AlertKeys = AlertKeys()
 
     @classmethod
     def of(cls, event: Event, thread: NotificationThread) -> "Notification":
@@ -62,6 +64,19 @@ class Notification(Event, frozen=True):
     def resolved(self) -> bool:
         """Return whether the fault is over. That of a merged incident is not."""
         return self.kind is EventKind.CLOSED and not self.about.merged_into
+
+    @property
+    def alert_key(self) -> str:
+        """Return the key of the present alert. Up to version 0.6, that was the thread's key."""
+        return self.keys.current or self.thread.key
+
+    @property
+    def replaced_alert_keys(self) -> tuple[str, ...]:
+        return tuple(key or self.thread.key for key in self.keys.replaced)
+
+    @property
+    def all_alert_keys(self) -> frozenset[str]:
+        return frozenset({self.alert_key, *self.replaced_alert_keys})
 
     @property
     def cluster_title(self) -> str:

@@ -20,6 +20,7 @@ class Priority(IntEnum):
 class Pending:
     """A queued notification. Those with one ``thread`` are about one fault, and keep their order.
 
+    ``alert_keys``: those that it opens or resolves. Another thread may use one of them later.
     ``rejections``: errors of the receiver that may have been about this message.
     ``send_separately``: it must not be part of a summary.
     ``quarantined``: the receiver accepts others, but not this one.
@@ -29,6 +30,7 @@ class Pending:
     thread: str = ""
     cause: str = ""
     priority: Priority = Priority.NORMAL
+    alert_keys: frozenset[str] = frozenset()
     rejections: int = 0
     failed_probes: int = 0
     send_separately: bool = False
@@ -42,7 +44,8 @@ class Pending:
             priority = Priority.REMINDER
         elif incident.severity is Severity.CRITICAL and message.kind is not EventKind.CLOSED:
             priority = Priority.CRITICAL
-        return cls(entry, message.thread.key or incident.id, incident.cause, priority)
+        thread = message.thread.key or incident.id
+        return cls(entry, thread, incident.cause, priority, message.all_alert_keys - {""})
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +69,15 @@ class Selection:
 def most_urgent(pending: Sequence[Pending]) -> Pending:
     """Return the oldest notification of the thread with the highest priority."""
     return first_of_thread(pending, min(pending, key=lambda one: one.priority))
+
+
+def first_for_pager(pending: Sequence[Pending]) -> Pending:
+    """Return the most urgent notification, or an earlier one that would resolve its alert."""
+    chosen = most_urgent(pending)
+    for earlier in reversed(pending[: pending.index(chosen)]):
+        if earlier.thread == chosen.thread or earlier.alert_keys & chosen.alert_keys:
+            chosen = earlier
+    return chosen
 
 
 def first_of_thread(pending: Sequence[Pending], member: Pending) -> Pending:

@@ -224,8 +224,7 @@ class PolicyStage:
     def _joins_outages(self, *incidents: Incident) -> bool:
         """A chat gets all lost members in one thread, and a pager as soon as clients suffer."""
         is_critical = any(one.severity is Severity.CRITICAL for one in incidents)
-        has_alerts = self.receiver.pages or self.receiver.alerts
-        return self.receiver.summarizes or (has_alerts and is_critical)
+        return self.receiver.summarizes or (self.receiver.has_alerts and is_critical)
 
     def _rest_of_outage(self, tracked: TrackedIncident) -> tuple[Incident, ...]:
         """Return the other present causes of an outage, which go into the same message."""

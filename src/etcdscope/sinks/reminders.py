@@ -1,6 +1,6 @@
 """Decides when a receiver is reminded of the incidents that are still open."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection
 from typing import Final
 
 from etcdscope.diagnose.lifecycle.severity import DOWNGRADE_AFTER_SECONDS
@@ -14,7 +14,7 @@ _IMPROVEMENT_SENT_SECONDS: Final = 2 * DOWNGRADE_AFTER_SECONDS
 
 def due_reminders(
     receiver: ReceiverQueue,
-    incidents: Iterable[TrackedIncident],
+    incidents: Collection[TrackedIncident],
     now: float,
     is_silenced: Callable[[TrackedIncident], bool],
 ) -> list[TrackedIncident]:
@@ -37,9 +37,26 @@ def due_reminders(
         if waited(one) >= min_wait and persists(one) and not is_silenced(one)
     ]
     due = [one for one in due if not _has_just_improved(one, name, now)]
+    if receiver.has_alerts and receiver.follows_policy:
+        # The other agent of a pair may have replaced the warning already. A reminder would open
+        # its alert again.
+        worsening = {one.cluster for one in incidents if _is_about_to_page(one, receiver)}
+        due = [
+            one
+            for one in due
+            if one.cluster not in worsening or one.sent[name].about.severity is Severity.CRITICAL
+        ]
     if not due or waited(due[0]) < interval:
         return []
     return due[:1] if receiver.repeat_spacing_seconds else due
+
+
+def _is_about_to_page(tracked: TrackedIncident, receiver: ReceiverQueue) -> bool:
+    """Return whether a critical fault is present, and has not outlasted its wait yet."""
+    episode = tracked.incident.episode
+    if episode is None or not (tracked.incident.open and episode.ongoing_critical):
+        return False
+    return episode.seconds_left(receiver.waits) > 0
 
 
 def _has_just_improved(tracked: TrackedIncident, name: str, now: float) -> bool:

@@ -10,6 +10,7 @@ A receiver without waits gets each event as it comes. For the others, ``policy_s
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
+from etcdscope.diagnose.policy.kinds import is_worse
 from etcdscope.diagnose.policy.thread import accepted_end, is_no_longer_critical
 from etcdscope.model.finding import Severity
 from etcdscope.model.incident import Event, EventKind, Incident, MemberState, Verdict
@@ -19,6 +20,7 @@ from etcdscope.model.text.printable import truncate_middle
 from etcdscope.sinks import withheld
 from etcdscope.sinks.agent_routes import agent_routes
 from etcdscope.sinks.alert_identity import AlertIdentity, is_same_alert
+from etcdscope.sinks.alert_keys import AlertKeys, unused_key
 from etcdscope.sinks.alias import alias_of
 from etcdscope.sinks.deliver import ReceiverQueue, encode_event
 from etcdscope.sinks.episode_log import EpisodeLog
@@ -263,7 +265,8 @@ class Router:
             episode = tracked.incident.episode
             still_waited = receiver.follows_policy and episode and episode.short
             if self.wants(receiver, tracked) and not still_waited:
-                tracked.sent[name] = self.first_message(tracked, name, tracked.incident.opened_at)
+                first = self.first_message(tracked, name, tracked.incident.opened_at)
+                tracked.sent[name] = replace(first, keys=self._alert_keys(tracked, name, first))
         self.save(tracked)
 
     def _advance(self, tracked: TrackedIncident, event: Event) -> None:
@@ -305,7 +308,10 @@ class Router:
         if last is None:
             if self.wants(receiver, tracked) and not self.group_was_sent(tracked, name):
                 self.send(tracked, name, self.first_message(tracked, name, at))
-        elif name in tracked.behind:
+        # New damage to the data may be only an effect, which no event announces.
+        elif name in tracked.behind or (
+            receiver.has_alerts and is_worse(last.about, tracked.incident)
+        ):
             change = replace(tracked.event, kind=EventKind.CHANGED, at=at)
             self.send(tracked, name, _in_thread_of(last, change))
 
@@ -327,12 +333,26 @@ class Router:
 
     def send(self, tracked: TrackedIncident, name: str, message: Notification) -> None:
         message = _with_alert_identity(message, tracked.sent.get(name))
-        message = replace(message, present=present_during(message.about, self.verdict_of(tracked)))
+        message = replace(
+            message,
+            keys=self._alert_keys(tracked, name, message),
+            present=present_during(message.about, self.verdict_of(tracked)),
+        )
         self._queue.put(name, encode_event(message))
         self._start_was_queued |= message.kind is EventKind.OPENED
         tracked.sent[name] = message
         tracked.behind.discard(name)
         self.save(tracked)
+
+    def _alert_keys(self, tracked: TrackedIncident, name: str, message: Notification) -> AlertKeys:
+        """Return the keys of a thread's next message, with a new one if the problem is worse."""
+        last = tracked.sent.get(name)
+        if last and not is_worse(last.about, message.about):
+            return last.keys
+        used = {key for sent in self.sent_to(name) for key in sent.all_alert_keys}
+        told, waits = tracked.with_incident(message.about), self._receivers[name].follows_policy
+        key = unused_key(told.alert_key(joins_outages=waits), used)
+        return last.keys.followed_by(key) if last else AlertKeys(key)
 
     def first_message(self, tracked: TrackedIncident, name: str, at: float) -> Notification:
         incident, key = self._with_group(tracked, self._receivers[name]), tracked.fault_key()
@@ -374,7 +394,8 @@ class Router:
         self.send_end(tracked, name, _in_thread_of(last, event))
 
     def send_end(self, tracked: TrackedIncident, name: str, message: Notification) -> None:
-        message = replace(message, alert=tracked.sent[name].alert)
+        last = tracked.sent[name]
+        message = replace(message, alert=last.alert, keys=last.keys)
         if not (tracked.agent or message.about.merged_into):
             of_cluster = (one for one in self._open if one.cluster == tracked.cluster)
             others = [one.incident for one in of_cluster if one is not tracked and not one.agent]
@@ -444,7 +465,7 @@ def _in_thread_of(last: Notification, event: Event) -> Notification:
 
 def _with_alert_identity(message: Notification, last: Notification | None) -> Notification:
     kept = last and is_same_alert(last.about, message.about) and last.alert
-    return replace(message, alert=kept or AlertIdentity(*message.about.fault))
+    return replace(message, alert=kept or AlertIdentity.of(message.about))
 
 
 def _diagnosis(incident: Incident) -> tuple[object, ...]:

@@ -11,7 +11,7 @@ from typing import Final
 from etcdscope.sinks.bursts import BurstPacer
 from etcdscope.sinks.chat_text import is_note
 from etcdscope.sinks.notification import Notification
-from etcdscope.sinks.pending import Pending, Selection, most_urgent
+from etcdscope.sinks.pending import Pending, Selection, first_for_pager, most_urgent
 from etcdscope.sinks.queue_file import QueueEntry
 
 REJECTIONS_BEFORE_PROBE: Final = 3
@@ -51,7 +51,7 @@ class Scheduler:
             return Selection([*self._pending.values()][:1])
         if self._pacer and not any(one.send_separately for one in pending):
             return self._pacer.select(pending, now)
-        return Selection([most_urgent(pending)])
+        return Selection([most_urgent(pending) if self._pacer else first_for_pager(pending)])
 
     def delivered(self, selection: Selection, now: float) -> list[QueueEntry]:
         """Drop what it has overtaken in its thread: a start after the end would stay open."""

@@ -9,6 +9,7 @@ import msgspec
 from msgspec import Struct, field
 
 from etcdscope.diagnose.causes import may_take_quorum
+from etcdscope.model.finding import Subject
 from etcdscope.model.incident import Event, Incident, needing_attention
 from etcdscope.model.incident_labels import (
     AGENT_CAUSES,
@@ -16,6 +17,7 @@ from etcdscope.model.incident_labels import (
     protected_causes,
 )
 from etcdscope.model.records import replace
+from etcdscope.sinks.alert_keys import key_suffix, keyed_fault
 from etcdscope.sinks.notification import Notification
 
 # One expired certificate may hide hundreds of clusters. That is one problem.
@@ -88,8 +90,15 @@ class TrackedIncident(Struct):
 
     def fault_key(self) -> str:
         """Return a key of cluster, cause and subject. Unlike the id, it contains no time."""
-        incident, subject = self.incident, self.incident.subject
-        owner = (self.agent,) if self.agent else (self.cluster, incident.cluster)
+        return self._key_of(*self.incident.fault)
+
+    def alert_key(self, *, joins_outages: bool) -> str:
+        """Return the key for an alert that is opened now."""
+        cause, subject = keyed_fault(self.incident, joins_outages=joins_outages)
+        return self._key_of(cause, subject) + key_suffix(self.incident, cause)
+
+    def _key_of(self, cause: str, subject: Subject) -> str:
+        owner = (self.agent,) if self.agent else (self.cluster, self.incident.cluster)
         fault = self.group or (*owner, subject.kind, subject.key())
         digest = hashlib.sha256(msgspec.json.encode(fault)).hexdigest()[:24]
-        return f"etcdscope-{incident.cause}-{digest}"
+        return f"etcdscope-{cause}-{digest}"

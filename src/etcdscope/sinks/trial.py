@@ -9,6 +9,7 @@ from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.incident import EventKind, Incident, Step
 from etcdscope.model.protocols import Clock, DeliveryError
 from etcdscope.model.records import replace
+from etcdscope.sinks.alert_keys import AlertKeys
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.notification import Notification, NotificationThread
 
@@ -81,4 +82,11 @@ def _start(now: float, url: str) -> Notification:
     thread = NotificationThread(
         incident.id, incident.cluster, incident.summary, now, {"test": "true"}, url
     )
-    return Notification(EventKind.OPENED, now, incident.cluster, incident, thread=thread)
+    return Notification(
+        EventKind.OPENED,
+        now,
+        incident.cluster,
+        incident,
+        thread=thread,
+        keys=AlertKeys(incident.id),
+    )

@@ -1,5 +1,6 @@
 """PagerDuty, Teams, e-mail, Apprise and heartbeats, through an outbox to local servers."""
 
+import json
 import sys
 
 import pytest
@@ -95,9 +96,21 @@ async def test_a_message_has_cause_impact_step_labels_and_link(options):
     assert [fact for fact in FACTS if fact not in f"{request.body} {request.headers}"] == []
 
 
+@pytest.mark.parametrize(
+    ("options", "field", "line"),
+    [(to_apprise, "message", 0), (lambda url: GoogleChatOptions(google_chat=(url,)), "text", 1)],
+)
+async def test_the_link_comes_right_after_the_title(options, field, line):
+    async with receiving() as there:
+        await deliver(options(there.url), STORY[:1])
+
+    assert json.loads(there.requests[0].body)[field].splitlines()[line] == LINK
+
+
 async def test_pagerduty_gets_one_alert_although_the_cause_changes():
+    other = incident(1, cause="cpu-starved")
     async with pagerduty() as service:
-        await deliver(to_pagerduty(service.url), STORY)
+        await deliver(to_pagerduty(service.url), [opened(SLOW), changed(other), closed(other)])
 
     assert [one["event_action"] for one in service.accepted] == ["trigger", "trigger", "resolve"]
     assert len({one["dedup_key"] for one in service.accepted}) == 1
@@ -117,7 +130,8 @@ async def test_messages_fit_the_schema_and_the_size_limit(server, options, event
     async with server() as service:
         health = await deliver(options(service.url), events)
 
-    assert (health.last_error, len(service.accepted)) == ("", len(events))
+    replaced_alerts = server is pagerduty and events is STORY
+    assert (health.last_error, len(service.accepted)) == ("", len(events) + replaced_alerts)
 
 
 async def test_a_name_stays_text_in_a_card():

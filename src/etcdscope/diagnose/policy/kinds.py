@@ -31,6 +31,11 @@ def is_urgent(incident: Incident) -> bool:
     return bool(urgent_causes(incident))
 
 
+def is_worse(told: Incident, present: Incident) -> bool:
+    """Return whether somebody who knows of ``told`` must be notified again."""
+    return present.severity > told.severity or bool(urgent_causes(present) - urgent_causes(told))
+
+
 def is_part_of_outage(incident: Incident) -> bool:
     """Return whether the cluster lacks a member, or fails its clients, and its data is sound."""
     if is_urgent(incident):

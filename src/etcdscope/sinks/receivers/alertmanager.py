@@ -206,6 +206,7 @@ class AlertmanagerSink:
             "alertname": alert.cause,
             "job": "etcdscope",
             "severity": str(incident.severity),
+            "damage": ",".join(alert.damage),
             **({"agent": thread.agent} if thread.agent else cluster),
             "subject": subject.pop("kind"),
             **subject,

@@ -6,17 +6,19 @@ from collections.abc import Iterator, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
-from urllib.parse import unquote
+from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import quote, unquote
 
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.inputs.extras import missing_extra
 from etcdscope.inputs.urls import without_invisible
 from etcdscope.model.finding import Severity
+from etcdscope.model.incident import EventKind
 from etcdscope.model.protocols import Clock
 from etcdscope.model.text.printable import MAX_LINE_CHARS, one_line
 from etcdscope.model.text.redact import without_secrets
 from etcdscope.runtime.threads import in_thread
+from etcdscope.sinks.alert_keys import ReplacedAlerts
 from etcdscope.sinks.chat_text import fitting_lines, heading_of
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import (
@@ -24,7 +26,7 @@ from etcdscope.sinks.http import (
     numbered,
     urls_in,
 )
-from etcdscope.sinks.notification import Message
+from etcdscope.sinks.notification import Message, Notification
 from etcdscope.sinks.receivers import receiver
 
 if TYPE_CHECKING:
@@ -37,6 +39,11 @@ _RESERVED_CHARACTERS: Final = 16
 _TYPES: Final = {None: "success", Severity.WARNING: "warning", Severity.CRITICAL: "failure"}
 # The service is unknown, so a space breaks all usual forms of mentions, tags and hidden links.
 _MARKUP: Final = re.compile(r"@(?=\w)|<(?=[\w!@#/])|\](?=\()")
+# What the plugins for pagers call the key of an alert in a URL, and other names for the same.
+_KEY_PARAMETERS: Final = ("dedup", "entity_id", "alias")
+_KEY_SYNONYMS: Final = ("external_id", "id")
+# With this action, a plugin opens an alert for a warning or a failure, and resolves it on success.
+_MAP: Final = "action=map"
 
 
 @receiver
@@ -60,9 +67,12 @@ class AppriseOptions:
             *urls_in("--apprise-file", self.apprise_file),
         )
         for number, url in enumerate(urls, 1):
-            sink = AppriseSink(_service(url, number), url, numbered("apprise", number))
+            service, name = _service(url, number), numbered("apprise", number)
+            chat = AppriseSink(service, url, name)
+            parameter = _key_parameter(service, url)
+            sink = ApprisePager(chat, url, parameter) if parameter else chat
             yield ReceiverQueue(
-                sink, timeout=TIMEOUT_SECONDS, pages=True, summarizes=True, destination=url
+                sink, timeout=TIMEOUT_SECONDS, pages=True, summarizes=not parameter, destination=url
             )
 
 
@@ -91,7 +101,22 @@ def _service(url: str, number: int) -> "apprise.Apprise":
     return service
 
 
+def _key_parameter(service: "apprise.Apprise", url: str) -> str:
+    """Return the parameter for the key of an alert; empty for a chat, or with a fixed action."""
+    arguments: dict[str, Any] = service[0].template_args
+    actions = [word for word in _parameters(url) if word.startswith("action=")]
+    if "map" not in arguments.get("action", {}).get("values", ()) or {*actions} - {_MAP}:
+        return ""
+    return next((name for name in _KEY_PARAMETERS if name in arguments), "")
+
+
+def _parameters(url: str) -> list[str]:
+    return [word for word in url.partition("?")[2].split("&") if word]
+
+
 class AppriseSink:
+    """Sends each message by itself, as to a chat."""
+
     def __init__(self, service: "apprise.Apprise", url: str, name: str) -> None:
         self.name = name
         self._service = service
@@ -102,20 +127,19 @@ class AppriseSink:
         await in_thread(lambda: self._notify(messages))
 
     def _notify(self, messages: Sequence[Message]) -> None:
-        _warnings.set(["the service did not accept it"])
         for message in messages:
-            title, body = self._title_and_body(message)
-            sent = self._service.notify(
-                title=title,
-                body=body,
-                notify_type=_TYPES[heading_of(message).severity],
-                body_format="text",
-            )
-            if not sent:
-                reason = _warnings.get()[-1]
-                redacted = one_line(without_secrets(reason, self._secrets), 200)
-                # Apprise does not say whether the message or the service is at fault.
-                raise RejectedError(f"{self.name} failed: {redacted}")
+            self.send(self._service, message, heading_of(message).severity)
+
+    def send(self, service: "apprise.Apprise", message: Message, severity: Severity | None) -> None:
+        """Send a message; without a severity, as a success. It blocks."""
+        _warnings.set(["the service did not accept it"])
+        title, body = self._title_and_body(message)
+        if not service.notify(
+            title=title, body=body, notify_type=_TYPES[severity], body_format="text"
+        ):
+            redacted = one_line(without_secrets(_warnings.get()[-1], self._secrets), 200)
+            # Apprise does not say whether the message or the service is at fault.
+            raise RejectedError(f"{self.name} failed: {redacted}")
 
     def _title_and_body(self, message: Message) -> tuple[str, str]:
         """Return title and body within the limit of the service, which may count both together."""
@@ -129,12 +153,54 @@ class AppriseSink:
         url = heading.url if len(heading.url) <= max_length // 2 else ""
 
         def body(lines: Sequence[str]) -> str:
-            return "\n".join(line for line in (*map(_defuse_markup, lines), url) if line)
+            return "\n".join(line for line in (url, *map(_defuse_markup, lines)) if line)
 
         fitting = body(fitting_lines(message, lambda lines: len(body(lines)) <= max_length))
         return title, fitting or one_line(
             _defuse_markup(heading.title), max_length
         )  # Apprise needs a body
+
+
+class ApprisePager:
+    """Opens and resolves alerts under their keys. Apprise takes a key only as a part of the URL."""
+
+    def __init__(self, sender: AppriseSink, url: str, key_parameter: str) -> None:
+        self.name = sender.name
+        self._sender = sender
+        self._url = url
+        self._key_parameter = key_parameter
+        self._replaced = ReplacedAlerts()
+        # By key. The plugins for Opsgenie and Jira close only alerts that they have opened.
+        self._services: dict[str, apprise.Apprise] = {}
+
+    async def deliver(self, messages: Sequence[Notification]) -> None:
+        for message in messages:
+            thread, keys = message.thread.key, message.keys
+            if message.kind is not EventKind.CLOSED:
+                await self._send(keys.current, message, message.about.severity)
+            for replaced in self._replaced.unresolved(thread, keys):
+                await self._send(replaced, message, None)
+                self._replaced.mark_resolved(thread, replaced)
+            if message.kind is EventKind.CLOSED:
+                await self._send(keys.current, message, None)
+                self._replaced.forget(thread)
+
+    async def _send(self, key: str, message: Notification, severity: Severity | None) -> None:
+        if key not in self._services:
+            self._services[key] = _service(self._url_with(key), 1)
+        service = self._services[key]
+        await in_thread(lambda: self._sender.send(service, message, severity))
+        if severity is None:
+            del self._services[key]
+
+    def _url_with(self, key: str) -> str:
+        """An alert of an earlier version has no key of ours, but that of the URL, if any."""
+        parameters = [*_parameters(self._url), _MAP]
+        if key:
+            names = (self._key_parameter, *_KEY_SYNONYMS)
+            parameters = [word for word in parameters if word.partition("=")[0] not in names]
+            parameters.append(f"{self._key_parameter}={quote(key, safe='')}")
+        return f"{self._url.partition('?')[0]}?{'&'.join(parameters)}"
 
 
 def _defuse_markup(text: str) -> str:

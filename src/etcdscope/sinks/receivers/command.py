@@ -90,7 +90,12 @@ class CommandSink:
 
 
 def _line(event: Notification) -> bytes:
-    """Return the line of ``watch --json``, with ``labels`` and ``url`` if there are any."""
+    """Return the line of ``watch --json``, with the labels, link and keys that it has."""
     line = msgspec.json.decode(contract.line(event, event.cluster_name))
-    extra = {"labels": event.thread.labels, "url": event.thread.url}
+    extra = {
+        "labels": event.thread.labels,
+        "url": event.thread.url,
+        "alert_key": event.alert_key,
+        "replaced_alert_keys": event.replaced_alert_keys,
+    }
     return json_bytes(msgspec.json.encode(line | {k: v for k, v in extra.items() if v}))

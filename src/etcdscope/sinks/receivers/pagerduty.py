@@ -1,5 +1,6 @@
-"""PagerDuty: an alert for each incident, through the Events API v2.
+"""PagerDuty: an alert for each incident, and a new one if it gets worse.
 
+It uses the Events API v2:
 https://github.com/PagerDuty/api-schema/blob/main/reference/events-v2/openapiv3.json
 """
 
@@ -17,6 +18,7 @@ from etcdscope.model.protocols import Clock, DeliveryError
 from etcdscope.model.public.reshaping import moment
 from etcdscope.model.text.formatting import numbered_steps
 from etcdscope.model.text.printable import one_line
+from etcdscope.sinks.alert_keys import ReplacedAlerts
 from etcdscope.sinks.deliver import ReceiverQueue
 from etcdscope.sinks.http import (
     Post,
@@ -99,34 +101,41 @@ class PagerDutySink:
         self._first_key = key.read()
         self._clock = clock
         self._triggered: dict[str, set[str]] = {}  # integration keys by dedup_key
+        self._replaced = ReplacedAlerts()
 
     def resume(self, sent: Sequence[Notification]) -> None:
         for last in sent:
-            self._triggered.setdefault(last.thread.key, {self._first_key})
+            self._triggered.setdefault(last.alert_key, {self._first_key})
 
     async def deliver(self, messages: Sequence[Notification]) -> None:
         for message in messages:
-            key = self._key.read()
-            if message.kind is EventKind.CLOSED:
-                await self._resolve(message, key)
-            else:
+            key, thread = self._key.read(), message.thread.key
+            # The new alert comes first, so that there is no moment without one.
+            if message.kind is not EventKind.CLOSED:
                 # A request that fails may have arrived all the same.
-                self._triggered.setdefault(message.thread.key, set()).add(key)
-                await self._send(message, key)
+                self._triggered.setdefault(message.alert_key, set()).add(key)
+                await self._send(_trigger(message), key)
+            for replaced in self._replaced.unresolved(thread, message.keys):
+                await self._resolve(replaced or thread, key)
+                self._replaced.mark_resolved(thread, replaced)
+            if message.kind is EventKind.CLOSED:
+                await self._resolve(message.alert_key, key)
+                self._replaced.forget(thread)
 
-    async def _resolve(self, message: Notification, current_key: str) -> None:
-        for key in sorted(self._triggered.get(message.thread.key, {current_key})):
+    async def _resolve(self, dedup_key: str, current_key: str) -> None:
+        event = {"event_action": "resolve", "dedup_key": dedup_key}
+        for key in sorted(self._triggered.get(dedup_key, {current_key})):
             try:
-                await self._send(message, key)
+                await self._send(event, key)
             except _WrongKeyError:
                 if key == current_key:
                     raise
                 # The former key was revoked, so the new one may belong to the same service.
-                await self._send(message, current_key)
-        self._triggered.pop(message.thread.key, None)
+                await self._send(event, current_key)
+        self._triggered.pop(dedup_key, None)
 
-    async def _send(self, message: Notification, key: str) -> None:
-        body = msgspec.json.encode({"routing_key": key, **_event(message)})
+    async def _send(self, event: dict[str, Any], key: str) -> None:
+        body = msgspec.json.encode({"routing_key": key, **event})
         try:
             await self.post.send(body, {}, self._clock.now(), secret=key)
         except RefusedError as error:
@@ -136,14 +145,12 @@ class PagerDutySink:
             raise
 
 
-def _event(message: Notification) -> dict[str, Any]:
+def _trigger(message: Notification) -> dict[str, Any]:
     incident, thread = message.about, message.thread
-    if message.kind is EventKind.CLOSED:
-        return {"event_action": "resolve", "dedup_key": thread.key}
     labels = [*thread.labels.items()][:_MAX_ITEMS]
     return {
         "event_action": "trigger",
-        "dedup_key": thread.key,
+        "dedup_key": message.alert_key,
         "client": "etcdscope",
         **({"client_url": thread.url} if thread.url else {}),
         "links": [{"href": thread.url, "text": "Incident in etcdscope"}] if thread.url else [],

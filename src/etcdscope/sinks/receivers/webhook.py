@@ -81,6 +81,8 @@ class Envelope(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     event: msgspec.Raw
     labels: dict[str, str] | None = None
     url: str | None = None
+    alert_key: str | None = None
+    replaced_alert_keys: tuple[str, ...] | None = None
 
 
 def queue_for(settings: WebhookSettings, clock: Clock) -> ReceiverQueue:
@@ -122,6 +124,8 @@ def request(event: Notification, settings: WebhookSettings) -> tuple[bytes, dict
             event=msgspec.Raw(contract.line(event, event.cluster_name)),
             labels=dict(event.thread.labels) or None,
             url=event.thread.url or None,
+            alert_key=event.alert_key or None,
+            replaced_alert_keys=event.replaced_alert_keys or None,
         )
     )
     headers = {ID_HEADER: event_id}
