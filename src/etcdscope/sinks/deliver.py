@@ -67,6 +67,7 @@ class ReceiverQueue:
     - ``reply``: returns the response to the last delivery.
     - ``accepted_at``: returns when it last accepted a request, also one that was not queued.
     - ``retired``: it was removed from the configuration, and only gets the ends that it is owed.
+    - ``in_use``: is held during a delivery, so that a test of the receiver waits for its turn.
     """
 
     sink: Sink
@@ -94,6 +95,7 @@ class ReceiverQueue:
     split_from: str = ""
     alerts: bool = False
     notify_after: Waits | None = None
+    in_use: asyncio.Lock = field(default_factory=asyncio.Lock, compare=False, repr=False)
 
     @property
     def waits(self) -> Waits:
@@ -310,7 +312,7 @@ class Delivery:
         if self._is_summary(entries):
             messages = [Summary(tuple(messages))]
         try:
-            async with asyncio.timeout(self.receiver.timeout):
+            async with self.receiver.in_use, asyncio.timeout(self.receiver.timeout):
                 await self.receiver.sink.deliver(messages)
         except TimeoutError:
             seconds = f"{self.receiver.timeout:g} seconds"

@@ -1,10 +1,11 @@
-"""Sends a marked example to a receiver, without a queue and without retries."""
+"""Sends a marked example to receivers, without a queue and without retries."""
 
 import asyncio
 from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 
+from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.incident import EventKind, Incident, Step
 from etcdscope.model.protocols import Clock, DeliveryError
@@ -23,6 +24,18 @@ class ReceiverReply(Struct, frozen=True):
     reply: str
 
 
+def receivers_called(name: str | None, queues: Sequence[ReceiverQueue]) -> Sequence[ReceiverQueue]:
+    """Return the receivers of this name or kind; all without a name. Errors: SettingsError."""
+    if name is None:
+        return queues
+    named = [queue for queue in queues if queue.group == name]
+    of_kind = [q for q in queues if f"{q.sink.name} ".startswith(f"{name} ") or q.name == name]
+    if not (named or of_kind):
+        names = ", ".join(dict.fromkeys(queue.group or queue.name for queue in queues))
+        raise SettingsError(f"There is no receiver {name}. The receivers are: {names}.")
+    return named or of_kind
+
+
 async def try_receiver(
     receiver: ReceiverQueue,
     clock: Clock,
@@ -30,29 +43,30 @@ async def try_receiver(
     open_for: float,
     report: Callable[[ReceiverReply], None],
 ) -> None:
-    """Send the start of an example, and its end after ``open_for`` seconds or an interruption."""
+    """Send the start of an example, and its end after ``open_for`` seconds or an interruption.
+
+    The receiver may be that of a running agent, which goes on delivering meanwhile.
+    """
+    if receiver.history or receiver.evaluated:
+        # To remote write, this is a valid request without series.
+        report(await _send(receiver, "samples" if receiver.history else "heartbeat", b""))
+        return
+    start, reply = _start(clock.now(), url), None
     try:
-        if receiver.history:
-            report(await _send(receiver, "samples", [b""]))  # a valid request without series
-        elif receiver.evaluated:
-            receiver.evaluated()
-            report(await _send(receiver, "heartbeat", []))
-        else:
-            start = _start(clock.now(), url)
-            report(reply := await _send(receiver, "start", [start]))
-            if reply.ok:
-                try:
-                    await clock.sleep(open_for)
-                finally:
-                    report(await _send(receiver, "end", [_end(start, clock.now())]))
+        report(reply := await _send(receiver, "start", start))
+        if reply.ok:
+            await clock.sleep(open_for)
     finally:
-        await receiver.close()
+        if reply is None or reply.ok:
+            report(await _send(receiver, "end", _end(start, clock.now())))
+        elif receiver.resend_seconds:  # or it would repeat the example with the real incidents
+            await _send(receiver, "end", _end(start, clock.now()))
 
 
-async def _send(receiver: ReceiverQueue, sent: str, messages: Sequence[object]) -> ReceiverReply:
+async def _send(receiver: ReceiverQueue, sent: str, message: object) -> ReceiverReply:
     try:
-        async with asyncio.timeout(receiver.timeout):
-            await receiver.sink.deliver(messages)
+        async with receiver.in_use, asyncio.timeout(receiver.timeout):
+            await receiver.sink.deliver([message])
     except TimeoutError:
         return ReceiverReply(receiver.name, sent, False, f"no reply in {receiver.timeout:g} s")
     except DeliveryError as error:

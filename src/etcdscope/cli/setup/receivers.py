@@ -4,19 +4,22 @@ import asyncio
 import os
 import sys
 from collections.abc import Sequence
+from contextlib import AsyncExitStack
+from http import HTTPStatus
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Final
 
 from cyclopts import App, Parameter
 
 from etcdscope.cli import FAILED
-from etcdscope.cli.configuration.file import read
+from etcdscope.cli.configuration.file import Configuration, read
 from etcdscope.cli.configuration.receiver_settings import (
     NONE_GIVEN,
     Receivers,
     receivers_of,
     verify_receivers,
 )
+from etcdscope.cli.flags.agent_client import AgentFlags
 from etcdscope.cli.monitor.agent_settings import Agent, ExternalUrl, agent_options, external_url
 from etcdscope.cli.process.running import run
 from etcdscope.cli.terminal.output import write_json
@@ -25,7 +28,10 @@ from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.text.printable import one_line
 from etcdscope.runtime.clock import SystemClock
 from etcdscope.sinks.deliver import ReceiverQueue
-from etcdscope.sinks.trial import ReceiverReply, try_receiver
+from etcdscope.sinks.trial import ReceiverReply, receivers_called, try_receiver
+
+# The start and the end may each wait for another delivery, and then take a minute themselves.
+_DELIVERY_SECONDS: Final = 250.0
 
 receivers = App(name="receivers", help="Sends a test notification to receivers.")
 
@@ -50,34 +56,65 @@ def send_test(
     ] = "0s",
     url: Annotated[ExternalUrl, Parameter(name="--external-url")] = None,
     flags: Receivers = NONE_GIVEN,
+    agent: AgentFlags = AgentFlags(),
     json: Annotated[bool, Parameter(negative="", help="Print JSON.")] = False,
 ) -> int:
     """Send the start and the end of an incident marked [TEST], and print each reply.
 
-    Matchers and silences do not apply, so this may wake somebody. Exit code 1 if a receiver fails.
+    Matchers and silences do not apply, so this may wake somebody. With --agent, the running agent
+    sends them to its own receivers. Exit code 1 if a receiver fails.
     """
-    file, seconds = read(config), parse_duration(open_for, "--for", allow_zero=True)
-    link = external_url(agent_options(Agent(external_url=url), file, os.environ))
-    configured = receivers_of(flags, file, os.environ)
-    verify_receivers(configured, file)
-    queues = _chosen([queue for one in configured for queue in one.queues(SystemClock())], name)
-    replies = run(_try_all(queues, link, seconds, prints=not json))
+    seconds = parse_duration(open_for, "--for", allow_zero=True)
+    if agent.agent is not None:
+        if config or url or flags != NONE_GIVEN:
+            raise SettingsError(
+                "--agent uses the agent's own configuration. Leave out --config, --external-url and"
+                " the flags of receivers."
+            )
+        replies = run(_ask_agent(agent, name, seconds))
+        for reply in () if json else replies:
+            _print_reply(reply, max(len(other.receiver) for other in replies))
+    elif agent.token_file:
+        raise SettingsError("--token-file needs --agent URL.")
+    else:
+        file = read(config)
+        link = external_url(agent_options(Agent(external_url=url), file, os.environ))
+        queues = receivers_called(name, _configured_queues(flags, file))
+        replies = run(_try_all(queues, link, seconds, prints=not json))
     if json:
         write_json({"replies": replies})
     return 0 if all(reply.ok for reply in replies) else FAILED
 
 
-def _chosen(queues: Sequence[ReceiverQueue], name: str | None) -> Sequence[ReceiverQueue]:
-    if not queues:
-        raise SettingsError("There is no receiver. Give --config FILE, or a flag such as --slack.")
-    if name is None:
+def _configured_queues(flags: object, file: Configuration) -> list[ReceiverQueue]:
+    configured = receivers_of(flags, file, os.environ)
+    verify_receivers(configured, file)
+    if queues := [queue for options in configured for queue in options.queues(SystemClock())]:
         return queues
-    named = [queue for queue in queues if queue.group == name]
-    of_kind = [q for q in queues if f"{q.sink.name} ".startswith(f"{name} ") or q.name == name]
-    if not (named or of_kind):
-        names = ", ".join(dict.fromkeys(queue.group or queue.name for queue in queues))
-        raise SettingsError(f"There is no receiver {name}. The receivers are: {names}.")
-    return named or of_kind
+    raise SettingsError(
+        "There is no receiver. Give --config FILE, --agent URL, or a flag such as --slack."
+    )
+
+
+async def _ask_agent(agent: AgentFlags, name: str | None, seconds: float) -> list[ReceiverReply]:
+    from etcdscope.surfaces.web.answers import Refusal
+    from etcdscope.surfaces.web.receivers import MAX_TEST_SECONDS, ReceiverTest, RepliesObject
+
+    if seconds > MAX_TEST_SECONDS:
+        raise SettingsError(f"--for: an agent allows at most {MAX_TEST_SECONDS // 60}m.")
+    test = ReceiverTest(name=name, seconds=seconds)
+    async with agent.connect(seconds + _DELIVERY_SECONDS, write=True) as remote:
+        try:
+            response = await remote.call("POST", "/receivers/test", test, RepliesObject)
+        except Refusal as refusal:
+            if refusal.status == HTTPStatus.BAD_REQUEST:
+                raise SettingsError(str(refusal)) from None
+            if refusal.status in (HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED):
+                raise Refusal(
+                    refusal.status, "The agent needs a newer etcdscope for this."
+                ) from None
+            raise
+    return [*response.replies]
 
 
 async def _try_all(
@@ -85,15 +122,20 @@ async def _try_all(
 ) -> list[ReceiverReply]:
     replies, width = [], max(len(queue.name) for queue in queues)
 
-    def report(one: ReceiverReply) -> None:
-        replies.append(one)
+    def report(reply: ReceiverReply) -> None:
+        replies.append(reply)
         if prints:
-            state = "ok" if one.ok else "FAILED"
-            line = f"{state:6}  {one.receiver:{width}}  {one.sent:9}  {one.reply}"
-            sys.stdout.write(one_line(line) + "\n")
-            sys.stdout.flush()
+            _print_reply(reply, width)
 
-    async with asyncio.TaskGroup() as group:
+    async with AsyncExitStack() as stack, asyncio.TaskGroup() as group:
         for queue in queues:
+            stack.push_async_callback(queue.close)
             group.create_task(try_receiver(queue, SystemClock(), link, seconds, report))
     return replies
+
+
+def _print_reply(reply: ReceiverReply, width: int) -> None:
+    state = "ok" if reply.ok else "FAILED"
+    line = f"{state:6}  {reply.receiver:{width}}  {reply.sent:9}  {reply.reply}"
+    sys.stdout.write(one_line(line) + "\n")
+    sys.stdout.flush()

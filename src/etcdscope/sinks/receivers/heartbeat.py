@@ -81,10 +81,11 @@ class HeartbeatSink:
     def evaluated(self) -> None:
         self._evaluated_at = self._clock.now()
 
-    async def deliver(self, messages: Sequence[object]) -> None:  # noqa: ARG002
+    async def deliver(self, messages: Sequence[object]) -> None:
+        """Call if it is time to. Only a test of the receiver has a message, and calls at once."""
         now = self._clock.now()
         since = min(self._sent_at, now - ROUND_SECONDS)
         fresh = self._evaluated_at > max(since, now - MAX_EVALUATION_AGE_SECONDS)
-        if fresh and now - self._sent_at >= self._interval:
+        if messages or (fresh and now - self._sent_at >= self._interval):
             await self.post.send(self._body, {}, now)
             self._sent_at = now

@@ -21,6 +21,8 @@ from etcdscope.surfaces.web.receivers import (
     NotificationsObject,
     NotificationsQuery,
     ReceiversObject,
+    ReceiverTest,
+    RepliesObject,
 )
 from etcdscope.surfaces.web.routes import find_cluster
 
@@ -62,6 +64,9 @@ class FederatedReceivers:
         cluster = find_cluster(self._federation.clusters, query.cluster)
         own = urlencode({"cluster": cluster.own_key, "incident": query.incident})
         return await _ask(cluster.agent, f"/notifications?{own}", NotificationsObject)
+
+    async def test(self, test: ReceiverTest) -> RepliesObject:  # noqa: ARG002
+        raise Refusal(409, "This agent has no receivers of its own. Test each agent behind it.")
 
 
 async def _ask_all(

@@ -1,15 +1,21 @@
-"""Routes for the health of the receivers, and for who was notified of an incident."""
+"""Routes for the health of the receivers, for testing them, and for who was notified."""
 
+import asyncio
 from collections.abc import Iterator
-from typing import Annotated, Protocol
+from typing import Annotated, Final, Protocol
 
 from msgspec import Meta, Struct
 from msgspec.structs import asdict
 
-from etcdscope.sinks.deliver import Delivery
+from etcdscope.inputs.errors import SettingsError
+from etcdscope.sinks.deliver import Delivery, ReceiverQueue
 from etcdscope.sinks.outbox import Outbox
 from etcdscope.sinks.receipts import Receipt
-from etcdscope.surfaces.web.routes import Call, NoQuery, Route
+from etcdscope.sinks.trial import ReceiverReply, receivers_called, try_receiver
+from etcdscope.surfaces.web.answers import Refusal
+from etcdscope.surfaces.web.routes import Call, NoQuery, Route, json_body
+
+MAX_TEST_SECONDS: Final = 600
 
 
 class ReceiverObject(Struct, frozen=True, kw_only=True):
@@ -81,11 +87,28 @@ class NotificationsObject(Struct, frozen=True, kw_only=True):
     withheld: tuple[WithheldObject, ...] = ()
 
 
+class ReceiverTest(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """``name``: of a receiver, or a type such as slack; all by default.
+
+    ``seconds``: how long the test incident stays open.
+    """
+
+    name: Annotated[str, Meta(max_length=300)] | None = None
+    seconds: Annotated[float, Meta(ge=0, le=MAX_TEST_SECONDS)] = 0.0
+
+
+class RepliesObject(Struct, frozen=True, kw_only=True):
+    """What the receivers have replied to a test."""
+
+    replies: tuple[ReceiverReply, ...]
+
+
 class ReceiverBackend(Protocol):
     """Who notifies: this agent, or the agents behind it. Errors: ``Refusal``."""
 
     async def all(self) -> ReceiversObject: ...
     async def notifications(self, query: NotificationsQuery) -> NotificationsObject: ...
+    async def test(self, test: ReceiverTest) -> RepliesObject: ...
 
 
 def routes(backend: ReceiverBackend) -> Iterator[Route]:
@@ -95,7 +118,20 @@ def routes(backend: ReceiverBackend) -> Iterator[Route]:
     async def notifications(call: Call[NotificationsQuery]) -> NotificationsObject:
         return await backend.notifications(call.query)
 
+    async def send_test(call: Call[NoQuery]) -> RepliesObject:
+        return await backend.test(await json_body(call.request, ReceiverTest))
+
     yield Route("/receivers", "All receivers and their health.", list_receivers, ReceiversObject)
+    yield Route(
+        "/receivers/test",
+        "Sends the start and the end of a test incident, and returns the receivers' replies.",
+        send_test,
+        RepliesObject,
+        body="application/json",
+        accepts=ReceiverTest,
+        writes=True,
+        conflict="Another test is running, or this agent has no receivers of its own.",
+    )
     yield Route(
         "/notifications",
         "Which receivers were notified of an incident, and why others were not.",
@@ -110,6 +146,7 @@ class LocalReceivers:
 
     def __init__(self, outbox: Outbox | None) -> None:
         self._outbox = outbox
+        self._testing = asyncio.Lock()
 
     async def all(self) -> ReceiversObject:
         deliveries = self._outbox.deliveries if self._outbox else []
@@ -125,6 +162,34 @@ class LocalReceivers:
             for name in sorted(reasons.keys() - {one.receiver for one in found})
         )
         return NotificationsObject(notifications=found, withheld=withheld)
+
+    async def test(self, test: ReceiverTest) -> RepliesObject:
+        """Use the running receivers. New ones would read files that changed since the start."""
+        outbox = self._outbox
+        queues = [one.receiver for one in outbox.deliveries] if outbox else []
+        queues = [queue for queue in queues if not queue.retired]
+        if outbox is None or not queues:
+            raise Refusal(409, "This agent has no receiver.")
+        try:
+            chosen = receivers_called(test.name, queues)
+        except SettingsError as error:
+            raise Refusal(400, str(error)) from None
+        if self._testing.locked():
+            raise Refusal(409, "Another test of the receivers is running.")
+        async with self._testing, asyncio.TaskGroup() as group:
+            tasks = [group.create_task(_replies(outbox, queue, test.seconds)) for queue in chosen]
+        return RepliesObject(replies=tuple(reply for task in tasks for reply in task.result()))
+
+
+async def _replies(outbox: Outbox, receiver: ReceiverQueue, seconds: float) -> list[ReceiverReply]:
+    replies: list[ReceiverReply] = []
+    link = outbox.router.external_url
+    try:
+        await try_receiver(receiver, outbox.queue.clock, link, seconds, replies.append)
+    finally:
+        if all(delivery.receiver.sink is not receiver.sink for delivery in outbox.deliveries):
+            await receiver.close()  # a reload has replaced it meanwhile
+    return replies
 
 
 def _receiver(delivery: Delivery) -> ReceiverObject:
