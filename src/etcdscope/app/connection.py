@@ -61,7 +61,8 @@ def _kubectl_flags(
         "--kubeconfig": "" if _has_private_files(environ) else _absolute(file),
         "--context": kubernetes.context if kubernetes else "",
     }
-    return tuple(word for flag, value in named.items() if value for word in (flag, value))
+    words = (word for flag, value in named.items() if value for word in (flag, value))
+    return (*words, *(kubernetes.impersonation.flags if kubernetes else ()))
 
 
 def _absolute(path: Path | None) -> str:

@@ -42,6 +42,8 @@ class KubernetesClient:
         # Whether a server must prove who it is before it gets the credentials.
         self.verifies = self.server.startswith("https:") and not credentials.insecure
         self.clock_ahead = 0.0  # seconds by which our clock is ahead of the server's
+        self.kubectl_flags = credentials.kubectl_flags
+        self._request_seconds = credentials.request_seconds
         self._server_name = credentials.server_name
         self._proxy = credentials.proxy
         self._identity = Identity(credentials)
@@ -79,7 +81,8 @@ class KubernetesClient:
         async with self.open(
             path, params, accept=accept, server=server, statuses=statuses
         ) as answer:
-            body = await body_of(answer, max_bytes)
+            async with self._request_timeout(server):
+                body = await body_of(answer, max_bytes)
             if body is None:
                 raise _too_large(self._where(server), path, max_bytes)
             return answer.status, body
@@ -215,19 +218,34 @@ class KubernetesClient:
     ) -> "aiohttp.ClientResponse":
         encrypted = url.startswith("https:")
         own = await self._headers(url)
-        answer = await self._opened(url).request(
-            method,
-            url,
-            params=params,
-            data=body,
-            headers=[*own, *{"Accept-Encoding": "gzip", **more}.items()],
-            allow_redirects=False,  # no other server gets the token
-            ssl=self._identity.tls() if encrypted else False,
-            server_hostname=(self._server_name or None) if encrypted else None,
-        )
+        async with self._request_timeout(url):
+            answer = await self._opened(url).request(
+                method,
+                url,
+                params=params,
+                data=body,
+                headers=[*own, *{"Accept-Encoding": "gzip", **more}.items()],
+                allow_redirects=False,  # no other server gets the token
+                ssl=self._identity.tls() if encrypted else False,
+                server_hostname=(self._server_name or None) if encrypted else None,
+            )
         if date := parsedate_tz(answer.headers.get("Date", "")):
             self.clock_ahead = time.time() - mktime_tz(date)
         return answer
+
+    @asynccontextmanager
+    async def _request_timeout(self, url: str) -> AsyncGenerator[None, None]:
+        """Apply --request-timeout. It covers neither a login nor the length of a watch."""
+        timeout = asyncio.timeout(self._request_seconds)
+        try:
+            async with timeout:
+                yield
+        except TimeoutError:
+            if not timeout.expired():
+                raise
+            seconds = f"{self._request_seconds:g} s"
+            detail = f"{self._where(url)} did not answer in {seconds} (--request-timeout)."
+            raise KubernetesError(Failure.TIMEOUT, detail) from None
 
     def _opened(self, url: str) -> "aiohttp.ClientSession":
         # A new connection through a load balancer may reach another API server with other counters,

@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import shlex
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from pathlib import PurePosixPath
@@ -162,10 +163,11 @@ async def _delete(client: KubernetesClient, pod: Pod) -> None:
             await client.delete(pod.path())
     except (KubernetesError, TimeoutError) as error:
         log.warning(
-            "pod %s remains, and ends by itself after %d hours: %s $ kubectl delete pod -n %s %s",
+            "pod %s remains, and ends by itself after %d hours: %s $ %s delete pod -n %s %s",
             pod.name,
             _LIFETIME_HOURS,
             error if str(error) else "the API server did not answer.",
+            shlex.join(("kubectl", *client.kubectl_flags)),
             pod.namespace,
             pod.name,
         )

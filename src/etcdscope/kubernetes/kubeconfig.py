@@ -92,6 +92,8 @@ class Credentials:
 
     ``impersonation``: headers of every request. ``exec_config``: the cluster's settings for the
     plugin. ``oidc_user``: the file and user where kubectl keeps the ID token up to date.
+    ``request_seconds``: how long the server may take to answer. ``kubectl_flags``: those with which
+    kubectl reaches the same cluster as the same user.
     """
 
     server: str
@@ -113,6 +115,8 @@ class Credentials:
     impersonation: tuple[tuple[str, str], ...] = ()
     exec_config: object = field(default=None, repr=False)
     oidc_user: tuple[Path, str] | None = None
+    request_seconds: float | None = None
+    kubectl_flags: tuple[str, ...] = ()
 
     def authority(self) -> str:
         """Return the certificates that sign those of the API servers. Errors: SettingsError."""
@@ -132,6 +136,23 @@ def read_pem(path: Path | None) -> str:
     raise SettingsError(f"The kubeconfig's certificate or key {path}: {why}.")
 
 
+class Impersonation(Struct, frozen=True):
+    """kubectl's flags to act as another user. Each overrides the kubeconfig's key."""
+
+    user: str = ""
+    groups: tuple[str, ...] = ()
+    uid: str = ""
+
+    @property
+    def flags(self) -> tuple[str, ...]:
+        groups = (("--as-group", group) for group in self.groups)
+        named = (("--as", self.user), *groups, ("--as-uid", self.uid))
+        return tuple(f"{flag}={value}" for flag, value in named if value)
+
+
+_NOBODY = Impersonation()
+
+
 @dataclass(frozen=True, kw_only=True)
 class KubernetesSettings:
     """Which Kubernetes to use. By default the pod's own, else $KUBECONFIG, else ~/.kube/config.
@@ -147,13 +168,22 @@ class KubernetesSettings:
     namespace: str = ""
     debug_image: str = ""
     program: str = "etcdscope"
+    impersonation: Impersonation = _NOBODY
+    request_seconds: float | None = None
+
+    @property
+    def kubectl_flags(self) -> tuple[str, ...]:
+        """Return the flags that make kubectl use this cluster and user."""
+        named = {"--kubeconfig": self.kubeconfig, "--context": self.context}
+        words = (word for flag, value in named.items() if value for word in (flag, str(value)))
+        return (*words, *self.impersonation.flags)
 
     @property
     def flags(self) -> tuple[str, ...]:
-        """Return the flags that select this cluster again, without the namespace."""
-        named = {"--kubeconfig": self.kubeconfig, "--context": self.context}
-        words = tuple(word for flag, value in named.items() if value for word in (flag, str(value)))
-        return words or (() if self.program.startswith("kubectl") else ("--kubernetes",))
+        """Return the flags that select this cluster and user again, without the namespace."""
+        return self.kubectl_flags or (
+            () if self.program.startswith("kubectl") else ("--kubernetes",)
+        )
 
 
 def credentials(
@@ -162,10 +192,21 @@ def credentials(
     account: Path = SERVICE_ACCOUNT,
 ) -> Credentials:
     """Return the credentials of the API that the settings name. Errors: SettingsError."""
+    return replace(
+        _chosen_credentials(settings, environ, account),
+        request_seconds=settings.request_seconds,
+        kubectl_flags=settings.kubectl_flags,
+    )
+
+
+def _chosen_credentials(
+    settings: KubernetesSettings, environ: Mapping[str, str], account: Path
+) -> Credentials:
     named = settings.kubeconfig is not None or bool(settings.context)
     in_pod = bool(environ.get("KUBERNETES_SERVICE_HOST")) and (account / "token").exists()
     if settings.in_cluster or (in_pod and not named):
-        return of_service_account(environ, account)
+        headers = _impersonation(_overridden(_User(), settings.impersonation), "--in-cluster")
+        return replace(of_service_account(environ, account), impersonation=headers)
     paths = [settings.kubeconfig] if settings.kubeconfig else _default_paths(environ)
     found = [path for path in paths if path.exists()]
     if not found:
@@ -173,7 +214,7 @@ def credentials(
             f"--kubeconfig {paths[0]}: no such file; name a kubeconfig, or use --in-cluster in a"
             " pod."
         )
-    return of_files(found, settings.context)
+    return of_files(found, settings.context, settings.impersonation)
 
 
 def flags_of_kubectl(environ: Mapping[str, str] = os.environ) -> list[str]:
@@ -210,7 +251,9 @@ def of_service_account(
     )
 
 
-def of_files(paths: list[Path], context: str = "") -> Credentials:
+def of_files(
+    paths: list[Path], context: str = "", impersonation: Impersonation = _NOBODY
+) -> Credentials:
     """Return the credentials of a context. If files repeat a name, the first one counts."""
     files = {path: load_kubeconfig(path) for path in paths}
     contexts = _entries(files, "contexts", "context", _Context)
@@ -242,7 +285,7 @@ def of_files(paths: list[Path], context: str = "") -> Credentials:
     server = _url(cluster.server, "server", ("https", "http"), where)
     authority = "" if server.startswith("http:") else cluster.certificate_authority_data
     return replace(
-        _of_user(user, user_home, where),
+        _of_user(_overridden(user, impersonation), user_home, where),
         server=server,
         ca_file=_beside(home, cluster.certificate_authority),
         ca_pem=embedded_pem(authority, "certificate-authority-data", where),
@@ -275,6 +318,17 @@ def oidc_token(path: Path, name: str) -> str:
     raise SettingsError(f"--kubeconfig {path}: user {name} has no id-token; log in with kubectl.")
 
 
+def _overridden(user: _User, flags: Impersonation) -> _User:
+    if flags.flags and not (flags.user or user.as_user):
+        raise SettingsError("--as-group and --as-uid need a user in --as.")
+    return replace(
+        user,
+        as_user=flags.user or user.as_user,
+        as_groups=[*flags.groups] or user.as_groups,
+        as_uid=flags.uid or user.as_uid,
+    )
+
+
 def _impersonation(user: _User, where: str) -> tuple[tuple[str, str], ...]:
     headers = [("Impersonate-User", user.as_user), ("Impersonate-Uid", user.as_uid)]
     headers += [("Impersonate-Group", group) for group in user.as_groups]
@@ -298,8 +352,15 @@ def _of_user(user: _User, home: Path, where: str) -> Credentials:
         token_file=_beside(home, user.token_file),
         username=user.username,
         password=unhidden(user.password, "password", where),
-        exec=_located(user.exec, home) if user.exec else None,
+        exec=_located(user.exec, home) if user.exec and not _has_credential(user) else None,
     )
+
+
+def _has_credential(user: _User) -> bool:
+    """Beside any of these, kubectl does not run an exec plugin."""
+    has_certificate = user.client_certificate or user.client_certificate_data
+    has_key = user.client_key or user.client_key_data
+    return bool(user.token or user.token_file or user.username or (has_certificate and has_key))
 
 
 def _located(plugin: Exec, home: Path) -> Exec:

@@ -10,12 +10,13 @@ from base64 import b64encode
 from contextlib import nullcontext, suppress
 from datetime import datetime
 from itertools import pairwise
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.kubernetes.kubeconfig import Credentials, Exec, KubernetesSettings, credentials
+from etcdscope.kubernetes.kubeconfig_files import parse_document
 from etcdscope.model.reading import Failure
 from etcdscope.model.text.printable import one_line
 from etcdscope.model.text.redact import without_passwords, without_secrets
@@ -47,7 +48,7 @@ async def log_in_early(settings: KubernetesSettings) -> None:
     """Let the user log in before a full-screen view opens, which then reports any failure."""
     with suppress(KubernetesError, SettingsError):
         cluster = credentials(settings)
-        if cluster.exec and not (cluster.token or cluster.token_file):
+        if cluster.exec:
             _EARLY[repr(cluster.exec), cluster.server] = await run_plugin(cluster.exec, cluster)
 
 
@@ -66,6 +67,7 @@ async def run_plugin(plugin: Exec, cluster: Credentials) -> IssuedCredential:
     }
     turn = _TERMINAL.setdefault(asyncio.get_running_loop(), asyncio.Lock())
     async with turn if interactive else nullcontext():
+        errors = _ErrorPipe()
         try:
             process = await asyncio.create_subprocess_exec(
                 plugin.command,
@@ -73,15 +75,17 @@ async def run_plugin(plugin: Exec, cluster: Credentials) -> IssuedCredential:
                 env=environ,
                 stdin=None if interactive else DEVNULL,
                 stdout=PIPE,
-                stderr=None if shown else PIPE,
+                stderr=None if shown else errors.writer,
             )
         except (OSError, ValueError):
             hint = (plugin.install_hint or "").strip()
             raise _failed(plugin, f"cannot be run. {hint}".strip()) from None
-        printed = await _output(plugin, process, None if shown else PLUGIN_SECONDS)
+        finally:
+            errors.close_writer()
+        printed = await _output(plugin, process, errors, None if shown else PLUGIN_SECONDS)
     try:
         return _credential(printed)
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except (SettingsError, ValueError, KeyError, TypeError, AttributeError):
         raise _failed(plugin, "printed no credential.") from None
 
 
@@ -110,13 +114,47 @@ def _exec_info(plugin: Exec, cluster: Credentials, *, interactive: bool) -> str:
     return json.dumps(info, default=str)
 
 
+class _ErrorPipe:
+    """Keeps the end of a plugin's standard error.
+
+    A plugin may leave a helper running that inherits the pipe. asyncio would wait for that helper,
+    and closing the pipe would end it, so it is read in the background for as long as it is open.
+    """
+
+    def __init__(self) -> None:
+        self._reader, self.writer = os.pipe()
+        self._is_open = True
+        self._kept = bytearray()
+        self._loop = asyncio.get_running_loop()
+        os.set_blocking(self._reader, False)
+        self._loop.add_reader(self._reader, self._read)
+
+    def close_writer(self) -> None:
+        os.close(self.writer)
+        self._read()
+
+    def text(self) -> str:
+        self._read()
+        return self._kept.decode(errors="replace")
+
+    def _read(self) -> None:
+        with suppress(BlockingIOError):
+            if self._is_open and (piece := os.read(self._reader, _KEPT_BYTES)):
+                self._kept += piece
+                del self._kept[:-_KEPT_BYTES]
+            elif self._is_open:
+                self._is_open = False
+                self._loop.remove_reader(self._reader)
+                os.close(self._reader)
+
+
 async def _output(
-    plugin: Exec, process: asyncio.subprocess.Process, seconds: float | None
+    plugin: Exec, process: asyncio.subprocess.Process, errors: _ErrorPipe, seconds: float | None
 ) -> bytes:
-    printed, errors = bytearray(), bytearray()
+    printed = bytearray()
     try:
         async with asyncio.timeout(seconds):
-            await asyncio.gather(_read(process.stdout, printed), _read(process.stderr, errors))
+            await _read(process.stdout, printed)
             code = await process.wait()
     except TimeoutError:
         late = f"did not finish in {seconds:.0f} s{_quoted(plugin, errors)}"
@@ -138,19 +176,20 @@ async def _read(stream: asyncio.StreamReader | None, into: bytearray) -> None:
         del into[:-_KEPT_BYTES]
 
 
-def _quoted(plugin: Exec, errors: bytearray) -> str:
+def _quoted(plugin: Exec, errors: _ErrorPipe) -> str:
     """Return the end of its standard error, without the secrets that the kubeconfig gave it."""
     words = [part for argument in plugin.args or () for part in argument.split("=", 1)]
     named = [(a, b) for a, b in pairwise(words) if a.startswith("-")]
     named += [(one.name, one.value) for one in plugin.env or ()]
     secrets = [value for name, value in named if any(s in name.lower() for s in _SECRET_NAMES)]
-    text = without_passwords(without_secrets(errors.decode(errors="replace"), secrets))
+    text = without_passwords(without_secrets(errors.text(), secrets))
     text = one_line(" ".join(text.split())[-_QUOTED_CHARACTERS:]).rstrip(".")
     return f": {text}" if text else ""
 
 
 def _credential(printed: bytes) -> IssuedCredential:
-    status = json.loads(printed)["status"]
+    document: Any = parse_document(printed.decode(), "the credential")  # kubectl takes YAML too
+    status = document["status"]
     names = ("token", "clientCertificateData", "clientKeyData")
     token, certificate, key = (str(status.get(name) or "") for name in names)
     if not token and not (certificate and key):

@@ -52,8 +52,7 @@ class ClusterTable:
 
 
 def has_address(one: Cluster) -> bool:
-    kubernetes = (one.kubernetes, one.in_cluster, one.kubeconfig, one.context, one.namespace)
-    return any((one.endpoints, one.discovery_srv, *kubernetes))
+    return any((one.endpoints, one.discovery_srv, one.uses_kubernetes))
 
 
 def read_cluster_table(table: Table, where: Keys, also: Keys = ()) -> ClusterTable:

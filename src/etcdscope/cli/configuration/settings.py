@@ -239,7 +239,7 @@ def _settings(
 
 
 def _kubernetes(one: Cluster) -> "KubernetesSettings | None":
-    if not any((one.kubernetes, one.in_cluster, one.kubeconfig, one.context, one.namespace)):
+    if not one.uses_kubernetes:
         return None
     from etcdscope.kubernetes.kubeconfig import KubernetesSettings
 
@@ -249,7 +249,17 @@ def _kubernetes(one: Cluster) -> "KubernetesSettings | None":
         in_cluster=bool(one.in_cluster),
         namespace=one.namespace or "",
         program=cli.PROGRAM,
+        impersonation=one.impersonation,
+        request_seconds=_request_seconds(one.request_timeout or "0"),
     )
+
+
+def _request_seconds(text: str) -> float | None:
+    """As in kubectl, a number alone counts seconds, and zero sets no limit."""
+    from etcdscope.inputs.durations import parse_duration
+
+    with_unit = f"{text}s" if text.isdecimal() else text
+    return parse_duration(with_unit, "--request-timeout", allow_zero=True) or None
 
 
 def _patterns(words: Sequence[str]) -> tuple[str, ...]:

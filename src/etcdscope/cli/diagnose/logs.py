@@ -1,5 +1,6 @@
 """logs."""
 
+import shlex
 from contextlib import AsyncExitStack
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -79,7 +80,8 @@ async def _of_pods(cluster: Cluster, folder: Path) -> tuple[tuple[str, ...], str
         raise SettingsError("logs: no pod of etcd has a log that can be read.")
     pod = next(iter(pods.values()))
     place = platform_from_flags(value for _, value in pod.flags)
-    explain = f"kubectl -n {pod.namespace} logs POD | etcdscope explain"
+    kubectl = shlex.join(("kubectl", *route.kubernetes.client.kubectl_flags))
+    explain = f"{kubectl} -n {pod.namespace} logs POD | etcdscope explain"
     return tuple(saved), explain + f" --runs-in {place}" * bool(place), place
 
 

@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
     from rich.text import Text
 
+    from etcdscope.kubernetes.kubeconfig import Impersonation
+
 CLUSTER = Group("Cluster, as in etcdctl", sort_key=10)
 KUBERNETES = Group("Kubernetes", sort_key=15)
 OUTPUT = Group("Output", sort_key=20)
@@ -182,6 +184,26 @@ class Cluster:
             " --kubernetes.",
         ),
     ] = None
+    as_user: Annotated[
+        str | None,
+        Parameter(
+            name=("--as", "--as-user"),
+            group=KUBERNETES,
+            help="User or service account to impersonate; implies --kubernetes.",
+        ),
+    ] = None
+    as_group: Annotated[
+        list[str] | None, Parameter(group=KUBERNETES, help="Group to impersonate. Repeatable.")
+    ] = None
+    as_uid: Annotated[str | None, Parameter(group=KUBERNETES, help="UID to impersonate.")] = None
+    request_timeout: Annotated[
+        str | None,
+        Parameter(
+            group=KUBERNETES,
+            help="How long to wait for an answer of the API server, such as 2s. It can only shorten"
+            " etcdscope's own timeouts, which 0 leaves as they are.",
+        ),
+    ] = None
     config: Annotated[
         Path | None,
         Parameter(help="Configuration file (TOML) with clusters, thresholds and receivers."),
@@ -204,6 +226,17 @@ class Cluster:
             rest = getattr(filed, name) or ()
             values[name] = [*values[name], *(w for w in rest if w.partition("=")[0] not in members)]
         return replace(filed, **values)
+
+    @property
+    def uses_kubernetes(self) -> bool:
+        chosen = (self.in_cluster, self.kubeconfig, self.context, self.namespace)
+        return any((self.kubernetes, *chosen, self.as_user, self.as_group, self.as_uid))
+
+    @property
+    def impersonation(self) -> "Impersonation":
+        from etcdscope.kubernetes.kubeconfig import Impersonation
+
+        return Impersonation(self.as_user or "", tuple(self.as_group or ()), self.as_uid or "")
 
     @property
     def used_password_file(self) -> Path | None:

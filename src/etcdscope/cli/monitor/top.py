@@ -113,10 +113,9 @@ def _registry_command(one: "Settings", config: Path | None) -> str:
         return shlex.join(words)
     access = one.access
     if found_by := one.kubernetes:
-        words += ["--kubeconfig", str(found_by.kubeconfig)] if found_by.kubeconfig else []
-        words += ["--context", found_by.context] if found_by.context else []
+        words += found_by.kubectl_flags
         words += ["--namespace", found_by.namespace] if found_by.namespace else []
-        words += [] if found_by.kubeconfig or found_by.context else ["--kubernetes"]
+        words += [] if found_by.kubectl_flags else ["--kubernetes"]
     if access.endpoints:
         words += ["--endpoints", ",".join(access.endpoints)]
     for flag in ("cacert", "cert", "key"):

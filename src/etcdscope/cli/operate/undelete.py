@@ -32,7 +32,7 @@ _CONNECTION_FLAGS: Final = (
     *("cacert", "cert", "key", "password_file", "insecure_skip_tls_verify", "insecure_transport"),
     *("discovery_srv", "discovery_srv_name", "insecure_discovery", "endpoints", "metrics_url"),
     *("kubernetes", "kubeconfig", "context", "in_cluster", "config", "cluster"),
-    *("command_timeout", "dial_timeout"),
+    *("command_timeout", "dial_timeout", "request_timeout"),
 )
 
 
@@ -123,8 +123,11 @@ def undelete(
         since=None if since is None else _past_moment(since),
         latest_values=latest_values or since is not None,
         export=str(expand_path(export)) if export else None,
-        flags=tuple(_flag_words(repeated)),
-        kubectl_flags=tuple(_flag_words({key: repeated[key] for key in ("kubeconfig", "context")})),
+        flags=(*_flag_words(repeated), *cluster.impersonation.flags),
+        kubectl_flags=(
+            *_flag_words({key: repeated[key] for key in ("kubeconfig", "context")}),
+            *cluster.impersonation.flags,
+        ),
         allow_other_cluster=allow_other_cluster,
         reassign_addresses=reassign_addresses,
         quota_bytes=parse_size(quota_backend_bytes or "0", "--quota-backend-bytes") or None,
