@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 from tests.e2e.commands import ENVIRONMENT, PROGRAM
 
+from etcdscope.cli.completion import FILES_OTHERWISE
+
 pytestmark = pytest.mark.system
 
 # Does what readline does on TAB: words, the word under the cursor, then the function.
@@ -73,6 +75,45 @@ def test_bash_completes(words: list[str], offered: set[str], script: Path) -> No
     assert press_tab(script, *words) == offered
 
 
+def typed(script: Path, keys: str, home: Path) -> list[str]:
+    """Type into an interactive bash, and return the words of the line without running it."""
+    to_start = "\x01"  # Ctrl-A
+    done = subprocess.run(
+        ["bash", "--norc", "-i"],
+        input=f"source {script}\netcdscope {keys}{to_start}printf '%s\\n' \n",
+        capture_output=True,
+        text=True,
+        check=True,
+        cwd=home,
+        env={"PATH": f"{Path(PROGRAM).parent}:{os.environ['PATH']}", "HOME": str(home)},
+        start_new_session=True,  # or it takes over the terminal of the tests
+    )
+    return done.stdout.splitlines()[1:]
+
+
+@pytest.mark.parametrize(
+    ("keys", "last_word"),
+    [
+        pytest.param("check --cacert pk\tc\t", "pki/ca.crt", id="through a directory"),
+        pytest.param("check --cacert pki/\t", "pki/ca.crt", id="the only file"),
+        pytest.param("check --cacert=pk\t\t", "--cacert=pki/ca.crt", id="after an equals sign"),
+        pytest.param("serve --config my\t", "my agent.toml", id="a name with a space"),
+        pytest.param("serve --token-file pk\t\t", "pki/ca.crt", id="a flag of the type Path"),
+        pytest.param("watch --log m1=m1\t", "m1=m1.log", id="NAME=PATH"),
+        pytest.param("backup verify pk\t", "pki/", id="an argument"),
+        pytest.param("rules audit m1\t", "m1.log", id="after the name of another command"),
+        pytest.param("explain m1\t", "m1.log", id="a file to explain"),
+        pytest.param("check --color a\t", "a", id="choices come before files"),
+    ],
+)
+def test_bash_completes_paths(keys: str, last_word: str, script: Path, tmp_path: Path) -> None:
+    (tmp_path / "pki").mkdir()
+    for name in ("pki/ca.crt", "my agent.toml", "m1.log", "a-file"):
+        (tmp_path / name).touch()
+
+    assert typed(script, keys, tmp_path)[-1] == last_word
+
+
 def test_every_command_is_offered(script: Path) -> None:
     offered = press_tab(script, "")
 
@@ -90,6 +131,7 @@ def test_install_completion_says_where_and_touches_only_the_start_up_file(
     path = Path(ran.stdout.removeprefix("Installed ").partition(";")[0])
     assert tmp_path in path.parents
     assert "etcdscope" in path.read_text()
+    assert FILES_OTHERWISE[shell] in path.read_text()
     assert {p.name for p in tmp_path.iterdir() if p.is_file()} <= {".bashrc", ".zshrc"}
 
 

@@ -86,7 +86,7 @@ app.command(
     f"{_PACKAGE}.diagnose.explain:install_completion",
     name="--install-completion",
     group=FLAGS,
-    help="Installs completion of commands and flags.",
+    help="Installs completion of commands, flags and paths.",
 )
 app.command(f"{_PACKAGE}.monitor.agents:worker", name="worker", show=False)
 

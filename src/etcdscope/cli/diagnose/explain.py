@@ -1,15 +1,14 @@
 """explain, completion."""
 
 import sys
-from typing import Annotated, Literal
+from typing import Annotated
 
 from cyclopts import Parameter
 
+from etcdscope.cli.completion import Shell, completion_script
 from etcdscope.cli.diagnose.explain_input import ExplainArguments, answer
 from etcdscope.cli.flags.access import Output
 from etcdscope.etcd.errors import SettingsError
-
-Shell = Literal["bash", "zsh", "fish"]
 
 
 def _names(_context: object) -> list[str]:
@@ -60,11 +59,8 @@ def explain(
 def completion(
     shell: Annotated[Shell, Parameter(help="Shell for which to print the script.")],
 ) -> int:
-    """Print a completion script: `etcdscope completion bash > /etc/bash_completion.d/etcdscope`."""
-    from etcdscope.cli.commands import app, extend
-
-    extend()
-    sys.stdout.write(app.generate_completion(prog_name="etcdscope", shell=shell))
+    """Print a script that completes commands, flags and paths."""
+    sys.stdout.write(completion_script(shell))
     return 0
 
 
@@ -72,12 +68,11 @@ def install_completion(
     *,
     shell: Annotated[Shell | None, Parameter(help="Shell; the current one by default.")] = None,
 ) -> int:
-    """Install completion of commands and flags for new shells."""
+    """Install completion of commands, flags and paths for new shells."""
     from cyclopts.completion.detect import ShellDetectionError, detect_shell
 
-    from etcdscope.cli.commands import app, extend
+    from etcdscope.cli.commands import app
 
-    extend()
     try:
         found = shell or detect_shell()
     except ShellDetectionError:
@@ -85,5 +80,6 @@ def install_completion(
     if found is None or found == "powershell":
         raise SettingsError("unknown shell: write --install-completion --shell bash.")
     path = app.install_completion(shell=found)
+    path.write_text(completion_script(found))
     sys.stdout.write(f"Installed {path}; open a new {found} to use it.\n")
     return 0
