@@ -9,13 +9,15 @@ from typing import NamedTuple
 from cyclopts import App, Argument
 
 from etcdscope.cli.commands import OF_THE_LAB, app, use_docstring
+from etcdscope.cli.examples import examples_of
+from tools.site.github_markdown import slug
 
 PAGE = Path(__file__).parents[1] / "docs" / "commands.md"
 HEAD = """\
 # Command reference
 
 `make docs` generates this document from the code. `etcdscope COMMAND --help` prints the same
-information, and [usage.md](usage.md) has examples."""
+information, and [usage.md](usage.md) has more examples."""
 # cyclopts' groups for the flags that belong to one command.
 OWN_GROUPS = ("Arguments", "Parameters")
 
@@ -59,7 +61,7 @@ def table(rows: tuple[str, ...]) -> str:
 
 
 def link(heading: str) -> str:
-    return f"[{heading}](#{heading.lower().replace(',', '').replace(' ', '-')})"
+    return f"[{heading}](#{slug(heading)})"
 
 
 def page() -> str:
@@ -73,6 +75,7 @@ def page() -> str:
     for name, command in commands():
         use_docstring(command)
         blocks += [f"## {name}", inspect.cleandoc(command.help)]
+        blocks.append("\n".join(("```", *examples_of(name.split()[1:], "etcdscope"), "```")))
         if command.help_epilogue:
             blocks.append(command.help_epilogue)
         rows = [line for group in groups[name] for line in group.rows]

@@ -18,15 +18,19 @@ def parse(text: str) -> list[Token]:
     taken: set[str] = set()
     for position, token in enumerate(tokens):
         if token.type == "heading_open":
-            title = plain_text(tokens[position + 1]).lower()
-            anchor = slug = re.sub(r"[^\w -]", "", title).replace(" ", "-")
+            anchor = first = slug(plain_text(tokens[position + 1]))
             repeats = 0
             while anchor in taken:
                 repeats += 1
-                anchor = f"{slug}-{repeats}"
+                anchor = f"{first}-{repeats}"
             taken.add(anchor)
             token.attrSet("id", anchor)
     return tokens
+
+
+def slug(title: str) -> str:
+    """Return the anchor of the first heading with this text."""
+    return re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-")
 
 
 def plain_text(inline: Token) -> str:

@@ -158,13 +158,15 @@ def _parse(words: list[str]) -> int:
     from cyclopts import CycloptsError
 
     from etcdscope.cli.commands import app, extend, use_docstring
+    from etcdscope.cli.examples import help_prologue
     from etcdscope.cli.habits import advice_for
 
     try:
         if words[0] not in app or words[0] in HELP:
             extend(words[0])
+        names, commands, _ = app.parse_commands([word for word in words if word not in HELP])
+        commands[-1].help_prologue = help_prologue(names)
         if any(word in HELP for word in words):
-            _, commands, _ = app.parse_commands([word for word in words if word not in HELP])
             use_docstring(commands[-1])
         result = app(words)
     except CycloptsError as error:

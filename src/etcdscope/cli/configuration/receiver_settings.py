@@ -29,7 +29,9 @@ from etcdscope.sinks.matchers import (
 from etcdscope.sinks.named import NamedReceiver
 from etcdscope.sinks.receivers import ReceiverOptions, receivers
 from etcdscope.sinks.receivers.heartbeat import HeartbeatOptions
+from etcdscope.sinks.receivers.notify_after import NotifyAfterOptions
 from etcdscope.sinks.receivers.remote_write import RemoteWriteOptions
+from etcdscope.sinks.receivers.repeat import RepeatOptions
 
 RECEIVERS: Final = Group("Receivers", sort_key=5)
 # Each is a dataclass and a ``ReceiverOptions``, which no annotation can say.
@@ -37,6 +39,14 @@ KINDS: Final[tuple[type[Any], ...]] = receivers()
 # These get no incidents, so that matchers have no meaning for them.
 _UNROUTED: Final = (HeartbeatOptions, RemoteWriteOptions)
 ROUTED_KINDS: Final = tuple(kind for kind in KINDS if kind not in _UNROUTED)
+_TIMING: Final = Group("When messages are sent", sort_key=6)
+# The kinds whose flags --help does not list under Receivers.
+_GROUPS: Final = {
+    NotifyAfterOptions: _TIMING,
+    RepeatOptions: _TIMING,
+    HeartbeatOptions: Group("Dead man's switch", sort_key=7),
+    RemoteWriteOptions: Group("Remote write", sort_key=8),
+}
 
 
 def _flags_class(name: str, declared: Sequence[tuple[str, Any, Any]]) -> type:
@@ -50,7 +60,8 @@ def _flags_of(kind: type[Any]) -> tuple[str, Any, Any]:
         (one.name, one.type, copy(one)) for one in fields(kind) if not one.metadata.get("secret")
     ]
     flags = _flags_class(kind.__name__, public)
-    return kind.__name__, Annotated[flags, Parameter(name="*")], field(default=flags())
+    parameter = Parameter(name="*", group=_GROUPS.get(kind, RECEIVERS))
+    return kind.__name__, Annotated[flags, parameter], field(default=flags())
 
 
 Receivers: Any = Parameter(name="*", group=RECEIVERS, negative="", show_default=False)(

@@ -19,8 +19,10 @@ if TYPE_CHECKING:
 
     from etcdscope.kubernetes.kubeconfig import Impersonation
 
+CONFIGURATION = Group("Configuration file", sort_key=9)
 CLUSTER = Group("Cluster, as in etcdctl", sort_key=10)
 KUBERNETES = Group("Kubernetes", sort_key=15)
+SOURCES = Group("Further sources and checks", sort_key=16)
 OUTPUT = Group("Output", sort_key=20)
 Json = Annotated[
     bool,
@@ -29,10 +31,11 @@ Json = Annotated[
 LEVELS = Literal["debug", "info", "warning", "error"]
 
 CaCert = Annotated[
-    str | None, Parameter(help="CA certificate that signed the servers' certificates.")
+    str | None,
+    Parameter(metavar="PATH", help="CA certificate that signed the servers' certificates."),
 ]
-Cert = Annotated[str | None, Parameter(help="Client certificate.")]
-Key = Annotated[str | None, Parameter(help="Key of the client certificate.")]
+Cert = Annotated[str | None, Parameter(metavar="PATH", help="Client certificate.")]
+Key = Annotated[str | None, Parameter(metavar="PATH", help="Key of the client certificate.")]
 Insecure = Annotated[
     bool | None, Parameter(help="Do not verify server certificates. Use this only for testing.")
 ]
@@ -104,24 +107,29 @@ class Cluster:
     http_url: Annotated[
         list[str] | None,
         Parameter(
+            group=SOURCES,
             help="Where members with --listen-client-http-urls serve HTTP: https://{host}:2383 for"
-            " all, or HOST[:PORT]=URL for one. Repeatable."
+            " all, or HOST[:PORT]=URL for one. Repeatable.",
         ),
     ] = None
     metrics_url: Annotated[
         list[str] | None,
-        Parameter(help="Like --http-url, for --listen-metrics-urls: http://{host}:2381."),
+        Parameter(
+            group=SOURCES, help="Like --http-url, for --listen-metrics-urls: http://{host}:2381."
+        ),
     ] = None
     scrape_interval: Annotated[
         str | None,
         Parameter(
+            group=SOURCES,
             help="How often to scrape a healthy cluster, 1s to 1m. Default: 15s. With a warning"
-            " open, or while somebody views the cluster, 5s, or 10s in a fleet."
+            " open, or while somebody views the cluster, 5s, or 10s in a fleet.",
         ),
     ] = None
     logs: Annotated[
         list[str] | None,
         Parameter(
+            group=SOURCES,
             name="--log",
             help="A member's log: NAME=PATH, NAME=journald:UNIT or NAME=-. Repeatable.",
         ),
@@ -129,13 +137,15 @@ class Cluster:
     node_exporter: Annotated[
         list[str] | None,
         Parameter(
+            group=SOURCES,
             help="MEMBER=URL of the node_exporter on the member's host. Repeatable. Append #/PATH"
-            " if etcd's data directory is not /var/lib/etcd."
+            " if etcd's data directory is not /var/lib/etcd.",
         ),
     ] = None
     backups: Annotated[
         list[Path] | None,
         Parameter(
+            group=SOURCES,
             name="--backup",
             help="Snapshot file, or directory of snapshots, to check for age and damage."
             " Repeatable.",
@@ -144,16 +154,18 @@ class Cluster:
     protected_namespace: Annotated[
         list[str] | None,
         Parameter(
+            group=SOURCES,
             help="A Kubernetes namespace, or a pattern such as 'prod-*', whose deletion is"
-            " critical. Repeatable."
+            " critical. Repeatable.",
         ),
     ] = None
     compare_data_at: Annotated[
         str | None,
         Parameter(
+            group=SOURCES,
             help="When to compare the members' data if it exceeds 1 GiB, besides the free"
             " comparison after each compaction. In UTC: 03:00 or 'Sun 03:00'. Each member pauses"
-            " its writes meanwhile. Default: never."
+            " its writes meanwhile. Default: never.",
         ),
     ] = None
     labels: Annotated[dict[str, str] | None, Parameter(parse=False)] = None
@@ -206,11 +218,14 @@ class Cluster:
     ] = None
     config: Annotated[
         Path | None,
-        Parameter(help="Configuration file (TOML) with clusters, thresholds and receivers."),
+        Parameter(
+            group=CONFIGURATION,
+            help="Configuration file (TOML) with clusters, thresholds and receivers.",
+        ),
     ] = None
-    cluster: Annotated[str | None, Parameter(help="Name of one cluster in the --config file.")] = (
-        None
-    )
+    cluster: Annotated[
+        str | None, Parameter(group=CONFIGURATION, help="Name of one cluster in the --config file.")
+    ] = None
 
     @property
     def given(self) -> dict[str, Any]:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
 from urllib.parse import quote
 
-from cyclopts import Parameter
+from cyclopts import Group, Parameter
 
 from etcdscope.cli.configuration.file import AGENT, DEFAULTS, Configuration, read
 from etcdscope.cli.configuration.receiver_settings import (
@@ -34,6 +34,10 @@ if TYPE_CHECKING:
     from etcdscope.app.settings import Settings
     from etcdscope.prometheus.client import PrometheusAccess
 
+_WEB = Group("Web UI and API", sort_key=1)
+_HISTORY = Group("History", sort_key=2)
+_SEVERAL = Group("Several processes or agents", sort_key=17)
+
 ExternalUrl = Annotated[
     str | None,
     Parameter(help="URL at which users reach the web UI. Used for links in notifications."),
@@ -48,8 +52,9 @@ class Agent:
     listen: Annotated[
         str | None,
         Parameter(
+            group=_WEB,
             help="Address (host:port) on which to serve the web UI and the API. Default:"
-            " 127.0.0.1:2390."
+            " 127.0.0.1:2390.",
         ),
     ] = None
     token: Annotated[
@@ -58,8 +63,9 @@ class Agent:
     token_file: Annotated[
         Path | None,
         Parameter(
+            group=_WEB,
             help="File with the bearer token that clients must send. A token is required unless"
-            " --listen is a loopback address."
+            " --listen is a loopback address.",
         ),
     ] = None
     write_token: Annotated[
@@ -68,42 +74,50 @@ class Agent:
     ] = None
     write_token_file: Annotated[
         Path | None,
-        Parameter(help="File with a second token, which also allows clients to manage silences."),
+        Parameter(
+            group=_WEB,
+            help="File with a second token, which also allows clients to manage silences.",
+        ),
     ] = None
-    external_url: ExternalUrl = None
-    data_dir: Data = None
+    external_url: Annotated[ExternalUrl, Parameter(group=_WEB)] = None
+    data_dir: Annotated[Data, Parameter(group=_HISTORY)] = None
     history_from: Annotated[
         str | None,
         Parameter(
+            group=_HISTORY,
             help="URL of the Prometheus that --remote-write sends to. Without --data-dir, the"
-            " agent reads its history from there."
+            " agent reads its history from there.",
         ),
     ] = None
     registry: Annotated[
         bool | None,
         Parameter(
+            group=_HISTORY,
             help="Read keys: count those of a Kubernetes cluster once an hour, identify writers,"
-            " and record deleted namespaces. Default: true."
+            " and record deleted namespaces. Default: true.",
         ),
     ] = None
     workers: Annotated[
         int | Literal["auto"] | None,
         Parameter(
+            group=_SEVERAL,
             help="Number of processes to divide the clusters among, or auto to use all cores."
-            " Default: 1."
+            " Default: 1.",
         ),
     ] = None
-    shard: Shard = None
+    shard: Annotated[Shard, Parameter(group=_SEVERAL)] = None
     partner: Annotated[
         str | None,
         Parameter(
+            group=_SEVERAL,
             help="URL of a second agent with the same clusters, receivers and token. The two send"
-            " each chat message once, and share their silences."
+            " each chat message once, and share their silences.",
         ),
     ] = None
     agents: Annotated[
         tuple[str, ...],
         Parameter(
+            group=_SEVERAL,
             negative="",
             show_default=False,
             help="URLs of other agents. This agent then shows their clusters and monitors none"
@@ -116,7 +130,8 @@ class Agent:
     agents_token_file: Annotated[
         Path | None,
         Parameter(
-            help="File with one token for all --agents, or one token for each, in the same order."
+            group=_SEVERAL,
+            help="File with one token for all --agents, or one token for each, in the same order.",
         ),
     ] = None
 

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated
 
-from cyclopts import Parameter
+from cyclopts import Group, Parameter
 
 from etcdscope.cli.configuration.settings import settings_of
 from etcdscope.cli.flags.access import Cluster, Json, Output
@@ -46,7 +46,7 @@ UnknownDiskSpace = Annotated[
 Observe = Annotated[str, Parameter(help="How long to measure disk latency before making the plan.")]
 
 
-@Parameter(name="*")
+@Parameter(name="*", group=Group("Execution", sort_key=6))
 @dataclass(frozen=True, kw_only=True)
 class ExecutionFlags:
     """The flags of every command that executes a plan."""
