@@ -238,3 +238,13 @@ def test_an_error_names_its_look_alike(end: str) -> None:
 
     assert page
     assert "a lower limit on one member" in page.instead
+
+
+def test_the_snapshot_of_a_deleted_database_is_followed_by_a_way_out() -> None:
+    """With etcd 3.5.16, it never ends."""
+    page = answer_text("accidentally deleted /var/lib/etcd")
+
+    assert page
+    saves = next(at for at, step in enumerate(page.runbook) if "snapshot save" in step.run)
+    assert "Ctrl-C" in page.runbook[saves + 1].say
+    assert "(deleted)" in page.runbook[saves + 1].run

@@ -2,7 +2,7 @@
 
 ``tests/recorded/healthy/`` has whole outputs of kubeadm, Kubernetes, containerd and Helm from the
 installation of three nodes, and of a Patroni that started before its etcd. Tokens and paths are
-replaced.
+replaced. The excerpt of a boot of Talos was written after the format of its public logs.
 """
 
 import gzip
@@ -39,6 +39,12 @@ REFUSED = (
 SERVING = "I0102 03:04:05.000000       1 secure_serving.go:211] Serving securely on [::]:6443"
 TWO = '"EtcdMembersAvailable: 2 of 3 members are available, cp-2 is unhealthy"'
 THREE = '"EtcdMembersAvailable: 3 members are available"'
+TALOS_FAILS = '[talos] controller failed {"controller": "%s", "error": "%s"}'
+TALOS_LACKS_A_FILE = TALOS_FAILS % (
+    "etcd.AdvertisedPeerController",
+    "open /system/secrets/etcd/admin.crt: no such file or directory",
+)
+TALOS_ETCD_IS_UP = "[talos] service[etcd](Running): Health check successful"
 
 
 def recorded(name):
@@ -97,13 +103,41 @@ def test_a_wait_is_never_certain():
             ),
             "[talos] service[kubelet](Running): Health check successful",
         ),
+        (TALOS_LACKS_A_FILE, TALOS_ETCD_IS_UP),
+        (
+            (
+                'time="2026-01-02T03:04:05Z" level=error msg="Failed to get etcd client: open'
+                ' /var/lib/rancher/k3s/server/tls/etcd/client.crt: no such file or directory"'
+            ),
+            'time="2026-01-02T03:04:05Z" level=info msg="Connection to etcd is ready"',
+        ),
     ],
-    ids=["API server", "OpenShift", "Patroni", "Talos"],
+    ids=["API server", "OpenShift", "Patroni", "Talos", "a file under Talos", "a file under k3s"],
 )
 def test_success_ends_only_an_earlier_failure(failure, success):
     assert answer(f"{failure}\n{success}").object()["over"] is True
     assert answer(f"{success}\n{failure}").object()["over"] is False
     assert answer(f"{failure}\n{success}\n{failure}").object()["over"] is False
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        "etcdserver: mvcc: database space exceeded",
+        "open /system/secrets/kubernetes/kubelet.crt: no such file or directory",
+    ],
+)
+def test_a_start_of_etcd_ends_neither_an_alarm_nor_the_error_of_another_service(error):
+    assert not answer(f"{TALOS_FAILS % ('k8s.ManifestController', error)}\n{TALOS_ETCD_IS_UP}").over
+
+
+def test_a_stream_does_not_hide_a_slow_request_beside_it():
+    trace = 'I0102 03:04:05.000000 1 trace.go:205] Trace[1]: "Get" url:%s (total time: %dms):\n'
+    pod = "/api/v1/namespaces/shop/pods/web-0"
+
+    page = answer(trace % (f"{pod}/log", 600_000) + trace % (pod, 3000))
+
+    assert (page.name, "3.0 s" in page.says) == ("apiserver-waited", True)
 
 
 def test_a_serving_api_server_says_nothing_about_a_member_on_another_host():
@@ -274,3 +308,9 @@ def test_a_data_file_leads_to_its_command(command, head, advice, tmp_path, capsy
 
     assert main([command, str(path)]) != 0
     assert advice in capsys.readouterr().err
+
+
+def test_a_watch_that_its_client_has_cancelled_is_not_taken_for_a_compaction():
+    page = answer("etcd's response:\nwatch_id: 3\ncanceled: true\ncompact_revision: 0\n")
+
+    assert page.name == "no-known-trouble"

@@ -48,6 +48,9 @@ _GATEWAY_DIALS: Final = regex(r"grpc:(?: addrConn|$)")
 _SHUTDOWN_HANG_SECONDS: Final = 30.0  # the kubelet's default grace period
 _RANCHER: Final = regex(r"k3s|rke2")
 _REPEAT_COUNT: Final = 3
+_TEST_FAILED: Final = regex(r"^Failed to test (?:data store|etcd) connection")
+# k3s and its embedded etcd each log the same defragmentation.
+_DEFRAGMENTS: Final = (regex(r"^Defragmenting etcd database"), regex(r"^starting defragment"))
 _QUOTA: Final = regex(r"quota-(?:size-|backend-)?bytes=(\d{1,19})")
 _SLOW_REQUEST: Final = regex(
     r"took too long|^request stats|for read index|\(duration: [\d.]+s\)| duration=[3-9]\d\d\.\d+ms"
@@ -258,6 +261,12 @@ def _misspelt_flag(paste: PastedText) -> Mapping[str, str] | None:
     return None
 
 
+def _defragments_at_each_test(paste: PastedText) -> Mapping[str, str] | None:
+    """Match if both the defragmentation and the failed test of k3s or RKE2 repeat."""
+    times = max(map(paste.count_lines, _DEFRAGMENTS))
+    return {"count": count(times)} if min(times, paste.count_lines(_TEST_FAILED)) > 1 else None
+
+
 CHECKS: Final[Mapping[str, Check]] = {
     **peers.CHECKS,
     **settings.CHECKS,
@@ -267,6 +276,7 @@ CHECKS: Final[Mapping[str, Check]] = {
     "apply-lags": metrics.apply_lags,
     "compactions-refused": _compactions_refused,
     "cut-before-message": _cut_before_message,
+    "defragments-at-each-test": _defragments_at_each_test,
     "disk-stalls": metrics.disk_stalls,
     "far-ahead": _client_revision_ahead,
     "far-peer": metrics.high_peer_rtt,

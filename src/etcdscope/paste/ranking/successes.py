@@ -5,6 +5,7 @@ Nearly every whole log begins with the errors of a start. etcd's own recoveries 
 """
 
 import re
+from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
@@ -28,12 +29,14 @@ class _Success(NamedTuple):
 
     It does not count if any line of the text matches ``unless``. ``format`` is that of the
     program's own lines, if it has one: its success says nothing about those of another program.
+    ``of_start``: etcd has started, which also ends errors that would have kept it from starting.
     """
 
     line: re.Pattern[str]
     ends: re.Pattern[str] | None = None
     unless: re.Pattern[str] | None = None
     format: re.Pattern[str] | None = None
+    of_start: bool = False
 
     def contradicts(self, line: SeenLine) -> bool:
         is_own = not self.format or self.format.search(line.raw)
@@ -107,7 +110,14 @@ _SUCCESSES: Final = {
     ),
     "Patroni": _Success(regex(r"no action\. +[Ii] am "), format=_PYTHON),
     "Talos": _Success(
-        regex(r"service\[etcd\]\(Running\): Health check successful"), regex(r"service\[etcd\]")
+        regex(r"service\[etcd\]\(Running\): Health check successful"),
+        regex(r"service\[etcd\]|controller failed.{0,400}(?i:etcd)"),
+        of_start=True,
+    ),
+    "etcd of k3s and RKE2": _Success(
+        regex(r"^(?:etcd data store connection OK|Connection to etcd is ready)"),
+        regex(r"/server/(?:tls|db)/etcd/"),
+        of_start=True,
     ),
 }
 # Clients retry, and the kubelet restarts a container, at least every five minutes.
@@ -127,17 +137,33 @@ _KLOG_JSON_TIME: Final = regex(r'\{"ts":(\d{10})')
 
 def succeeded_later(problem: RankedProblem, paste: PastedText) -> bool:
     """Return whether the program that logged the problem has reported success since."""
-    if max(problem.rank, problem.former_rank) < ACTIONABLE_RANK or _outlives_its_lines(problem):
+    if max(problem.rank, problem.former_rank) < ACTIONABLE_RANK:
         return False
     if any(writer_of(line) == "etcd" for line in problem.lines):
         return False
+    if not _outlives_its_lines(problem):
+        return _check_passed_later(problem, paste) or _followed_by(
+            _SUCCESSES.values(), problem, paste
+        )
+    starts = (success for success in _SUCCESSES.values() if success.of_start)
+    return _prevents_a_start(problem) and _followed_by(starts, problem, paste)
+
+
+def _prevents_a_start(problem: RankedProblem) -> bool:
+    """Of the lasting problems, an error that any program can get does so, but no alarm or risk."""
+    entry = problem.entry
+    return entry.common and not (isinstance(entry, SituationEntry) and entry.risk)
+
+
+def _followed_by(successes: Iterable[_Success], problem: RankedProblem, paste: PastedText) -> bool:
+    """Return whether one of these successes contradicts the problem, and comes after it."""
     tags = set(map(journal_tag, problem.lines))
     last = max(map(paste.last_number, problem.lines))
-    return _check_passed_later(problem, paste) or any(
+    return any(
         tags == {journal_tag(later)}
         and paste.follows(later, problem.lines)
         and _typed_program(last, paste) in ("", _typed_program(paste.last_number(later), paste))
-        for success in _SUCCESSES.values()
+        for success in successes
         if all(map(success.contradicts, problem.lines))
         for later in success.lines_in(paste)
     )
