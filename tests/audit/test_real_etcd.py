@@ -15,6 +15,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import rsa
 from tests.audit.hardened import HardenedMember, free_address, issue
 from tests.deadline import HANG_S
+from tests.kubernetes.stacked import kubeconfig
 
 from etcdscope.audit import encryption, host
 from etcdscope.audit.advisories import ADVISORIES
@@ -221,6 +222,18 @@ def test_secrets_are_counted_live_and_in_a_snapshot(member, audit):
     for file in (snapshot, packed):
         code, saved = audit(f"--snapshot={file}")
         assert (code, saved["secrets"]) == (2, live["secrets"] | {"free_pages_searched": True})
+
+
+def test_the_secrets_are_to_be_rewritten_in_the_audited_cluster_as_the_same_user(member, capsys):
+    path = kubeconfig(
+        member.folder / "kubeconfig", f"https://{free_address()}", member.folder / "kubernetes.crt"
+    )
+    with member.running():
+        member.etcdctl("put", SECRET, PLAIN)
+        main(["audit", *member.access, f"--kubeconfig={path}", "--as=jo"])
+
+    printed = " ".join(capsys.readouterr().out.split())
+    assert printed.count(f"kubectl --kubeconfig {path} --as=jo ") == 2
 
 
 def test_a_damaged_snapshot_does_not_pass(member, audit):

@@ -1,6 +1,7 @@
 """`audit`: of a cluster that is observed once, of one that the agent monitors, or of a file."""
 
 import asyncio
+import os
 import time
 from collections import deque
 from collections.abc import Callable, Sequence
@@ -11,6 +12,7 @@ from typing import Final
 
 from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
 from etcdscope.app.checking import check
+from etcdscope.app.connection import connection_of
 from etcdscope.app.settings import Settings
 from etcdscope.audit.authorities import bundle_of
 from etcdscope.audit.encryption import (
@@ -135,6 +137,9 @@ async def _audit(
         apiservers = pods(window, APISERVER) if secrets and route and route.found else ()
         assessed = assess_flags(apiservers, secrets or _NOT_KUBERNETES)
         checks.append(check_of("secrets-encrypted", "", assessed))
+    if route and settings.kubernetes:
+        connection = connection_of(route, settings.kubernetes, os.environ)
+        checks = [replace(audited, fix=connection.repeated_in(audited.fix)) for audited in checks]
     return report_of(
         (state.verdict.cluster if state.verdict else "") or ",".join(endpoints),
         checks,

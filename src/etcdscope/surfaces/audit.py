@@ -55,7 +55,8 @@ def _rule_lines(checks: Sequence[AuditCheck], *, verbose: bool) -> Iterator[Wrap
         who = ", ".join(names) + ("" if own == status else f" ({own})")
         yield line(" " * 8, f"{who}: {evidence}" if who else evidence)
     if status == "fail":
-        yield line(" " * 8, ("fix: ", "bold"), rule.fix)
+        fix = next((check.fix for check in checks if check.fix), rule.fix)
+        yield line(" " * 8, ("fix: ", "bold"), fix)
     yield EMPTY
 
 
