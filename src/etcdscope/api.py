@@ -64,6 +64,7 @@ class ConnectionOptions(TypedDict, total=False):
     kubeconfig: str | os.PathLike[str] | None
     context: str | None
     namespace: str | None
+    runs_in: str | None
 
 
 def check(
@@ -145,13 +146,20 @@ def explain(text: str, *, runs_in: str = "") -> ExplainObject | None:
     The text is never taken for a file name. ``runs_in``: the platform for the commands, if the
     text does not show it. Returns None for an unknown name. Errors: SettingsError.
     """
-    from etcdscope.reference import not_a_place
     from etcdscope.surfaces.explain.answers import answer_text
+
+    page = answer_text(text.removeprefix("\ufeff"), _platform(runs_in))
+    return msgspec.convert(page.object(), ExplainObject) if page else None
+
+
+def _platform(runs_in: str | None) -> str:
+    if not runs_in:
+        return ""
+    from etcdscope.reference import not_a_place
 
     if reason := not_a_place(runs_in.lower()):
         raise SettingsError(f"runs_in={reason}")
-    page = answer_text(text.removeprefix("\ufeff"), runs_in.lower())
-    return msgspec.convert(page.object(), ExplainObject) if page else None
+    return runs_in.lower()
 
 
 def _settings(endpoints: str | Sequence[str] | None, options: ConnectionOptions) -> "Settings":
@@ -173,8 +181,9 @@ def _settings(endpoints: str | Sequence[str] | None, options: ConnectionOptions)
     in_kubernetes = any(map(options.get, _KUBERNETES_OPTIONS))
     # ETCDCTL_* describes one cluster, and its password must not be sent to another.
     access, _ = access_from(flags, {} if is_named or in_kubernetes else os.environ)
+    runs_in = _platform(options.get("runs_in"))
     if not in_kubernetes:
-        return Settings(access=access)
+        return Settings(access=access, runs_in=runs_in)
     from etcdscope.kubernetes.kubeconfig import KubernetesSettings
 
     kubernetes = KubernetesSettings(
@@ -183,7 +192,9 @@ def _settings(endpoints: str | Sequence[str] | None, options: ConnectionOptions)
         namespace=options.get("namespace") or "",
     )
     return Settings(
-        access=access if is_named else replace(access, endpoints=()), kubernetes=kubernetes
+        access=access if is_named else replace(access, endpoints=()),
+        kubernetes=kubernetes,
+        runs_in=runs_in,
     )
 
 

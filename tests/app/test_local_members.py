@@ -1,22 +1,21 @@
-"""`upgrade` reads the configuration file and the container of a member on this machine."""
+"""`upgrade` reads the configuration file of a member on this machine."""
 
 from pathlib import Path
 
 import pytest
 
-from etcdscope.app.local_members import with_surroundings
+from etcdscope.app.local_members import with_config_file
 from etcdscope.model.commands.upgrade import StartOptions
 from etcdscope.sources.procfs.files import READ_BYTES, Files
 
 NAMED = StartOptions({"config-file": "/etc/etcd.yml"})
-SCOPE = f"docker-{'a1' * 32}.scope"
 
 
 def seen(folder: Path, options: StartOptions, files: dict[str, str]) -> StartOptions:
     for name, text in files.items():
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(text)
-    return with_surroundings(options, 7, Files(str(folder)))
+    return with_config_file(options, 7, Files(str(folder)))
 
 
 @pytest.mark.parametrize(
@@ -46,20 +45,3 @@ def test_the_file_is_read_where_the_process_sees_it(
 @pytest.mark.exhaustive_sampled
 def test_a_file_that_cannot_be_understood_is_not_checked(tmp_path: Path, text: str) -> None:
     assert seen(tmp_path, NAMED, {"7/root/etc/etcd.yml": text}).settings is None
-
-
-@pytest.mark.parametrize(
-    ("theirs", "ours", "expected"),
-    [
-        pytest.param(f"/system.slice/{SCOPE}", "/user.slice", True, id="a container"),
-        pytest.param(f"/kubepods.slice/{SCOPE}", "/user.slice", False, id="a pod"),
-        pytest.param(f"/{SCOPE}", f"/{SCOPE}", False, id="the same container"),
-        pytest.param("/system.slice/etcd.service", "/", False, id="a service"),
-    ],
-)
-def test_docker_is_known_by_the_cgroup(
-    tmp_path: Path, theirs: str, ours: str, *, expected: bool
-) -> None:
-    files = {"7/cgroup": f"0::{theirs}\n", "self/cgroup": f"0::{ours}\n"}
-
-    assert seen(tmp_path, NAMED, files).in_docker is expected

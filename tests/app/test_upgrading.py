@@ -1,7 +1,6 @@
 """An upgrade needs a backup of this very cluster, and commands that work where etcd runs."""
 
 from pathlib import Path
-from typing import Any
 
 import pytest
 from tests.diagnose.upgrade.facts import BACKUP, M1, READY, started
@@ -9,9 +8,10 @@ from tests.surfaces import states
 
 from etcdscope.app.upgrading import with_backup_read, with_deployment
 from etcdscope.diagnose.upgrade.judge import evaluate_upgrade
-from etcdscope.model.commands.upgrade import StartOptions, StoredMembers
+from etcdscope.model.commands.upgrade import StoredMembers
 from etcdscope.model.finding import CLUSTER, Severity
 from etcdscope.model.incident import Level, Step
+from etcdscope.model.knowledge.place import platform_from_command
 from etcdscope.model.records import replace
 
 
@@ -53,7 +53,8 @@ PLACES = {
 
 
 def upgrade_by(word: str) -> str:
-    report = evaluate_upgrade(with_deployment(replace(READY, options=started({}, program=word))))
+    facts = replace(READY, options=started({}, program=word))
+    report = evaluate_upgrade(with_deployment(facts, platform_from_command([word])))
     return "\n".join(f"{step.say} $ {step.run}" for step in report.steps)
 
 
@@ -91,22 +92,8 @@ def test_the_runbook_of_an_incident_is_not_fitted_twice() -> None:
     assert check.steps == runbook
 
 
-@pytest.mark.parametrize(
-    ("how", "port", "wanted"),
-    [
-        ({"in_docker": True}, 2379, "docker pull"),
-        ({"in_docker": True, "program": "/opt/bitnami/etcd/bin/etcd"}, 2379, "docker pull"),
-        ({"in_docker": True, "program": "/bin/k3s"}, 2379, "release of k3s"),
-        ({"variables": {"data-dir": "/rootfs/mnt/master-vol-1/data/a"}}, 2379, "kops edit"),
-        ({"program": "/opt/etcd-v3.5.33/etcd"}, 4001, "kops edit"),
-        ({"program": "/opt/etcd-v3.5.33/etcd"}, 2379, "systemctl start etcd"),
-    ],
-)
-def test_docker_and_kops_are_places(how: dict[str, Any], port: int, wanted: str) -> None:
-    members = tuple(replace(m, endpoint=f"https://{m.name}:{port}") for m in READY.verdict.members)
-    options = {member.id: StartOptions({}, **how) for member in members}
-    facts = replace(READY, verdict=replace(READY.verdict, members=members), options=options)
+@pytest.mark.parametrize(("platform", "wanted"), [("docker", "docker pull"), ("kops", "kops edit")])
+def test_docker_and_kops_are_places(platform: str, wanted: str) -> None:
+    steps = evaluate_upgrade(with_deployment(READY, platform)).steps
 
-    assert wanted in " ".join(
-        f"{s.say} {s.run}" for s in evaluate_upgrade(with_deployment(facts)).steps
-    )
+    assert wanted in " ".join(f"{step.say} {step.run}" for step in steps)

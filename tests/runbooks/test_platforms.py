@@ -115,7 +115,7 @@ def test_a_runbook_that_prints_data_dir_says_what_it_is(name: str) -> None:
 
 def _kubernetes(*, pod: str = "", distribution: str = "") -> dict[str, Signals]:
     node = Node("n1", ("m1",), ("control-plane", "etcd"), ready="True", place=distribution)
-    pods = (StaticPod(ETCD, "etcd-n1", "n1", flags=(("cert-file", pod),)),) if pod else ()
+    pods = (StaticPod(ETCD, "etcd-n1", "n1", "m1", flags=(("cert-file", pod),)),) if pod else ()
     return {KUBERNETES: {KUBE_NODES: Nodes(1, 1, (node,)), KUBE_PODS: pods}}
 
 

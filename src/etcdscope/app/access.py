@@ -20,6 +20,7 @@ from etcdscope.etcd.settings import DEFAULT_ENDPOINTS, Access, Security
 from etcdscope.etcd.tls import client_context
 from etcdscope.model.persisted import EtcdLocation
 from etcdscope.model.protocols import Clock
+from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import host_of, is_loopback
 from etcdscope.model.values.kubernetes import ETCD, StaticPod
@@ -95,7 +96,7 @@ class EtcdRoute(Struct, frozen=True):
         ``given``: the endpoints, looked up. ``seconds``: the longest deadline of a call.
         ``members``: their hex ids, if they are known from before.
         """
-        found = bool(self.found or self.place or self.access.discovery_srv)
+        found = bool(self.found or self.local or self.access.discovery_srv)
         tls = found and bool(self.access.security.files)
         policy = PasswordPolicy(given, found=found, members=members, needs_tls=tls)
         calls = self.through.calls if self.through else None
@@ -120,13 +121,17 @@ async def route_to(
     found = await _find(kubernetes, locations)
     for notice in found.notices:
         log.info("%s", notice)
+    for notice in found.left_out:
+        log.warning("%s", notice)
     if found.missing and not (found.locked and settings.kubernetes.debug_image):
         log.warning("%s", found.missing)
     access = _completed(settings.access, found)
     if not (why := await _no_connection(access, found, kubernetes)):
         if found.endpoints:
             files = found.security.files if found.security else ()
-            locations.keep(kubernetes.server, EtcdLocation(found.endpoints, tuple(map(str, files))))
+            locations.keep(
+                _location_key(kubernetes), EtcdLocation(found.endpoints, tuple(map(str, files)))
+            )
         return EtcdRoute(
             access, kubernetes, found, logs=partial(_logs, kubernetes, found, found.pods)
         )
@@ -152,7 +157,11 @@ async def _through_pods(
         return await stack.enter_async_context(kubernetes.through_debug_pods(found.endpoints))
     if not found.pods:
         return None
-    through = PodAccess(kubernetes.client, found.pods, current_pods=kubernetes.etcd_pods)
+    through = PodAccess(
+        kubernetes.client,
+        found.pods,
+        current_pods=partial(kubernetes.etcd_pods, found.pods.values()),
+    )
     return await stack.enter_async_context(through)
 
 
@@ -203,11 +212,12 @@ async def _find(kubernetes: "Kubernetes", locations: EtcdLocations) -> "Discover
     from etcdscope.sources.kubernetes.discovery import DiscoveredEtcd
     from etcdscope.sources.kubernetes.own_node import is_local_cluster
 
-    known = await locations.recall(kubernetes.server)
+    known = await locations.recall(_location_key(kubernetes))
     if known and known.endpoints and all(os.access(file, os.R_OK) for file in known.files):
         otherwise: DiscoveredEtcd | None = DiscoveredEtcd(known.endpoints, _security(known.files))
     else:
-        otherwise = await _found_here() if is_local_cluster(kubernetes.authority) else None
+        is_here = not kubernetes.other_namespace and is_local_cluster(kubernetes.authority)
+        otherwise = await _found_here() if is_here else None
     try:
         return await kubernetes.find(KNOWN_SECONDS)
     except KubernetesError as error:
@@ -216,14 +226,20 @@ async def _find(kubernetes: "Kubernetes", locations: EtcdLocations) -> "Discover
                 "%s Using the last known endpoints: %s", error, ", ".join(otherwise.endpoints)
             )
             return otherwise
-    if not await kubernetes.uses_etcd():
-        return (
-            DiscoveredEtcd()
-        )  # an API server that restarted without etcd knows no pod, but says so
+        if error.failure is Failure.UNSUPPORTED:  # the namespace has no etcd
+            raise
+    # An API server that restarted without etcd knows no pod, but says so.
+    if not (kubernetes.other_namespace or await kubernetes.uses_etcd()):
+        return DiscoveredEtcd()
     try:
         return await kubernetes.find(FIND_SECONDS)
     except KubernetesError as error:
         raise error.with_advice(_ELSEWHERE) from None
+
+
+def _location_key(kubernetes: "Kubernetes") -> str:
+    namespace = kubernetes.other_namespace
+    return f"{kubernetes.server} {namespace}" if namespace else kubernetes.server
 
 
 def _security(files: tuple[str, ...]) -> Security | None:

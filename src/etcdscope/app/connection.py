@@ -21,7 +21,7 @@ def connection_of(
     return UsedConnection(
         credentials=credentials_of(route.access.security, environ),
         endpoints=shell_word(",".join(route.access.endpoints)),
-        discovered=bool(route.found or route.place),
+        discovered=bool(route.found or route.local),
         through_pods=route.through is not None,
         program=kubernetes.program if kubernetes else "etcdscope",
         kubernetes=(kubectl or kubernetes.flags) if kubernetes else (),

@@ -7,6 +7,7 @@ from etcdscope.detect.detector import Detector
 from etcdscope.diagnose.step import State
 from etcdscope.model.acceptance import AcceptedCauses
 from etcdscope.model.finding import Limits, NextTest
+from etcdscope.model.timeseries.window import Window
 from etcdscope.runbooks.incidents import fit_to
 
 
@@ -16,11 +17,13 @@ def initial_state(
     name: str = "unknown",
     detectors: tuple[Detector, ...] = DETECTORS,
     accepted: AcceptedCauses | None = None,
+    runs_in: str = "",
 ) -> State:
     """Return an empty state with the reference lookups that the pure core cannot import."""
     return State(
         detectors,
         limits,
+        Window(runs_in=runs_in),
         name=name,
         accepted=accepted or AcceptedCauses(),
         fit_to=fit_to,

@@ -135,7 +135,9 @@ async def _check(
 ) -> Checked:
     assert settings.scraped
     began = time()
-    start = initial_state(settings.limits, name=settings.name, accepted=settings.accepted)
+    start = initial_state(
+        settings.limits, name=settings.name, accepted=settings.accepted, runs_in=settings.runs_in
+    )
     judge = ScrapedJudge(settings.scraped, start)
     scraped = False
     async for span in source.readings(settings.scraped, began - LATELY, began):

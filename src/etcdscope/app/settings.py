@@ -51,9 +51,14 @@ class PrometheusSettings:
     copied_labels: tuple[str, ...] = ()
     stored: Mapping[str, frozenset[str]] = field(default_factory=dict)
     discovered_at: float = float("-inf")
+    runs_in: str = ""
+    cluster_runs_in: Mapping[str, str] = field(default_factory=dict)
 
     def limits_of(self, cluster: str) -> Mapping[str, Limits]:
         return self.cluster_limits.get(cluster, self.limits)
+
+    def runs_in_of(self, cluster: str) -> str:
+        return self.cluster_runs_in.get(cluster) or self.runs_in
 
     def labels_of(self, cluster: str) -> Mapping[str, str]:
         return {name: value.replace("{cluster}", cluster) for name, value in self.labels.items()}
@@ -101,6 +106,7 @@ class Settings:
     name: str = ""
     labels: Mapping[str, str] = field(default_factory=dict)
     kubernetes: "KubernetesSettings | None" = None
+    runs_in: str = ""  # the platform, if the user has named it
     backups: tuple[Path, ...] = ()
     identities: "Identities" = field(default=(), repr=False)  # private keys for the backups
     registry: bool = True  # whether the agent counts keys and reads their changes

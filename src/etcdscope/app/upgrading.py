@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING
 
 from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
 from etcdscope.app.checking import check
-from etcdscope.app.local_members import with_surroundings
+from etcdscope.app.local_members import with_config_file
 from etcdscope.app.settings import Settings
-from etcdscope.detect.facts.nodes import kubernetes_fact, pods
+from etcdscope.detect.facts.member_pods import pod_of
+from etcdscope.detect.facts.nodes import kubernetes_fact
 from etcdscope.detect.facts.place import detect_platform
 from etcdscope.diagnose.upgrade.judge import evaluate_upgrade
 from etcdscope.diagnose.upgrade.seen import planning_state
@@ -30,14 +31,14 @@ from etcdscope.model.commands.upgrade import (
     UpgradeReport,
 )
 from etcdscope.model.incident import MemberState
-from etcdscope.model.knowledge.place import BITNAMI, DOCKER, KOPS, platform_from_flags
+from etcdscope.model.knowledge.place import SYSTEMD
 from etcdscope.model.knowledge.version import Version
 from etcdscope.model.records import replace
 from etcdscope.model.signal import HASHED, PROC_PID
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_BACKUP_JOBS
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
-from etcdscope.model.values.kubernetes import ETCD, BackupJob, BackupSnapshot
+from etcdscope.model.values.kubernetes import BackupJob, BackupSnapshot
 from etcdscope.reference import places, step
 from etcdscope.runbooks.advice import advise
 from etcdscope.runtime.clock import SystemClock
@@ -69,7 +70,6 @@ async def upgrade(
     snapshots: Iterable[Path] = (),
     *,
     exact: bool = False,
-    runs_in: str = "",
 ) -> tuple[UpgradeReport, tuple[str, ...]]:
     """Return whether the cluster is ready for a release, and notices. Nothing is changed."""
     given = tuple(snapshots)
@@ -95,36 +95,18 @@ async def upgrade(
     facts, local = await _of_this_machine(facts, window)
     read_members = partial(stored_members, identities=identities)
     facts = await in_thread(partial(with_backup_read, facts, read_members))
-    facts = with_deployment(facts, runs_in or detect_platform(window))
+    facts = with_deployment(facts, detect_platform(window))
     return evaluate_upgrade(_with_files(facts, [*files, *local])), checked.notices
 
 
-def with_deployment(facts: UpgradeFacts, name: str = "") -> UpgradeFacts:
-    """Add how etcd runs: in the place of that name, else by its command line, else by systemd."""
-    platform = _place(facts, name)
+def with_deployment(facts: UpgradeFacts, platform: str = "") -> UpgradeFacts:
+    """Add how etcd runs: on that platform, else under systemd."""
+    platform = platform or SYSTEMD
     entry = places()[platform]
     # The checks say in a step of their own where flags are set.
     fit = partial(advise, platform=platform, cluster=planning_state(facts), explains_flags=False)
     install = tuple(map(step, entry.install))
     return replace(facts, deployment=Deployment(entry.flags, install, entry.rolls, fit, entry.sets))
-
-
-def _place(facts: UpgradeFacts, name: str) -> str:
-    started = facts.options.values()
-    name = name or platform_from_flags(
-        word
-        for one in started
-        for word in (one.program, *one.flags.values(), *(one.variables or {}).values())
-    )
-    if name in ("", BITNAMI) and any(one.in_docker for one in started):  # its image, not its chart
-        return DOCKER
-    return name or (KOPS if _by_etcd_manager(facts) else "systemd")
-
-
-def _by_etcd_manager(facts: UpgradeFacts) -> bool:
-    """From another host only this shows: kOps' path of etcd, no flag at all, and kOps' ports."""
-    bare = any(o.program.startswith("/opt/etcd-v") and not o.flags for o in facts.options.values())
-    return bare and any(m.endpoint.endswith((":4001", ":4002")) for m in facts.verdict.members)
 
 
 def _of_window(facts: UpgradeFacts, window: Window) -> UpgradeFacts:
@@ -135,13 +117,12 @@ def _of_window(facts: UpgradeFacts, window: Window) -> UpgradeFacts:
         for j in kubernetes_fact(window, KUBE_BACKUP_JOBS, tuple) or ()
         if isinstance(j, BackupJob)
     )
-    names = {member.name: member.id for member in window.members}
     return replace(
         facts,
         options={
-            names[name]: StartOptions(dict(pod.flags), source="static pod")
-            for pod in pods(window, ETCD)
-            if (name := pod.flag("name") or pod.node) in names
+            member.id: StartOptions(dict(pod.flags), source="static pod")
+            for member in window.members
+            if (pod := pod_of(window, member))
         },
         hashed=frozenset(m.id for m in window.members if window.points(m.id, HASHED)),
         backup=backup.value if backup and isinstance(backup.value, BackupSnapshot) else None,
@@ -221,9 +202,7 @@ async def _of_this_machine(
         if pid := int(window.number(member.id, PROC_PID) or 0):
             local = LocalMember(member.id, pid)
             if found := await in_thread(local.options):
-                options[member.id] = await in_thread(
-                    partial(with_surroundings, found, pid, Files())
-                )
+                options[member.id] = await in_thread(partial(with_config_file, found, pid, Files()))
             files.append(await in_thread(local.files))
     return replace(facts, options=options), files
 

@@ -198,6 +198,7 @@ class WatcherFactory:
             accepted=one.accepted,
             detectors=DETECTORS if self._is_first(one) else _OF_CLUSTERS,
             name=one.name or UNKNOWN,
+            runs_in=one.runs_in,
         )
 
     def _profile(self) -> Profile:

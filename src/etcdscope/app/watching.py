@@ -17,6 +17,7 @@ from etcdscope.app.auxiliary import (
 )
 from etcdscope.app.connection import connection_of
 from etcdscope.app.initial_state import initial_state
+from etcdscope.app.kubernetes_sources import KubernetesSources
 from etcdscope.app.settings import Settings
 from etcdscope.detect.facts.distance import fastest_response
 from etcdscope.detect.facts.liveness import SILENCE_THRESHOLD_SECONDS
@@ -115,7 +116,9 @@ async def open_engine(
         clients = route.clients(given, members=members)
         stack.push_async_callback(clients.aclose)
         counted = await counting(clients) if counting else None
-        start = start or initial_state(settings.limits, accepted=settings.accepted)
+        start = start or initial_state(
+            settings.limits, accepted=settings.accepted, runs_in=settings.runs_in
+        )
         connection = connection_of(route, settings.kubernetes, os.environ)
         start = replace(start, fit_to=partial(fit_to, connection=connection))
         in_fleet = profile() is FLEET
@@ -136,6 +139,7 @@ async def open_engine(
             ),
         )
         auxiliary = _auxiliary(settings, route, logs, window, stack, liveness=liveness)
+        kubernetes = KubernetesSources(route, clients, given, window)
         deletions = DeletionSource(
             None if route.through else clients.separate,
             clock,
@@ -170,6 +174,7 @@ async def open_engine(
             heartbeat=HeartbeatSource(clients),
             auxiliary=lambda: {
                 **auxiliary(),
+                **kubernetes.current(),
                 **count_when_needed(),
                 **deletions.when_needed(),
                 **changed(),
@@ -180,6 +185,7 @@ async def open_engine(
         clients.use_profiles(lambda endpoint: member_profile(window(), endpoint))
         if route.place:
             engine.receive(Observation(PLACE, route.place))
+        engine.restore(await kubernetes.first_readings(clock.now()))
         if counted:
             counted.use_window(window)
             engine.restore(counted.restored())
@@ -235,7 +241,6 @@ def _auxiliary(
     return lambda: {
         **(stopped.sources if stopped else {}),
         **(logs.sources if logs else {}),
-        **(route.kubernetes.sources() if route.kubernetes else {}),
         **files,
     }
 

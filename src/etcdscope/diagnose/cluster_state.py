@@ -5,25 +5,29 @@ from math import isfinite
 
 from etcdscope.detect.facts.follower_links import cut_follower_links
 from etcdscope.detect.facts.hashes import confirmed_minority, latest_hash_comparison
+from etcdscope.detect.facts.keyspace import keyspace_digest
+from etcdscope.detect.facts.kubernetes_use import kubernetes_use, serves_kubernetes
 from etcdscope.detect.facts.leader import leader
-from etcdscope.detect.facts.nodes import bindings
+from etcdscope.detect.facts.locations import location_of, pid_of
 from etcdscope.detect.facts.peer_certificates import peer_certificate_fault
+from etcdscope.detect.facts.place import detect_platform
 from etcdscope.detect.facts.replication import CATCH_UP_ENTRIES
 from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.member_state import member_state
 from etcdscope.model.cluster import Alarm, Member
 from etcdscope.model.incident import MemberState
+from etcdscope.model.knowledge.place import CONTROL_PLANE_PLATFORMS
 from etcdscope.model.margin import FollowerLinks, Voting
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.signal import (
     ALARMS,
     COMPACT_REVISION,
     CURRENT_REVISION_LONG,
-    DATA_DIR,
     FS_FREE,
     REVISION,
 )
 from etcdscope.model.timeseries.window import Window, cached_per_window
+from etcdscope.model.values.kubernetes import KubernetesUse
 
 # Paginated lists and reconnecting watches need revisions that are minutes old. The API server
 # itself compacts revisions after five minutes.
@@ -33,17 +37,17 @@ REVISION_RETENTION_SECONDS = 600.0
 @cached_per_window
 def cluster_state(window: Window) -> ClusterState:
     """Return the known facts. Prometheus has no member list, and may not scrape every member."""
-    nodes = {binding.member.id: binding.node.name for binding in bindings(window) if binding.node}
     members = sorted(window.members, key=lambda member: member.label)
     minority = _with_wrong_data(window)
     return ClusterState(
-        members=tuple(_member(window, m, nodes.get(m.id, ""), minority) for m in members),
+        members=tuple(_member(window, m, minority) for m in members),
         complete=bool(members) and not window.interval,
         leader_id=leader(window) or None,
         alarms=_alarms(window),
         revision=_highest(window.number(m.id, REVISION) for m in members),
         compacted_revision=_highest(window.number(m.id, COMPACT_REVISION) for m in members),
         old_revision=_old_revision(window),
+        kubernetes=_stores_kubernetes(window),
         links=FollowerLinks(cut_follower_links(window)),
         data_agrees=_data_agrees(window),
     )
@@ -55,13 +59,25 @@ def voting(window: Window) -> Voting:
     return Voting(len(window.voters), working, wrong, cut_follower_links(window))
 
 
+def _stores_kubernetes(window: Window) -> bool | None:
+    """Return whether this is the main etcd of Kubernetes. That for Events is not."""
+    if (use := kubernetes_use(window)) in (KubernetesUse.SOME, KubernetesUse.NONE):
+        return False
+    if use == KubernetesUse.ALL or detect_platform(window) in CONTROL_PLANE_PLATFORMS:
+        return True
+    if digest := keyspace_digest(window):
+        return digest.kubernetes
+    return serves_kubernetes(window) or None
+
+
 def _with_wrong_data(window: Window) -> tuple[str, ...]:
     hashes = latest_hash_comparison(window)
     return confirmed_minority(window, hashes) if hashes else ()
 
 
-def _member(window: Window, member: Member, node: str, minority: tuple[str, ...]) -> MemberFacts:
+def _member(window: Window, member: Member, minority: tuple[str, ...]) -> MemberFacts:
     observed = member_state(window, member)
+    location = location_of(window, member)
     up, caught_up = _health(window, observed)
     return MemberFacts(
         id=member.id,
@@ -71,8 +87,15 @@ def _member(window: Window, member: Member, node: str, minority: tuple[str, ...]
         if window.interval
         else observed.endpoint,  # a scrape target is not a client URL
         peer_url=next(iter(member.peer_urls), ""),
-        node=node,
-        data_dir=window.string(member.id, DATA_DIR, within=DATA_DIR.keep) or "",
+        node=location.node,
+        pod=location.pod,
+        namespace=location.namespace,
+        statefulset=location.statefulset,
+        claim=location.claim,
+        unit=location.unit,
+        pid=pid_of(window, member.id),
+        data_dir=location.data_dir,
+        wal_dir=location.wal_dir,
         version=observed.version or "",
         is_learner=member.is_learner,
         started=member.started,

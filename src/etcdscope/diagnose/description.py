@@ -52,6 +52,7 @@ class Context:
     wrong_data: tuple[str, ...] = ()  # the names of the members whose data is known to be wrong
     leader: str = ""  # its id, if one is known
     writes_stopped: bool = False
+    may_serve_kubernetes: bool = True
     has_quorum: bool = True  # enough voters are known to be up
     # Returns a finding's impact on Kubernetes. It depends on the other fields only.
     also: Callable[[Finding], str] = field(default=lambda _: "", compare=False)
@@ -157,7 +158,8 @@ def _wrong_data_warning(detector: Detector, context: Context) -> tuple[Step, ...
 def _impact(detector: Detector, root: Finding, effects: tuple[str, ...], context: Context) -> str:
     """Return the impact in the present state. Measurements replace the text on Kubernetes."""
     measured = context.also(root) if detector.kubernetes else ""
-    parts = [detector.etcd_impact if measured and detector.etcd_impact else detector.impact]
+    only_etcd = measured or not context.may_serve_kubernetes
+    parts = [detector.etcd_impact if only_etcd and detector.etcd_impact else detector.impact]
     if context.writes_stopped:
         if detector.id in (DISTURBING | UNREACHABLE) - STOPS_WRITES:
             parts.insert(0, "Nothing can be written at present.")

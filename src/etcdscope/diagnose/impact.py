@@ -14,14 +14,14 @@ from etcdscope.detect.facts.apiservers import (
     is_single_process,
     write_failure_rates,
 )
+from etcdscope.detect.facts.kubernetes_use import serves_kubernetes
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, kubernetes_fact, pinned_to
 from etcdscope.detect.families.consensus.leadership import leader_missing
 from etcdscope.detect.status.voters import voters
 from etcdscope.diagnose.causes import STOPS_WRITES
 from etcdscope.diagnose.lifecycle.state import Tracking
 from etcdscope.model.finding import CLUSTER, Finding, Severity
-from etcdscope.model.signal_kubernetes import APISERVER_SECONDS, KUBE_LEASES, KUBERNETES
-from etcdscope.model.source import SourceName
+from etcdscope.model.signal_kubernetes import APISERVER_SECONDS, KUBE_LEASES
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.measurements import Measurements
 from etcdscope.model.timeseries.window import Window
@@ -93,8 +93,8 @@ def writes_are_stopped(window: Window, tracking: Tracking, findings: Sequence[Fi
 
 
 def kubernetes_impact(window: Window, root: Finding, *, writes_stopped: bool = False) -> str:
-    """Return the finding's impact on Kubernetes; empty if Kubernetes is not watched."""
-    if (SourceName.KUBERNETES, KUBERNETES) not in window.targets:
+    """Return the finding's impact on Kubernetes; empty unless this is the watched one's etcd."""
+    if not serves_kubernetes(window):
         return ""
     impact = _IMPACT.get(root.detector)
     if writes_stopped and impact in _WHILE_SERVING:

@@ -6,7 +6,9 @@ is a revision or raft index that falls below its high-water mark, as after a res
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from etcdscope.detect.facts.kubernetes_use import current_use
 from etcdscope.detect.facts.liveness import PortState
+from etcdscope.detect.facts.locations import updated_location
 from etcdscope.detect.facts.member_lists import recently_removed, reported_member_lists, was_listed
 from etcdscope.detect.facts.place import current_platform
 from etcdscope.model import signal as signals
@@ -68,6 +70,7 @@ def persist(persisted: PersistedState, window: Window) -> PersistedState:
         fillers=persisted.fillers,
         closures=persisted.closures,
         roster=updated_roster(persisted.known_roster(), window.members),
+        kubernetes=current_use(window, persisted.kubernetes),
     )
 
 
@@ -240,6 +243,7 @@ def _update_member(before: KnownMember | None, member: Member, window: Window) -
         index=_highest(known.index, window, member.id, signals.COMMITTED_INDEX),
         term=_highest(known.term, window, member.id, signals.RAFT_TERM),
         certificates=certificates or known.certificates,
+        location=updated_location(window, member, known.location),
     )
     return known if new == known else new
 

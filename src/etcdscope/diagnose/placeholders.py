@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping
 from etcdscope.detect.facts.apiservers import apiserver_url
 from etcdscope.detect.facts.deletions import last_deletion
 from etcdscope.detect.facts.leader import leader
+from etcdscope.detect.facts.locations import location_of
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, bindings, kubernetes_fact
 from etcdscope.detect.status.members import status
 from etcdscope.model.cluster import SAME_ID_AT, Member
@@ -35,7 +36,7 @@ def placeholder_values(window: Window) -> Mapping[str, Values]:
     clients = () if window.interval else window.members
     urls = {m.id: url for m in clients if (url := window.polled_url(m.id))}
     common = _cluster_values(window, urls)
-    nodes = {binding.member.id: binding.node.name for binding in bindings(window) if binding.node}
+    nodes = {m.id: node for m in window.members if (node := location_of(window, m).node)}
     healthy = {
         m.id: nodes[m.id] for m in window.voters if m.id in nodes and status(window, m.id).responds
     }

@@ -11,6 +11,7 @@ from etcdscope.detect.catalog import unknown_metrics
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.facts.apiservers import any_apiserver_ready
 from etcdscope.detect.facts.health import missing_evidence
+from etcdscope.detect.facts.kubernetes_use import may_serve_kubernetes
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.facts.recovery import recovering_members
 from etcdscope.detect.facts.scrapes import unscraped_members
@@ -386,6 +387,7 @@ def _context(window: Window, state: State, findings: Sequence[Finding]) -> Conte
         leader=leader(window),
         writes_stopped=stopped,
         has_quorum=len(voters(window).available) >= window.quorum,
+        may_serve_kubernetes=may_serve_kubernetes(window),
         also=partial(kubernetes_impact, window, writes_stopped=stopped),
         service=partial(cluster_service, window, writes_stopped=stopped),
         render=partial(state.fit_to, window),

@@ -28,7 +28,7 @@ def transport_settings(text: bytes) -> Mapping[str, str]:
 
 def _root(text: bytes) -> list[Any] | None:
     """Return the pairs of nodes at the top level."""
-    import yaml  # noqa: PLC0415 - only `upgrade` and `audit` need it
+    import yaml  # noqa: PLC0415 - few commands need it
 
     try:
         root = yaml.compose(text, Loader=yaml.BaseLoader)  # builds no objects, expands no aliases

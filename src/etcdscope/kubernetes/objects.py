@@ -9,10 +9,12 @@ from msgspec import Struct, field
 
 from etcdscope.kubernetes.backup_jobs import saves_etcd
 from etcdscope.kubernetes.distributions import completed, words
+from etcdscope.kubernetes.pod_variables import as_flags, expanded
 from etcdscope.model.knowledge.place import platform_from_node
 from etcdscope.model.text.addresses import without_userinfo
 from etcdscope.model.values.kubernetes import (
     APISERVER,
+    CONTROL_PLANE_NAMESPACES,
     ETCD,
     KUBE_SYSTEM,
     BackupJob,
@@ -35,6 +37,11 @@ _SECRET = re.compile(r"token|password|secret|jwt|credential", re.IGNORECASE)
 _MOST_TEXT = 300
 
 
+class _Owner(Struct, frozen=True):
+    kind: str = ""
+    name: str = ""
+
+
 class ObjectMeta(Struct, frozen=True, rename="camel"):
     name: str = ""
     namespace: str = ""
@@ -44,6 +51,7 @@ class ObjectMeta(Struct, frozen=True, rename="camel"):
     labels: Texts | None = None
     annotations: Texts | None = None
     finalizers: list[str] | None = None
+    owner_references: list[_Owner] | None = None
 
 
 class KubernetesObject(Struct, frozen=True, kw_only=True):
@@ -115,18 +123,49 @@ class _Probe(Struct, frozen=True, rename="camel"):
     failure_threshold: int = 3
 
 
+class _FieldReference(Struct, frozen=True, rename="camel"):
+    field_path: str = ""
+
+
+class _ValueSource(Struct, frozen=True, rename="camel"):
+    field_ref: _FieldReference = _FieldReference()
+
+
+class _Variable(Struct, frozen=True, rename="camel"):
+    name: str = ""
+    value: str | None = None
+    value_from: _ValueSource | None = None
+
+
+class _Mount(Struct, frozen=True, rename="camel"):
+    name: str = ""
+    mount_path: str = ""
+
+
+class _Claim(Struct, frozen=True, rename="camel"):
+    claim_name: str = ""
+
+
+class _Volume(Struct, frozen=True, rename="camel"):
+    name: str = ""
+    persistent_volume_claim: _Claim = _Claim()
+
+
 class _Container(Struct, frozen=True, rename="camel"):
     name: str = ""
     image: str = ""
     command: list[str] | None = None
     args: list[str] | None = None
     liveness_probe: _Probe | None = None
+    env: list[_Variable] | None = None
+    volume_mounts: list[_Mount] | None = None
 
 
 class _PodSpec(Struct, frozen=True, rename="camel"):
     containers: list[_Container] | None = None
     init_containers: list[_Container] | None = None
     node_name: str = ""
+    volumes: list[_Volume] | None = None
 
 
 class _Terminated(Struct, frozen=True, rename="camel"):
@@ -161,6 +200,7 @@ class _ContainerStatus(Struct, frozen=True, rename="camel"):
 
 class _PodStatus(Struct, frozen=True, rename="camel"):
     host_ip: str = field(name="hostIP", default="")
+    pod_ip: str = field(name="podIP", default="")
     phase: str = ""
     message: str | None = None
     container_statuses: list[_ContainerStatus] | None = None
@@ -264,7 +304,7 @@ def is_server(item: NodeObject) -> bool:
 
 
 def static_pod(item: PodObject, address: str = "") -> StaticPod | None:
-    """Return a static pod of etcd or the API server; None for any other pod.
+    """Return a pod of etcd or the API server; None for any other pod.
 
     ``address``: of its node, if the pod has no status.
     """
@@ -276,7 +316,68 @@ def static_pod(item: PodObject, address: str = "") -> StaticPod | None:
 
 def _matches(item: PodObject, kind: str) -> bool:
     labels = item.metadata.labels or {}
+    if kind == ETCD and not _is_in_control_plane(item):  # a chart puts its release's name first
+        return True
     return labels.get("component") == kind or f"{item.metadata.name}-".startswith(f"{kind}-")
+
+
+def _statefulset(item: PodObject) -> str:
+    owners = item.metadata.owner_references or ()
+    return next((owner.name for owner in owners if owner.kind == "StatefulSet"), "")
+
+
+def _is_in_control_plane(item: PodObject) -> bool:
+    namespace = item.metadata.namespace or KUBE_SYSTEM
+    return namespace in CONTROL_PLANE_NAMESPACES and not _statefulset(item)
+
+
+def _manifest(item: PodObject, kind: str) -> str:
+    """The kubelet names a static pod MANIFEST-NODE."""
+    name, node = item.metadata.name, item.spec.node_name
+    manifest = name.removesuffix(node).rstrip("-") if name.endswith(node) else kind
+    return manifest if manifest != kind and _is_in_control_plane(item) else ""
+
+
+def _variables(item: PodObject, container: _Container) -> dict[str, str]:
+    """Return the variables whose values are in the pod itself, and not in a Secret or ConfigMap."""
+    fields = {
+        "metadata.name": item.metadata.name,
+        "metadata.namespace": item.metadata.namespace,
+        "spec.nodeName": item.spec.node_name,
+        "status.podIP": item.status.pod_ip,
+        "status.hostIP": item.status.host_ip,
+    }
+    variables = {"HOSTNAME": item.metadata.name} if _statefulset(item) else {}
+    for variable in container.env or ():
+        source = variable.value_from
+        if value := fields.get(source.field_ref.field_path) if source else variable.value:
+            variables[variable.name] = value
+    return variables
+
+
+def _settings(item: PodObject, container: _Container, address: str) -> dict[str, str]:
+    """Return the flags, and those of etcd's variables that stand for the flags that are used."""
+    command = words([*(container.command or ()), *(container.args or ())])
+    variables = _variables(item, container) if container.name == ETCD else {}
+    settings = dict(flags(as_flags(variables)))
+    for name, value in flags(command):
+        is_address = name == "name" or name.endswith("-urls")
+        settings[name] = _plain(expanded(value, variables)) if is_address else value
+    if _is_in_control_plane(item):
+        return completed(settings, address)
+    return {name: value for name, value in settings.items() if "$" not in value}
+
+
+def _claim(item: PodObject, container: _Container, data_dir: str) -> str:
+    """Return the claim of the volume that holds the data directory."""
+    mounts = [
+        mount
+        for mount in container.volume_mounts or ()
+        if f"{data_dir}/".startswith(f"{mount.mount_path.rstrip('/')}/")
+    ]
+    innermost = max(mounts, key=lambda mount: len(mount.mount_path), default=None)
+    volumes = (v for v in item.spec.volumes or () if innermost and v.name == innermost.name)
+    return next((volume.persistent_volume_claim.claim_name for volume in volumes), "")
 
 
 def _pod(item: PodObject, container: _Container, address: str) -> StaticPod:
@@ -286,14 +387,16 @@ def _pod(item: PodObject, container: _Container, address: str) -> StaticPod:
     probe = container.liveness_probe
     tag = container.image.partition("@")[0].rpartition(":")[2]
     found = _VERSION.fullmatch(tag)
-    written = flags(words([*(container.command or ()), *(container.args or ())]))
+    if not _is_in_control_plane(item):
+        address = item.status.pod_ip
+    settings = _settings(item, container, address)
     return StaticPod(
         container.name,
         item.metadata.name,
         item.spec.node_name,
         address,
         found[1] if found else tag[:40],
-        tuple(sorted(completed(dict(written), address).items())),
+        tuple(sorted(settings.items())),
         status.ready,
         status.restart_count,
         (status.state.waiting.reason or "waiting") if status.state.waiting else "",
@@ -312,6 +415,9 @@ def _pod(item: PodObject, container: _Container, address: str) -> StaticPod:
         if probe and probe.http_get
         else None,
         item.metadata.namespace or KUBE_SYSTEM,
+        _statefulset(item),
+        _claim(item, container, settings.get("data-dir", "")),
+        _manifest(item, container.name),
     )
 
 

@@ -19,7 +19,7 @@ from etcdscope.model.high_value import HighValue
 from etcdscope.model.incident import Incident
 from etcdscope.model.roster import RosterEntry
 from etcdscope.model.title import Clause
-from etcdscope.model.values import baseline, deletion, keyspace, kubernetes, logs
+from etcdscope.model.values import baseline, deletion, keyspace, kubernetes, location, logs
 
 TextRule = Callable[[Pseudonyms, str], str]
 
@@ -99,6 +99,7 @@ VALUE_RULES: Final[Mapping[signal.Signal, Rule | None]] = {
     signal.PLACE: word,
     signal.PORT_STATE: word,
     signal.PROC_STATE: word,
+    signal.PROCESS_SETUP: None,
     signal.PROGRESS_STATE: word,
     signal.RAFT_LEAD: identifier,
     signal.RAFT_STATE: word,
@@ -115,6 +116,7 @@ VALUE_RULES: Final[Mapping[signal.Signal, Rule | None]] = {
     signal_kubernetes.KUBE_APIS: None,
     signal_kubernetes.KUBE_ASKED: prose,
     signal_kubernetes.KUBE_BACKUP_JOBS: None,
+    signal_kubernetes.KUBE_KEYS: word,
     signal_kubernetes.KUBE_LEASES: None,
     signal_kubernetes.KUBE_NAMESPACES: None,
     signal_kubernetes.KUBE_NODES: None,
@@ -134,7 +136,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
         "acceptances": _EMPTIED,
         "labels": Whole(lambda _, __: {}),
         **_each(opaque, "name cluster_name"),
-        **_each(word, "limits skipped"),
+        **_each(word, "limits skipped runs_in"),
     },
     EvaluationScope: {"dropped": endpoint},
     Limits: {"values": word},
@@ -160,12 +162,18 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
     },
     persisted.PersistedState: {
         "endpoints": endpoint,
-        "platform": word,
+        **_each(word, "platform kubernetes"),
         **_each(identifier, "home cluster"),
     },
     persisted.QuotaFiller: {"prefix": key},
     HighValue: {"say": prose, **_each(word, "measure level")},
     RosterEntry: {"id": identifier, **_each(address, "name peer_urls")},
+    location.MemberLocation: {
+        "namespace": key,
+        **_each(address, "node pod"),
+        **_each(opaque, "statefulset claim unit data_dir wal_dir"),
+    },
+    location.ProcessSetup: {"platform": word, **_each(opaque, "unit data_dir wal_dir")},
     logs.LogEvent: {
         "prefix": key,
         **_each(word, "kind level operation"),
@@ -194,6 +202,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, Rule]]] = {
         "namespace": key,
         **_each(word, "kind waiting"),
         **_each(address, "name node address"),
+        **_each(opaque, "statefulset claim manifest"),
     },
     keyspace.Cell: _each(key, "prefix resource namespace"),
     keyspace.File: {"damaged": prose},

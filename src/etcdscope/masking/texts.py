@@ -100,7 +100,8 @@ def _host(names: Pseudonyms, host: str) -> str:
         return host.partition("%")[0]  # without the name of an interface
     if is_address(host):
         return names.of_ip(ip_address(host))
-    return ".".join(one if one in ("", "*") else names.of("host", one) for one in host.split("."))
+    kept = ("", "*", "svc")  # the last shows that a member runs in a pod
+    return ".".join(one if one in kept else names.of("host", one) for one in host.split("."))
 
 
 def version(names: Pseudonyms, text: str) -> str:

@@ -23,6 +23,7 @@ from etcdscope.model.source import SourceName
 from etcdscope.model.values import deletion, logs
 from etcdscope.model.values.baseline import BASELINE_ENDPOINT
 from etcdscope.model.values.keyspace import OTHER, REGISTRY_ENDPOINT
+from etcdscope.model.values.kubernetes import KubernetesUse
 from etcdscope.sources.raft_status import KEPT_FLAGS, NOTED_FLAGS
 
 FIXED_ENDPOINTS: Final = frozenset({
@@ -78,7 +79,7 @@ _GRPC: Final = """
     Auth AuthEnable AuthDisable AuthStatus Authenticate
 """
 _KUBERNETES: Final = """
-    etcd etcd-readiness kube-apiserver kube-system control-plane master shutdown
+    etcd etcd-readiness kube-apiserver kube-system openshift-etcd control-plane master shutdown
     advertise-address etcd-certfile etcd-servers etcd-servers-overrides
     True False Unknown KubeletReady KubeletNotReady NodeStatusUnknown
     Completed ContainerCreating CrashLoopBackOff Error OOMKilled
@@ -113,7 +114,7 @@ def known_words() -> frozenset[str]:
         {
             *(word for words in listed for word in words.split()),
             *("block device", "bytes written", "data directory", "open files", OTHER),
-            *(one.value for kind in (Failure, Role, SourceName) for one in kind),
+            *(one.value for kind in (Failure, KubernetesUse, Role, SourceName) for one in kind),
             *(word for one in TABLE.values() for word in (one.name, one.source, one.unit.value)),
             *(word for one in DETECTORS for word in (one.id, *one.limits.values)),
             *(deletion.LAST_REVISION, deletion.COMMON_PREFIX),

@@ -57,6 +57,7 @@ class Criteria(Struct, frozen=True):
     ``name``: of the cluster until its id is known. ``limits``: those that the user has changed.
     ``skipped``: the detectors that run with another cluster of the agent.
     ``cluster_name`` and ``labels``: what acceptances are matched with.
+    ``runs_in``: the platform that the user has named.
     """
 
     name: str = "unknown"
@@ -65,3 +66,4 @@ class Criteria(Struct, frozen=True):
     acceptances: tuple[RecordedAcceptance, ...] = ()
     cluster_name: str = ""
     labels: Mapping[str, str] = field(default_factory=dict)
+    runs_in: str = ""

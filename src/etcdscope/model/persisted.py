@@ -5,6 +5,7 @@ from msgspec import Struct, field
 from etcdscope.model.closure import Closure
 from etcdscope.model.cluster import Certificate, Member
 from etcdscope.model.roster import Roster, RosterEntry, updated_roster
+from etcdscope.model.values.location import MemberLocation
 
 
 class HighWaterMark(Struct, frozen=True):
@@ -31,6 +32,7 @@ class KnownMember(Struct, frozen=True):
     index: float = 0.0
     term: float = 0.0
     certificates: tuple[tuple[str, Certificate], ...] = ()
+    location: MemberLocation = field(default_factory=MemberLocation)
 
 
 class IdentityChange(Struct, frozen=True):
@@ -69,6 +71,7 @@ class PersistedState(Struct, frozen=True):
 
     ``endpoints``: the polled URLs. ``term``: the highest of all members. ``platform``: the last one
     that was recognized, as in ``model/knowledge/place.py``. ``roster``: also has former members.
+    ``kubernetes``: the last ``KubernetesUse``, if there was one.
     """
 
     home: str = ""
@@ -83,6 +86,7 @@ class PersistedState(Struct, frozen=True):
     fillers: tuple[QuotaFiller, ...] = ()
     closures: tuple[Closure, ...] = ()
     roster: tuple[RosterEntry, ...] = ()
+    kubernetes: str = ""
 
     def known_roster(self) -> Roster:
         """Return the roster. Earlier releases saved none, so theirs is made from the members."""

@@ -41,6 +41,7 @@ KUBE_BACKUP_JOBS = _kube(FACT, "kube_backup_jobs")
 KUBE_RENEWALS = _kube(COUNTER, "kube_renewals", keep=RETENTION_15M_SECONDS)
 KUBE_UNSEEN = _kube(FACT, "kube_unseen", by="kind")
 KUBE_DENIED = _kube(FLAG, "kube_denied", by="kind")
+KUBE_KEYS = _kube(WORD, "kube_keys")  # the KubernetesUse that the keys in etcd show
 KUBE_ASKED = _kube(WORD, "kube_asked")
 
 # --- an API server's /readyz -------------------------------------------------------------------

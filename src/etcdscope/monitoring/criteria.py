@@ -18,6 +18,7 @@ def criteria_of(state: State) -> Criteria:
         tuple(map(_recorded, state.accepted.acceptances)),
         state.accepted.cluster_name,
         dict(state.accepted.labels),
+        state.window.runs_in,
     )
 
 
@@ -33,6 +34,7 @@ def with_criteria(state: State, criteria: Criteria) -> State:
         state,
         name=criteria.name,
         limits=limits,
+        window=replace(state.window, runs_in=criteria.runs_in),
         detectors=tuple(one for one in DETECTORS if one.id not in criteria.skipped),
         accepted=AcceptedCauses(acceptances, criteria.cluster_name, criteria.labels),
     )

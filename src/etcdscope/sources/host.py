@@ -9,6 +9,7 @@ from ipaddress import ip_address
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
+from etcdscope.model.signal import PROCESS_SETUP
 from etcdscope.model.source import SourceName
 from etcdscope.net.endpoint import parse_endpoint
 from etcdscope.runtime.threads import Lane
@@ -17,6 +18,7 @@ from etcdscope.sources.pages import PageFetcher
 from etcdscope.sources.poll import Poll
 from etcdscope.sources.procfs.local import LocalProcesses
 from etcdscope.sources.procfs.sockets import Address, unmap_ipv4
+from etcdscope.sources.procfs.unit_files import UnitFiles
 from etcdscope.sources.samples import MalformedError
 
 # Addresses rarely change. A failed or timed-out lookup is also retried only after this time.
@@ -24,6 +26,7 @@ DNS_CACHE_SECONDS = 60.0
 RESOLVE_TIMEOUT_SECONDS = 1.0
 # Shared by the members of all clusters.
 _LANE = Lane()
+_UNIT_FILES = UnitFiles()
 MemberNameLookup = Callable[[str], Sequence[str]]
 
 
@@ -46,7 +49,9 @@ class HostSource:
         exporters: Mapping[str, str],
         names: MemberNameLookup,
         local: LocalProcesses | None = None,
+        units: UnitFiles = _UNIT_FILES,
     ) -> None:
+        self._units = units
         self._exporters = {name: Exporter(http, url) for name, url in exporters.items()}
         self._names = names
         self._local = local or LocalProcesses()
@@ -60,11 +65,13 @@ class HostSource:
         observations = await self._read_local(endpoint, at)
         if observations is not None:
             return poll.result(observations)
+        setup = self._units.at(endpoint)  # the member may belong here, and be down
+        installed = (Observation(PROCESS_SETUP, setup),) if setup else ()
         exporter = self._exporter(endpoint)
         if exporter is None:
-            return poll.result(())
+            return poll.result(installed)
         try:
-            return poll.result(await exporter.read())
+            return poll.result((*await exporter.read(), *installed))
         except EtcdError as error:
             return poll.failed(error)
         except MalformedError as error:
@@ -81,7 +88,14 @@ class HostSource:
         addresses = await self._addresses(target.host, at)
         if self._local.is_known_remote(addresses, target.port, at):  # avoids waking a thread
             return None
-        read = _LANE.run(lambda: self._local.read(addresses, target.port, at))
+
+        def read_files() -> tuple[Observation, ...] | None:
+            observations = self._local.read(addresses, target.port, at)
+            if observations is None:
+                self._units.scan(at)
+            return observations
+
+        read = _LANE.run(read_files)
         self._reads[endpoint] = read
         return await asyncio.shield(read)  # lets the next poll detect a hung thread
 

@@ -11,7 +11,7 @@ from msgspec import Meta
 
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.cluster import Role
-from etcdscope.model.knowledge.place import platform_from_flags
+from etcdscope.model.knowledge.place import K3S, platform_from_command
 from etcdscope.model.protocols import Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.signal import (
@@ -167,11 +167,11 @@ def parse_cmdline(cmdline: Sequence[str]) -> Iterator[Observation]:
             flags.append((flag, value))
     if cmdline:
         yield Observation(FLAGS, tuple(dict(flags).items()))  # the last occurrence wins
-    if platform := platform_from_flags(cmdline):
+    if platform := platform_from_command(cmdline):
         yield Observation(PLACE, platform)
     directories = _DATA_DIR.findall("\0".join(cmdline))
-    # etcd ignores its flags if it has a configuration file.
-    if directories and _CONFIG_FILE_FLAG not in dict(flags):
+    # etcd ignores its flags if it has a configuration file. k3s has a --data-dir of its own.
+    if directories and _CONFIG_FILE_FLAG not in dict(flags) and platform != K3S:
         yield Observation(DATA_DIR, directories[-1])
 
 

@@ -21,7 +21,7 @@ _APPLICATION: Final = 0x45536370  # "EScp"
 # Of new files. A commit writes whole pages, and changes only a few bytes in most of them.
 _PAGE_BYTES: Final = 1_024
 _CHECKPOINT_BYTES: Final = 4 * 2**20
-FORMAT: Final = 6
+FORMAT: Final = 7
 _SUMMARIES: Final = """
 CREATE TABLE IF NOT EXISTS summary (
   series INTEGER NOT NULL, day INTEGER NOT NULL, data BLOB NOT NULL, PRIMARY KEY (series, day));
@@ -48,6 +48,7 @@ _MIGRATIONS: Final[Mapping[int, tuple[str, ...]]] = {
     3: (),  # and format 4: heartbeats, without which a healthy member would seem silent
     4: (_SUMMARIES, _ALL_HOURS_ARE_DUE),  # format 5 also has new values, such as vital signs
     5: (),  # format 6 has new values too: the counters that show which hashes a member has kept
+    6: (),  # and format 7: the unit and pod of each member, and what Kubernetes stores in etcd
 }
 
 _SCHEMA: Final = """

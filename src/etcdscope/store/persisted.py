@@ -74,5 +74,8 @@ class PersistedStates:
 
 def _lasting(persisted: PersistedState) -> object:
     """Return the parts of the state that do not change with every write to etcd."""
-    members = tuple((m.id, m.name, m.version, m.certificates) for m in persisted.members)
-    return persisted.cluster, members, persisted.changes, persisted.endpoints, persisted.closures
+    members = tuple(
+        (m.id, m.name, m.version, m.certificates, m.location) for m in persisted.members
+    )
+    setup = persisted.endpoints, persisted.platform, persisted.kubernetes
+    return persisted.cluster, members, persisted.changes, setup, persisted.closures

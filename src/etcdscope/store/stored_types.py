@@ -82,6 +82,7 @@ from etcdscope.model.values.kubernetes import (
     Nodes,
     StaticPod,
 )
+from etcdscope.model.values.location import MemberLocation, ProcessSetup
 from etcdscope.model.values.logs import LogEvent, TraceStep
 from etcdscope.model.vitals import VitalSign
 
@@ -151,6 +152,8 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "kubernetes.Nodes": Nodes,
     "kubernetes.Snapshot": BackupSnapshot,
     "kubernetes.StaticPod": StaticPod,
+    "location.MemberLocation": MemberLocation,
+    "location.ProcessSetup": ProcessSetup,
     "logs.LogEvent": LogEvent,
     "logs.TraceStep": TraceStep,
     "memory.Change": IdentityChange,

@@ -50,6 +50,6 @@ def test_variables_do_not_count_beside_a_file() -> None:
 def test_what_k3s_writes_itself_is_left_to_k3s() -> None:
     options = started({}, program="/usr/bin/k3s", settings={CORRUPT_CHECK: "true"})
     changes: dict[str, Any] = {**ON_36, "options": options}
-    report = evaluate_upgrade(with_deployment(replace(READY, **changes)))
+    report = evaluate_upgrade(with_deployment(replace(READY, **changes), "k3s"))
 
     assert [one.id for one in report.checks if one.id.startswith("settings")] == []

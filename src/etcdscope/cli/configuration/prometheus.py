@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 from cyclopts import Group, Parameter
 
 from etcdscope.cli.configuration.file import Configuration, read
-from etcdscope.cli.configuration.settings import configured, with_file
+from etcdscope.cli.configuration.settings import configured, platform_of, with_file
 from etcdscope.cli.flags.access import CaCert, Cert, Cluster, Insecure, Key
 from etcdscope.cli.flags.periods import period_end
 from etcdscope.cli.process.running import run
@@ -139,6 +139,8 @@ def through(
     security = access_from(cluster.etcdctl(), {})[0].security
     file = file or read(cluster.config)
     asked = replace(prometheus.settings(security, file), direct=configured(file))
+    if cluster.runs_in:
+        asked = replace(asked, runs_in=platform_of(cluster), cluster_runs_in={})
     settings = sharded(replace(settings, prometheus=asked), shard)
     settings, notices = run(discovered(settings, asked, waits=waits))
     notice(*notices)
@@ -146,7 +148,7 @@ def through(
 
 
 _FOR_PROMETHEUS = frozenset({
-    "cacert", "cert", "key", "user", "password", "insecure_skip_tls_verify", "config",
+    "cacert", "cert", "key", "user", "password", "insecure_skip_tls_verify", "config", "runs_in",
 })  # fmt: skip
 
 

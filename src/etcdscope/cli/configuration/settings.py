@@ -166,6 +166,8 @@ def with_file(source: "PrometheusSettings", file: Configuration) -> "PrometheusS
         limits=limits_of(file),
         cluster_limits={name: limits_of(file, name) for name in (*file.tables, *file.clusters)},
         labels=file.defaults.cluster().labels or {},
+        runs_in=platform_of(file.defaults.cluster()),
+        cluster_runs_in={name: platform_of(file.table_of(name).cluster()) for name in file.tables},
     )
 
 
@@ -223,6 +225,7 @@ def _settings(
     settings = Settings(
         access=access,
         kubernetes=kubernetes,
+        runs_in=platform_of(one),
         backups=tuple(one.backups or ()),
         protected_namespaces=_patterns(one.protected_namespace or ()),
         compare_data_at=None
@@ -236,6 +239,17 @@ def _settings(
         labels=one.labels or {},
     )
     return settings, (*ignored, *notices)
+
+
+def platform_of(one: Cluster) -> str:
+    """Return the platform that the user has named, if any. Errors: SettingsError."""
+    if not one.runs_in:
+        return ""
+    from etcdscope.reference import not_a_place
+
+    if reason := not_a_place(one.runs_in.lower()):
+        raise SettingsError(f"--runs-in {reason}")
+    return one.runs_in.lower()
 
 
 def _kubernetes(one: Cluster) -> "KubernetesSettings | None":

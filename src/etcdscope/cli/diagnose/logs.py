@@ -63,7 +63,6 @@ async def _of_pods(cluster: Cluster, folder: Path) -> tuple[tuple[str, ...], str
     from etcdscope.app.access import route_to
     from etcdscope.cli.configuration.settings import settings_of
     from etcdscope.etcd.errors import SettingsError
-    from etcdscope.model.knowledge.place import platform_from_flags
     from etcdscope.runtime.clock import SystemClock
     from etcdscope.sources.kubernetes.pod_logs import save_logs
 
@@ -79,7 +78,7 @@ async def _of_pods(cluster: Cluster, folder: Path) -> tuple[tuple[str, ...], str
     if not saved:
         raise SettingsError("logs: no pod of etcd has a log that can be read.")
     pod = next(iter(pods.values()))
-    place = platform_from_flags(value for _, value in pod.flags)
+    place = settings.runs_in or pod.platform
     kubectl = shlex.join(("kubectl", *route.kubernetes.client.kubectl_flags))
     explain = f"{kubectl} -n {pod.namespace} logs POD | etcdscope explain"
     return tuple(saved), explain + f" --runs-in {place}" * bool(place), place

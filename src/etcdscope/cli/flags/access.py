@@ -168,6 +168,13 @@ class Cluster:
             " its writes meanwhile. Default: never.",
         ),
     ] = None
+    runs_in: Annotated[
+        str | None,
+        Parameter(
+            help="Platform that runs etcd, such as kubeadm or statefulset. The steps use its"
+            " commands. Default: detected."
+        ),
+    ] = None
     labels: Annotated[dict[str, str] | None, Parameter(parse=False)] = None
     kubernetes: Annotated[
         bool | None,

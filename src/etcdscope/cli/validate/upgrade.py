@@ -32,12 +32,6 @@ def upgrade(
             negative="",
         ),
     ] = None,
-    runs_in: Annotated[
-        str | None,
-        Parameter(
-            help="Platform that runs etcd, such as kubeadm or statefulset, if it is not detected."
-        ),
-    ] = None,
     identity: IdentityFiles = None,
     json: Json = False,
     cluster: Cluster = Cluster(),
@@ -48,18 +42,13 @@ def upgrade(
     Exit code 0 ready, 1 ready with warnings, 2 not ready, 3 could not evaluate.
     """
     from etcdscope.app.upgrading import upgrade as judge
-    from etcdscope.reference import not_a_place
     from etcdscope.surfaces import upgrade as surface
 
     output.open_log()
     release = _release(to)
-    if why := not_a_place(place := (runs_in or "").lower()):
-        raise SettingsError(f"--runs-in {why}")
     settings, notices = settings_of(cluster)
     settings = replace(settings, identities=read_identities(identity))
-    report, more = run(
-        judge(settings, release, snapshot or (), exact=to.count(".") > 1, runs_in=place)
-    )
+    report, more = run(judge(settings, release, snapshot or (), exact=to.count(".") > 1))
     if json:
         write_json(surface.objects(report))
     else:

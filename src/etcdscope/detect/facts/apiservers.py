@@ -6,6 +6,7 @@ from math import inf
 from msgspec import Struct
 
 from etcdscope.detect.facts.leader import leader_changes
+from etcdscope.detect.facts.member_pods import last_seen_pods
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, nodes, pods
 from etcdscope.model.finding import Subject
 from etcdscope.model.reading import Failure, TargetHealth
@@ -16,7 +17,6 @@ from etcdscope.model.signal_kubernetes import (
     APISERVER_HEALTH,
     APISERVER_REQUESTS,
     APISERVER_START,
-    KUBE_PODS,
     KUBERNETES,
 )
 from etcdscope.model.source import SourceName
@@ -48,10 +48,8 @@ def describe_other_affected(window: Window, endpoint: str, affected: Iterable[st
 
 def apiserver_pod(window: Window, endpoint: str) -> StaticPod | None:
     """Return an API server's pod as it was last seen, because an outage hides the pods too."""
-    point = window.last(KUBERNETES, KUBE_PODS, within=inf)
-    known = point.value if point and isinstance(point.value, tuple) else ()
-    wanted = APISERVER, apiserver_name(window, endpoint)
-    return next((p for p in known if isinstance(p, StaticPod) and (p.kind, p.node) == wanted), None)
+    node = apiserver_name(window, endpoint)
+    return next((pod for pod in last_seen_pods(window, APISERVER) if pod.node == node), None)
 
 
 def apiserver_url(window: Window, endpoint: str) -> str:

@@ -2,6 +2,8 @@
 
 A member's node is found by address, else by the flags of its pod, else by name. If none fits, etcd
 runs outside of Kubernetes' nodes, or the member or the node is a leftover.
+
+An etcd that does not serve Kubernetes has no nodes and no API servers, only its own pods.
 """
 
 from collections.abc import Iterable
@@ -9,6 +11,8 @@ from typing import TypeVar
 
 from msgspec import Struct
 
+from etcdscope.detect.facts.kubernetes_use import kubernetes_use, may_serve_kubernetes
+from etcdscope.detect.facts.member_pods import cluster_pods
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Evidence
 from etcdscope.model.knowledge.place import K3S
@@ -23,7 +27,7 @@ from etcdscope.model.signal_kubernetes import (
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.addresses import hosts, is_loopback
 from etcdscope.model.timeseries.window import Window, cached_per_window
-from etcdscope.model.values.kubernetes import APISERVER, ETCD, Node, Nodes, StaticPod
+from etcdscope.model.values.kubernetes import APISERVER, ETCD, KubernetesUse, Node, Nodes, StaticPod
 
 T = TypeVar("T")
 BY_ADDRESS, BY_POD, BY_NAME = "address", "pod", "name"
@@ -42,7 +46,8 @@ class NodeBinding(Struct, frozen=True):
 def kubernetes_fact(window: Window, signal: Signal, kind: type[T]) -> T | None:
     """Return the last value from Kubernetes, None if it is too old or of another type."""
     point = window.last(KUBERNETES, signal)
-    return point.value if point and isinstance(point.value, kind) else None
+    value = point.value if point and may_serve_kubernetes(window) else None
+    return value if isinstance(value, kind) else None
 
 
 def nodes(window: Window) -> Nodes | None:
@@ -50,7 +55,9 @@ def nodes(window: Window) -> Nodes | None:
 
 
 def pods(window: Window, kind: str) -> tuple[StaticPod, ...]:
-    """Return the static pods of etcd or the API server."""
+    """Return the current pods of this etcd cluster, or of the API servers."""
+    if kind == ETCD:
+        return cluster_pods(window) if pods_visible(window) else ()
     all_pods = kubernetes_fact(window, KUBE_PODS, tuple)
     return tuple(p for p in all_pods or () if isinstance(p, StaticPod) and p.kind == kind)
 
@@ -111,10 +118,10 @@ def binding_of(window: Window, node: str) -> NodeBinding | None:
 def is_stacked(window: Window) -> bool:
     """Return whether etcd runs on the nodes of this Kubernetes cluster."""
     all_nodes = nodes(window)
-    if all_nodes is None or not window.members:
+    if all_nodes is None or not window.members or kubernetes_use(window) == KubernetesUse.UNPROVEN:
         return False
     bound = sum(1 for match in bindings(window) if match.by == BY_ADDRESS)
-    by_role = any("etcd" in n.roles for n in all_nodes.servers)
+    by_role = any(match.node and "etcd" in match.node.roles for match in bindings(window))
     return bool(pods(window, ETCD)) or by_role or 2 * bound > len(window.members)
 
 
@@ -137,9 +144,8 @@ def members_used_by(window: Window, pod: StaticPod) -> tuple[str, ...] | None:
 
 def apiservers(window: Window) -> tuple[str, ...]:
     """Return the endpoints of all API servers."""
-    return tuple(
-        sorted({endpoint for source, endpoint in window.targets if source is SourceName.APISERVER})
-    )
+    polled = {endpoint for source, endpoint in window.targets if source is SourceName.APISERVER}
+    return tuple(sorted(polled)) if polled and may_serve_kubernetes(window) else ()
 
 
 def apiserver_name(window: Window, endpoint: str) -> str:

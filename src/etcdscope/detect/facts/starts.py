@@ -12,7 +12,8 @@ from msgspec import Struct
 
 from etcdscope.detect.facts import logs
 from etcdscope.detect.facts.liveness import PortState, port_state
-from etcdscope.detect.facts.nodes import bindings, kubernetes_evidence, pods
+from etcdscope.detect.facts.member_pods import pod_of
+from etcdscope.detect.facts.nodes import kubernetes_evidence, pods
 from etcdscope.model.finding import Evidence
 from etcdscope.model.signal import LIVENESS, PORT_STATE
 from etcdscope.model.signal_kubernetes import KUBE_PODS, KUBERNETES
@@ -84,14 +85,11 @@ def _from_log(window: Window, member: str) -> Iterator[FailedStarts]:
 
 
 def _from_kubelet(window: Window, member: str) -> Iterator[FailedStarts]:
-    nodes = {
-        binding.node.name
-        for binding in bindings(window)
-        if binding.member.id == member and binding.node
-    }
+    listed = window.member(member)
+    own_pod = pod_of(window, listed) if listed else None
     for pod in pods(window, ETCD):
         termination, responded_at = pod.ending, window.last_response_at(member) or 0.0
-        if pod.node not in nodes or termination is None or termination.ended < responded_at:
+        if pod != own_pod or termination is None or termination.ended < responded_at:
             continue
         if (
             termination.code in STOP_EXIT_CODES

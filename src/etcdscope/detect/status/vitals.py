@@ -11,6 +11,7 @@ from etcdscope.detect.facts.apiservers import (
     pod_readiness,
 )
 from etcdscope.detect.facts.health import last_read_succeeded, missing_evidence
+from etcdscope.detect.facts.kubernetes_use import may_serve_kubernetes
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, uses_kine
 from etcdscope.detect.facts.out_of_reach import awaits_keepalives, is_out_of_reach
 from etcdscope.detect.facts.refusals import requests_may_fail
@@ -61,7 +62,8 @@ def vital_signs(window: Window, full_share: float = QUOTA_NEAR_SHARE) -> tuple[V
         return (*_without_etcd(window), _apiservers(window))
     quorum = _quorum(window)
     of_etcd = quorum, _voters(window), _writes(window, quorum), _space(window, full_share)
-    under_kubernetes = (SourceName.KUBERNETES, KUBERNETES) in window.targets or apiservers(window)
+    is_watched = (SourceName.KUBERNETES, KUBERNETES) in window.targets or apiservers(window)
+    under_kubernetes = is_watched and may_serve_kubernetes(window)
     return (*of_etcd, _apiservers(window)) if under_kubernetes else of_etcd
 
 

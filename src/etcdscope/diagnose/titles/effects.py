@@ -6,14 +6,13 @@ from typing import Final
 from msgspec import Struct
 
 from etcdscope.detect.facts.keyspace import keyspace_digest
+from etcdscope.detect.facts.kubernetes_use import may_serve_kubernetes, serves_kubernetes
 from etcdscope.detect.facts.leader import leader
 from etcdscope.detect.status.cluster import failing_voters, no_member_serves, no_member_serves_well
 from etcdscope.detect.status.members import status
 from etcdscope.detect.status.voters import voters
 from etcdscope.model.cluster import tolerance
 from etcdscope.model.finding import CLUSTER, Severity, Subject
-from etcdscope.model.signal_kubernetes import KUBERNETES
-from etcdscope.model.source import SourceName
 from etcdscope.model.status import Condition, Service
 from etcdscope.model.timeseries.window import Window
 
@@ -100,9 +99,11 @@ def cluster_service(window: Window, *, writes_stopped: bool) -> ClusterService:
 
 
 def _holds_kubernetes(window: Window) -> bool:
+    if not may_serve_kubernetes(window):
+        return False
     if digest := keyspace_digest(window):
         return digest.kubernetes
-    return (SourceName.KUBERNETES, KUBERNETES) in window.targets
+    return serves_kubernetes(window)
 
 
 def present_effect(

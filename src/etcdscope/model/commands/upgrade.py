@@ -28,7 +28,6 @@ class StartOptions(Struct, frozen=True):
     program: str = ""
     source: str = ""
     settings: Mapping[str, str] | None = None
-    in_docker: bool = False
 
     @property
     def config_file(self) -> str:

@@ -3,7 +3,7 @@
 The platform names match ``reference/places.toml``, which has the commands for each platform.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 KUBEADM: Final = "kubeadm"
@@ -16,6 +16,13 @@ STATIC_POD_PLATFORMS: Final = frozenset({KUBEADM, OPENSHIFT, RKE2})
 BITNAMI: Final = "bitnami"
 DOCKER: Final = "docker"
 KOPS: Final = "kops"
+STATEFULSET: Final = "statefulset"
+SYSTEMD: Final = "systemd"
+# Their commands act on the main etcd of Kubernetes, whichever cluster they were printed for.
+CONTROL_PLANE_PLATFORMS: Final = STATIC_POD_PLATFORMS | {K3S, K0S, "microk8s", "talos"}
+CLIENT_PORT: Final = 2379
+PEER_PORT: Final = 2380
+KOPS_CLIENT_PORTS: Final = (4001, 4002, 4003)  # of its clusters main, events and cilium
 # Substrings of etcd's command line. The first match wins.
 PLATFORM_BY_PATH: Final[Mapping[str, str]] = {
     "/rancher/k3s/": K3S,
@@ -43,6 +50,17 @@ def platform_from_flags(arguments: Iterable[str]) -> str:
     """Return the platform that etcd's command line indicates, or "" if there is no match."""
     text = " ".join(arguments)
     return next((name for path, name in PLATFORM_BY_PATH.items() if path in text), "")
+
+
+def platform_from_command(argv: Sequence[str]) -> str:
+    """Also recognize kOps, whose etcd-manager passes everything in variables."""
+    is_bare = len(argv) == 1 and argv[0].startswith("/opt/etcd-v")
+    return platform_from_flags(argv) or (KOPS if is_bare else "")
+
+
+def is_service_name(host: str) -> bool:
+    """Return whether the host is a name that Kubernetes' DNS gives to a Service or its pods."""
+    return ".svc." in f"{host}."
 
 
 def platform_from_node(kubelet: str, system: str) -> str:

@@ -6,6 +6,8 @@ from collections.abc import Iterable
 from functools import lru_cache
 from urllib.parse import SplitResult, urlsplit
 
+Socket = tuple[str, int]  # host, port
+_LOCALHOST = frozenset({"localhost", "127.0.0.1", "::1", "0.0.0.0", "::"})  # noqa: S104
 _EMPTY_URL = SplitResult("", "", "", "", "")
 
 
@@ -41,6 +43,13 @@ def host_port(host: str, port: int | str | None) -> str:
 
 def hosts(urls: Iterable[str]) -> set[str]:
     return {host for url in urls if (host := host_of(url))}
+
+
+def sockets(urls: Iterable[str], own_host: str = "") -> frozenset[Socket]:
+    """Return the hosts and ports. localhost means ``own_host``, and is left out without one."""
+    found = ((host_of(url), split_url(url).port) for url in map(str.strip, urls))
+    resolved = ((own_host.lower() if host in _LOCALHOST else host, port) for host, port in found)
+    return frozenset((host, port) for host, port in resolved if host and port)
 
 
 def is_address(host: str) -> bool:

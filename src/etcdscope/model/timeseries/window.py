@@ -97,6 +97,7 @@ class Window(Struct, frozen=True):
     ``unknown_since``: since when there has been neither evidence of health nor an incident.
     ``grace``: how long gracefully stopped members may stay down.
     ``statuses``: by member id, as of the last evaluation. ``detect/status/`` advances them.
+    ``runs_in``: the platform that the user has named.
     """
 
     now: float = 0.0
@@ -113,6 +114,7 @@ class Window(Struct, frozen=True):
     unknown_since: float | None = None
     grace: Grace = field(default_factory=Grace)
     statuses: Mapping[str, MemberStatus] = field(default_factory=dict)
+    runs_in: str = ""
 
     # --- membership ----------------------------------------------------------------------------
 

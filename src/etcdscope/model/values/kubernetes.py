@@ -4,14 +4,35 @@ To keep the records small with thousands of nodes, only the control-plane nodes 
 Workers are counted, and listed only if they are unhealthy. Timestamps are in Unix seconds.
 """
 
+from enum import StrEnum
+
 from msgspec import Struct
 
-from etcdscope.model.text.addresses import host_port
+from etcdscope.model.knowledge.place import (
+    BITNAMI,
+    CLIENT_PORT,
+    KUBEADM,
+    PEER_PORT,
+    STATEFULSET,
+    platform_from_flags,
+)
+from etcdscope.model.text.addresses import Socket, host_port, sockets
 
 ETCD, APISERVER = "etcd", "kube-apiserver"
 KUBE_SYSTEM = "kube-system"
+OPENSHIFT_ETCD = "openshift-etcd"
+CONTROL_PLANE_NAMESPACES = (KUBE_SYSTEM, OPENSHIFT_ETCD)
 # The evidence that names a resource which an API server cannot read.
 UNREADABLE_RESOURCE = "unreadable_resource"
+
+
+class KubernetesUse(StrEnum):
+    """What Kubernetes stores in an etcd cluster. It is recorded as plain text."""
+
+    ALL = "all"  # the main etcd, in --etcd-servers
+    SOME = "some"  # the resources in --etcd-servers-overrides, usually Events
+    NONE = "none"
+    UNPROVEN = "unproven"  # the user named the etcd, and neither its address nor its keys tell
 
 
 class Node(Struct, frozen=True):
@@ -119,13 +140,16 @@ class LivenessProbe(Struct, frozen=True):
 
 
 class StaticPod(Struct, frozen=True):
-    """A static pod that runs etcd or an API server.
+    """A pod that runs etcd or an API server. In a control plane, it is a static pod.
 
     ``kind``: the name of the container, such as "etcd" or "kube-apiserver".
     ``flags``: the command-line flags as (name, value) pairs, without secrets.
     ``waiting``: the reason for the container's Waiting state, such as CrashLoopBackOff, or "".
     ``began``: when the container started, or 0 if it is not running.
     ``ending``: the container's most recent termination, if any.
+    ``address``: of the node in a control plane, and otherwise of the pod.
+    ``statefulset``: the owner of the pod. ``claim``: of the volume with etcd's data directory.
+    ``manifest``: the name of a static pod without its node, unless that is its ``kind``.
     """
 
     kind: str
@@ -141,9 +165,53 @@ class StaticPod(Struct, frozen=True):
     ending: Ending | None = None
     probe: LivenessProbe | None = None
     namespace: str = KUBE_SYSTEM
+    statefulset: str = ""
+    claim: str = ""
+    manifest: str = ""
 
     def flag(self, name: str) -> str:
         return dict(self.flags).get(name, "")
+
+    @property
+    def is_in_control_plane(self) -> bool:
+        return self.namespace in CONTROL_PLANE_NAMESPACES and not self.statefulset
+
+    @property
+    def group(self) -> tuple[str, str]:
+        """Return what the pods of one etcd cluster share."""
+        return self.namespace, self.statefulset or self.manifest
+
+    @property
+    def is_main_etcd(self) -> bool:
+        """Return whether this is the control plane's own etcd, and not one for Events."""
+        return self.is_in_control_plane and not self.manifest
+
+    @property
+    def platform(self) -> str:
+        """Return the platform of an etcd pod, as in ``model/knowledge/place.py``."""
+        by_paths = platform_from_flags(value for _, value in self.flags)
+        if self.is_in_control_plane:
+            return (by_paths or KUBEADM) if self.is_main_etcd else ""
+        return BITNAMI if by_paths == BITNAMI else STATEFULSET
+
+    @property
+    def sockets(self) -> frozenset[Socket]:
+        """Return the addresses at which the pod's etcd serves its clients and peers."""
+        flags = dict(self.flags)
+        names = ("advertise-client", "listen-client", "initial-advertise-peer", "listen-peer")
+        urls = ",".join(flags.get(f"{name}-urls", "") for name in names).split(",")
+        by_default = ((self.address, port) for port in (CLIENT_PORT, PEER_PORT))
+        return sockets(urls, self.address) or frozenset(by_default)
+
+    @property
+    def etcd_servers(self) -> list[str]:
+        return self.flag("etcd-servers").split(",")
+
+    @property
+    def etcd_overrides(self) -> dict[str, list[str]]:
+        """Return the URLs in an API server's --etcd-servers-overrides, by GROUP/RESOURCE."""
+        entries = (entry.partition("#") for entry in self.flag("etcd-servers-overrides").split(","))
+        return {resource: urls.split(";") for resource, _, urls in entries if urls}
 
     @property
     def apiserver_url(self) -> str:

@@ -46,7 +46,7 @@ def place_debug_pods(
 
 def _flags(pods: Sequence[StaticPod], servers: Sequence[Node]) -> dict[str, str]:
     for pod in sorted(pods, key=lambda pod: pod.kind != ETCD):
-        if pod.kind == ETCD:
+        if pod.kind == ETCD and pod.is_main_etcd:
             return dict(pod.flags)
         if pod.kind == APISERVER and pod.flag("etcd-certfile"):
             return {

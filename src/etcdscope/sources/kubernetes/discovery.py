@@ -10,8 +10,10 @@ from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import (
     host_of,
     host_port,
+    is_address,
     is_loopback,
     is_unspecified,
+    sockets,
     split_url,
 )
 from etcdscope.model.values.kubernetes import APISERVER, ETCD, Node, StaticPod
@@ -46,6 +48,7 @@ class DiscoveredEtcd:
     ``locked``: the reason why this machine cannot connect even if etcd's port is reachable.
     ``notices``: messages that describe how etcd was found.
     ``missing``: a message about what the user must provide before etcd can be evaluated.
+    ``left_out``: a message about each other etcd that was found.
     """
 
     endpoints: tuple[str, ...] = ()
@@ -59,6 +62,7 @@ class DiscoveredEtcd:
     locked: str = ""
     notices: tuple[str, ...] = ()
     missing: str = ""
+    left_out: tuple[str, ...] = ()
 
 
 def discover_etcd(
@@ -68,8 +72,9 @@ def discover_etcd(
 
     ``local``: the pods run on this machine, so that their loopback listeners can be used.
     """
-    members = [p for p in pods if p.kind == ETCD]
-    urls = [url for p in members for url in _client_urls(p)]
+    members = main_etcd_pods(pods)
+    pods = [*members, *(pod for pod in pods if pod.kind == APISERVER and pod.is_in_control_plane)]
+    urls = [*pods_by_endpoint(members)]
     method = f"{len(members)} static pods of etcd"
     if not urls:
         urls = [url for p in pods if p.kind == APISERVER for url in _etcd_servers(p)]
@@ -82,6 +87,46 @@ def discover_etcd(
         return DiscoveredEtcd(
             missing=KINE_NOTICE if any(n.place == K3S for n in servers) else MANAGED_NOTICE
         )
+    return _discovered(endpoints, members, pods, method, local=local)
+
+
+def main_etcd_pods(pods: Sequence[StaticPod]) -> list[StaticPod]:
+    """Return the pods of the control plane's own etcd, without those of an etcd for Events."""
+    members = [pod for pod in pods if pod.kind == ETCD and pod.is_in_control_plane]
+    used = {one for pod in pods for one in sockets(pod.etcd_servers, pod.address)}
+    return [pod for pod in members if pod.is_main_etcd] or [
+        pod for pod in members if not used.isdisjoint(pod.sockets)
+    ]
+
+
+def discover_in_namespace(pods: Sequence[StaticPod], namespace: str) -> DiscoveredEtcd:
+    """Discover the etcd whose pods are in that namespace. Of several, return the first by name."""
+    groups: dict[tuple[str, str], list[StaticPod]] = {}
+    for pod in sorted(pods, key=lambda pod: pod.group):
+        if pod.kind == ETCD and pod.namespace == namespace and _client_urls(pod):
+            groups.setdefault(pod.group, []).append(pod)
+    if not groups:
+        return DiscoveredEtcd()
+    members, *others = groups.values()
+    method = f"{len(members)} pods in the namespace {namespace}"
+    found = _discovered(tuple(pods_by_endpoint(members)), members, members, method, local=False)
+    left_out = (
+        f"The namespace {namespace} has another etcd, which is not included. For that one, use"
+        f" --endpoints {','.join(pods_by_endpoint(other))}."
+        for other in others
+    )
+    return replace(found, left_out=tuple(left_out))
+
+
+def _discovered(
+    endpoints: tuple[str, ...],
+    members: Sequence[StaticPod],
+    pods: Sequence[StaticPod],
+    method: str,
+    *,
+    local: bool,
+) -> DiscoveredEtcd:
+    """Add the listeners of the ``members``, and a certificate that one of the ``pods`` names."""
     metrics, pages = _other_listeners(members, local=local)
     notices = [f"found etcd by {method}: {', '.join(endpoints)}"]
     member_pods = pods_by_endpoint(members)
@@ -103,14 +148,15 @@ def discover_etcd(
 
 
 def pods_by_endpoint(pods: Iterable[StaticPod]) -> dict[str, StaticPod]:
-    """Return the pods of etcd by the client URLs that they advertise."""
-    return {
-        normalise_url(url): pod for pod in pods if pod.kind == ETCD for url in _client_urls(pod)
-    }
+    """Return the pods of etcd by the client URLs that they advertise, except that of a Service."""
+    members = [pod for pod in pods if pod.kind == ETCD]
+    return {normalise_url(url): pod for pod in members for url in _client_urls(pod)}
 
 
 def _client_urls(pod: StaticPod) -> list[str]:
     urls = [u for u in pod.flag("advertise-client-urls").split(",") if is_endpoint(u)]
+    if not pod.is_in_control_plane:
+        return _own_urls(pod, urls)
     if urls:
         return [u for u in urls if not is_loopback(host_of(u))] or urls
     return [
@@ -118,6 +164,17 @@ def _client_urls(pod: StaticPod) -> list[str]:
         for u in pod.flag("listen-client-urls").split(",")
         if is_endpoint(u) and not is_loopback(host_of(u))
     ]
+
+
+def _own_urls(pod: StaticPod, advertised: Sequence[str]) -> list[str]:
+    """Return the URLs that lead to this pod, and not to all pods or to the caller's own host."""
+    usable = [url for url in advertised if sockets([url])]
+    own = [url for url in usable if host_of(url).partition(".")[0] == pod.name]
+    own = own or [url for url in usable if is_address(host_of(url))]
+    if own or not pod.address:
+        return own
+    listener = split_url((*advertised, pod.flag("listen-client-urls").partition(",")[0])[0])
+    return [f"{listener.scheme or 'http'}://{host_port(pod.address, listener.port or 2379)}"]
 
 
 def _etcd_servers(pod: StaticPod) -> list[str]:

@@ -5,7 +5,7 @@ values or the reason for a failure.
 """
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Mapping
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping
 from contextlib import asynccontextmanager
 from typing import Self
 
@@ -18,10 +18,21 @@ from etcdscope.model.protocols import Source
 from etcdscope.model.reading import Failure
 from etcdscope.model.signal_kubernetes import APISERVER_PREFIX, KUBERNETES
 from etcdscope.model.text.addresses import host_port, split_url
-from etcdscope.model.values.kubernetes import APISERVER, Health, StaticPod
+from etcdscope.model.values.kubernetes import (
+    APISERVER,
+    CONTROL_PLANE_NAMESPACES,
+    OPENSHIFT_ETCD,
+    Health,
+    StaticPod,
+)
 from etcdscope.sources.kubernetes.apiserver import ApiserverSource, read_health
 from etcdscope.sources.kubernetes.beside_etcd import place_debug_pods, through_debug_pods
-from etcdscope.sources.kubernetes.discovery import DiscoveredEtcd, discover_etcd, pods_by_endpoint
+from etcdscope.sources.kubernetes.discovery import (
+    DiscoveredEtcd,
+    discover_etcd,
+    discover_in_namespace,
+    pods_by_endpoint,
+)
 from etcdscope.sources.kubernetes.source import KubernetesSource
 from etcdscope.sources.kubernetes.through_pods import PodAccess
 
@@ -53,6 +64,12 @@ class Kubernetes:
     def server(self) -> str:
         return self._client.server
 
+    @property
+    def other_namespace(self) -> str:
+        """Return the namespace that the user has named, unless it is the control plane's."""
+        namespace = self._settings.namespace
+        return "" if namespace in CONTROL_PLANE_NAMESPACES else namespace
+
     async def __aenter__(self) -> Self:
         try:
             await self._client.log_in()
@@ -76,7 +93,7 @@ class Kubernetes:
                 items = await self._source.pods()
                 servers = await self._source.servers()
                 if any(objects.node(node).place == OPENSHIFT for node in servers):
-                    self._source.add_namespace("openshift-etcd")
+                    self._source.add_namespace(OPENSHIFT_ETCD)
                     items = await self._source.pods()
         except TimeoutError:
             raise KubernetesError(
@@ -84,12 +101,18 @@ class Kubernetes:
                 f"{self.server} returned no pods and nodes in {max_seconds:.0f} s; check whether"
                 " the API server and its etcd run.",
             ) from None
+        pods = [pod for item in items if (pod := objects.static_pod(item))]
+        if namespace := self.other_namespace:
+            discovered = discover_in_namespace(pods, namespace)
+            if discovered.endpoints:
+                return discovered
+            if not self._settings.debug_image:  # --debug-pod creates its pods in that namespace
+                raise self._source.failure_in(namespace) or _no_pods_error(namespace)
         failure = self._source.failure
         # An account without any list permission can still read /readyz.
         denied = failure is not None and failure.failure is Failure.PERMISSION_DENIED
         if not items and not servers and failure and not (denied and await self._health()):
             raise failure
-        pods = [pod for item in items if (pod := objects.static_pod(item))]
         discovered = discover_etcd(pods, [objects.node(n) for n in servers])
         if not any(pod.kind == APISERVER for pod in pods):
             self._service_urls = await self._endpoints()
@@ -110,9 +133,10 @@ class Kubernetes:
         ) as access:
             yield access
 
-    def etcd_pods(self) -> Mapping[str, StaticPod]:
-        """Return the currently known etcd pods, by endpoint."""
-        return pods_by_endpoint(self._source.static_pods())
+    def etcd_pods(self, like: Iterable[StaticPod]) -> Mapping[str, StaticPod]:
+        """Return the current pods of the cluster to which these belong, by endpoint."""
+        groups = {pod.group for pod in like}
+        return pods_by_endpoint(pod for pod in self._source.static_pods() if pod.group in groups)
 
     async def uses_etcd(self) -> bool:
         """Return False only if the API server reports that its etcd check fails."""
@@ -165,3 +189,11 @@ class Kubernetes:
         hosts = [a for e in endpoint_slice.endpoints or () for a in e.addresses or ()]
         addresses = [host_port(host, port) for host in hosts]
         return {name: f"https://{name}" for name in addresses}
+
+
+def _no_pods_error(namespace: str) -> KubernetesError:
+    return KubernetesError(
+        Failure.UNSUPPORTED,
+        f"The namespace {namespace} has no pod with a container named etcd. Use --endpoints, or"
+        " leave out --namespace for the etcd of the control plane.",
+    )

@@ -9,18 +9,25 @@ from typing import Any, Final
 import msgspec
 
 from etcdscope.kubernetes import objects
-from etcdscope.model.knowledge.place import KUBEADM, platform_from_flags
+from etcdscope.model.knowledge.place import KUBEADM
 from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import host_of, host_port, is_loopback, split_url
 from etcdscope.model.values.kubernetes import APISERVER, ETCD, StaticPod
-from etcdscope.sources.kubernetes.discovery import KINE_NOTICE, DiscoveredEtcd, discover_etcd
+from etcdscope.sources.kubernetes.discovery import (
+    KINE_NOTICE,
+    DiscoveredEtcd,
+    discover_etcd,
+    main_etcd_pods,
+)
 from etcdscope.sources.logs.files import FileLines, newest_match
 from etcdscope.sources.logs.stopped import MemberLog
 
 # The static pod directory of kubeadm, kind, minikube and OpenShift, and that of RKE2.
 _MANIFEST_DIRS: Final = ("etc/kubernetes/manifests", "var/lib/rancher/rke2/agent/pod-manifests")
-# k3s embeds etcd and writes this configuration file for it. RKE2's pod reads one of the same kind.
-_CONFIG_FILES: Final = ("var/lib/rancher/k3s/server/db/etcd/config",)
+# k3s embeds etcd and writes this configuration file for it. RKE2's pod reads one of the same kind,
+# which remains after rke2-killall.sh has deleted the manifests.
+_K3S_CONFIG_FILE: Final = "var/lib/rancher/k3s/server/db/etcd/config"
+_RKE2_CONFIG_FILE: Final = "var/lib/rancher/rke2/server/db/etcd/config"
 # k3s embeds the API server too, and gives it this file as --etcd-certfile.
 _K3S_CLIENT_CERTIFICATE: Final = "var/lib/rancher/k3s/server/tls/etcd/client.crt"
 # The CA certificates of the API servers.
@@ -59,21 +66,23 @@ def discover_local_etcd(root: Path = Path("/")) -> DiscoveredEtcd | None:
         for directory in _MANIFEST_DIRS
         for p in _static_pods(root / directory)
     ]
-    pods += [
-        _pod_from_config(config) for file in _CONFIG_FILES if (config := _read_yaml(root / file))
-    ]
+    if not main_etcd_pods(pods):
+        configs = (_read_yaml(root / file) for file in (_K3S_CONFIG_FILE, _RKE2_CONFIG_FILE))
+        pods += [_pod_from_config(config) for config in configs if config][:1]
+    members = main_etcd_pods(pods)
     discovered = discover_etcd(pods, (), local=True)
     if not discovered.endpoints:
         return DiscoveredEtcd(missing=KINE_NOTICE) if os.path.exists(root / _SQLITE) else None  # noqa: PTH110
     local_url = discovered.endpoints[0]
-    if is_loopback(host_of(local_url)) and not any(pod.kind == ETCD for pod in pods):
+    if is_loopback(host_of(local_url)) and not members:
         missing = _NO_MANIFEST
     else:
         missing = _NOT_ROOT if discovered.locked else ""
-    log = MemberLog(_member_name(pods), partial(FileLines, root / LOGS))
+    log = MemberLog(_member_name(members), partial(FileLines, root / LOGS))
     logs = {local_url: log} if newest_match(root / LOGS) else {}
-    platform = platform_from_flags(value for pod in pods for _, value in pod.flags) or KUBEADM
-    peers = _peers(pods, local_url)
+    # Without a manifest, an API server on another address says nothing about how its etcd runs.
+    platform = members[0].platform if members else KUBEADM * (missing == _NO_MANIFEST)
+    peers = _peers(members, local_url)
     return replace(discovered, pods={}, logs=logs, peers=peers, place=platform, missing=missing)
 
 
@@ -87,7 +96,7 @@ def apiserver_certificate_file(root: Path = Path("/")) -> Path | None:
         for pod in _static_pods(root / directory):
             if pod.kind == APISERVER and (file := pod.flag("etcd-certfile")):
                 return root / file.lstrip("/")
-    embeds_etcd = any(_read_text(root / file) for file in _CONFIG_FILES)
+    embeds_etcd = _read_text(root / _K3S_CONFIG_FILE)
     return root / _K3S_CLIENT_CERTIFICATE if embeds_etcd else None
 
 

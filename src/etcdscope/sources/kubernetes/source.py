@@ -151,6 +151,10 @@ class KubernetesSource:
         """Return why the static pods cannot be read."""
         return self._pods.failure
 
+    def failure_in(self, namespace: str) -> KubernetesError | None:
+        """Return why the pods of an added namespace cannot be read."""
+        return self._extra_pods[namespace].failure
+
     def static_pods(self) -> list[StaticPod]:
         """Return the currently cached static pods."""
         return [pod for item in self._pod_items() if (pod := objects.static_pod(item))]
@@ -206,7 +210,7 @@ class KubernetesSource:
         yield Observation(KUBE_RENEWALS, float(self._renewals))
 
     def _all_nodes(self) -> Nodes:
-        hosts = {p.spec.node_name for p in self._pod_items()}
+        hosts = {p.spec.node_name for p in self._pods.items.values()}
         return summarize_nodes(self._nodes.items.values(), hosts)
 
     def _static_pods(self) -> object:

@@ -1,7 +1,7 @@
 """Finds etcd's data directory and quota from its flags, environment and configuration file."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from posixpath import basename
 
 from msgspec import Struct
@@ -24,7 +24,7 @@ class ConfiguredDirectories(Struct, frozen=True):
 
 
 def configured_directories(files: Files, pid: int) -> ConfiguredDirectories:
-    argv = _command_line(files, pid)
+    argv = command_line(files, pid)
     settings = _settings(files, pid, argv, ("data-dir", "wal-dir", "name"))
     default = _K3S_DATA_DIR if "k3s" in argv[0] else f"{settings.get('name', 'default')}.etcd"
     data = _absolute(files, pid, settings.get("data-dir", default))
@@ -32,10 +32,27 @@ def configured_directories(files: Files, pid: int) -> ConfiguredDirectories:
     return ConfiguredDirectories(data, _absolute(files, pid, wal) if wal else f"{data}/member/wal")
 
 
+def known_directories(files: Files, pid: int) -> ConfiguredDirectories:
+    """Return the directories that leave no doubt; that of the WAL only if it is separate."""
+    argv = command_line(files, pid)
+    settings = _settings(files, pid, argv, ("data-dir", "wal-dir"))
+    directories = configured_directories(files, pid)
+    has_database = files.stat(f"{files.proc}/{pid}/root{directories.data_dir}/member/snap/db")
+    is_named = "data-dir" in settings and "k3s" not in argv[0]
+    if not (directories.data_dir and (is_named or has_database)):
+        return ConfiguredDirectories("", "")
+    wal_dir = directories.wal_dir if settings.get("wal-dir") else ""
+    return ConfiguredDirectories(directories.data_dir, wal_dir)
+
+
+def is_proxy(argv: Sequence[str]) -> bool:
+    return not {"gateway", "grpc-proxy"}.isdisjoint(argv)
+
+
 def configured_quota(files: Files, pid: int) -> float | None:
     """Return the quota of an etcd process in bytes, or None unless its settings leave no doubt."""
-    argv = _command_line(files, pid)
-    if basename(argv[0]) != "etcd" or not {"gateway", "grpc-proxy"}.isdisjoint(argv):
+    argv = command_line(files, pid)
+    if basename(argv[0]) != "etcd" or is_proxy(argv):
         return None
     files = type(files)(files.proc, files.sys)  # with no denials yet
     settings = _settings(files, pid, argv, (_QUOTA,))
@@ -47,7 +64,7 @@ def configured_quota(files: Files, pid: int) -> float | None:
     return float(settings[_QUOTA]) or DEFAULT_QUOTA_BYTES
 
 
-def _command_line(files: Files, pid: int) -> list[str]:
+def command_line(files: Files, pid: int) -> list[str]:
     return [word.decode(errors="replace") for word in files.of(pid, "cmdline").split(b"\0")]
 
 
@@ -55,7 +72,8 @@ def _settings(files: Files, pid: int, argv: list[str], names: Sequence[str]) -> 
     """Return at least these settings. The environment is read unless a flag sets the first."""
     flags = parse_flags(argv)
     environ = files.of(pid, "environ", _DATA_DESCRIPTION) if names[0] not in flags else b""
-    settings = {**_variables(environ), **flags}
+    variables = parse_variables(environ.decode(errors="replace").split("\0"))
+    settings = {**variables, **flags}
     if not (config := settings.get("config-file")):
         return settings
     # With a configuration file, etcd ignores flags and environment.
@@ -73,8 +91,8 @@ def parse_flags(argv: list[str]) -> dict[str, str]:
     return values
 
 
-def _variables(environ: bytes) -> Mapping[str, str]:
-    words = (word.decode(errors="replace") for word in environ.split(b"\0"))
+def parse_variables(words: Iterable[str]) -> Mapping[str, str]:
+    """Return the values of the ETCD_NAME=VALUE among the words, by the names of their flags."""
     pairs = (word.removeprefix("ETCD_").partition("=") for word in words if word[:5] == "ETCD_")
     return {name.lower().replace("_", "-"): value for name, _, value in pairs}
 

@@ -10,6 +10,7 @@ from etcdscope.model.signal import (
     HOST_VIEW,
     PROC_PID,
     PROC_STATE,
+    PROCESS_SETUP,
     QUOTA_BYTES,
 )
 from etcdscope.sources.procfs.cgroup import cgroup_observations
@@ -74,6 +75,8 @@ class LocalProcesses:
         # After an exit, bypass the cache: it would not include the process's OOM kill.
         machine_wide, devices = self._read_machine(files, now, refresh=not match.alive)
         yield from machine_wide
+        if match.setup:
+            yield Observation(PROCESS_SETUP, match.setup)
         if match.alive:
             yield from process_observations(files, match.pid, match.state)
             yield from network_observations(files, match.pid)

@@ -7,11 +7,13 @@ from threading import Lock
 from msgspec import Struct, field
 
 from etcdscope.model.records import replace
+from etcdscope.model.values.location import ProcessSetup
 from etcdscope.sources.procfs.cgroup import cgroup_directories
 from etcdscope.sources.procfs.command import configured_directories
 from etcdscope.sources.procfs.files import Files
 from etcdscope.sources.procfs.process import read_stat
 from etcdscope.sources.procfs.processes import Processes
+from etcdscope.sources.procfs.setup import read_setup
 from etcdscope.sources.procfs.sockets import (
     Address,
     Listeners,
@@ -38,6 +40,7 @@ class ProcessMatch(Struct, frozen=True):
     cgroups: Mapping[str, str] = field(default_factory=dict)
     proc_cgroup: bytes = b""  # content of /proc/PID/cgroup
     read_at: float = 0.0
+    setup: ProcessSetup | None = None
 
     @property
     def alive(self) -> bool:
@@ -150,6 +153,7 @@ def _match(files: Files, pid: int, now: float) -> ProcessMatch | None:
         cgroup_directories(files, proc_cgroup),
         proc_cgroup,
         now,
+        read_setup(files, pid),
     )
 
 

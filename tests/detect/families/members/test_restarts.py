@@ -71,7 +71,7 @@ def exits(*ages: float) -> list[LogEvent]:
 
 def pod(restarts: int, ended: float, code: int = 1, lived: float = 2.0) -> Signals:
     """Return what the kubelet reports of etcd on the node of m2; the first look saw no restart."""
-    run = partial(StaticPod, ETCD, "etcd-m2", "m2")
+    run = partial(StaticPod, ETCD, "etcd-m2", "m2", "m2")
     last = Ending(code, "Error", NOW - ended - lived, NOW - ended)
     pods = ago((90, (run(),)), (1, (run(restarts=restarts, ending=last),)))
     return {KUBE_PODS: pods, KUBE_NODES: Nodes(1, 1, (Node("m2", ("m2",)),))}

@@ -9,6 +9,7 @@ from etcdscope.detect.facts.apiservers import (
     kubernetes_only_reasons,
 )
 from etcdscope.detect.facts.health import missing_evidence
+from etcdscope.detect.facts.kubernetes_use import may_serve_kubernetes
 from etcdscope.detect.facts.nodes import uses_kine
 from etcdscope.detect.facts.sources import DENIED
 from etcdscope.detect.facts.unknown import describe_unknown, why_unknown
@@ -40,7 +41,11 @@ def kubernetes_unseen(window: Window, limits: Limits) -> Iterator[BlindSpot]:
         remedy = _rbac_remedy(reason) if target.failure in DENIED else ""
         if target.source is SourceName.KUBERNETES:
             yield BlindSpot(target.source, CLUSTER, reason, remedy)
-        elif target.source is SourceName.APISERVER and _is_blind_spot(window, target):
+        elif (
+            target.source is SourceName.APISERVER
+            and may_serve_kubernetes(window)
+            and _is_blind_spot(window, target)
+        ):
             yield BlindSpot(
                 target.source, apiserver_subject(window, target.endpoint), reason, remedy
             )

@@ -10,6 +10,7 @@ from etcdscope.detect.facts.apiservers import (
     is_single_process,
     seconds_since_etcd_failure,
 )
+from etcdscope.detect.facts.kubernetes_use import kubernetes_use
 from etcdscope.detect.facts.liveness import responds
 from etcdscope.detect.facts.nodes import apiserver_name, apiservers, pods
 from etcdscope.detect.traits import Trait
@@ -29,7 +30,7 @@ from etcdscope.model.text.formatting import join_with_and, mib
 from etcdscope.model.timeseries.measurements import Measurements, Quantile
 from etcdscope.model.timeseries.series import Point
 from etcdscope.model.timeseries.window import Window
-from etcdscope.model.values.kubernetes import APISERVER
+from etcdscope.model.values.kubernetes import APISERVER, KubernetesUse
 
 # API servers refresh the size every 30 s; a defragmentation can halve it in between.
 MAX_SIZE_RATIO = 2.0
@@ -73,10 +74,9 @@ def _numeric_value(point: Point) -> float:
 def _overridden_resources(window: Window) -> frozenset[tuple[str, str]]:
     resources: set[tuple[str, str]] = set()
     for pod in pods(window, APISERVER):
-        for override in pod.flag("etcd-servers-overrides").split(","):
-            group, _, resource = override.partition("#")[0].rpartition("/")
-            if resource:
-                resources |= {(group, resource), ("events.k8s.io", resource)}
+        for override in pod.etcd_overrides:
+            group, _, resource = override.rpartition("/")
+            resources |= {(group, resource), ("events.k8s.io", resource)}
     return frozenset(resources)
 
 
@@ -109,7 +109,10 @@ def apiserver_view_differs(window: Window, limits: Limits) -> Iterator[Finding]:
     Means:   The API server uses a different etcd from the monitored one, or this etcd was restored
              from a backup while the API server ran (critical). Counts fail where etcd does not
              answer the API server.
+    Not:     an etcd that has no keys of Kubernetes, and that no API server is configured to use.
     """
+    if kubernetes_use(window) == KubernetesUse.UNPROVEN:
+        return
     for endpoint in apiservers(window):
         finding = (
             _revision_ahead_finding(window, endpoint)

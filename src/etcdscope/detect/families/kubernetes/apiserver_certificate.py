@@ -12,6 +12,7 @@ from etcdscope.detect.facts.apiserver_storage import (
     lacks_etcd,
 )
 from etcdscope.detect.facts.apiservers import any_apiserver_ready, apiserver_subject
+from etcdscope.detect.facts.kubernetes_use import may_serve_kubernetes
 from etcdscope.detect.facts.nodes import apiservers, nodes
 from etcdscope.model.cluster import Certificate
 from etcdscope.model.finding import BlindSpot, Evidence, Finding, Limits, Severity, Subject
@@ -129,7 +130,7 @@ def _rejected(window: Window, subject: Subject, rejection: RejectedCertificate) 
 def _polls(window: Window) -> Iterator[tuple[Subject, TargetHealth]]:
     """Yield the poll of the local file, with the API server under the name of its node."""
     for (source, endpoint), poll in window.targets.items():
-        if source is SourceName.APISERVER_CERTIFICATE:
+        if source is SourceName.APISERVER_CERTIFICATE and may_serve_kubernetes(window):
             host, known = endpoint.removeprefix(CERTIFICATE_PREFIX), nodes(window)
             names = (
                 node.name for node in (known.servers if known else ()) if host in node.addresses
