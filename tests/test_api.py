@@ -61,6 +61,7 @@ def test_explain_reads_no_file(tmp_path, monkeypatch):
         (lambda: etcdscope.check([]), etcdscope.SettingsError, "empty"),
         (lambda: etcdscope.check([], observe=-1), etcdscope.SettingsError, "observe"),
         (lambda: etcdscope.check([], ca_cert="x"), TypeError, "ca_cert"),
+        (lambda: etcdscope.check("m1:2379", runs_in="k4s"), etcdscope.SettingsError, "k3s"),
         (lambda: etcdscope.explain("quorum", runs_in="k4s"), etcdscope.SettingsError, "k3s"),
     ],
 )

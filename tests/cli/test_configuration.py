@@ -60,6 +60,12 @@ def test_a_file_and_a_token_saved_on_windows_are_read(path, encoding):
     assert (settings.token, settings.labels) == ("s3cret", {"site": "Zürich"})
 
 
+def test_each_cluster_has_its_own_platform(path):
+    text = "[clusters.a]\nendpoints = ['a:1']\nruns-in = 'K3s'\n[clusters.b]\nendpoints = ['b:1']"
+
+    assert [cluster.runs_in for cluster in loaded(path, text).clusters] == ["k3s", ""]
+
+
 def test_an_empty_string_is_not_set(path):
     agent = "[agent]\ndata-dir = ''\ntoken-file = ''\nwebhook-secret-file = ''\nslack = ['']\n"
     cluster = "[clusters.a]\npassword-file = ''\nkubeconfig = ''\ncert = ''\nbackups = ['']"

@@ -1,9 +1,13 @@
-"""An application's etcd is not taken for that of the real API server beside it."""
+"""An application's etcd, or that for Events, is not taken for the main one of a real API server."""
 
 import pytest
+import yaml
+from tests.e2e.agents import configured
 from tests.e2e.commands import run
 from tests.undelete.control_plane import control_plane
 
+from etcdscope.model.records import replace
+from etcdscope.model.text.addresses import split_url
 from etcdscope_lab.cluster import Lab, LabSpec
 
 pytestmark = [pytest.mark.system, pytest.mark.etcd]
@@ -79,3 +83,54 @@ async def test_it_is_judged_alone_in_every_state_by_its_endpoints_and_by_its_nam
                 await lab.member(killed).kill()
             for flags in (("--endpoints", ",".join(lab.endpoints)), ("-n", "shop")):
                 assert await causes(plane, *flags) == expected, flags
+
+
+@pytest.fixture
+async def with_events(tmp_path):
+    """A control plane, and the etcd in its --etcd-servers-overrides."""
+    async with Lab.start(SPEC) as events, Lab.start(replace(SPEC, members=1)) as main:
+        overrides = f"--etcd-servers-overrides=/events#{';'.join(events.endpoints)}"
+        storage = main, main.endpoints[0], None
+        async with control_plane(
+            tmp_path, storage=storage, controllers=False, flags=[overrides]
+        ) as started:
+            address = split_url(
+                yaml.safe_load(started.kubeconfig.read_text())["clusters"][0]["cluster"]["server"]
+            )
+            command = ["kube-apiserver", f"--etcd-servers={main.endpoints[0]}", overrides]
+            command += [f"--advertise-address={address.hostname}", f"--secure-port={address.port}"]
+            metadata = {"name": "kube-apiserver-m1", "labels": {"tier": "control-plane"}}
+            await add_pod(started, "kube-system", metadata, name="kube-apiserver", command=command)
+            yield started, events
+
+
+@pytest.mark.live
+async def test_the_etcd_for_events_is_monitored_under_its_own_name(with_events, tmp_path):
+    plane, events = with_events
+    flags = ("--kubeconfig", plane.kubeconfig, "--data-dir", tmp_path / "data")
+    checked = await run("check", "--for", "0", "--kubeconfig", plane.kubeconfig)
+    assert f"etcdscope check --endpoints {','.join(events.endpoints)}" in checked.out
+
+    async with configured(*flags) as agent:
+
+        def of_events(*kinds, cause=""):
+            lines = agent.run.events(*kinds, cause=cause)
+            return [line for line in lines if line.get("cluster_name") == "events"]
+
+        await agent.run.until(
+            lambda: [one for one in of_events("verdict") if one["verdict"] == "ok"]
+        )
+        assert len((await agent.check())["members"]) == 1
+        await events.member("m2").kill()
+        await events.member("m3").kill()
+        await agent.run.until(lambda: of_events("opened", "changed", cause="quorum-lost"))
+        checked = await run("check", "--kubeconfig", plane.kubeconfig)
+        assert "Kubernetes cannot save changes" not in f"{agent.run}{checked.told}"
+        lost = of_events("opened", "changed", cause="quorum-lost")[-1]
+        await agent.run.end()
+    assert await causes(plane, "--endpoints", ",".join(events.endpoints)) == {"quorum-lost"}
+
+    async with configured(*flags) as agent:
+        await agent.run.until(lambda: of_events("verdict"))
+        incidents = (await agent.ask("/clusters/events/check"))["incidents"]
+        assert lost["incident"] in {incident["incident"] for incident in incidents}

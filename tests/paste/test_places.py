@@ -8,6 +8,7 @@ import pytest
 from tests.paste.test_cases import answer, steps
 
 from etcdscope.cli import MISUSED, main
+from etcdscope.model.knowledge.place import PLATFORM_BY_PATH
 from etcdscope.paste.platform import detect_platform
 from etcdscope.paste.reading.evidence import PastedText
 from etcdscope.reference import places
@@ -154,3 +155,8 @@ def test_other_programs_in_the_journal_do_not_decide_how_etcd_runs(other: str) -
     journal = f"Mar  1 10:00:00 m1 {other}\nMar  1 10:00:00 m1 etcd[7]: {DAMAGED}\n"
 
     assert detect_platform(PastedText.of(journal)) == ("systemd", False)
+
+
+@pytest.mark.parametrize(("path", "platform"), PLATFORM_BY_PATH.items())
+def test_a_path_means_the_same_platform_as_in_a_running_cluster(path: str, platform: str) -> None:
+    assert detect_platform(PastedText.of(f"ETCD_DATA_DIR={path}data")) == (platform, False)

@@ -31,6 +31,13 @@ class Setup:
         return 3
 
     @property
+    def detected_platform(self):
+        """The imitations have neither Bitnami's paths nor a unit of systemd."""
+        if self.platform in ("k3s", "rke2") and not self.members_with_metrics:
+            return ""  # the command line is on the same listener as the metrics
+        return {"bitnami": "statefulset", "patroni": ""}.get(self.platform, self.platform)
+
+    @property
     def unknown_signs(self):
         """The vital signs of a healthy cluster that no source has."""
         in_status = self.version == "3.6.5" and self.rights == "root" and self.platform != "k0s"

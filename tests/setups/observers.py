@@ -11,6 +11,9 @@ import aiohttp
 from tests.deadline import HANG_S
 from tests.recordings import PROGRAM, recorded
 
+from etcdscope.app.replaying import Replayer
+from etcdscope.detect.facts.place import detect_platform
+from etcdscope.store.recording import open_recording
 from etcdscope_lab.children import end, leash
 
 POLL_S = 0.25
@@ -39,6 +42,14 @@ class Agent:
 
     def __init__(self):
         self.answers = []
+        self.recording = None
+
+    def last_platform(self):
+        """Return the platform of the last evaluation that the stopped agent has recorded."""
+        replayer = Replayer()
+        for evaluation in open_recording(self.recording):
+            replayer.evaluate(evaluation)
+        return detect_platform(replayer.state.window)
 
     async def poll(self, session):
         while True:
@@ -76,6 +87,7 @@ async def agent_on(host):
     agent, address, token = Agent(), f"{host.address}:2390", secrets.token_hex(16)
     headers = {"Authorization": f"Bearer {token}"}
     with recorded() as evidence:
+        agent.recording = evidence.recording
         token_file = evidence.directory / "token"
         token_file.write_text(token)
         flags = ("--listen", address, "--token-file", token_file, "--record", evidence.recording)

@@ -97,6 +97,8 @@ async def assert_right_answers(setup, *, exact):
                 expected = expectations(setup)[state]
                 found = await wrong_answers(host, agent, setup, expected, exact=exact)
                 wrong += [f"{state}, {text}" for text in found]
+    if (platform := agent.last_platform()) != setup.detected_platform:
+        wrong.append(f"at the end, agent: the platform is {platform!r}")
     if exact:
         wrong += false_alarms(agent, setup)
     if wrong:

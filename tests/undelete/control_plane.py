@@ -90,19 +90,27 @@ def write_encryption_config(path, providers):
     return path
 
 
+def _certificate_flags(client):
+    files = {"ca": client.ca, "cert": client.cert, "key": client.key} if client else {}
+    return [f"--etcd-{name}file={path}" for name, path in files.items()]
+
+
 @asynccontextmanager
-async def control_plane(folder, providers=PROVIDERS, *, storage=None, controllers=True):
-    """``storage``: a lab, with the URL and the certificates by which the API server uses it."""
+async def control_plane(folder, providers=PROVIDERS, *, storage=None, controllers=True, flags=()):
+    """``storage``: a lab, with the URL and the certificates by which the API server uses it.
+
+    ``flags``: more of the API server.
+    """
     async with AsyncExitStack() as stack:
         if storage is None:
             lab = await stack.enter_async_context(Lab.start(ETCD))
             storage = lab, lab.endpoints[0], lab.certificates
         lab, etcd_url, client = storage
 
-        async def start(program, *flags):
+        async def start(program, *arguments):
             argv = (await asyncio.to_thread(find, program, VERSION)).argv
             log = folder / f"{program}.log"
-            process = await children.spawn([*argv, *flags], lab_id=lab.lab_id, log=log)
+            process = await children.spawn([*argv, *arguments], lab_id=lab.lab_id, log=log)
             stack.push_async_callback(children.end, process)
             return process
 
@@ -126,9 +134,7 @@ async def control_plane(folder, providers=PROVIDERS, *, storage=None, controller
             start,
             "kube-apiserver",
             f"--etcd-servers={etcd_url}",
-            f"--etcd-cafile={client.ca}",
-            f"--etcd-certfile={client.cert}",
-            f"--etcd-keyfile={client.key}",
+            *_certificate_flags(client),
             "--etcd-compaction-interval=0",
             "--bind-address=127.0.0.1",
             "--advertise-address=127.0.0.1",
@@ -143,6 +149,7 @@ async def control_plane(folder, providers=PROVIDERS, *, storage=None, controller
             f"--service-account-signing-key-file={files.key}",
             "--service-cluster-ip-range=10.96.0.0/16",
             f"--encryption-provider-config={plane.encryption_config}",
+            *flags,
         )
         await plane.restart_apiserver()
         if not controllers:

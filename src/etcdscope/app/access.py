@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.clients import Clients
-from etcdscope.etcd.errors import EtcdError
+from etcdscope.etcd.errors import EtcdError, SettingsError
 from etcdscope.etcd.http import HttpClient
 from etcdscope.etcd.password_policy import PasswordPolicy
 from etcdscope.etcd.settings import DEFAULT_ENDPOINTS, Access, Security
@@ -79,6 +79,12 @@ class EtcdRoute(Struct, frozen=True):
         otherwise = UrlTemplates(self.access.http_urls, found.metrics if found else {})
         return UrlTemplates(self.access.metrics_urls, otherwise)
 
+    @property
+    def overrides(self) -> "Mapping[str, DiscoveredEtcd] | None":
+        """The API servers' other etcd clusters by resource; None if their flags were not read."""
+        found = self.found or self.local
+        return found.overrides if found else None
+
     def page_fetcher(
         self, stack: AsyncExitStack, member_at: Callable[[str], str] = lambda _: ""
     ) -> PageFetcher:
@@ -111,14 +117,19 @@ async def route_to(
     ``locations``: where it was before. Errors: KubernetesError, if nothing says where etcd is.
     """
     if settings.kubernetes is None:
-        return await _of_this_node(settings.access)
+        route = await _of_this_node(settings.access, settings.override)
+        if settings.override and not route.local:
+            raise _no_override_error(settings.override)
+        return route
     from etcdscope.sources.kubernetes.opened import Kubernetes
 
-    kubernetes = await stack.enter_async_context(Kubernetes(settings.kubernetes, clock.now))
-    if settings.access.endpoints:
+    kubernetes = await stack.enter_async_context(
+        Kubernetes(settings.kubernetes, clock.now, only_pods=bool(settings.override))
+    )
+    if settings.access.endpoints and not settings.override:
         return EtcdRoute(settings.access, kubernetes)
     locations = locations or EtcdLocations()
-    found = await _find(kubernetes, locations)
+    found = await _find(kubernetes, locations, settings.override)
     for notice in found.notices:
         log.info("%s", notice)
     for notice in found.left_out:
@@ -130,7 +141,8 @@ async def route_to(
         if found.endpoints:
             files = found.security.files if found.security else ()
             locations.keep(
-                _location_key(kubernetes), EtcdLocation(found.endpoints, tuple(map(str, files)))
+                _location_key(kubernetes, settings.override),
+                EtcdLocation(found.endpoints, tuple(map(str, files))),
             )
         return EtcdRoute(
             access, kubernetes, found, logs=partial(_logs, kubernetes, found, found.pods)
@@ -179,12 +191,12 @@ def _logs(
     }
 
 
-async def _of_this_node(access: Access) -> EtcdRoute:
+async def _of_this_node(access: Access, override: str) -> EtcdRoute:
     """Return the way to the etcd of this control-plane node, if the user named none."""
     given = access.discovery_srv or access.security.cert or access.endpoints != (_DEFAULT,)
     if given or not any(map(os.path.exists, _NODE_FOLDERS)):
         return EtcdRoute(access)
-    found = await _found_here()
+    found = await _found_here(override)
     if found and found.missing:
         log.warning("%s", found.missing)
     if not found or not found.endpoints:
@@ -194,11 +206,13 @@ async def _of_this_node(access: Access) -> EtcdRoute:
     )
 
 
-async def _found_here() -> "DiscoveredEtcd | None":
+async def _found_here(override: str) -> "DiscoveredEtcd | None":
     """Return the etcd of this machine; its peers as well, if it does not run."""
     from etcdscope.sources.kubernetes.own_node import discover_local_etcd
 
     found = discover_local_etcd()
+    if found and override:
+        return (found.overrides or {}).get(override)
     if found is None or not found.endpoints:
         return found
     if "open" in await _port_states(found.endpoints, found.security or Security()):
@@ -206,20 +220,22 @@ async def _found_here() -> "DiscoveredEtcd | None":
     return replace(found, endpoints=(*found.endpoints, *found.peers))
 
 
-async def _find(kubernetes: "Kubernetes", locations: EtcdLocations) -> "DiscoveredEtcd":
+async def _find(
+    kubernetes: "Kubernetes", locations: EtcdLocations, override: str
+) -> "DiscoveredEtcd":
     """Return where Kubernetes says that etcd is, else where it was: its API needs etcd."""
     from etcdscope.kubernetes.errors import KubernetesError
     from etcdscope.sources.kubernetes.discovery import DiscoveredEtcd
     from etcdscope.sources.kubernetes.own_node import is_local_cluster
 
-    known = await locations.recall(_location_key(kubernetes))
+    known = await locations.recall(_location_key(kubernetes, override))
     if known and known.endpoints and all(os.access(file, os.R_OK) for file in known.files):
         otherwise: DiscoveredEtcd | None = DiscoveredEtcd(known.endpoints, _security(known.files))
     else:
         is_here = not kubernetes.other_namespace and is_local_cluster(kubernetes.authority)
-        otherwise = await _found_here() if is_here else None
+        otherwise = await _found_here(override) if is_here else None
     try:
-        return await kubernetes.find(KNOWN_SECONDS)
+        return _chosen(await kubernetes.find(KNOWN_SECONDS), override)
     except KubernetesError as error:
         if otherwise and otherwise.endpoints:
             log.warning(
@@ -229,17 +245,28 @@ async def _find(kubernetes: "Kubernetes", locations: EtcdLocations) -> "Discover
         if error.failure is Failure.UNSUPPORTED:  # the namespace has no etcd
             raise
     # An API server that restarted without etcd knows no pod, but says so.
-    if not (kubernetes.other_namespace or await kubernetes.uses_etcd()):
+    if not (override or kubernetes.other_namespace or await kubernetes.uses_etcd()):
         return DiscoveredEtcd()
     try:
-        return await kubernetes.find(FIND_SECONDS)
+        return _chosen(await kubernetes.find(FIND_SECONDS), override)
     except KubernetesError as error:
         raise error.with_advice(_ELSEWHERE) from None
 
 
-def _location_key(kubernetes: "Kubernetes") -> str:
-    namespace = kubernetes.other_namespace
-    return f"{kubernetes.server} {namespace}" if namespace else kubernetes.server
+def _chosen(found: "DiscoveredEtcd", override: str) -> "DiscoveredEtcd":
+    chosen = (found.overrides or {}).get(override) if override else found
+    if chosen is None:
+        raise _no_override_error(override)
+    return chosen
+
+
+def _no_override_error(override: str) -> SettingsError:
+    return SettingsError(f"No API server has a separate etcd for {override} any more.")
+
+
+def _location_key(kubernetes: "Kubernetes", override: str) -> str:
+    parts = kubernetes.server, kubernetes.other_namespace, override and f"#{override}"
+    return " ".join(filter(None, parts))
 
 
 def _security(files: tuple[str, ...]) -> Security | None:

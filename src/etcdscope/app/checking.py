@@ -7,6 +7,7 @@ from contextlib import suppress
 from msgspec import Struct
 
 from etcdscope.app.auxiliary import read_logs
+from etcdscope.app.overrides import override_notices
 from etcdscope.app.settings import Settings
 from etcdscope.app.short_check import (
     LOOK_SECONDS,
@@ -123,6 +124,7 @@ async def check(
         if watched:
             watched(engine.state)
 
+    overrides: list[str] = []
     logs = read_logs(settings, lambda: engine.state.window) if settings.logs else None
     async with open_engine(
         settings,
@@ -133,6 +135,7 @@ async def check(
         hashes=bool(observe),
         writers=observe != 0,
         logs=logs,
+        routed=lambda route: overrides.extend(override_notices(route)),
     ) as engine:
         await _run_until_sure(engine, clock, observe, awaits)
         state = engine.state
@@ -144,7 +147,7 @@ async def check(
             with_caveat(verdict, state.window, seconds),
             incidents,
             (*state.judged.blind_spots, *_unfinished_polls(engine), *history),
-            (*engine.notices, *state.notices, *_other_ways(settings, state.window)),
+            (*engine.notices, *state.notices, *overrides, *_other_ways(settings, state.window)),
             clock.now(),
             clock.now() - began,
         )

@@ -5,6 +5,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from etcdscope.app.access import EtcdRoute
+from etcdscope.app.overrides import override_settings, readable_overrides
 from etcdscope.app.scraped_settings import settings_of
 from etcdscope.app.settings import Settings
 from etcdscope.app.storage import resume
@@ -13,6 +15,7 @@ from etcdscope.model.finding import SELF
 from etcdscope.model.incident import warnings_and_critical
 from etcdscope.monitoring.fleet import REPORT_INTERVAL_SECONDS, ClusterWatcher, wait_for_idle_loop
 from etcdscope.sources.prometheus.naming import fingerprints
+from etcdscope.store.locations import EtcdLocations
 
 if TYPE_CHECKING:
     from etcdscope.app.web import ClusterPages
@@ -39,6 +42,43 @@ class ClusterSet:
         self._tasks = asyncio.TaskGroup()
         self._started = asyncio.Event()
         self._changing = asyncio.Lock()
+        self._locations = EtcdLocations(factory.shared.history)
+        # The resources that have an etcd of their own, by the name of the main cluster.
+        self._overrides: dict[str, tuple[str, ...]] = {}
+
+    async def follow_overrides(self) -> None:
+        """Also monitor the clusters in --etcd-servers-overrides, as they are discovered.
+
+        Those of the last run are added now. Otherwise a restart would end their open incidents.
+        """
+        self._factory.routed = self._on_route
+        mains = self._factory.settings.clusters
+        for main in mains:
+            if not main.scraped and (main.kubernetes or len(mains) == 1):
+                self._overrides[main.name] = await self._locations.recall_overrides(main.name)
+        for one in self._of_overrides(mains):
+            self._clusters[one.name] = self._build(one)
+
+    def _on_route(self, main: Settings, route: EtcdRoute) -> None:
+        if main.override:
+            return
+        is_discovered = route.found or route.local
+        resources = (
+            readable_overrides(route, self._factory.settings.clusters) if is_discovered else ()
+        )
+        if resources is not None and resources != self._overrides.get(main.name, ()):
+            self._overrides[main.name] = resources
+            self._locations.keep_overrides(main.name, resources)
+            self._tasks.create_task(self.apply())
+
+    def _of_overrides(self, mains: Sequence[Settings]) -> list[Settings]:
+        names = {main.name for main in mains}
+        found = (
+            override_settings(main, resource)
+            for main in mains
+            for resource in self._overrides.get(main.name, ())
+        )
+        return [one for one in found if one.name not in names]
 
     @property
     def watchers(self) -> list[ClusterWatcher]:
@@ -91,10 +131,11 @@ class ClusterSet:
             self._remove([name], reason)
             self._factory.follow(self._clusters)
 
-    async def apply(self, settings: Settings) -> None:
+    async def apply(self, settings: Settings | None = None) -> None:
         """Monitor the clusters of these settings. A changed or renamed one keeps its incidents."""
         await self._started.wait()
         async with self._changing:
+            settings = settings or self._factory.settings
             was_alone = self._factory.alone
             self._factory.use(settings)
             wanted = {one.name: one for one in self._wanted(settings)}
@@ -114,7 +155,7 @@ class ClusterSet:
 
     def _wanted(self, settings: Settings) -> Sequence[Settings]:
         if self._factory.poller is None:
-            return settings.clusters
+            return [*settings.clusters, *self._of_overrides(settings.clusters)]
         found = (one.settings.scraped for one in self._clusters.values())
         return [settings_of(cluster, settings) for cluster in found if cluster]
 

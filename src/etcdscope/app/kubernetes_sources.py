@@ -6,20 +6,27 @@ from etcdscope.app.access import EtcdRoute
 from etcdscope.detect.facts.kubernetes_use import may_serve_kubernetes
 from etcdscope.etcd.clients import Clients
 from etcdscope.model.protocols import Source
-from etcdscope.model.reading import Reading
-from etcdscope.model.signal_kubernetes import KUBERNETES
+from etcdscope.model.reading import Observation, Reading
+from etcdscope.model.signal_kubernetes import KUBE_KEYS, KUBERNETES
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
+from etcdscope.model.values.kubernetes import KubernetesUse
 
 
 class KubernetesSources:
     """``given``: the endpoints of etcd. If the user named them, they may be any etcd's."""
 
     def __init__(
-        self, route: EtcdRoute, clients: Clients, given: Sequence[str], window: Callable[[], Window]
+        self,
+        route: EtcdRoute,
+        clients: Clients,
+        given: Sequence[str],
+        window: Callable[[], Window],
+        *,
+        is_override: bool,
     ) -> None:
         self._kubernetes, self._window = route.kubernetes, window
-        self._with_keys = None
+        self._is_override, self._with_keys = is_override, None
         if route.kubernetes and given and not route.found:
             from etcdscope.sources.kubernetes.stored_keys import WithStoredKeys
 
@@ -31,11 +38,14 @@ class KubernetesSources:
             self._with_keys = WithStoredKeys(api, clients, endpoints)
 
     async def first_readings(self, now: float) -> list[Reading]:
-        """Return what the keys show, which must be known before an API server is judged."""
-        if self._with_keys is None:
+        """Return what etcd stores, which must be known before an API server is judged."""
+        if self._is_override:
+            stored = Observation(KUBE_KEYS, KubernetesUse.SOME.value)
+        elif self._with_keys:
+            stored = await self._with_keys.observe(now)
+        else:
             return []
-        observations = (await self._with_keys.observe(now),)
-        return [Reading(SourceName.SELF, KUBERNETES, now, observations=observations)]
+        return [Reading(SourceName.SELF, KUBERNETES, now, observations=(stored,))]
 
     def current(self) -> Mapping[str, Source]:
         """Return the sources by endpoint. API servers that do not use this etcd are left out."""
@@ -43,4 +53,8 @@ class KubernetesSources:
             return {}
         sources = self._kubernetes.sources()
         api = {KUBERNETES: self._with_keys or sources[KUBERNETES]}
-        return {**sources, **api} if may_serve_kubernetes(self._window()) else api
+        return (
+            {**sources, **api}
+            if not self._is_override and may_serve_kubernetes(self._window())
+            else api
+        )

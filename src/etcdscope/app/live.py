@@ -50,7 +50,7 @@ async def watch(
     somebody looks at the numbers, so that steady clusters too are evaluated every second.
     """
     each = named or (lambda _: publish or _nobody)
-    await _live(settings, each, serves=False, troubled=troubled, shown=shown)
+    await _live(settings, each, serves=False, troubled=troubled, shown=shown, overrides=bool(named))
 
 
 async def serve(
@@ -95,6 +95,7 @@ async def _live(
     ready: Ready | None = None,
     troubled: Troubled | None = None,
     shown: bool = False,
+    overrides: bool = True,
     assignment: Assignment | None = None,
     relay: "Relay | None" = None,
     reloader: "ConfigReloader | None" = None,
@@ -106,6 +107,8 @@ async def _live(
         clusters = ClusterSet(
             WatcherFactory(settings, shared, named, serves, troubled, poller, shown, prometheus)
         )
+        if overrides:
+            await clusters.follow_overrides()
         if assignment:
             incidents, notified = assignment.open_incidents, assignment.notified
         else:

@@ -87,6 +87,7 @@ class Settings:
     ``discovers``: service discovery may add clusters. ``problems``: what it could not use.
     ``error``: why this discovered cluster cannot be monitored. ``former_names``: of a renamed
     cluster. ``history_key``: its name in the history, which a rename does not change.
+    ``override``: the resource, such as events, whose etcd is meant instead of the main one.
     """
 
     access: Access
@@ -107,6 +108,7 @@ class Settings:
     labels: Mapping[str, str] = field(default_factory=dict)
     kubernetes: "KubernetesSettings | None" = None
     runs_in: str = ""  # the platform, if the user has named it
+    override: str = ""
     backups: tuple[Path, ...] = ()
     identities: "Identities" = field(default=(), repr=False)  # private keys for the backups
     registry: bool = True  # whether the agent counts keys and reads their changes

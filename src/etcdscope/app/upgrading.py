@@ -12,7 +12,7 @@ from etcdscope.app.checking import check
 from etcdscope.app.local_members import with_config_file
 from etcdscope.app.settings import Settings
 from etcdscope.detect.facts.member_pods import pod_of
-from etcdscope.detect.facts.nodes import kubernetes_fact
+from etcdscope.detect.facts.nodes import backup_jobs
 from etcdscope.detect.facts.place import detect_platform
 from etcdscope.diagnose.upgrade.judge import evaluate_upgrade
 from etcdscope.diagnose.upgrade.seen import planning_state
@@ -35,10 +35,10 @@ from etcdscope.model.knowledge.place import SYSTEMD
 from etcdscope.model.knowledge.version import Version
 from etcdscope.model.records import replace
 from etcdscope.model.signal import HASHED, PROC_PID
-from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS, KUBE_BACKUP_JOBS
+from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
-from etcdscope.model.values.kubernetes import BackupJob, BackupSnapshot
+from etcdscope.model.values.kubernetes import BackupSnapshot
 from etcdscope.reference import places, step
 from etcdscope.runbooks.advice import advise
 from etcdscope.runtime.clock import SystemClock
@@ -112,11 +112,7 @@ def with_deployment(facts: UpgradeFacts, platform: str = "") -> UpgradeFacts:
 def _of_window(facts: UpgradeFacts, window: Window) -> UpgradeFacts:
     """Add what the sources of `check` have seen."""
     backup = window.last(BACKUPS, BACKUP)
-    jobs = (
-        j
-        for j in kubernetes_fact(window, KUBE_BACKUP_JOBS, tuple) or ()
-        if isinstance(j, BackupJob)
-    )
+    jobs = backup_jobs(window)
     return replace(
         facts,
         options={

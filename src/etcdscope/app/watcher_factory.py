@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
 
-from etcdscope.app.access import endpoints_of
+from etcdscope.app.access import EtcdRoute, endpoints_of
 from etcdscope.app.auxiliary import count_keys, read_logs
 from etcdscope.app.baselines import BaselineFeed
 from etcdscope.app.direct import ScrapedOpener
@@ -22,6 +22,7 @@ from etcdscope.detect.catalog import DETECTORS
 from etcdscope.diagnose.step import State
 from etcdscope.inputs.errors import SettingsError
 from etcdscope.model.reading import Observation
+from etcdscope.model.records import replace
 from etcdscope.monitoring.engine import Deliver
 from etcdscope.monitoring.fleet import (
     ClusterWatcher,
@@ -68,6 +69,7 @@ class WatcherFactory:
     baseline_turn: asyncio.Lock = field(default_factory=asyncio.Lock)
     turns: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(COUNTS_AT_ONCE))
     budget: ProcessBudget = field(default_factory=ProcessBudget)
+    routed: Callable[[Settings, EtcdRoute], None] = lambda _, __: None
     alone: bool = field(init=False, default=True)
     _names: list[str] = field(init=False, default_factory=list)
 
@@ -95,7 +97,7 @@ class WatcherFactory:
 
             context = one.kubernetes.context if one.kubernetes else ""
             self.shared.outbox.describe(
-                ClusterLabels(one.name, one.labels, self.alone, one.former_names, context)
+                ClusterLabels(one.name, one.labels, self._is_only(one), one.former_names, context)
             )
 
     def build(self, one: Settings) -> "tuple[ClusterWatcher, Logs | None]":
@@ -133,6 +135,7 @@ class WatcherFactory:
                 logs=logs,
                 start=start,
                 budget=self.budget,
+                routed=partial(self.routed, one),
                 counting=counting if self.serves and self.settings.registry else None,
                 locations=EtcdLocations(shared.history),
                 members=[member.id for member in persisted.members] if persisted else (),
@@ -179,11 +182,12 @@ class WatcherFactory:
             name=one.name,
             fallback_key=key or start.name,
             former_names=one.former_names,
-            shared=self.shared,
+            # A recording holds one cluster.
+            shared=replace(self.shared, recorder=None) if one.override else self.shared,
             open_engine=opened,
             resolve_endpoints=lambda: endpoints_of(one.access),
             publish=self.named(one.name),
-            is_only_cluster=self.alone,
+            is_only_cluster=self._is_only(one),
             start=start,
             on_failure=partial(self.troubled, one.name) if self.troubled else None,
             should_switch=scraped.switches if scraped else None,
@@ -200,6 +204,10 @@ class WatcherFactory:
             name=one.name or UNKNOWN,
             runs_in=one.runs_in,
         )
+
+    def _is_only(self, one: Settings) -> bool:
+        """A main etcd keeps its keys and labels when one for Events is found beside it."""
+        return self.alone and not one.override
 
     def _profile(self) -> Profile:
         return FLEET if len(self._names) > FEW_CLUSTERS else SINGLE

@@ -98,6 +98,7 @@ async def open_engine(
     members: Iterable[str] = (),
     shown: Callable[[], bool] = lambda: True,
     budget: ProcessBudget | None = None,
+    routed: Callable[[EtcdRoute], None] = lambda _: None,
 ) -> AsyncIterator[Engine]:
     """Open clients and sources, and build the engine on them.
 
@@ -105,6 +106,7 @@ async def open_engine(
     ``hashes``: if false, only stored hashes are read, unless there is a CORRUPT alarm.
     ``changes``: whether to name writers, and to watch for deleted namespaces.
     ``writers``: without ``changes``, whether to name the writer that has exhausted the quota.
+    ``routed``: is told how etcd was found.
     """
 
     def window() -> Window:
@@ -112,6 +114,7 @@ async def open_engine(
 
     async with AsyncExitStack() as stack:
         route = await route_to(settings, clock, stack, locations)
+        routed(route)
         given = await endpoints_of(route.access)
         clients = route.clients(given, members=members)
         stack.push_async_callback(clients.aclose)
@@ -120,6 +123,8 @@ async def open_engine(
             settings.limits, accepted=settings.accepted, runs_in=settings.runs_in
         )
         connection = connection_of(route, settings.kubernetes, os.environ)
+        if settings.override:  # without its endpoints, a command would find the main etcd
+            connection = replace(connection, discovered=False)
         start = replace(start, fit_to=partial(fit_to, connection=connection))
         in_fleet = profile() is FLEET
         phase = next(_PHASES) % 1.0 * STEADY_SCRAPE_SECONDS
@@ -139,7 +144,9 @@ async def open_engine(
             ),
         )
         auxiliary = _auxiliary(settings, route, logs, window, stack, liveness=liveness)
-        kubernetes = KubernetesSources(route, clients, given, window)
+        kubernetes = KubernetesSources(
+            route, clients, given, window, is_override=bool(settings.override)
+        )
         deletions = DeletionSource(
             None if route.through else clients.separate,
             clock,

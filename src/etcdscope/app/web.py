@@ -63,6 +63,7 @@ class ClusterPages:
             audit=partial(_audit, one, watcher, reads_keys=self._reads_keys),
             changes=_changes(one, watcher) if self._reads_keys and not one.scraped else None,
             close_event=watcher.close_event,
+            is_override=bool(one.override),
         )
         self._server.add(handle)
         watcher.add_publisher(lambda events, _: self._server.publish(handle.key, events))

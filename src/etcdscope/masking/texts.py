@@ -136,7 +136,8 @@ def process(names: Pseudonyms, text: str) -> str:
 def health_check(names: Pseudonyms, text: str) -> str:
     """Mask a check of /readyz. Each one that begins with etcd is about the storage."""
     masked = word(names, text)
-    return f"etcd-{masked}" if masked != text and text.startswith("etcd") else masked
+    prefix = next((start for start in ("etcd-override", "etcd") if text.startswith(start)), "")
+    return f"{prefix}-{masked}" if masked != text and prefix else masked
 
 
 def schedule(names: Pseudonyms, text: str) -> str:

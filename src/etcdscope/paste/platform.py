@@ -11,6 +11,7 @@ from functools import cache, partial
 from typing import Final
 
 from etcdscope.model.incident import Step
+from etcdscope.model.knowledge.place import platform_from_flags
 from etcdscope.model.text.regex import regex
 from etcdscope.paste.reading.evidence import PastedText
 from etcdscope.paste.reading.unrelated_lines import journal_tag
@@ -60,7 +61,7 @@ def detect_platform(paste: PastedText) -> tuple[str, bool]:
     detected = [marker[1:] for marker in markers]
     if detected[:1] == [_STATEFULSET] and _CHART in detected:
         return _CHART
-    return detected[0] if detected else ("", False)
+    return detected[0] if detected else (platform_from_flags([text]), False)
 
 
 @cache

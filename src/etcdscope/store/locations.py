@@ -8,6 +8,7 @@ if TYPE_CHECKING:
     from etcdscope.store.history import History
 
 _KEY: Final = "location"
+_OVERRIDES_KEY: Final = "overrides"
 
 
 class EtcdLocations:
@@ -23,3 +24,12 @@ class EtcdLocations:
     def keep(self, server: str, location: EtcdLocation) -> None:
         if self._history:
             self._history.persist(server, _KEY, location)
+
+    async def recall_overrides(self, name: str) -> tuple[str, ...]:
+        """Return the resources that had an etcd of their own beside the cluster of that name."""
+        found = await self._history.recall(f"#{name}", _OVERRIDES_KEY) if self._history else None
+        return tuple(map(str, found)) if isinstance(found, tuple) else ()
+
+    def keep_overrides(self, name: str, resources: tuple[str, ...]) -> None:
+        if self._history:
+            self._history.persist(f"#{name}", _OVERRIDES_KEY, resources)

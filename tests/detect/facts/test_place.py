@@ -6,6 +6,7 @@ from tests.detect.windows import window
 from etcdscope.app.initial_state import initial_state
 from etcdscope.detect.facts.place import detect_platform
 from etcdscope.model.cluster import Member
+from etcdscope.model.knowledge.place import platform_on_host
 from etcdscope.model.persisted import PersistedState
 from etcdscope.model.records import replace
 from etcdscope.model.signal import FLAGS, PLACE, PROCESS_SETUP
@@ -66,3 +67,16 @@ def test_the_platform_that_the_user_names_wins_also_in_a_replay():
     )
 
     assert detect_platform(replayed.window) == "talos"
+
+
+@pytest.mark.parametrize(
+    ("peer_urls", "expected"),
+    [
+        ([], "kubeadm"),
+        (["https://10.0.0.1:2380"], "kubeadm"),
+        (["https://10.0.0.1:2382"], ""),
+        (["http://etcd-0.etcd.shop.svc:2380"], "statefulset"),
+    ],
+)
+def test_data_on_a_kubeadm_node_may_be_that_of_another_etcd(peer_urls, expected):
+    assert platform_on_host("kubeadm", peer_urls) == expected

@@ -2,17 +2,25 @@
 
 from pathlib import Path
 
+import msgspec
 import pytest
 from tests.kubernetes import recorded
 from tests.kubernetes.server import TOKEN, FakeKubernetes, serving
 from tests.kubernetes.stacked import kubeconfig
 
+from etcdscope.kubernetes import objects
 from etcdscope.kubernetes.client import KubernetesClient
 from etcdscope.kubernetes.kubeconfig import Credentials, KubernetesSettings
+from etcdscope.model.records import replace
 from etcdscope.model.signal_kubernetes import APISERVER_PREFIX, KUBERNETES
 from etcdscope.model.text.formatting import host
 from etcdscope.model.values.kubernetes import APISERVER, ETCD, Node, StaticPod
-from etcdscope.sources.kubernetes.discovery import KINE_NOTICE, MANAGED_NOTICE, discover_etcd
+from etcdscope.sources.kubernetes.discovery import (
+    KINE_NOTICE,
+    MANAGED_NOTICE,
+    discover_etcd,
+    discover_in_namespace,
+)
 from etcdscope.sources.kubernetes.opened import Kubernetes
 from etcdscope.sources.kubernetes.source import KubernetesSource
 
@@ -182,3 +190,64 @@ def test_a_pod_that_advertises_nonsense_hides_no_other(url: str) -> None:
     )
 
     assert found.endpoints == (good,)
+
+
+def test_the_etcd_for_events_is_a_cluster_of_its_own() -> None:
+    overrides = "/events#http://127.0.0.1:2383,events.k8s.io/events#http://127.0.0.1:2383"
+    overrides += ",coordination.k8s.io/leases#http://127.0.0.1:2383,/pods#http://127.0.0.1:2379"
+    pods = []
+    for node in ("n1", "n2"):
+        main, events = (
+            etcd(node, advertise_client_urls=f"http://10.0.0.{node[-1]}:{port}")
+            for port in (2379, 2383)
+        )
+        pods += [main, replace(events, name=f"etcd-events-{node}", manifest="etcd-events")]
+        pods.append(apiserver(node, "http://127.0.0.1:2379", etcd_servers_overrides=overrides))
+
+    found = discover_etcd(pods, ())
+
+    assert found.endpoints == ("http://10.0.0.1:2379", "http://10.0.0.2:2379")
+    assert [*found.overrides] == ["events"]
+    assert {url: pod.name for url, pod in found.overrides["events"].pods.items()} == {
+        "http://10.0.0.1:2383": "etcd-events-n1",
+        "http://10.0.0.2:2383": "etcd-events-n2",
+    }
+
+
+def bitnami(release: str) -> StaticPod:
+    """Return a pod as Bitnami's chart writes it."""
+    own = f"$(MY_POD_NAME).{release}-headless.shop.svc.cluster.local"
+    variables = {
+        "ETCD_NAME": "$(MY_POD_NAME)",
+        "ETCD_DATA_DIR": "/bitnami/etcd/data",
+        "ETCD_ADVERTISE_CLIENT_URLS": f"http://{own}:2379,http://{release}.shop.svc:2379",
+        "ETCD_ROOT_PASSWORD": "hunter2",
+        "ETCD_INITIAL_CLUSTER_TOKEN": "hunter2",
+        "LICENSE": "hunter2",
+    }
+    env = [{"name": "MY_POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}]
+    container = {
+        "name": "etcd",
+        "env": [*env, *({"name": name, "value": value} for name, value in variables.items())],
+        "volumeMounts": [{"name": "data", "mountPath": "/bitnami/etcd"}],
+    }
+    owners = [{"kind": "StatefulSet", "name": release}]
+    volume = {"name": "data", "persistentVolumeClaim": {"claimName": f"data-{release}-0"}}
+    item = {
+        "metadata": {"name": f"{release}-0", "namespace": "shop", "ownerReferences": owners},
+        "spec": {"containers": [container], "volumes": [volume]},
+    }
+    return objects.static_pod(msgspec.convert(item, objects.PodObject))
+
+
+def test_a_namespace_gives_one_etcd_that_is_configured_by_variables() -> None:
+    pods = [etcd("n1", advertise_client_urls="http://10.0.0.1:2379"), bitnami("b"), bitnami("a")]
+
+    found = discover_in_namespace(pods, "shop")
+
+    (pod,) = found.pods.values()
+    assert found.endpoints == ("http://a-0.a-headless.shop.svc.cluster.local:2379",)
+    assert (pod.platform, pod.statefulset, pod.claim) == ("bitnami", "a", "data-a-0")
+    assert "hunter2" not in repr(pod)
+    assert "--endpoints http://b-0.b-headless" in found.left_out[0]
+    assert discover_etcd(pods, ()).endpoints == ("http://10.0.0.1:2379",)

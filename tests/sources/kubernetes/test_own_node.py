@@ -224,3 +224,40 @@ def test_k3s_without_etcd_says_so(tmp_path: Path) -> None:
 
 def test_elsewhere_there_is_no_etcd(tmp_path: Path) -> None:
     assert discover_local_etcd(tmp_path) is None
+
+
+def write(root: Path, files: dict[str, str]) -> None:
+    for name, text in files.items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_text(text)
+
+
+def test_rke2_is_recognized_after_its_manifests_were_deleted(tmp_path: Path) -> None:
+    config = K3S.replace("PKI", f"/{RANCHER}/rke2/server/tls/etcd")
+    write(tmp_path, {f"{RANCHER}/rke2/server/db/etcd/config": config})
+
+    found = discover_local_etcd(tmp_path)
+
+    assert (found.endpoints, found.place) == (("https://10.0.0.1:2379",), "rke2")
+
+
+def test_an_etcd_without_a_manifest_is_not_kubeadms(tmp_path: Path) -> None:
+    write(tmp_path, {f"{MANIFESTS}/api.yaml": APISERVER.replace("127.0.0.1", "10.0.0.1")})
+
+    found = discover_local_etcd(tmp_path)
+
+    assert (found.endpoints, found.place) == (("https://10.0.0.1:2379",), "")
+
+
+def test_other_etcd_pods_of_the_node_are_not_taken_for_the_main_one(tmp_path: Path) -> None:
+    events = KUBEADM.replace("{name: etcd,", "{name: etcd-events,").replace("2379", "2383")
+    logs = (
+        f"var/log/pods/{pod}_1/etcd/0.log"
+        for pod in ("kube-system_etcd-events-cp-1", "shop_etcd-0")
+    )
+    manifests = {f"{MANIFESTS}/etcd.yaml": KUBEADM, f"{MANIFESTS}/etcd-events.yaml": events}
+    write(tmp_path, manifests | dict.fromkeys(logs, ""))
+
+    found = discover_local_etcd(tmp_path)
+
+    assert (found.endpoints, found.logs) == (("https://10.0.0.1:2379",), {})

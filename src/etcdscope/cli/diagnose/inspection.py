@@ -66,6 +66,7 @@ def inspect(
     """
     from etcdscope.inspection.member import inspect_path
     from etcdscope.inspection.recovery import conclude
+    from etcdscope.model.knowledge.place import platform_on_host
     from etcdscope.reference import not_a_place
     from etcdscope.surfaces.explain.placing import place_of_host
     from etcdscope.surfaces.inspection import report_lines
@@ -88,7 +89,9 @@ def inspect(
     readable = [one.report.path for one in members if one.report.status != "unknown"]
     if wrong := [path for path in keep if path not in readable]:
         raise SettingsError(f"--keep {wrong[0]}: name an inspected directory as it is printed.")
-    platform = runs_in.lower() if runs_in else place_of_host(Path("/"))
+    stored = (record for member in members for record in member.stored.members.values())
+    peer_urls = {url for record in stored for url in record.peer_urls or ()}
+    platform = runs_in.lower() if runs_in else platform_on_host(place_of_host(Path("/")), peer_urls)
     report = conclude(members, platform, keep=keep, host_data_dir=host_data_dir or "")
     if json:
         write_json(report)

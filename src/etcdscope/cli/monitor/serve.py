@@ -78,7 +78,7 @@ def serve(
     printer = printers(json=json, output=output, several=True)
 
     def printed(name: str) -> "Publish":
-        return printer(name if loader.had_several else "")
+        return printer(name if loader.had_several or name != settings.name else "")
 
     use_all_descriptors()
     with nonblocking_output(_unread, _behind):

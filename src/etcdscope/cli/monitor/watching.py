@@ -28,6 +28,7 @@ from etcdscope.model.records import replace
 
 if TYPE_CHECKING:
     from etcdscope.app.settings import Settings
+    from etcdscope.monitoring.fleet import Publish
 
 Shard = Annotated[
     str | None,
@@ -157,11 +158,12 @@ def watch(
         )
         whom = ", ".join(ends) or "the etcd that Kubernetes uses"
         notice(f"watching {whom}; Ctrl-C ends it.")
-    run(
-        watch_clusters(
-            settings, named=printers(json=json, output=output, several=several(settings))
-        )
-    )
+    printer = printers(json=json, output=output, several=True)
+
+    def printed(name: str) -> "Publish":
+        return printer(name if several(settings) or name != settings.name else "")
+
+    run(watch_clusters(settings, named=printed))
     return 0
 
 

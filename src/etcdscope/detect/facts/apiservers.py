@@ -80,7 +80,16 @@ def health(window: Window, endpoint: str) -> Health | None:
 
 
 def fails_etcd_check(state: Health) -> bool:
-    return any(check.startswith("etcd") for check in state.failing)
+    return any(check.startswith("etcd") and not _is_of_override(check) for check in state.failing)
+
+
+def fails_only_overrides(state: Health | None) -> bool:
+    """Return whether only an etcd in --etcd-servers-overrides makes the API server unready."""
+    return state is not None and bool(state.failing) and all(map(_is_of_override, state.failing))
+
+
+def _is_of_override(check: str) -> bool:
+    return check.startswith("etcd-override")
 
 
 def apiserver_on_node(window: Window, node: str) -> TargetHealth | None:

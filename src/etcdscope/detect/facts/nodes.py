@@ -20,6 +20,7 @@ from etcdscope.model.signal import Signal
 from etcdscope.model.signal_kubernetes import (
     APISERVER_NODE,
     APISERVER_PREFIX,
+    KUBE_BACKUP_JOBS,
     KUBE_NODES,
     KUBE_PODS,
     KUBERNETES,
@@ -27,7 +28,15 @@ from etcdscope.model.signal_kubernetes import (
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.addresses import hosts, is_loopback
 from etcdscope.model.timeseries.window import Window, cached_per_window
-from etcdscope.model.values.kubernetes import APISERVER, ETCD, KubernetesUse, Node, Nodes, StaticPod
+from etcdscope.model.values.kubernetes import (
+    APISERVER,
+    ETCD,
+    BackupJob,
+    KubernetesUse,
+    Node,
+    Nodes,
+    StaticPod,
+)
 
 T = TypeVar("T")
 BY_ADDRESS, BY_POD, BY_NAME = "address", "pod", "name"
@@ -48,6 +57,16 @@ def kubernetes_fact(window: Window, signal: Signal, kind: type[T]) -> T | None:
     point = window.last(KUBERNETES, signal)
     value = point.value if point and may_serve_kubernetes(window) else None
     return value if isinstance(value, kind) else None
+
+
+def backup_jobs(window: Window) -> tuple[BackupJob, ...]:
+    """Return the CronJobs that may save this etcd: for an application's, those beside its pods."""
+    listed = window.typed_value(KUBERNETES, KUBE_BACKUP_JOBS, tuple) or ()
+    jobs = tuple(job for job in listed if isinstance(job, BackupJob))
+    if may_serve_kubernetes(window):
+        return jobs
+    namespaces = {pod.namespace for pod in cluster_pods(window) if not pod.is_in_control_plane}
+    return tuple(job for job in jobs if job.namespace in namespaces)
 
 
 def nodes(window: Window) -> Nodes | None:

@@ -32,7 +32,7 @@ def current_platform(window: Window, last_known: str) -> str:
     """An outage hides the platform, so the last known one holds until all members show none."""
     all_seen = window.members and all(window.fresh(m.id, FLAGS) for m in window.members)
     remembered = "" if all_seen else last_known
-    candidates = (*_observed_platforms(window), remembered, _by_peer_urls(window))
+    candidates = (*_observed_platforms(window), remembered, _by_urls(window))
     if not may_serve_kubernetes(window):
         candidates = tuple(name for name in candidates if name not in CONTROL_PLANE_PLATFORMS)
     return next(filter(None, candidates), "")
@@ -76,6 +76,6 @@ def _fits(platform: str, member: Member) -> bool:
     return bool(platform)
 
 
-def _by_peer_urls(window: Window) -> str:
-    peer_hosts = hosts(url for member in window.members for url in member.peer_urls)
-    return STATEFULSET if any(map(is_service_name, peer_hosts)) else ""
+def _by_urls(window: Window) -> str:
+    urls = (url for member in window.members for url in (*member.peer_urls, *member.client_urls))
+    return STATEFULSET if any(map(is_service_name, hosts(urls))) else ""

@@ -3,8 +3,10 @@
 The platform names match ``reference/places.toml``, which has the commands for each platform.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
+
+from etcdscope.model.text.addresses import hosts, split_url
 
 KUBEADM: Final = "kubeadm"
 K3S: Final = "k3s"
@@ -61,6 +63,14 @@ def platform_from_command(argv: Sequence[str]) -> str:
 def is_service_name(host: str) -> bool:
     """Return whether the host is a name that Kubernetes' DNS gives to a Service or its pods."""
     return ".svc." in f"{host}."
+
+
+def platform_on_host(host_platform: str, peer_urls: Collection[str]) -> str:
+    """Return the platform of members whose data is on a host that may run another etcd too."""
+    if any(map(is_service_name, hosts(peer_urls))):
+        return STATEFULSET
+    is_second = peer_urls and all(split_url(url).port != PEER_PORT for url in peer_urls)
+    return "" if is_second and host_platform in CONTROL_PLANE_PLATFORMS else host_platform
 
 
 def platform_from_node(kubelet: str, system: str) -> str:

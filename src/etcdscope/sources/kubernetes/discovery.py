@@ -1,5 +1,6 @@
 """Discovers etcd's endpoints and certificates from the command lines of static pods."""
 
+import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
@@ -23,6 +24,7 @@ from etcdscope.sources.logs.stopped import MemberLog
 
 # kubeadm's certificate for etcd's probes has the fewest permissions.
 _HEALTHCHECK_CERT_NAME = "healthcheck-client"
+_RESOURCE = re.compile(r"[a-z][a-z0-9-]{0,62}")
 _HTTP_URLS = "listen-client-http-urls"
 MANAGED_NOTICE = (
     "Kubernetes shows no etcd, as in a managed control plane or without permission to list its"
@@ -49,6 +51,8 @@ class DiscoveredEtcd:
     ``notices``: messages that describe how etcd was found.
     ``missing``: a message about what the user must provide before etcd can be evaluated.
     ``left_out``: a message about each other etcd that was found.
+    ``overrides``: the clusters in --etcd-servers-overrides, by their first resource, such as
+        events. None if no API server's flags were read.
     """
 
     endpoints: tuple[str, ...] = ()
@@ -63,6 +67,7 @@ class DiscoveredEtcd:
     notices: tuple[str, ...] = ()
     missing: str = ""
     left_out: tuple[str, ...] = ()
+    overrides: "dict[str, DiscoveredEtcd] | None" = None
 
 
 def discover_etcd(
@@ -73,11 +78,11 @@ def discover_etcd(
     ``local``: the pods run on this machine, so that their loopback listeners can be used.
     """
     members = main_etcd_pods(pods)
-    pods = [*members, *(pod for pod in pods if pod.kind == APISERVER and pod.is_in_control_plane)]
+    apiservers = _in_control_plane(pods, APISERVER)
     urls = [*pods_by_endpoint(members)]
     method = f"{len(members)} static pods of etcd"
     if not urls:
-        urls = [url for p in pods if p.kind == APISERVER for url in _etcd_servers(p)]
+        urls = [url for pod in apiservers for url in _on_node(pod, pod.etcd_servers)]
         method = "--etcd-servers of the API servers"
     if not urls:
         urls = _endpoints_by_role(servers)
@@ -87,12 +92,54 @@ def discover_etcd(
         return DiscoveredEtcd(
             missing=KINE_NOTICE if any(n.place == K3S for n in servers) else MANAGED_NOTICE
         )
-    return _discovered(endpoints, members, pods, method, local=local)
+    main = _discovered(endpoints, members, [*members, *apiservers], method, local=local)
+    return replace(main, overrides=_overrides(pods, main, local=local) if apiservers else None)
+
+
+def _overrides(
+    pods: Sequence[StaticPod], main: DiscoveredEtcd, *, local: bool
+) -> dict[str, DiscoveredEtcd]:
+    """Return the other etcd clusters of the API servers. Several resources may share one."""
+    apiservers = _in_control_plane(pods, APISERVER)
+    urls: dict[str, list[str]] = {}
+    for pod in apiservers:
+        for resource, servers in pod.etcd_overrides.items():
+            name = resource.rpartition("/")[2]
+            if _RESOURCE.fullmatch(name):
+                urls.setdefault(name, []).extend(_on_node(pod, servers))
+    main_urls = [*main.endpoints, *(u for p in apiservers for u in _on_node(p, p.etcd_servers))]
+    taken = set(sockets(main_urls, "localhost"))
+    clusters = {}
+    for name in sorted(urls, key=lambda name: name != "events"):
+        addresses = sockets(urls[name], "localhost")
+        if addresses and taken.isdisjoint(addresses):
+            taken |= addresses
+            clusters[name] = _override(urls[name], pods, main, local=local)
+    return clusters
+
+
+def _override(
+    urls: Sequence[str], pods: Sequence[StaticPod], main: DiscoveredEtcd, *, local: bool
+) -> DiscoveredEtcd:
+    others = [pod for pod in _in_control_plane(pods, ETCD) if not pod.is_main_etcd]
+    groups = {pod.group for pod in others if pod.sockets & sockets(urls)}
+    members = [pod for pod in others if pod.group in groups]
+    endpoints = tuple(pods_by_endpoint(members) or dict.fromkeys(map(normalise_url, urls)))
+    with_certificates = [*members, *_in_control_plane(pods, APISERVER)]
+    method = "--etcd-servers-overrides of the API servers"
+    found = _discovered(endpoints, members, with_certificates, method, local=local)
+    if found.locked and main.security:  # an API server has one CA and certificate for all
+        return replace(found, security=main.security, locked="", missing="")
+    return found
+
+
+def _in_control_plane(pods: Iterable[StaticPod], kind: str) -> list[StaticPod]:
+    return [pod for pod in pods if pod.kind == kind and pod.is_in_control_plane]
 
 
 def main_etcd_pods(pods: Sequence[StaticPod]) -> list[StaticPod]:
     """Return the pods of the control plane's own etcd, without those of an etcd for Events."""
-    members = [pod for pod in pods if pod.kind == ETCD and pod.is_in_control_plane]
+    members = _in_control_plane(pods, ETCD)
     used = {one for pod in pods for one in sockets(pod.etcd_servers, pod.address)}
     return [pod for pod in members if pod.is_main_etcd] or [
         pod for pod in members if not used.isdisjoint(pod.sockets)
@@ -177,10 +224,10 @@ def _own_urls(pod: StaticPod, advertised: Sequence[str]) -> list[str]:
     return [f"{listener.scheme or 'http'}://{host_port(pod.address, listener.port or 2379)}"]
 
 
-def _etcd_servers(pod: StaticPod) -> list[str]:
+def _on_node(pod: StaticPod, servers: Iterable[str]) -> list[str]:
     """Return the URLs that an API server uses, with its node's address instead of loopback."""
     urls = []
-    for url in pod.flag("etcd-servers").split(","):
+    for url in servers:
         split = split_url(url.strip())
         if not split.hostname:
             continue

@@ -44,13 +44,15 @@ _MAX_APISERVERS = 32
 class Kubernetes:
     """The connection to one Kubernetes cluster. Errors on open: SettingsError, KubernetesError."""
 
-    def __init__(self, settings: KubernetesSettings, now: Callable[[], float]) -> None:
+    def __init__(
+        self, settings: KubernetesSettings, now: Callable[[], float], *, only_pods: bool = False
+    ) -> None:
         self._settings = settings
         login = credentials(settings)
         self._client = KubernetesClient(login)
         # The CA certificate of the API servers, in PEM.
         self.authority = login.authority()
-        self._source = KubernetesSource(self._client, now)
+        self._source = KubernetesSource(self._client, now, only_pods=only_pods)
         if settings.namespace:
             self._source.add_namespace(settings.namespace)
         self._servers: dict[str, ApiserverSource] = {}

@@ -12,14 +12,14 @@ from etcdscope.kubernetes import objects
 from etcdscope.model.knowledge.place import KUBEADM
 from etcdscope.model.records import replace
 from etcdscope.model.text.addresses import host_of, host_port, is_loopback, split_url
-from etcdscope.model.values.kubernetes import APISERVER, ETCD, StaticPod
+from etcdscope.model.values.kubernetes import APISERVER, CONTROL_PLANE_NAMESPACES, ETCD, StaticPod
 from etcdscope.sources.kubernetes.discovery import (
     KINE_NOTICE,
     DiscoveredEtcd,
     discover_etcd,
     main_etcd_pods,
 )
-from etcdscope.sources.logs.files import FileLines, newest_match
+from etcdscope.sources.logs.files import FileLines
 from etcdscope.sources.logs.stopped import MemberLog
 
 # The static pod directory of kubeadm, kind, minikube and OpenShift, and that of RKE2.
@@ -78,12 +78,26 @@ def discover_local_etcd(root: Path = Path("/")) -> DiscoveredEtcd | None:
         missing = _NO_MANIFEST
     else:
         missing = _NOT_ROOT if discovered.locked else ""
-    log = MemberLog(_member_name(members), partial(FileLines, root / LOGS))
-    logs = {local_url: log} if newest_match(root / LOGS) else {}
+    logs = {}
+    for file in local_log_files(root)[-1:]:
+        pod_directories = f"{file.parents[1].name.rpartition('_')[0]}_*"
+        lines = partial(FileLines, file.parents[2] / pod_directories / "etcd" / "*.log")
+        logs[local_url] = MemberLog(_member_name(members), lines)
     # Without a manifest, an API server on another address says nothing about how its etcd runs.
     platform = members[0].platform if members else KUBEADM * (missing == _NO_MANIFEST)
     peers = _peers(members, local_url)
-    return replace(discovered, pods={}, logs=logs, peers=peers, place=platform, missing=missing)
+    overrides = discovered.overrides and {
+        name: replace(other, pods={}) for name, other in discovered.overrides.items()
+    }
+    return replace(
+        discovered,
+        overrides=overrides,
+        pods={},
+        logs=logs,
+        peers=peers,
+        place=platform,
+        missing=missing,
+    )
 
 
 def _member_name(pods: list[StaticPod]) -> str:
@@ -101,8 +115,15 @@ def apiserver_certificate_file(root: Path = Path("/")) -> Path | None:
 
 
 def local_log_files(root: Path = Path("/")) -> list[Path]:
-    """Return the logs of etcd's containers on this machine, the oldest first."""
-    return sorted(root.glob(LOGS), key=lambda file: file.stat().st_mtime)
+    """Return the logs of the control plane's main etcd on this machine, the oldest first."""
+    pods = (pod for directory in _MANIFEST_DIRS for pod in _static_pods(root / directory))
+    others = tuple(f"{pod.manifest}-" for pod in pods if pod.kind == ETCD and pod.manifest)
+    files = []
+    for file in root.glob(LOGS):
+        namespace, _, name = file.parents[1].name.partition("_")
+        if namespace in CONTROL_PLANE_NAMESPACES and not name.startswith(others):
+            files.append(file)
+    return sorted(files, key=lambda file: file.stat().st_mtime)
 
 
 def local_ca_certificates(root: Path = Path("/")) -> str:

@@ -62,7 +62,8 @@ STATIC_PODS = "tier=control-plane"
 class KubernetesSource:
     """Watches the objects of one Kubernetes cluster.
 
-    ``now`` returns the Unix time on the clock that is used for readings.
+    ``now`` returns the Unix time on the clock that is used for readings. ``only_pods``: for
+    a cluster beside the main etcd, whose source watches the other objects.
 
     Returns: a Reading of all known objects, and the reason for each kind that cannot be read.
     Errors: never raised; the reading fails only if no kind can be read.
@@ -71,7 +72,9 @@ class KubernetesSource:
     name = SourceName.KUBERNETES
     schedule = Schedule(interval=5.0, timeout=12.0, fast_interval=2.0)
 
-    def __init__(self, client: KubernetesClient, now: Callable[[], float]) -> None:
+    def __init__(
+        self, client: KubernetesClient, now: Callable[[], float], *, only_pods: bool = False
+    ) -> None:
         # The permission errors of the kinds that are read only at startup.
         self.denied: dict[str, str] = {}
         self._client = client
@@ -105,6 +108,8 @@ class KubernetesSource:
             "apiservices": self._api_services,
             "cronjobs": self._cron_jobs,
         }
+        if only_pods:
+            self._reflectors = {"pods": self._pods}
         self._tasks: dict[str, asyncio.Task[None]] = {}
 
     async def read(self, endpoint: str, at: float) -> Reading:
@@ -143,7 +148,8 @@ class KubernetesSource:
     async def servers(self) -> tuple[objects.NodeObject, ...]:
         """Wait for the initial list, and return the control-plane nodes."""
         self._start_reflectors()
-        await self._nodes.tried.wait()
+        if "nodes" in self._reflectors:
+            await self._nodes.tried.wait()
         return tuple(n for n in self._nodes.items.values() if objects.is_server(n))
 
     @property

@@ -44,13 +44,7 @@ def read_setup(files: Files, pid: int) -> ProcessSetup | None:
 
 def _unit(files: Files, pid: int) -> str:
     """Return the system service whose job is this etcd, and not one that it merely runs under."""
-    paths = {}
-    for line in files.of(pid, "cgroup").decode(errors="replace").splitlines():
-        _, controllers, path = line.split(":", 2)
-        paths[controllers] = path
-    # With cgroup v1, systemd has a hierarchy of its own.
-    hierarchy, path = ("/systemd", paths["name=systemd"]) if "name=systemd" in paths else ("", "")
-    path = path or paths.get("", "")
+    hierarchy, path = _service_cgroup(files.of(pid, "cgroup").decode(errors="replace"))
     service = _SERVICE.search(path)
     if service is None or "/user@" in path:
         return ""
@@ -62,6 +56,14 @@ def _unit(files: Files, pid: int) -> str:
     others = [int(other) for other in pids[:_MAX_PROCESSES] if int(other) != pid]
     is_alone = all(files.of(other, "comm").strip() in _WRAPPERS for other in others)
     return service[1] if is_alone and not service[1].startswith(("ssh", "cron")) else ""
+
+
+def _service_cgroup(proc_cgroup: str) -> tuple[str, str]:
+    """Return the directory of a hierarchy below /sys/fs/cgroup, and the service's path in it."""
+    paths = dict(line.split(":", 2)[1:] for line in proc_cgroup.splitlines())
+    if _SERVICE.search(path := paths.get("name=systemd", "")):  # with v1, systemd has its own
+        return "/systemd", path
+    return "/unified" if len(paths) > 1 else "", paths.get("", "")
 
 
 def _in_docker(files: Files, pid: int) -> bool:

@@ -26,6 +26,7 @@ class ClusterHandle:
     ``key``: its name in URLs. ``stored_as``: its names in the history, the newest first.
     ``trouble``: why it cannot be monitored; empty while it can.
     ``close_event``: passes a closure to the next evaluation, and returns whether there will be one.
+    ``is_override``: it was found beside a main etcd, which the routes without a key still mean.
     """
 
     key: str
@@ -42,3 +43,4 @@ class ClusterHandle:
     report: Callable[[ReportRequest], str] | None = None  # it blocks
     former_names: tuple[str, ...] = ()
     close_event: Callable[[Closure], bool] = lambda _: False
+    is_override: bool = False

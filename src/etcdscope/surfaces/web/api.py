@@ -28,7 +28,7 @@ from etcdscope.surfaces.web import (
 from etcdscope.surfaces.web.answers import Refusal
 from etcdscope.surfaces.web.events import Hub
 from etcdscope.surfaces.web.openapi import document
-from etcdscope.surfaces.web.routes import Call, NoQuery, Presenters, Route
+from etcdscope.surfaces.web.routes import Call, NoQuery, Presenters, Route, only_cluster
 
 
 class Api:
@@ -74,7 +74,7 @@ class Api:
         return self._document
 
     async def _check(self, _: Call[NoQuery]) -> bytes:
-        if len(self._presenters) != 1:
+        if not (key := only_cluster(self._presenters)):
             message = "This agent monitors several clusters. Use /api/v1/clusters/KEY/check."
             raise Refusal(404, message)
-        return clusters.check_json(next(iter(self._presenters.values())), self._now())
+        return clusters.check_json(self._presenters[key], self._now())

@@ -140,6 +140,12 @@ class Renameable(Protocol):
 AnyPresenter = TypeVar("AnyPresenter", bound=Renameable)
 
 
+def only_cluster(presenters: Presenters) -> str:
+    """Return the key of the only configured cluster, or "" if there are several."""
+    keys = [key for key, presenter in presenters.items() if not presenter.watched.is_override]
+    return keys[0] if len(keys) == 1 else ""
+
+
 def find_cluster(presenters: Mapping[str, AnyPresenter], key: str) -> AnyPresenter:
     """Return the cluster that has or had this key. Errors: Refusal."""
     renamed = (one for one in presenters.values() if key in one.former_names)

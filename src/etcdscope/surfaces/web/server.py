@@ -27,7 +27,7 @@ from etcdscope.surfaces.web.control import NO_CONTROL, AgentControl
 from etcdscope.surfaces.web.events import Hub
 from etcdscope.surfaces.web.exposition import exposition
 from etcdscope.surfaces.web.receivers import LocalReceivers
-from etcdscope.surfaces.web.routes import BASE, Presenters
+from etcdscope.surfaces.web.routes import BASE, Presenters, only_cluster
 from etcdscope.surfaces.web.silences import LocalSilences
 from etcdscope.surfaces.web.write_access import TOKENS, AgentTokens, has_bearer_token
 
@@ -329,7 +329,7 @@ def _logs(presenters: Presenters) -> Handler:
         """Accept lines of a member's log; without a cluster key, of the only cluster."""
         if request.content_type not in _LOG_MEDIA_TYPES:
             return error(415, "Use Content-Type: application/x-ndjson.")
-        only = next(iter(presenters)) if len(presenters) == 1 else ""
+        only = only_cluster(presenters)
         presenter = presenters.get(request.match_info.get("cluster", only))
         take = presenter.watched.take if presenter else None
         try:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from etcdscope.detect.detector import detector
-from etcdscope.detect.facts.nodes import kubernetes_fact
+from etcdscope.detect.facts.nodes import backup_jobs
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity
 from etcdscope.model.incident import Step
 from etcdscope.model.remedy import Procedure, remedy
@@ -63,8 +63,7 @@ def backup_stale(window: Window, limits: Limits) -> Iterator[Finding]:
     if newest and (problem := _backup_problem(window, newest, max_age)):
         yield Finding(CLUSTER, Severity.WARNING, problem[0], problem[1], confidence=0.9)
         return
-    listed = kubernetes_fact(window, KUBE_BACKUP_JOBS, tuple) or ()
-    jobs = [job for job in listed if isinstance(job, BackupJob)]
+    jobs = backup_jobs(window)
     failed = [
         job
         for job in jobs

@@ -19,6 +19,7 @@ from etcdscope.detect.facts.apiservers import (
     apiserver_subject,
     describe_other_affected,
     fails_etcd_check,
+    fails_only_overrides,
     health,
     is_single_process,
     pod_readiness,
@@ -158,6 +159,9 @@ def apiserver_unready(window: Window, limits: Limits) -> Iterator[Finding]:
         healthy = healthy_members_out_of_use(window, endpoint) if etcd_failed else ()
         refuses = window.targets[SourceName.APISERVER, endpoint].failure is Failure.REFUSED
         severity, remark = _severity_of_unready(window, name, len(endpoints), none_ready=none_ready)
+        if fails_only_overrides(health(window, endpoint)):
+            severity = min(severity, Severity.WARNING)
+            remark = "; only an etcd in its --etcd-servers-overrides fails"
         yield Finding(
             apiserver_subject(window, endpoint),
             severity,
