@@ -59,7 +59,7 @@ def test_a_command_repeats_the_kubernetes_flags(given, written, printed):
 
 
 def test_on_a_control_plane_node_a_command_finds_the_certificates_again():
-    connection = connection_of(EtcdRoute(ACCESS, place="kubeadm"), None, {})
+    connection = connection_of(EtcdRoute(ACCESS, local=DiscoveredEtcd()), None, {})
 
     assert connection.repeated_in(FIX) == "etcdscope fix"
 

@@ -38,7 +38,7 @@ def partner_absent(window: Window, limits: Limits) -> Iterator[Finding]:
                 Subject("self", partner),
                 limits.severity_for(unexplained) or Severity.INFO,
                 f"The other agent ({partner}) has been absent for {elapsed(seconds)}",
-                (window.evidence("", PARTNER_ABSENT, round(seconds), limit=limits["info"]),),
+                (window.evidence("", PARTNER_ABSENT, round(seconds, 0), limit=limits["info"]),),
                 confidence=1.0,
             )
 
@@ -72,5 +72,5 @@ def monitoring_gap(window: Window, limits: Limits) -> Iterator[Finding]:
                 f"etcd may have been unobserved for {elapsed(seconds)}: this agent was not running,"
                 " and its partner does not respond"
             )
-        evidence = window.evidence("", MONITORING_GAP, round(seconds), limit=limits["warning"])
+        evidence = window.evidence("", MONITORING_GAP, round(seconds, 0), limit=limits["warning"])
         yield Finding(SELF, severity, summary, (evidence,), confidence=1.0)
