@@ -70,7 +70,7 @@ def test_a_release_is_installed_as_the_place_does_it(word: str, wanted: str) -> 
 def test_etcdctl_gets_its_certificates_and_the_snapshot_can_be_found() -> None:
     steps = upgrade_by("/etc/kubernetes/pki/etcd/server.crt")
 
-    assert "alias etcdctl=" in steps.splitlines()[0]
+    assert "-- etcdctl --cacert /etc/kubernetes/pki/etcd/ca.crt" in steps.splitlines()[0]
     assert "snapshot save /var/lib/etcd/before-" in steps
 
 

@@ -41,7 +41,7 @@ def test_promoted_members_are_voters_although_the_database_calls_them_learners(t
     ]
     assert procedures(report) == ["start", "replace-member"]
     assert report["recovery"][0]["loses"] == "Nothing."
-    assert [note.split()[1] for note in report["notes"]] == ["commands", "ETCDCTL_ENDPOINTS"]
+    assert [note.split()[1] for note in report["notes"]] == ["commands", "members"]
 
 
 def test_from_36_on_the_database_has_the_member_list(tmp_path, capsys):

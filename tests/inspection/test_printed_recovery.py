@@ -32,7 +32,9 @@ SAMPLE = (
     3013,  # its founder is wiped and starts again; a database file is restored
     3024,  # 3.4 was restored before
 )
-PLACEHOLDER = re.compile(r"\b(?!ETCD_INITIAL_CLUSTER|EVERY|CORRUPT|API|WAL\b)[A-Z][A-Z_]{2,}\b")
+PLACEHOLDER = re.compile(
+    r"\b(?!ETCDCTL_|ETCD_INITIAL_CLUSTER|EVERY|CORRUPT|API|WAL\b)[A-Z][A-Z_]{2,}\b"
+)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")

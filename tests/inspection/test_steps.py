@@ -33,8 +33,9 @@ def test_a_quorum_recovery_is_whole_and_short(tmp_path, capsys):
     _, report = inspect(capsys, *members(tmp_path, damaged=(1, 3)))
 
     assert len(commands(report)) == 13
-    assert "If ETCDCTL_ENDPOINTS is set in your shell, unset it" in str(report["notes"])
-    assert re.findall(r"\b[A-Z][A-Z_]{2,}\b|etcdctl (?!--endpoints)", str(commands(report))) == []
+    assert "export ETCDCTL_CACERT" in str(report["notes"])
+    assert re.findall(r"\b(?!ETCDCTL_)[A-Z][A-Z_]{2,}\b", str(commands(report))) == []
+    assert all("ETCDCTL_ENDPOINTS=https" in run for run in commands(report) if "etcdctl " in run)
     assert changes(report) == ["add m1", "promote", "add m3", "promote"]
     assert re.findall(r"--initial-cluster=(\S+)", str(report["recovery"])) == [
         "m2=https://m2:2380,m1=https://m1:2380",

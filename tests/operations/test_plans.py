@@ -183,7 +183,7 @@ def test_a_voter_that_is_down_is_neither_defragmented_nor_a_reason_to_compact():
     assert [one.member.name for one in plan.actions if isinstance(one, Defragment)] == ["m2", "m1"]
     assert "Compact" not in kinds(plan)
     assert "--allow-downtime" in plan.refusal
-    assert "m3 is down and is skipped" in plan.warnings[0]
+    assert "m3 is down and is skipped" in plan.warnings[-1]
 
 
 @pytest.mark.parametrize(

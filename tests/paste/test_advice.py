@@ -16,18 +16,20 @@ from etcdscope.surfaces.explain.answers import answer_text
 IN_CONTAINERS = [name for name, place in places().items() if "$ alias " in place.etcdctl]
 NOWHERE = {
     "the name of a chart is no program": r"bitnami/(?:kubectl|docker|crictl|oc|talosctl) ",
-    "a snapshot comes from one member": r"(?:ENDPOINTS|\{endpoints\}) snapshot save",
+    "a snapshot comes from one member": r"[= ](?:ENDPOINTS|\{endpoints\}) [^;|&]*snapshot save",
     "--count-only needs -w fields": r"--count-only(?! -w fields)",
-    "a defragmentation takes over 5 s": r"etcdctl (?![^;]*--command-timeout)[^;]*\bdefrag",
+    "a defragmentation takes over 5 s": r"(?<!=5m )etcdctl (?![^;]*-timeout)[^;]*\bdefrag",
     "a failed defragmentation ends the loop": r"defrag; (?:sleep|done)",
     "a failed stop ends the command": r"(?:stop \S+|killall\.sh); (?:cp|mv|\w+ server) ",
     "a failed copy prevents the reset": r"cp -a [^;]*; \w+ server --cluster-reset",
     "the kubelet needs time to stop a pod": r"\.yaml /root/(?:;| &&) (?:cp|mv) ",
     "a second repair keeps the first copy": r"(?:mv|cp -a) \S+ \S+\.(?:old|kept|copy)(?:[ ;]|$)",
     "a restore names the peer URL": r"skip-hash-check=true(?!.*--initial-advertise-peer-urls)",
-    "a loop uses its variable": r"for e in [^;]+; do (?!.*--endpoints \$e)",
+    "a loop uses its variable": r"for e in [^;]+; do (?!.*(?:--endpoints |ENDPOINTS=)\$e)",
+    "etcdctl refuses a flag beside its variable": r"ETCDCTL_(ENDPOINTS|CACERT)=[^;|]*--(?i:\1)",
+    "no step only sets up the shell": r"^alias |^export ETCDCTL_(?!API=3$)",
     "talosctl runs on the user's machine": r"(?:exec [^;]*|sudo |API=3 )talosctl",
-    "talosctl has other flags": r"talosctl [^;|]*(?:--endpoints|--command-timeout|--cluster|-w )",
+    "talosctl has other flags": r"talosctl [^;|&]*(?:--endpoints|--command-timeout|--cluster|-w )",
     "only journalctl has these flags": r"(?:logs |\.log )[^;|]*(?:-S |-u )",
     "docker logs prints etcd's log to stderr": r"docker logs (?![^|]*2>&1)[^;]*\|",
 }
@@ -65,11 +67,24 @@ def test_only_systemd_has_a_unit_for_etcd(place: str) -> None:
 
 @pytest.mark.parametrize("place", IN_CONTAINERS)
 def test_a_snapshot_that_a_container_saves_can_be_found(place: str) -> None:
-    saves = re.compile(r"(?:^|; do )etcdctl .*snapshot save ")
+    program = places()[place].etcdctl.partition("alias etcdctl='")[2].split()[0]
+    saves = re.compile(
+        rf"(?:^|; do ){program} [^;]*?(?:HEALTHY_|healthy_|exec etcd ).*snapshot save "
+    )
     steps = [one for one in advised(place) if saves.search(one.run)]
 
     assert steps
     assert [one for one in steps if "save /" not in one.run or "is written" not in one.say] == []
+
+
+@pytest.mark.parametrize("place", IN_CONTAINERS)
+def test_etcdctl_runs_in_a_container_where_the_host_has_none(place: str) -> None:
+    on_host = (
+        r"(?:^|[;&|] |\$\(|do )(?!ETCDCTL_API=2)(?:\w+=\S+ )*"
+        r"etcdctl (?!snapshot (?:restore|status)|.*--cacert)"
+    )
+
+    assert found(on_host, place) == []
 
 
 def test_on_rke2_etcd_is_stopped_before_its_files_are_touched() -> None:
@@ -140,7 +155,9 @@ def test_steps_that_rke2_shares_with_k3s_do_not_say_k3s() -> None:
     shared = (one for name, one in situations().items() if not only_k3s.search(name))
     every = advise(steps(text for one in shared for text in one.steps), "rke2")
 
-    assert [one.say for one in every if "rke2" in one.run and "k3s" in one.say] == []
+    assert [
+        one.say for one in every if "rke2" in one.run and "k3s" in one.say and "RKE2" not in one.say
+    ] == []
 
 
 def test_a_volume_is_retained_before_its_claim_is_deleted() -> None:

@@ -84,6 +84,8 @@ class Host:
     only_copy: bool  # it has files of which no copy was kept
     listed: bool = True
     renewed: bool = False  # its data belongs to a new cluster
+    forced: bool = False  # each of its starts drops the other members
+    only_open: bool = False  # its database file is deleted, and lives as long as its process
 
 
 class Simulation:
@@ -91,7 +93,13 @@ class Simulation:
 
     def __init__(self, cluster):
         self.hosts = {
-            one.peer_url: Host(not one.is_learner, one.up, one.caught_up, only_copy=one.started)
+            one.peer_url: Host(
+                not one.is_learner,
+                one.up,
+                one.caught_up,
+                one.started,
+                only_open=bool(one.db_deleted),
+            )
             for one in cluster.members
         }
         self.had_quorum = self.has_quorum()
@@ -117,6 +125,8 @@ class Simulation:
                 self._check_quorum()
         if len({host.renewed for host in self.hosts.values() if host.runs}) > 1:
             self.harm.add("leaves two clusters")
+        if any(host.forced for host in self.hosts.values()):
+            self.harm.add("leaves a member that drops the others at its next start")
         return self.harm
 
     def _check_quorum(self):
@@ -124,6 +134,8 @@ class Simulation:
             self.harm.add("loses the quorum")
 
     def _request(self, action, host):
+        if isinstance(action, Defragment) and host:
+            host.only_open = False
         match action:
             case RemoveMember():
                 host.listed = False
@@ -141,15 +153,22 @@ class Simulation:
     def _work(self, effect, host):
         if effect in (HostEffect.EMPTIES, HostEffect.NEW_CLUSTER) and host.only_copy:
             self.harm.add("erases the only copy")
+        if effect is HostEffect.STOPS and host.only_open and host.only_copy:
+            self.harm.add("erases a deleted database")
+        if effect is HostEffect.EMPTIES and host.runs:
+            self.harm.add("empties a running member")
+        self._apply(effect, host)
+
+    def _apply(self, effect, host):
         match effect:
             case HostEffect.STOPS:
                 host.runs = False
+            case HostEffect.FORCES | HostEffect.ENDS_FORCING:
+                host.forced = effect is HostEffect.FORCES
             case HostEffect.STARTS:
                 host.runs = host.caught_up = True
             case HostEffect.KEEPS_COPY:
                 host.only_copy = False
-            case HostEffect.EMPTIES if host.runs:
-                self.harm.add("empties a running member")
             case HostEffect.NEW_CLUSTER:
                 host.renewed = True
             case HostEffect.REMOVES:

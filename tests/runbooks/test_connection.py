@@ -6,6 +6,7 @@ import pytest
 
 from etcdscope.app.access import EtcdRoute
 from etcdscope.app.connection import connection_of, credentials_of
+from etcdscope.app.settings import Settings
 from etcdscope.etcd.settings import Access, Security, access_from
 from etcdscope.kubernetes.kubeconfig import KubernetesSettings
 from etcdscope.runbooks.connection import UsedConnection
@@ -55,11 +56,18 @@ ACCESS = Access(("https://a:2379",))
 def test_a_command_repeats_the_kubernetes_flags(given, written, printed):
     route = EtcdRoute(ACCESS, found=DiscoveredEtcd())
 
-    assert connection_of(route, KubernetesSettings(**given), {}).repeated_in(written) == printed
+    assert (
+        connection_of(
+            route, Settings(access=ACCESS, kubernetes=KubernetesSettings(**given)), {}
+        ).repeated_in(written)
+        == printed
+    )
 
 
 def test_on_a_control_plane_node_a_command_finds_the_certificates_again():
-    connection = connection_of(EtcdRoute(ACCESS, local=DiscoveredEtcd()), None, {})
+    connection = connection_of(
+        EtcdRoute(ACCESS, local=DiscoveredEtcd()), Settings(access=ACCESS), {}
+    )
 
     assert connection.repeated_in(FIX) == "etcdscope fix"
 
@@ -73,7 +81,11 @@ def test_on_a_control_plane_node_a_command_finds_the_certificates_again():
     ],
 )
 def test_a_new_shell_gets_the_exported_kubeconfig(written, printed):
-    connection = connection_of(EtcdRoute(ACCESS), KubernetesSettings(), {"KUBECONFIG": "/k"})
+    connection = connection_of(
+        EtcdRoute(ACCESS),
+        Settings(access=ACCESS, kubernetes=KubernetesSettings()),
+        {"KUBECONFIG": "/k"},
+    )
 
     assert connection.repeated_in(written) == printed
 

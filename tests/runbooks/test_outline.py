@@ -48,12 +48,12 @@ def test_the_manual_form_of_fix_is_an_alternative():
 
 
 def test_commands_that_cannot_work_yet_are_not_among_the_next_steps():
-    cluster = cluster_of(*ONE_DOWN.members, leader_id="a2", alarms=NOSPACE)
+    cluster = cluster_of(member(1), member(2), alarms=(*NOSPACE, Alarm("CORRUPT")))
 
     runbook = grouped("quota-exhausted", cluster)
 
     (obstacle,) = runbook.steps
-    assert (obstacle.run, "Start m1" in obstacle.say) == ("", True)
+    assert (obstacle.run, "CORRUPT" in obstacle.say) == ("", True)
     assert runbook.alternatives[0].title == "Once that is resolved, go on."
 
 

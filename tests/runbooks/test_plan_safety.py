@@ -31,7 +31,10 @@ def announced_harm(procedure, cluster, plan):
     """Return the harm that cannot be avoided, if the plan says so."""
     if procedure is Procedure.RESTORE and any(action.destroys_data for action in plan.actions):
         return {"loses the quorum"}  # it replaces the cluster
-    if len(cluster.voters) <= 2 and any("wait" in warning for warning in plan.warnings):
+    is_small = len(cluster.voters) <= 2
+    if (is_small or procedure is Procedure.RECLAIM_WITH_DOWNTIME) and any(
+        "wait" in warning for warning in plan.warnings
+    ):
         return {"blocks the quorum"}
     return set()
 
@@ -99,6 +102,14 @@ def test_a_host_step_declares_what_its_command_does(command, effect):
 
     assert steps
     assert [step.run for step in steps if effect not in step.effects] == []
+
+
+def test_a_host_step_that_forces_a_new_cluster_declares_that():
+    sets_flag = re.compile(r"(?:Add|with|Put) (?:--|`)force-new-cluster|1--force-new-cluster")
+    steps = [step for step in HOST_STEPS if sets_flag.search(f"{step.say} {step.run}")]
+
+    assert len(steps) >= 5
+    assert [step.say for step in steps if "forces" not in step.effects] == []
 
 
 def test_a_host_step_that_destroys_data_says_so():

@@ -23,6 +23,8 @@ CLUSTER = ClusterState(
             id=f"a{n}",
             name=f"m{n}",
             node=f"cp-{n}",
+            pod=f"etcd-{n}",
+            namespace="shop",
             peer_url=f"http://10.0.0.{n}:2380",
             up=n == 1 or None,
             hash_differs=n == 2,
@@ -73,7 +75,7 @@ REJOINS = {
     "k0s": "k0s etcd leave --peer-address 10.0.0.2",
     "talos": "talosctl -n cp-2 reset",
     "openshift": """-p '{"spec":{"forceRedeploymentReason":"replace-member-""",
-    "bitnami": "kubectl delete pvc data-m2 --wait=false && kubectl delete pod m2",
+    "bitnami": "delete pvc data-etcd-2 --wait=false && kubectl -n shop delete pod etcd-2",
 }
 
 

@@ -39,7 +39,8 @@ def test_every_way_to_ask_about_nospace_gets_the_same_plan(text, platform):
     runbook = answer_text(text, platform).runbook
 
     assert [step.run for step in runbook[:2]] == ["etcdscope backup save .", "etcdscope fix"]
-    assert tuple(step for step in runbook if step in plan) == plan
+    planned = [step.run for step in plan]
+    assert [step.run for step in runbook if step.run in planned] == planned
     assert not any("sleep" in step.run for step in runbook)
 
 
@@ -69,7 +70,7 @@ def test_an_incident_that_fix_resolves_offers_it_first(cause, cluster, subject, 
     first, *manual = commands(cause, cluster, subject).removeprefix(saving).splitlines()
 
     assert first == f"etcdscope fix {flags}{ENDPOINTS}"
-    assert manual[0].startswith("etcdctl ")
+    assert re.match(r"(ETCDCTL_\w+=\S+ )+etcdctl ", manual[0])
 
 
 @pytest.mark.parametrize(
@@ -101,8 +102,10 @@ def test_a_replacement_keeps_the_files_adds_a_learner_and_leaves_no_placeholder(
     printed = commands(cause, cluster, "a1").partition("snapshot save")[2]
 
     assert "mv /data/etcd/member /data/etcd/member.old-" in printed
-    assert "10.0.0.2:2379 member add m1 --learner --peer-urls=https://10.0.0.1:2380" in printed
-    assert re.findall(r"[A-Z_]{3,}|\brm ", printed) == []
+    assert (
+        "10.0.0.2:2379 etcdctl member add m1 --learner --peer-urls=https://10.0.0.1:2380" in printed
+    )
+    assert re.findall(r"\b(?!ETCDCTL_)[A-Z_]{3,}|\brm ", printed) == []
 
 
 @pytest.mark.parametrize("platform", ["", *places()])

@@ -23,7 +23,7 @@ from etcdscope.runbooks.incidents import cause_runbook
 
 ERASING_COMMAND = re.compile(
     r"etcdctl (?:[^;|&]* )?(?:del (?!etcdscope-test)|rm |compact |member remove )"
-    r"|(?<![\w-])(?<!docker )rm (?!.*(?:db\.tmp|reset-flag))|\bfsck |mkfs|--purge"
+    r"|(?<![\w-])(?<!docker )(?<!trap ')rm (?!.*(?:db\.tmp|reset-flag))|\bfsck |mkfs|--purge"
     r"|(?:kubeadm|k0s|talosctl .*) reset\b|reset\.yml|--cluster-reset|--force-new-cluster"
     r"|delete (?:pvc|machine)|helm uninstall|patronictl remove|remove-node|remove-member|etcd leave"
     r"|snapshot-restore|restore-backup|(?:dbctl|k0s) restore|--recover-from|cluster-restore\.sh"

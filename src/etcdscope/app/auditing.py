@@ -138,7 +138,7 @@ async def _audit(
         assessed = assess_flags(apiservers, secrets or _NOT_KUBERNETES)
         checks.append(check_of("secrets-encrypted", "", assessed))
     if route and settings.kubernetes:
-        connection = connection_of(route, settings.kubernetes, os.environ)
+        connection = connection_of(route, settings, os.environ)
         checks = [replace(audited, fix=connection.repeated_in(audited.fix)) for audited in checks]
     return report_of(
         (state.verdict.cluster if state.verdict else "") or ",".join(endpoints),

@@ -1,10 +1,12 @@
 """The connections of a command that operates on a cluster, directly or through its pods."""
 
+import os
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Final
 
 from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
+from etcdscope.app.connection import connection_of
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.admin import PROPOSAL_SECONDS, Admin, GrpcAdmin
 from etcdscope.etcd.caller import Caller
@@ -18,6 +20,7 @@ from etcdscope.model.records import replace
 from etcdscope.model.values.keyspace import KeyspaceCount
 from etcdscope.operations.link_probe import measure_links
 from etcdscope.operations.observer import ClusterObserver
+from etcdscope.runbooks.connection import NO_CONNECTION, UsedConnection
 from etcdscope.sources.metrics import MAX_BYTES
 from etcdscope.sources.pages import fetch_page, page_url
 from etcdscope.sources.registry.live import Scan
@@ -37,8 +40,10 @@ class ClusterSession:
         given: Sequence[str],
         stack: AsyncExitStack,
         min_wait_seconds: float = 0.0,
+        connection: UsedConnection = NO_CONNECTION,
     ) -> None:
         self._route = route
+        self.connection = connection
         self._stack = stack
         self._clients = route.clients(given, READ_SECONDS)
         stack.push_async_callback(self._clients.aclose)
@@ -122,4 +127,5 @@ async def open_session(settings: Settings, clock: Clock) -> AsyncIterator[Cluste
         if not (given := await endpoints_of(route.access)):
             advice = "Use --endpoints, --cacert, --cert and --key, or run it on an etcd node."
             raise EtcdError(Failure.UNREACHABLE, f"etcd cannot be reached from here. {advice}")
-        yield ClusterSession(route, given, stack)
+        connection = connection_of(route, settings, os.environ)
+        yield ClusterSession(route, given, stack, connection=connection)

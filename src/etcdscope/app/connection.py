@@ -11,23 +11,32 @@ from etcdscope.runbooks.connection import ClientIdentity, UsedConnection
 
 if TYPE_CHECKING:
     from etcdscope.app.access import EtcdRoute
+    from etcdscope.app.settings import Settings
     from etcdscope.kubernetes.kubeconfig import KubernetesSettings
 
 
 def connection_of(
-    route: "EtcdRoute", kubernetes: "KubernetesSettings | None", environ: Mapping[str, str]
+    route: "EtcdRoute", settings: "Settings", environ: Mapping[str, str]
 ) -> UsedConnection:
+    kubernetes = settings.kubernetes
     kubectl = _kubectl_flags(kubernetes, environ)
     return UsedConnection(
         credentials=credentials_of(route.access.security, environ),
         endpoints=shell_word(",".join(route.access.endpoints)),
-        discovered=bool(route.found or route.local),
+        # Without its endpoints, a command for the etcd of Events would find the main one.
+        discovered=bool(route.found or route.local) and not settings.override,
         through_pods=route.through is not None,
         program=kubernetes.program if kubernetes else "etcdscope",
         kubernetes=(kubectl or kubernetes.flags) if kubernetes else (),
         kubectl=kubectl,
         namespace=kubernetes.namespace if kubernetes else "",
+        backup_directory=_backup_directory(settings, environ),
     )
+
+
+def _backup_directory(settings: "Settings", environ: Mapping[str, str]) -> str:
+    first = next((path for path in settings.backups if path.is_dir()), None)
+    return "" if _has_private_files(environ) else _absolute(first)
 
 
 def credentials_of(security: Security, environ: Mapping[str, str]) -> ClientIdentity:

@@ -10,10 +10,20 @@ from etcdscope.app.checking import check
 from etcdscope.app.cluster_session import ClusterSession, open_session
 from etcdscope.app.settings import Settings
 from etcdscope.etcd.errors import EtcdError
+from etcdscope.kubernetes.errors import KubernetesError
 from etcdscope.model.commands.operation import OperationRequest, OperationResult, OperationStatus
+from etcdscope.model.incident import Incident
 from etcdscope.model.knowledge.rbac import with_rule
 from etcdscope.model.margin import FollowerLinks
-from etcdscope.model.plan import NOSPACE, ClusterState, Plan, Precondition, SpacePolicy
+from etcdscope.model.plan import (
+    NOSPACE,
+    ClusterState,
+    Defragment,
+    Disarm,
+    Plan,
+    Precondition,
+    SpacePolicy,
+)
 from etcdscope.model.protocols import Clock
 from etcdscope.model.records import replace
 from etcdscope.model.text.formatting import elapsed
@@ -37,10 +47,12 @@ from etcdscope.operations.link_probe import with_links
 from etcdscope.operations.local_files import with_local_files
 from etcdscope.operations.member_names import find_member
 from etcdscope.operations.ok_to_stop import wait_until_ok
-from etcdscope.runbooks.caveats import unchecked, write_outage
-from etcdscope.runbooks.fix import QUOTA_EXHAUSTED, plan_fix, plan_member_fix
+from etcdscope.runbooks.caveats import ending, unchecked, write_outage
+from etcdscope.runbooks.fix import ABOUT_SPACE, QUOTA_EXHAUSTED, plan_fix, plan_member_fix
 from etcdscope.runbooks.leadership import plan_leader_move
 from etcdscope.runbooks.preconditions import Readiness, evaluate, fills_quota
+from etcdscope.runbooks.render import render
+from etcdscope.runbooks.skipped import skipped_actions
 from etcdscope.runbooks.space import filled_by_live_data, plan_defragmentation, sufficient_quota
 from etcdscope.runtime.clock import SystemClock
 from etcdscope.runtime.threads import in_thread
@@ -255,6 +267,7 @@ class _Run:
             status, summary = OperationStatus.UNKNOWN, background.doubt
         else:
             status, summary = OperationStatus.NOTHING_TO_DO, ""
+        connection = self.session.connection
         too_many_keys = filled_by_live_data(cluster) and not sufficient_quota(cluster)
         return OperationResult(
             status,
@@ -263,7 +276,7 @@ class _Run:
             replace(
                 plan, warnings=(*plan.warnings, *background.warnings, *unchecked(plan, cluster))
             ),
-            background.platform,
+            () if plan.refusal else render(plan, cluster, background.platform, connection),
             keyspace=background.keyspace if too_many_keys else None,
             unresolved=unresolved,
         )
@@ -286,7 +299,25 @@ class _Run:
             if isinstance(error, StillFullError):
                 ended = replace(ended, keyspace=background.keyspace)
         else:
-            summary = f"The plan is complete after {elapsed(self.clock.now() - began)}."
-            left = tuple(left_after(planned.plan, incident) for incident in planned.unresolved)
-            ended = replace(planned, status=OperationStatus.DONE, summary=summary, unresolved=left)
+            took = elapsed(self.clock.now() - began)
+            cluster = background.added_to(self.latest)
+            skipped = tuple(skipped_actions(planned.plan.actions, executor.sent, cluster))
+            left, doubt = await self._left(planned)
+            ended = replace(planned, status=OperationStatus.DONE, skipped=skipped, unresolved=left)
+            ended = replace(ended, summary=ending(ended, took, doubt))
         return replace(ended, completed=tuple(executor.completed))
+
+    async def _left(self, planned: OperationResult) -> tuple[tuple[Incident, ...], str]:
+        """Return the incidents that remain after the plan, and the reason if that is unknown."""
+        left = [left_after(planned.plan, incident) for incident in planned.unresolved]
+        frees = any(isinstance(action, Defragment | Disarm) for action in planned.plan.actions)
+        if not (frees and self._fixes_cluster):
+            return tuple(left), ""
+        self.dialog.waiting("Checking the cluster again.")
+        try:
+            after = await _background(self.settings, 0.0, lambda _: False)
+        except (EtcdError, KubernetesError) as error:
+            return tuple(left), str(error)
+        of_space = (incident for incident in after.incidents if incident.cause in ABOUT_SPACE)
+        others = (incident for incident in left if incident.cause not in ABOUT_SPACE)
+        return (*of_space, *others), after.doubt

@@ -1,5 +1,6 @@
 """`upgrade`: observes a cluster as `check` does, asks what an upgrade needs beyond that, judges."""
 
+import os
 from asyncio import gather
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AsyncExitStack
@@ -9,11 +10,13 @@ from typing import TYPE_CHECKING
 
 from etcdscope.app.access import EtcdRoute, endpoints_of, route_to
 from etcdscope.app.checking import check
+from etcdscope.app.connection import connection_of
 from etcdscope.app.local_members import with_config_file
 from etcdscope.app.settings import Settings
 from etcdscope.detect.facts.member_pods import pod_of
 from etcdscope.detect.facts.nodes import backup_jobs
 from etcdscope.detect.facts.place import detect_platform
+from etcdscope.diagnose.cluster_state import cluster_state
 from etcdscope.diagnose.upgrade.judge import evaluate_upgrade
 from etcdscope.diagnose.upgrade.seen import planning_state
 from etcdscope.etcd.answers import Status
@@ -33,6 +36,7 @@ from etcdscope.model.commands.upgrade import (
 from etcdscope.model.incident import MemberState
 from etcdscope.model.knowledge.place import SYSTEMD
 from etcdscope.model.knowledge.version import Version
+from etcdscope.model.plan import ClusterState
 from etcdscope.model.records import replace
 from etcdscope.model.signal import HASHED, PROC_PID
 from etcdscope.model.signal_kubernetes import BACKUP, BACKUPS
@@ -40,7 +44,8 @@ from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.kubernetes import BackupSnapshot
 from etcdscope.reference import places, step
-from etcdscope.runbooks.advice import advise
+from etcdscope.runbooks.advice import UNKNOWN_CLUSTER, advise
+from etcdscope.runbooks.connection import NO_CONNECTION, UsedConnection
 from etcdscope.runtime.clock import SystemClock
 from etcdscope.runtime.threads import in_thread
 from etcdscope.sources.hashes import AUTH_FAILURES
@@ -91,20 +96,31 @@ async def upgrade(
         blind_spots=tuple(s for s in checked.blind_spots if s.source != SourceName.HISTORY),
         exact=exact,
     )
-    facts = await _of_members(settings, _of_window(facts, window))
+    facts, connection = await _of_members(settings, _of_window(facts, window))
     facts, local = await _of_this_machine(facts, window)
     read_members = partial(stored_members, identities=identities)
     facts = await in_thread(partial(with_backup_read, facts, read_members))
-    facts = with_deployment(facts, detect_platform(window))
+    facts = with_deployment(facts, detect_platform(window), cluster_state(window), connection)
     return evaluate_upgrade(_with_files(facts, [*files, *local])), checked.notices
 
 
-def with_deployment(facts: UpgradeFacts, platform: str = "") -> UpgradeFacts:
+def with_deployment(
+    facts: UpgradeFacts,
+    platform: str = "",
+    observed: ClusterState = UNKNOWN_CLUSTER,
+    connection: UsedConnection = NO_CONNECTION,
+) -> UpgradeFacts:
     """Add how etcd runs: on that platform, else under systemd."""
     platform = platform or SYSTEMD
     entry = places()[platform]
     # The checks say in a step of their own where flags are set.
-    fit = partial(advise, platform=platform, cluster=planning_state(facts), explains_flags=False)
+    fit = partial(
+        advise,
+        platform=platform,
+        cluster=planning_state(facts, observed),
+        explains_flags=False,
+        connection=connection,
+    )
     install = tuple(map(step, entry.install))
     return replace(facts, deployment=Deployment(entry.flags, install, entry.rolls, fit, entry.sets))
 
@@ -126,13 +142,16 @@ def _of_window(facts: UpgradeFacts, window: Window) -> UpgradeFacts:
     )
 
 
-async def _of_members(settings: Settings, facts: UpgradeFacts) -> UpgradeFacts:
-    """Add the status of the reachable members."""
+async def _of_members(
+    settings: Settings, facts: UpgradeFacts
+) -> tuple[UpgradeFacts, UsedConnection]:
+    """Add the status of the reachable members. Also return how they were reached."""
     members = [m for m in facts.verdict.members if m.reachable and m.endpoint]
     if not members:
-        return facts
+        return facts, NO_CONNECTION
     async with AsyncExitStack() as stack:
         route = await route_to(settings, SystemClock(), stack)
+        connection = connection_of(route, settings, os.environ)
         clients = route.clients(await endpoints_of(route.access), members=[m.id for m in members])
         stack.push_async_callback(clients.aclose)
         answers = await gather(*(_status(clients, m.endpoint) for m in members))
@@ -143,10 +162,10 @@ async def _of_members(settings: Settings, facts: UpgradeFacts) -> UpgradeFacts:
             downgrade_to=next((s.downgrade_to for s in statuses.values() if s.downgrade_to), ""),
         )
         if route.through:  # nothing else answers there: the flags are those of the pods
-            return facts
+            return facts, connection
         ids = {member.endpoint: member.id for member in members}
         http = route.page_fetcher(stack, lambda endpoint: ids.get(endpoint, ""))
-        return await _of_pages(facts, members, http, route)
+        return await _of_pages(facts, members, http, route), connection
 
 
 async def _of_pages(

@@ -122,9 +122,7 @@ async def open_engine(
         start = start or initial_state(
             settings.limits, accepted=settings.accepted, runs_in=settings.runs_in
         )
-        connection = connection_of(route, settings.kubernetes, os.environ)
-        if settings.override:  # without its endpoints, a command would find the main etcd
-            connection = replace(connection, discovered=False)
+        connection = connection_of(route, settings, os.environ)
         start = replace(start, fit_to=partial(fit_to, connection=connection))
         in_fleet = profile() is FLEET
         phase = next(_PHASES) % 1.0 * STEADY_SCRAPE_SECONDS

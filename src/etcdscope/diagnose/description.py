@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from etcdscope.detect.detector import Detector
 from etcdscope.detect.traits import Trait
 from etcdscope.diagnose.causes import DISTURBING, STOPS_WRITES, UNREACHABLE
-from etcdscope.diagnose.load import FILLS_QUOTA, LOUDEST_WRITER
+from etcdscope.diagnose.load import FILLS_QUOTA, LOUDEST_WRITER, WRITTEN_KEY
 from etcdscope.diagnose.placeholders import (
     Values,
     evidence_values,
@@ -124,7 +124,10 @@ def _with_writer(steps: tuple[Step, ...], root: Finding) -> tuple[Step, ...]:
     writer = next((e.value for e in root.evidence if e.signal == LOUDEST_WRITER), None)
     if writer is None or root.detector not in FILLS_QUOTA:
         return steps
-    who = "the client that writes the keys named above" if writer == UNKNOWN_WRITER else writer
+    who = writer
+    if writer == UNKNOWN_WRITER:
+        key = next((e.value for e in root.evidence if e.signal == WRITTEN_KEY), None)
+        who = f"the client that writes keys such as {key}" if key else "the busiest writer"
     stop = Step(f"Stop or throttle {who}, unless its writes are intended: they fill the database.")
     return (stop, *steps)
 

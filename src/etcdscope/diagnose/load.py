@@ -35,6 +35,7 @@ WRITE_CAUSES: Final = frozenset(
 )
 READ_CAUSES: Final = frozenset({"list-storm"})
 LOUDEST_WRITER: Final = "loudest_writer"  # the name of the evidence
+WRITTEN_KEY: Final = "key"
 # A summary from longer before the findings began is about another problem, unless nothing
 # was written since.
 _EARLIER_SECONDS: Final = 15.0
@@ -91,7 +92,7 @@ def _writers(window: Window, tracks: Iterable[Track]) -> Iterator[_Load]:
         )
     ]
     evidence += (
-        _named("key", key.key, f"{plural(key.writes, 'write')} of {size(key.bytes)}")
+        _named(WRITTEN_KEY, key.key, f"{plural(key.writes, 'write')} of {size(key.bytes)}")
         for key in summary.keys[:_MAX_KEYS]
     )
     evidence += (

@@ -83,8 +83,10 @@ BLIND_SPOT_DELAY_SECONDS = 2.0
 UNSERVED_GRACE_SECONDS, UNEXPLAINED_GRACE_SECONDS = 0.7, 12.0
 FULL_SCOPE = EvaluationScope()
 
-# Renders a runbook for the cluster in a window, given the values of its placeholders.
-ClusterRunbookRenderer = Callable[[Window, tuple[Step, ...], Mapping[str, str]], tuple[Step, ...]]
+# Renders a runbook for the cluster in a window, given its placeholders' values and all faults.
+ClusterRunbookRenderer = Callable[
+    [Window, tuple[Step, ...], Mapping[str, str], Collection[tuple[str, Subject]]], tuple[Step, ...]
+]
 # By source and subject: the blind spot, its start time, and whether it was reported.
 TrackedBlindSpots = Mapping[tuple[str, Subject], tuple[BlindSpot, float, bool]]
 
@@ -110,7 +112,7 @@ class State(Struct, frozen=True):
     name: str = "unknown"
     unexplained_since: float = inf
     context: Context = field(default_factory=lambda: Context("unknown", {}, {}))
-    fit_to: ClusterRunbookRenderer = lambda _, steps, values: render_plain_steps(steps, values)
+    fit_to: ClusterRunbookRenderer = lambda _, steps, values, __: render_plain_steps(steps, values)
     find_test: FindTest = no_test  # looks up how to distinguish two causes
     polled_at: float = 0.0
     accepted: AcceptedCauses = field(default_factory=AcceptedCauses)
@@ -376,6 +378,7 @@ def _blind_spots(
 
 def _context(window: Window, state: State, findings: Sequence[Finding]) -> Context:
     stopped = writes_are_stopped(window, state.tracking, findings)
+    faults = {*(finding.key for finding in findings), *(o.cause for o in state.tracking.open)}
     return Context(
         cluster_id(window) or window.persisted.cluster or state.name,
         {m.id: m.label for m in window.members},
@@ -390,7 +393,7 @@ def _context(window: Window, state: State, findings: Sequence[Finding]) -> Conte
         may_serve_kubernetes=may_serve_kubernetes(window),
         also=partial(kubernetes_impact, window, writes_stopped=stopped),
         service=partial(cluster_service, window, writes_stopped=stopped),
-        render=partial(state.fit_to, window),
+        render=lambda steps, values: state.fit_to(window, steps, values, faults),
         find_test=state.find_test,
         fault_age=partial(fault_age, window),
     )

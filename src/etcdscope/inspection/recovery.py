@@ -31,9 +31,8 @@ _NO_SPACE: Final = (
     "A NOSPACE alarm is active, and it outlasts a recovery. etcd will refuse writes, and etcdctl"
     " can call its members unhealthy, until `etcdscope fix` has freed space."
 )
-_UNSET_ENDPOINTS: Final = (
-    "If ETCDCTL_ENDPOINTS is set in your shell, unset it: etcdctl refuses it together with"
-    " --endpoints."
+_CERTIFICATES: Final = (
+    "These members use TLS. For etcdctl, first export ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY."
 )
 _IN_PLACE: Final = (
     "The commands take the inspected directories for etcd's own. If they are copies, add"
@@ -136,8 +135,9 @@ class _Advisor:
         moves = any(option.procedure != "start" for option in options)
         if moves and self._in_place and any(one.data_dir for one in self._cluster.members):
             yield _IN_PLACE
-        if any("etcdctl --endpoints" in step.run for option in options for step in option.steps):
-            yield _UNSET_ENDPOINTS
+        runs = (step.run for option in options for step in option.steps)
+        if any("ETCDCTL_ENDPOINTS=https:" in run and "ETCDCTL_CACERT" not in run for run in runs):
+            yield _CERTIFICATES
 
     def options(self) -> Iterator[RecoveryOption]:
         if self._roster.is_quorum(list(self._voters)):

@@ -12,9 +12,19 @@ from msgspec import Struct
 
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.margin import FollowerLinks, Voting
+from etcdscope.model.records import replace
 
 NOSPACE: Final = "NOSPACE"
 CORRUPT: Final = "CORRUPT"
+
+
+class Absence(Enum):
+    """How a member is missing, which decides what brings it back."""
+
+    STOPPED = "stopped"
+    FROZEN = "frozen"
+    HOST_SILENT = "its host does not answer"
+    UNKNOWN = "unknown"
 
 
 class MemberFacts(Struct, frozen=True, kw_only=True):
@@ -33,6 +43,7 @@ class MemberFacts(Struct, frozen=True, kw_only=True):
     claim: str = ""  # of the volume that holds the data
     unit: str = ""  # of systemd, without ".service"
     pid: int | None = None  # as a shell on the member's host sees it
+    node_assumed: bool = False  # ``node`` was not matched, but is the name that kubeadm would give
     data_dir: str = ""
     wal_dir: str = ""  # only if the WAL is known to be outside the data directory
     paths_from_user: bool = False  # not from the cluster, so commands may have them in quotes
@@ -40,6 +51,7 @@ class MemberFacts(Struct, frozen=True, kw_only=True):
     is_learner: bool = False
     started: bool | None = None  # False: added, but it has never joined
     up: bool | None = None  # it responds
+    absence: Absence = Absence.UNKNOWN
     caught_up: bool | None = None  # it follows the leader, and has applied what is committed
     problem: str = ""  # why it is not up or not caught up, or why that is unknown
     defragmenting: bool | None = None
@@ -50,6 +62,7 @@ class MemberFacts(Struct, frozen=True, kw_only=True):
     certificate_fault: str | None = None  # why peers reject its certificate; "": they do not
     slow_disk: bool | None = None
     incidents: tuple[str, ...] = ()  # causes of its open warnings and critical incidents
+    faults: tuple[str, ...] = ()  # causes of all findings about it, also within other incidents
     term: int | None = None
     raft_index: int | None = None
     db_bytes: int | None = None
@@ -61,6 +74,12 @@ class MemberFacts(Struct, frozen=True, kw_only=True):
     @property
     def label(self) -> str:
         return self.name or self.scraped_as or self.id or self.endpoint or "the member"
+
+    def with_host_of(self, observed: "MemberFacts") -> "MemberFacts":
+        """Add what another observation has matched to the member: its pod, unit and so on."""
+        names = ("node", "pod", "namespace", "statefulset", "claim", "unit", "pid", "data_dir")
+        found = {name: getattr(self, name) or getattr(observed, name) for name in names}
+        return replace(self, peer_url=self.peer_url or observed.peer_url, **found)
 
     @property
     def healthy(self) -> bool | None:
@@ -294,6 +313,8 @@ class HostEffect(Enum):
     KEEPS_COPY = "keeps a copy of its files"
     EMPTIES = "empties its data directory"
     NEW_CLUSTER = "makes it part of a new cluster"
+    FORCES = "makes each of its starts drop the other members"
+    ENDS_FORCING = "restarts it without that setting"
     REMOVES = "removes it from the member list"
     JOINS = "has the platform add it to the member list"
     VERIFIES_SNAPSHOT = "verifies the file that it is restored from"

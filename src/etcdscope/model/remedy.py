@@ -1,8 +1,13 @@
-"""References from runbooks to shared procedures, which ``runbooks.advice`` expands into steps."""
+"""Steps of a runbook that change the cluster, and declare how.
+
+``runbooks.ordering`` checks them against the cluster's state, and ``runbooks.advice`` words them.
+"""
 
 from enum import StrEnum
+from typing import Final
 
 from etcdscope.model.incident import Step
+from etcdscope.model.plan import HostEffect
 from etcdscope.model.records import replace
 
 
@@ -10,6 +15,7 @@ class Procedure(StrEnum):
     """The names of the procedures. TOML entries refer to them as "@name"."""
 
     RECLAIM_SPACE = "reclaim-space"  # under a NOSPACE alarm
+    RECLAIM_WITH_DOWNTIME = "reclaim-with-downtime"  # even if reads must wait meanwhile
     SHRINK = "shrink"  # compact and defragment while clients still write
     COMPACT = "compact"
     DEFRAGMENT = "defragment"
@@ -26,6 +32,7 @@ class Procedure(StrEnum):
     REPLACE_MACHINE = "replace-machine"  # the member's host is lost too
     REPLACE_DIVERGED = "replace-diverged"  # after save-all-members
     REJOIN_MEMBER = "rejoin-member"  # for a member that was already removed
+    BRING_BACK = "bring-back"  # the voters that are missing
     RESTORE = "restore"
     RESTORE_FILE = "restore-file"
     RECOVER_QUORUM = "recover-quorum"
@@ -46,6 +53,7 @@ class Procedure(StrEnum):
     def destructive(self) -> bool:
         """Return whether the procedure is part of deleting data or removing a member."""
         return self not in {
+            Procedure.BRING_BACK,
             Procedure.DEFRAGMENT,
             Procedure.DISARM,
             Procedure.SAVE_SNAPSHOT,
@@ -69,6 +77,7 @@ class Remedy(Step, frozen=True, kw_only=True):
     ``platform``: the platform to which the advice applies.
     ``automatic``: offer the etcdscope command that runs the plan. ``say`` then states the fault.
     ``saved``: an earlier step has saved what that command discards.
+    ``returned``: ids of the members that are missing now, and are back once this step is done.
     """
 
     procedure: Procedure
@@ -76,6 +85,46 @@ class Remedy(Step, frozen=True, kw_only=True):
     platform: str = ""
     automatic: bool = False
     saved: bool = False
+    returned: tuple[str, ...] = ()
+
+
+class HostWork(Step, frozen=True, kw_only=True):
+    """A runbook step that stops or starts the member at fault, or may do so.
+
+    ``on_each``: it does that to each member in turn. ``at_once``: it must not wait for a quorum.
+    """
+
+    effects: tuple[HostEffect, ...]
+    on_each: bool = False
+    at_once: bool = False
+
+
+def restart(say: str, run: str = "") -> HostWork:
+    """Return a step that restarts the member at fault, as a change of its flags or limits does."""
+    return HostWork(say, run, effects=(HostEffect.STOPS, HostEffect.STARTS))
+
+
+def restart_each(say: str, run: str = "") -> HostWork:
+    return replace(restart(say, run), on_each=True)
+
+
+def stop(say: str, run: str = "", *, at_once: bool = False) -> HostWork:
+    return HostWork(say, run, effects=(HostEffect.STOPS,), at_once=at_once)
+
+
+def start(say: str, run: str = "") -> HostWork:
+    return HostWork(say, run, effects=(HostEffect.STARTS,))
+
+
+# A platform that issues the certificates has its own steps in place of these two.
+RENEW_CERTIFICATES: Final = Step(
+    "Renew the certificate, and those that were issued with it. Use the same authority, names and"
+    " addresses, and write them to the same files."
+)
+RESTART_AFTER_RENEWAL: Final = restart_each(
+    "Then restart one member at a time, and wait until it serves before you go on.",
+    "systemctl restart etcd   # on each member in turn",
+)
 
 
 def remedy(

@@ -29,7 +29,7 @@ from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.keyspace import KeyspaceCount
 from etcdscope.runbooks.advice import after_fix
-from etcdscope.runbooks.fix import FRAGMENTED, QUOTA_EXHAUSTED, SLOW_DISK, live_bytes
+from etcdscope.runbooks.fix import ABOUT_SPACE, FRAGMENTED, QUOTA_EXHAUSTED, SLOW_DISK, live_bytes
 from etcdscope.runbooks.preconditions import evaluate
 from etcdscope.sources.hashes import AUTH_FAILURES, FIRST_ROUND_DELAY_SECONDS, MAX_DB_BYTES
 
@@ -82,7 +82,7 @@ class Background(Struct, frozen=True, kw_only=True):
     def _member(self, member: MemberFacts) -> MemberFacts:
         known = self.members.get(member.id, MemberFacts())
         return replace(
-            member,
+            member.with_host_of(known),
             quota_bytes=member.quota_bytes or known.quota_bytes or self.quota_bytes,
             hash_differs=known.hash_differs,
             certificate_fault=known.certificate_fault,
@@ -107,7 +107,7 @@ def background_of(state: State) -> Background:
     findings = state.judged.findings
     slow = {f.subject for f in findings if f.detector in SLOW_DISK and f.severity > Severity.INFO}
     # A full database does not make a member a worse leader.
-    faults = [i for i in incidents if i.cause not in {QUOTA_EXHAUSTED, *FRAGMENTED}]
+    faults = [i for i in incidents if i.cause not in ABOUT_SPACE]
     members, observed = {}, cluster_state(state.window)
     for member in verdict.members if verdict else ():
         subject = Subject.member(member.id)

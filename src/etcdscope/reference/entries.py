@@ -403,6 +403,8 @@ _Effect = Literal[
     "keeps-copy",
     "empties",
     "new-cluster",
+    "forces",
+    "ends-forcing",
     "removes",
     "joins",
     "verifies-snapshot",
@@ -414,6 +416,9 @@ class HostStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """One manual step of a procedure. It may have the blanks of ``runbooks/values.py``."""
 
     say: _Sentence
+    say_for_kubernetes: Annotated[
+        str, Meta(description="A further sentence, unless etcd is known to store no Kubernetes.")
+    ] = ""
     run: Annotated[str, Meta(description="The command, if there is one.")] = ""
     run_with_wal_dir: Annotated[
         str, Meta(description="The command for a member that is known to have a --wal-dir.")
@@ -486,6 +491,12 @@ class PlaceEntry(Entry, frozen=True):
     install: Annotated[
         tuple[str, ...], Meta(description="The steps of `upgrade` that install etcd RELEASE.")
     ] = ()
+    static_pod_namespace: Annotated[
+        str, Meta(description="Of etcd's static pod. crictl then finds no application's etcd.")
+    ] = ""
+    renewal_restarts: Annotated[
+        bool, Meta(description="Whether its command to renew certificates also restarts etcd.")
+    ] = False
     rolls: Annotated[
         bool, Meta(description="Whether those steps replace all members, one after the other.")
     ] = False

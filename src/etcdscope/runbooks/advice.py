@@ -7,8 +7,11 @@ from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.defrag_defects import defrag_defects
 from etcdscope.model.plan import ClusterState, Manual, MemberFacts
 from etcdscope.model.records import replace
-from etcdscope.model.remedy import Procedure, Remedy
+from etcdscope.model.remedy import HostWork, Procedure, Remedy
+from etcdscope.runbooks.connection import NO_CONNECTION, UsedConnection
+from etcdscope.runbooks.finishing import finished
 from etcdscope.runbooks.platforms import DEFAULT, PlatformAdapter, platform_entry
+from etcdscope.runbooks.targets import aimed_at
 from etcdscope.runbooks.values import fill
 
 UNKNOWN_CLUSTER: Final = ClusterState()
@@ -31,6 +34,7 @@ def advise(
     filled: Callable[[Step], Step] = _with_placeholders,
     explains_flags: bool = True,
     folds: bool = False,
+    connection: UsedConnection = NO_CONNECTION,
 ) -> tuple[Step, ...]:
     """Return the steps for a platform.
 
@@ -42,7 +46,8 @@ def advise(
     found, offered = list[Step](), False
     for step in steps:
         if not isinstance(step, Remedy):
-            found += map(filled, adapter.adapt(step))
+            target = UNKNOWN_MEMBER if isinstance(step, HostWork) and step.on_each else member
+            found += map(filled, aimed_at(target, step, cluster, adapter))
             offered = False
             continue
         words = filled(Step(step.say, step.argument))
@@ -57,7 +62,7 @@ def advise(
         offered = step.automatic and bool(expanded)
         if offered and not folds:
             found[-1] = replace(found[-1], say=f"{found[-1].say} The manual steps follow.")
-    return tuple(found)
+    return finished(found, adapter.platform, cluster, connection)
 
 
 def without_fix(runbook: Iterable[Step]) -> Iterator[Step]:
@@ -87,11 +92,11 @@ def _expanded(
     adapter: PlatformAdapter,
 ) -> Iterator[Step]:
     # Most answers of `explain` name no procedure, and start faster without these modules.
-    from etcdscope.runbooks.catalog import plan_of  # noqa: PLC0415
+    from etcdscope.runbooks.catalog import planned  # noqa: PLC0415
     from etcdscope.runbooks.offer import offer_steps  # noqa: PLC0415
     from etcdscope.runbooks.render import render_actions  # noqa: PLC0415
 
-    plan = plan_of(remedy.procedure, cluster, member, adapter.platform, words.run)
+    cluster, plan = planned(replace(remedy, argument=words.run), cluster, member, adapter.platform)
     if remedy.automatic:
         yield from offer_steps(plan, cluster, words.say, saved=remedy.saved)
         return

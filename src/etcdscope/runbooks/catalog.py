@@ -9,10 +9,12 @@ from etcdscope.model.plan import (
     Disarm,
     MemberFacts,
     Plan,
+    Precondition,
     Promote,
+    SpacePolicy,
 )
 from etcdscope.model.records import replace
-from etcdscope.model.remedy import Procedure
+from etcdscope.model.remedy import Procedure, Remedy
 from etcdscope.runbooks.hosts import host_actions
 from etcdscope.runbooks.leadership import plan_leader_move
 from etcdscope.runbooks.preconditions import with_refusal
@@ -26,6 +28,7 @@ from etcdscope.runbooks.replace import (
     plan_replacement,
 )
 from etcdscope.runbooks.restore import plan_file_restore, plan_restore
+from etcdscope.runbooks.returning import plan_return, with_members_back
 from etcdscope.runbooks.snapshot import (
     plan_all_snapshots,
     plan_endpoint_snapshots,
@@ -41,6 +44,20 @@ from etcdscope.runbooks.space import (
 
 _Planners = Mapping[Procedure, Callable[[], Plan]]
 _NO_FREE_PAGES = Plan(notes=("No member has enough free pages for a defragmentation to help.",))
+_AS_BY_DEFAULT = SpacePolicy()
+_WITH_DOWNTIME = SpacePolicy(waived=frozenset({Precondition.QUORUM_KEEPS_SERVING}))
+
+
+def planned(
+    step: Remedy, cluster: ClusterState, member: MemberFacts, platform: str
+) -> tuple[ClusterState, Plan]:
+    """Return the cluster as the earlier steps of a runbook leave it, and the plan of this one."""
+    if step.procedure is Procedure.BRING_BACK:
+        return cluster, plan_return(cluster, step.returned)
+    cluster = with_members_back(cluster, step.returned)
+    if member.id in step.returned:
+        member = cluster.member(member.id) or member
+    return cluster, plan_of(step.procedure, cluster, member, platform, step.argument)
 
 
 def plan_of(
@@ -59,6 +76,7 @@ def plan_of(
     where = (cluster, member, platform)
     plans: _Planners = {
         Procedure.RECLAIM_SPACE: lambda: _reclaim(cluster),
+        Procedure.RECLAIM_WITH_DOWNTIME: lambda: _reclaim(cluster, _WITH_DOWNTIME),
         Procedure.SHRINK: lambda: _reclaim(replace(cluster, alarms=cluster.alarms or ())),
         Procedure.COMPACT: lambda: _compaction(cluster),
         Procedure.DEFRAGMENT: lambda: _unless_empty(plan_defragmentation(cluster)),
@@ -75,6 +93,7 @@ def plan_of(
         Procedure.REPLACE_MACHINE: lambda: plan_replacement(*where, machine_lost=True),
         Procedure.REPLACE_DIVERGED: lambda: plan_replacement(*where, diverged=True),
         Procedure.REJOIN_MEMBER: lambda: plan_rejoin(member, platform),
+        Procedure.BRING_BACK: lambda: plan_return(cluster),
         Procedure.RESTORE: lambda: plan_restore(cluster, platform, argument),
         Procedure.RESTORE_FILE: lambda: plan_file_restore(*where),
         Procedure.RECOVER_QUORUM: lambda: plan_recovery(cluster, platform, survivor),
@@ -100,9 +119,9 @@ def _unless_empty(plan: Plan) -> Plan:
     return plan if plan.actions else _NO_FREE_PAGES
 
 
-def _reclaim(cluster: ClusterState) -> Plan:
+def _reclaim(cluster: ClusterState, policy: SpacePolicy = _AS_BY_DEFAULT) -> Plan:
     """Return the plan that ``fix`` runs, after a snapshot of the history that it discards."""
-    plan = _unless_empty(plan_reclaim(cluster))
+    plan = _unless_empty(plan_reclaim(cluster, policy))
     if not any(action.destroys_data for action in plan.actions):
         return plan
     return replace(plan, actions=(*plan_snapshot(cluster).actions, *plan.actions))

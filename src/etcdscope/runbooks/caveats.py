@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
+from etcdscope.model.commands.operation import OperationResult
 from etcdscope.model.plan import CORRUPT, NOSPACE, ClusterState, Defragment, Plan
 from etcdscope.model.text.formatting import join_with_and, mib
 from etcdscope.runbooks.preconditions import defragmentation_bytes
@@ -21,6 +22,20 @@ def write_outage(cluster: ClusterState, *, still: bool = False) -> str:
         for kind, reason in _ALARM_REASONS.items()
         if cluster.has_alarm(kind)
     )
+
+
+def ending(result: OperationResult, took: str, doubt: str) -> str:
+    """Say how a run without an error has ended. ``doubt``: why its effect is unknown."""
+    if not (result.skipped or result.unresolved or doubt):
+        return f"The plan is complete after {took}."
+    planned = len(result.plan.actions)
+    ran = f"{planned - len(result.skipped)} of {planned} steps" if result.skipped else "The plan"
+    sentences = [f"{ran} ran in {took}."]
+    if causes := [*dict.fromkeys(incident.cause for incident in result.unresolved)]:
+        sentences.append(f"The cluster still needs work: {join_with_and(causes)}.")
+    if doubt:
+        sentences.append(f"It is unknown whether the problem is gone. {doubt}")
+    return " ".join(sentences)
 
 
 def unchecked(plan: Plan, cluster: ClusterState) -> Iterator[str]:

@@ -16,7 +16,12 @@ _UP_TO_ENDPOINTS: Final = regex(r"^etcdscope [^|;]*? --endpoints \S+")
 _NEEDS_THE_API: Final = regex(
     r"^etcdscope (?:check |undelete .*--(?:namespace|resource|kubernetes))"
 )
-_KUBECTL: Final = regex(r"(?<![\w/-])kubectl (?!etcdscope )")
+_KUBECTL: Final = regex(r"(?<![\w/-])(?:kubectl|oc|helm) (?!etcdscope )")
+_HELM_FLAGS: Final = {
+    "--context": "--kube-context",
+    "--as": "--kube-as-user",
+    "--as-group": "--kube-as-group",
+}
 _ON_A_NODE: Final = regex(r"\bkubeadm |   # on ")
 _CURL: Final = regex(r"^curl -s (?=https://)")
 
@@ -68,7 +73,7 @@ class UsedConnection(Struct, frozen=True, kw_only=True):
     ``discovered``: etcd was found through Kubernetes or on this node, and etcdscope finds it again.
     ``through_pods``: there is no direct connection to it.
     ``kubernetes``: etcdscope's flags that select the Kubernetes cluster. ``kubectl``: kubectl's.
-    ``namespace``: of etcd's pods.
+    ``namespace``: of etcd's pods. ``backup_directory``: where it looks for the newest backup.
     """
 
     credentials: ClientIdentity = ClientIdentity()
@@ -79,16 +84,22 @@ class UsedConnection(Struct, frozen=True, kw_only=True):
     kubernetes: tuple[str, ...] = ()
     kubectl: tuple[str, ...] = ()
     namespace: str = ""
+    backup_directory: str = ""
 
     def repeated_in(self, command: str) -> str:
         """Return the command with the flags that it needs to reach the same cluster."""
         if command.startswith("etcdscope "):
             return self._discovering(command) if self.discovered else self._direct(command)
         if self.kubectl and not _ON_A_NODE.search(command):
-            command = _KUBECTL.sub(lambda _: f"kubectl {shlex.join(self.kubectl)} ", command)
+            command = _KUBECTL.sub(lambda call: call[0] + self._flags_of(call[0].strip()), command)
         options = [f"--{name} {path} " for name, path in self.credentials.files()]
         options += ["--insecure "] * self.credentials.insecure_skip_tls_verify
         return _CURL.sub(lambda found: found[0] + "".join(options), command)
+
+    def _flags_of(self, program: str) -> str:
+        """Return the flags that select the Kubernetes cluster, each before a space."""
+        names = _HELM_FLAGS if program == "helm" else {}
+        return f"{shlex.join(names.get(word, word) for word in self.kubectl)} "
 
     def _direct(self, command: str) -> str:
         if not (found := _UP_TO_ENDPOINTS.search(command)):
@@ -109,6 +120,9 @@ class UsedConnection(Struct, frozen=True, kw_only=True):
         elif self.namespace and name != "registry changes":
             words += ("--namespace", self.namespace)
         return f"{self.program} {name}{_after_a_space(words)}{_ADDRESS.sub('', rest)}"
+
+
+NO_CONNECTION: Final = UsedConnection()
 
 
 def unless_set(variable: str, default: str) -> str:

@@ -1,4 +1,4 @@
-"""Makes each etcdctl command of an incident run on its own, in any shell.
+"""Makes each printed etcdctl command run on its own, in any shell.
 
 etcdctl exits if a flag and its ETCDCTL_* variable are both given, and we cannot know which
 variables the reader has exported. So a command sets the variables itself, and has no such flag.
@@ -16,10 +16,12 @@ from etcdscope.reference import step as as_step
 from etcdscope.runbooks.connection import ClientIdentity, unless_set
 from etcdscope.runbooks.platforms import COMMENT, platform_entry
 
-# A call that connects to etcd, in the reader's own shell and not behind `kubectl exec`.
+# A call that connects to etcd, in the reader's own shell and not behind `kubectl exec`. One that
+# names its certificates is whole already.
 _CALL: Final = regex(
-    r"(?:^|(?<=[;&|] )|(?<=\$\()|(?<=\bdo )|(?<=\bthen )|(?<=\btime )|(?<=\buntil ))"
-    r"etcdctl (?!snapshot (?:restore|status))"
+    r"(?:^|(?<=[;&|] )|(?<=\$\()|(?<=\bdo )|(?<=\bthen )|(?<=\btime )|(?<=\buntil )"
+    r"|(?<=^ETCDCTL_API=3 ))"
+    r"etcdctl (?!snapshot (?:restore|status)|[^;|]*--cacert)"
     r"(?P<flags>(?:--endpoints (?P<endpoints>\S+) )?(?:--command-timeout=(?P<timeout>\S+) )?)"
 )
 _ALIAS: Final = "alias etcdctl="

@@ -8,11 +8,12 @@ from etcdscope.model.plan import NOSPACE, ClusterState, Plan, Promote, RemoveMem
 from etcdscope.model.records import replace
 from etcdscope.model.values.keyspace import Cell, KeyspaceCount
 from etcdscope.runbooks.leadership import move_to_successor
-from etcdscope.runbooks.preconditions import with_refusal
+from etcdscope.runbooks.preconditions import assess, with_refusal
 from etcdscope.runbooks.space import plan_defragmentation, plan_reclaim
 
 QUOTA_EXHAUSTED: Final = "quota-exhausted"
 FRAGMENTED: Final = frozenset({"quota-near", "db-fragmented", "db-size-uneven"})
+ABOUT_SPACE: Final = FRAGMENTED | {QUOTA_EXHAUSTED}
 SLOW_DISK: Final = frozenset({"wal-fsync-slow", "backend-commit-slow"})
 # Beside key and value, bbolt stores a leaf header, the revision and etcd's metadata.
 RECORD_BYTES: Final = 45
@@ -27,7 +28,10 @@ def plan_fix(cluster: ClusterState, policy: SpacePolicy, causes: Collection[str]
     if cluster.has_alarm(NOSPACE):
         return plan_reclaim(cluster, policy)
     if QUOTA_EXHAUSTED in causes:
-        return Plan()
+        # Only now that writes work does etcd report the pages that the compaction has freed.
+        rest = plan_defragmentation(cluster, policy)
+        is_safe = not rest.refusal and assess(rest.actions, cluster, policy.waived).holds
+        return rest if is_safe else Plan()
     move = move_to_successor(cluster)
     helps = move.leader.slow_disk and move.member.healthy and not move.member.slow_disk
     why = f"The disk of {move.leader.label} is slow. {move.why}"

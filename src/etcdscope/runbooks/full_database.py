@@ -10,7 +10,7 @@ from etcdscope.model.commands.changes import ChangeRow, ChangeSummary
 from etcdscope.model.incident import Step
 from etcdscope.model.plan import ClusterState, MemberFacts
 from etcdscope.model.records import replace
-from etcdscope.model.remedy import Procedure, Remedy, alternative, offer_fix, remedy
+from etcdscope.model.remedy import Procedure, Remedy, alternative, offer_fix, remedy, restart_each
 from etcdscope.model.signal import DELETED_SCOPES
 from etcdscope.model.text.formatting import mib
 from etcdscope.model.text.printable import shell_word
@@ -29,7 +29,7 @@ _FIND_AND_DELETE: Final = (
 )
 _RAISE: Final = (
     Step("If all of the data is needed, raise the quota instead:", heading=True),
-    Step(
+    restart_each(
         "Check that each member has the disk space and the memory for it. Then restart one member"
         " at a time with a higher --quota-backend-bytes, the same on all, and 8 GiB at most."
     ),
@@ -59,8 +59,8 @@ def for_full_database(
     verification = [step for step in steps if step.verifies]
     estimated = replace(cluster, live_bytes=live)
     if alarmed and filled_by_live_data(estimated) and sufficient_quota(estimated):
-        restart = plan_reclaim(estimated).refusal.replace("{", "{{").replace("}", "}}")
-        return (Step(restart), _DISARM, *verification), cluster
+        advice = plan_reclaim(estimated).refusal.replace("{", "{{").replace("}", "}}")
+        return (restart_each(advice), _DISARM, *verification), cluster
     if live and (
         filled_by_live_data(estimated) if alarmed else live >= _MOSTLY_LIVE * fullest.db_bytes
     ):

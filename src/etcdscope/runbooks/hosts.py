@@ -17,7 +17,7 @@ def host_actions(
     """Return one action for each step of the part and each known member that it applies to."""
     parts = platform_entry(DEFAULT).procedures | platform_entry(platform).procedures
     return tuple(
-        _action(step, target, requires)
+        _action(step, cluster, target, requires)
         for step in parts.get(part, ())
         for target in _targets(step, cluster, member)
     )
@@ -39,12 +39,18 @@ def _targets(
 
 
 def _action(
-    step: HostStep, member: MemberFacts | None, requires: tuple[Precondition, ...]
+    step: HostStep,
+    cluster: ClusterState,
+    member: MemberFacts | None,
+    requires: tuple[Precondition, ...],
 ) -> Manual:
     effects = tuple(HostEffect[name.upper().replace("-", "_")] for name in step.effects)
     ensures = _POSTCONDITIONS[effects[-1]] if effects else ""
     run = step.run_with_wal_dir if member and member.wal_dir else ""
-    return Manual(step.say, run or step.run, member, effects, requires, ensures, step.destroys_data)
+    say = step.say if cluster.kubernetes is False else f"{step.say} {step.say_for_kubernetes}"
+    return Manual(
+        say.rstrip(), run or step.run, member, effects, requires, ensures, step.destroys_data
+    )
 
 
 _POSTCONDITIONS = {
@@ -53,6 +59,7 @@ _POSTCONDITIONS = {
     HostEffect.KEEPS_COPY: "a copy of the member's files exists",
     HostEffect.EMPTIES: "the member's data directory is empty",
     HostEffect.NEW_CLUSTER: "the member's data belongs to a new cluster",
+    HostEffect.ENDS_FORCING: "a restart of the member keeps the member list",
     HostEffect.REMOVES: "the member is no longer listed",
     HostEffect.JOINS: "the member is listed again",
     HostEffect.VERIFIES_SNAPSHOT: "the snapshot is known to be intact",

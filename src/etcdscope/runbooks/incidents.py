@@ -1,44 +1,55 @@
 """The runbook of a cause, with what is known about its cluster."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Final
 
 from etcdscope.detect.facts.place import detect_platform
+from etcdscope.detect.status.members import status
 from etcdscope.diagnose.cluster_state import cluster_state
 from etcdscope.diagnose.placeholders import PlaceholderMap, fill_step
+from etcdscope.diagnose.tracks import Key
+from etcdscope.model.finding import Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.place import KUBEADM
-from etcdscope.model.plan import ClusterState, MemberFacts
+from etcdscope.model.plan import Absence, ClusterState, MemberFacts
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Remedy
+from etcdscope.model.status import Condition, Indication
 from etcdscope.model.text.printable import shell_word
 from etcdscope.model.timeseries.window import Window
-from etcdscope.runbooks.connection import UsedConnection
+from etcdscope.runbooks.connection import NO_CONNECTION, UsedConnection
 from etcdscope.runbooks.values import healthy_voter
 
-_NO_CONNECTION: Final = UsedConnection()
 _DATA_DIR: Final = (
-    "DATA_DIR is etcd's data directory: see --data-dir in `ps -o args -C etcd`, or data-dir in the"
-    " first lines of its log."
+    "DATA_DIR is etcd's data directory: see data-dir in the first lines of the member's log, or"
+    " --data-dir or ETCD_DATA_DIR in its configuration."
 )
+_ABSENCES: Final = {
+    Indication.REFUSES: Absence.STOPPED,
+    Indication.SHUT_DOWN: Absence.STOPPED,
+    Indication.HOST_SILENT: Absence.HOST_SILENT,
+    Indication.NODE_SILENT: Absence.HOST_SILENT,
+}
 
 
 def fit_to(
     window: Window,
     steps: tuple[Step, ...],
     blanks: Mapping[str, str],
-    connection: UsedConnection = _NO_CONNECTION,
+    faults: Collection[Key] = (),
+    connection: UsedConnection = NO_CONNECTION,
 ) -> tuple[Step, ...]:
     """Return a detector's runbook for the cluster that a window shows.
 
     Each of its commands runs on its own, and connects as ``connection`` did.
+    ``faults``: the cause and the subject of everything that is wrong with the cluster.
     """
     # Only an incident needs the reference: `check` of a healthy cluster is faster without it.
-    from etcdscope.runbooks.etcdctl import self_contained  # noqa: PLC0415
     from etcdscope.runbooks.full_database import for_full_database, with_deleted_keys_saved  # noqa: PLC0415
 
-    platform, cluster = detect_platform(window), cluster_state(window)
-    blanks = {"endpoints": connection.endpoints, **blanks} if connection.endpoints else blanks
+    platform, cluster = detect_platform(window), _with_faults(cluster_state(window), window, faults)
+    given = {"endpoints": connection.endpoints, "backup_directory": connection.backup_directory}
+    blanks = {**{name: value for name, value in given.items() if value}, **blanks}
     if platform == KUBEADM:
         cluster, blanks = _with_nodes(cluster, blanks)
     direct = not connection.through_pods
@@ -47,19 +58,46 @@ def fit_to(
     endpoints = shell_word(blanks.get("endpoints", ""))
     if not (endpoints or connection.discovered):  # as with Prometheus
         steps = tuple(replace(one, run="") if one.verifies else one for one in steps)
-    printed = cause_runbook(platform, cluster, tuple(map(_marked, steps)), blanks, folds=True)
-    return tuple(
-        step.reworded(step.say, connection.repeated_in(step.run))
-        for step in self_contained(printed, platform, endpoints, connection.credentials)
-    )
+    connection = replace(connection, endpoints=endpoints)
+    marked = tuple(map(_marked, steps))
+    return cause_runbook(platform, cluster, marked, blanks, folds=True, connection=connection)
+
+
+def _with_faults(cluster: ClusterState, window: Window, faults: Collection[Key]) -> ClusterState:
+    """Add what the steps for one fault must know about the others."""
+
+    def with_own(member: MemberFacts) -> MemberFacts:
+        subject = Subject.member(member.id)
+        causes = tuple(sorted({cause for cause, about in faults if about == subject}))
+        return replace(
+            member,
+            faults=causes,
+            db_deleted=True if "db-file-deleted" in causes else member.db_deleted,
+            absence=_absence(window, member),
+        )
+
+    return replace(cluster, members=tuple(map(with_own, cluster.members)))
+
+
+def _absence(window: Window, member: MemberFacts) -> Absence:
+    """A failed scrape does not tell a stopped member from a frozen one."""
+    if not member.down or window.interval:
+        return Absence.UNKNOWN
+    seen = status(window, member.id)
+    if seen.condition is Condition.FROZEN:
+        return Absence.FROZEN
+    return _ABSENCES.get(seen.indication, Absence.UNKNOWN)
 
 
 def _with_nodes(
     cluster: ClusterState, blanks: Mapping[str, str]
 ) -> tuple[ClusterState, Mapping[str, str]]:
     """kubeadm gives each member the name of its node, so no API server needs to tell it."""
-    members = tuple(replace(one, node=one.node or one.name) for one in cluster.members)
-    cluster = replace(cluster, members=members)
+    members = (
+        member if member.node else replace(member, node=member.name, node_assumed=True)
+        for member in cluster.members
+    )
+    cluster = replace(cluster, members=tuple(members))
     healthy = healthy_voter(cluster, besides=cluster.member(blanks.get("member_id", ""))).node
     return cluster, {"healthy_node": healthy, **blanks} if healthy else blanks
 
@@ -78,10 +116,10 @@ def cause_runbook(
     blanks: Mapping[str, str],
     *,
     folds: bool = False,
+    connection: UsedConnection = NO_CONNECTION,
 ) -> tuple[Step, ...]:
     """Return a detector's runbook as it is printed. ``blanks`` are those of its subject."""
     from etcdscope.runbooks.advice import advise  # noqa: PLC0415
-    from etcdscope.runbooks.platforms import with_data_dir  # noqa: PLC0415
 
     values = PlaceholderMap(blanks)
     if not any(map(_names_a_node, steps)):
@@ -89,13 +127,26 @@ def cause_runbook(
         # {node} is one whose lease has ended, perhaps a worker.
         values["node"] = values["member_node"]
     member = cluster.member(blanks.get("member_id", "")) or MemberFacts()
-
-    def filled(step: Step) -> Step:
-        step = fill_step(step, values)
-        return step.reworded(step.say, with_data_dir(step.run, member, platform))
-
-    done = advise(steps, platform, cluster, member=member, filled=filled, folds=folds)
+    done = advise(
+        planned_steps(platform, cluster, steps, member),
+        platform,
+        cluster,
+        member=member,
+        filled=lambda step: fill_step(step, values),
+        folds=folds,
+        connection=connection,
+    )
     return _with_data_dir_explained(done)
+
+
+def planned_steps(
+    platform: str, cluster: ClusterState, steps: tuple[Step, ...], member: MemberFacts
+) -> tuple[Step, ...]:
+    """Return what a runbook does on this platform and in this state, before it is worded."""
+    from etcdscope.runbooks.certificates import with_own_renewal  # noqa: PLC0415
+    from etcdscope.runbooks.ordering import in_safe_order  # noqa: PLC0415
+
+    return tuple(in_safe_order(with_own_renewal(steps, platform), cluster, member, platform))
 
 
 def _names_a_node(step: Step) -> bool:

@@ -19,6 +19,7 @@ from etcdscope.model.plan import (
 from etcdscope.model.text.formatting import join_with_and, mib
 from etcdscope.model.text.printable import shell_word
 from etcdscope.runbooks.preconditions import defragmentation_bytes, evaluate
+from etcdscope.runbooks.space import blocks_quorum
 
 _ASKS: Final = "It shows its plan, and asks before it changes anything."
 _SAME_FLAGS: Final = "It takes the connection flags of `check`."
@@ -45,10 +46,11 @@ def offer_steps(plan: Plan, cluster: ClusterState, fault: str, *, saved: bool) -
         fault = ""
     work, member_flag = _work(plan)
     disk_check = _disk_check(plan, cluster)
-    say = _sentences(
-        fault, disk_check, f"Let etcdscope {work}.", _ASKS, "" if cluster.members else _SAME_FLAGS
-    )
-    waiver = " --allow-unknown-disk-space" if disk_check else ""
+    downtime = blocks_quorum(cluster, _defragmented(plan))
+    same_flags = "" if cluster.members else _SAME_FLAGS
+    say = _sentences(fault, downtime, disk_check, f"Let etcdscope {work}.", _ASKS, same_flags)
+    waiver = " --allow-downtime" if downtime else ""
+    waiver += " --allow-unknown-disk-space" if disk_check else ""
     yield Step(say, f"etcdscope fix{member_flag}{address}{waiver}", offers_fix=not member_flag)
 
 
@@ -65,9 +67,13 @@ def _work(plan: Plan) -> tuple[str, str]:
     return join_with_and([work for kind, work in _WORK.items() if kind in kinds]), ""
 
 
+def _defragmented(plan: Plan) -> list[MemberFacts]:
+    return [one.member for one in plan.actions if isinstance(one, Defragment) and one.member]
+
+
 def _disk_check(plan: Plan, cluster: ClusterState) -> str:
     """Return what the reader must check, where ``fix`` would refuse because it cannot."""
-    members = (one.member for one in plan.actions if isinstance(one, Defragment) and one.member)
+    members = _defragmented(plan)
     needed = Precondition.DISK_SPACE_KNOWN
     if not (unseen := [one for one in members if not evaluate(needed, cluster, one).holds]):
         return ""

@@ -6,8 +6,6 @@ from functools import cache, lru_cache
 from typing import Final
 
 from etcdscope.model.incident import Step, StepRemark
-from etcdscope.model.plan import MemberFacts
-from etcdscope.model.text.printable import shell_word
 from etcdscope.model.text.regex import regex
 from etcdscope.reference import places
 from etcdscope.reference import step as as_step
@@ -37,19 +35,13 @@ _FLAG: Final = regex(  # of the server, not of its tools
     r"|system-labels|certificate-key|control-plane|peer-address|apiserver-|rotate-ca)"
     r"[a-z0-9]+(?:-[a-z0-9]+)+"
 )
+_RUNNING_CONTAINER: Final = regex(r"\bcrictl ps -q --name '\^\(?etcd\b[^']*'")
 _BOOTSTRAP: Final = regex(r"--initial-(?:cluster|advertise)")
 
 
 def platform_entry(platform: str) -> PlaceEntry:
     """Return what is known about a platform. An unknown one is treated like systemd."""
     return places().get(platform) or places()[DEFAULT]
-
-
-def with_data_dir(command: str, member: MemberFacts, platform: str) -> str:
-    """Fill in DATA_DIR, if the path that the member reports is also the one on its host."""
-    if platform_entry(platform).host_paths and member.data_dir.startswith("/"):
-        return command.replace("DATA_DIR", shell_word(member.data_dir.rstrip("/"), "DATA_DIR"))
-    return command
 
 
 class PlatformAdapter:
@@ -86,7 +78,10 @@ def _adapted(
 ) -> tuple[str, tuple[str, ...]]:
     place = places()[platform]
     run = _command(written, remarks, place)
-    return run, tuple(_notes(written, run, place))
+    notes = tuple(_notes(written, run, place))
+    if namespace := place.static_pod_namespace:
+        run = _RUNNING_CONTAINER.sub(rf"\g<0> --label io.kubernetes.pod.namespace={namespace}", run)
+    return run, notes
 
 
 def _leading_on(text: str, platform: str) -> str:

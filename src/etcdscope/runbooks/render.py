@@ -21,7 +21,10 @@ from etcdscope.model.plan import (
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.text.printable import shell_word
 from etcdscope.runbooks.commands import ANY_ENDPOINT, command_of
-from etcdscope.runbooks.platforms import COMMENT, PlatformAdapter, with_data_dir
+from etcdscope.runbooks.connection import NO_CONNECTION, UsedConnection
+from etcdscope.runbooks.finishing import finished
+from etcdscope.runbooks.platforms import COMMENT, PlatformAdapter
+from etcdscope.runbooks.targets import aimed_at
 from etcdscope.runbooks.values import command_values, fill, healthy_voter
 
 # These programs act over the network, so their commands name no host to run them on.
@@ -32,9 +35,15 @@ _REMOTE: Final = (
 )
 
 
-def render(plan: Plan, cluster: ClusterState, platform: str = "") -> tuple[Step, ...]:
+def render(
+    plan: Plan,
+    cluster: ClusterState,
+    platform: str = "",
+    connection: UsedConnection = NO_CONNECTION,
+) -> tuple[Step, ...]:
     """Return the plan's actions as steps, without its refusal, warnings and notes."""
-    return tuple(render_actions(plan.actions, cluster, PlatformAdapter(platform)))
+    steps = render_actions(plan.actions, cluster, PlatformAdapter(platform))
+    return finished(steps, platform, cluster, connection)
 
 
 def render_actions(
@@ -63,12 +72,11 @@ def _steps(action: Action, cluster: ClusterState, adapter: PlatformAdapter, say:
     if member.paths_from_user:
         run = run.replace("DATA_DIR", "{data_dir}") if member.data_dir else run
         values |= {"data_dir": shlex.quote(member.data_dir), "wal_dir": shlex.quote(member.wal_dir)}
-    else:
-        run = with_data_dir(run, member, adapter.platform)
     why = "" if isinstance(action, Manual) else action.why
     written = Step(f"{say or step.say} {why}".rstrip(), run)
     words = values | {"label": member.label}
-    return [Step(fill(one.say, words), fill(one.run, values)) for one in adapter.adapt(written)]
+    aimed = aimed_at(member, written, cluster, adapter)
+    return [Step(fill(one.say, words), fill(one.run, values)) for one in aimed]
 
 
 def _values(action: Action, cluster: ClusterState, member: MemberFacts) -> dict[str, str]:

@@ -1,6 +1,6 @@
 """Reclaims database space: compaction, defragmentation and the NOSPACE alarm."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from etcdscope.model.knowledge.defrag_defects import defrag_defects
@@ -177,6 +177,8 @@ def _warnings(cluster: ClusterState, due: Sequence[MemberFacts]) -> Iterator[str
         yield "The cluster has only one voter: all reads and writes wait while it is defragmented."
     elif due and cluster.complete and len(cluster.voters) == 2:
         yield "The quorum needs both voters: all requests may wait while either is defragmented."
+    elif stalling := blocks_quorum(cluster, due):
+        yield stalling
     for member in cluster.voters:
         if member not in required_voters(cluster):
             yield (
@@ -185,6 +187,15 @@ def _warnings(cluster: ClusterState, due: Sequence[MemberFacts]) -> Iterator[str
             )
     for member in due:
         yield from defrag_defects(member.version)
+
+
+def blocks_quorum(cluster: ClusterState, due: Iterable[MemberFacts]) -> str:
+    """Return a warning if too few voters remain while one of these is defragmented."""
+    needed = Precondition.QUORUM_KEEPS_SERVING
+    if all(evaluate(needed, cluster, member).holds is not False for member in due):
+        return ""
+    down = join_with_and([voter.label for voter in cluster.voters if voter.down])
+    return f"Without {down} there is no quorum during a defragmentation, so reads wait too."
 
 
 def _left_out(cluster: ClusterState, due: Sequence[MemberFacts]) -> Iterator[str]:

@@ -19,6 +19,8 @@ from etcdscope.model.plan import (
 )
 from etcdscope.model.records import replace
 from etcdscope.runbooks.commands import ANY_ENDPOINT, COMPARE_HASHES
+from etcdscope.runbooks.connection import NO_CONNECTION
+from etcdscope.runbooks.finishing import finished
 from etcdscope.runbooks.hosts import host_actions
 from etcdscope.runbooks.platforms import DEFAULT, PlatformAdapter, platform_entry
 from etcdscope.runbooks.render import render_actions
@@ -54,9 +56,11 @@ def data_directory(platform: str, inspected: str, on_host: str) -> str:
 
 def steps_of(stages: Iterable[Stage], platform: str) -> tuple[Step, ...]:
     adapter = PlatformAdapter(platform)
-    return tuple(
-        step for cluster, actions in stages for step in render_actions(actions, cluster, adapter)
-    )
+    steps, members = list[Step](), list[MemberFacts]()
+    for cluster, actions in stages:
+        steps += render_actions(actions, cluster, adapter)
+        members += (member for member in cluster.members if member not in members)
+    return finished(steps, platform, ClusterState(members=tuple(members)), NO_CONNECTION)
 
 
 def move_database(member: MemberFacts) -> Iterator[Stage]:

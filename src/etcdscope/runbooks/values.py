@@ -36,7 +36,7 @@ def command_values(
     voters = [one for one in cluster.voters if one.started is not False]
     found = {
         "name": member.name,
-        "pod": member.name,
+        "pod": member.pod,
         "member_id": member.id,
         "node": member.node,
         "node_ip": split_url(member.peer_url.partition(",")[0]).hostname or "",

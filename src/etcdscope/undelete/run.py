@@ -20,6 +20,7 @@ from etcdscope.model.protocols import Clock
 from etcdscope.model.reading import Failure
 from etcdscope.model.text.formatting import count
 from etcdscope.operations.executor import GRACE_SECONDS, ExecutionListener
+from etcdscope.runbooks.render import render
 from etcdscope.undelete.errors import KeyRejectedError, UndeleteError, UnknownStateError
 from etcdscope.undelete.export import prepare_directory, write_file
 from etcdscope.undelete.guard import ClusterGuard, stored_bytes
@@ -198,8 +199,9 @@ class UndeleteRun:
         steps = (
             next_steps(self.request, ledger, old.revision, source.outside_revision) if old else ()
         )
+        by_hand = () if self._plan.refusal else render(self._plan, cluster)
         return UndeleteResult(
-            OperationResult(status, summary, cluster, self._plan, completed=tuple(self._completed)),
+            OperationResult(status, summary, cluster, self._plan, by_hand, tuple(self._completed)),
             revision=old.revision if old else None,
             keys=tuple(ledger.outcomes.values()),
             identical=ledger.identical,

@@ -103,7 +103,7 @@ def test_with_authentication_no_step_rolls_from_34() -> None:
 
 
 def test_a_learner_is_not_asked_for_its_health() -> None:
-    assert "10.0.0.2:2379 endpoint health" in advice(verdict=LEARNER)
+    assert "10.0.0.2:2379 etcdctl endpoint health" in advice(verdict=LEARNER)
 
 
 def test_hashes_are_compared_at_one_revision() -> None:

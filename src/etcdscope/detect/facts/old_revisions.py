@@ -3,7 +3,7 @@
 from typing import Final, NamedTuple
 
 from etcdscope.detect.facts.keyspace import keyspace_digest
-from etcdscope.model.incident import Step
+from etcdscope.model.remedy import restart_each
 from etcdscope.model.signal import COMPACT_REVISION, CURRENT_REVISION, DB_IN_USE_BYTES, KEYS
 from etcdscope.model.timeseries.window import Window
 
@@ -13,7 +13,7 @@ MOSTLY_HISTORY_REVISIONS_PER_KEY: Final = 5.0
 _MAX_VALUE_BYTES: Final = 1.5 * 2**20
 # The variant of a runbook for a database that lacks compaction, and the step that it adds.
 UNCOMPACTED: Final = "uncompacted"
-TURN_ON_COMPACTION: Final = Step(
+TURN_ON_COMPACTION: Final = restart_each(
     "Turn on compaction, or old revisions fill the database again: restart one member at a time"
     " with --auto-compaction-mode=periodic and --auto-compaction-retention=1h. If it is on already,"
     " shorten the retention. Under Kubernetes the API servers compact instead, unless their"

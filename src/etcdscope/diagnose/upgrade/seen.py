@@ -14,10 +14,11 @@ def responding_members(facts: UpgradeFacts) -> tuple[MemberState, ...]:
     return tuple(member for member in facts.verdict.members if member.reachable)
 
 
-def planning_state(facts: UpgradeFacts) -> ClusterState:
+def planning_state(facts: UpgradeFacts, observed: ClusterState) -> ClusterState:
     """Return the cluster state from which repair procedures are planned.
 
     Unreachable members count as unknown rather than down, because earlier steps start them.
+    ``observed`` has the members' units and pods.
     """
     members = tuple(
         MemberFacts(
@@ -26,7 +27,7 @@ def planning_state(facts: UpgradeFacts) -> ClusterState:
             endpoint=m.endpoint,
             is_learner=m.is_learner,
             up=m.reachable or None,
-        )
+        ).with_host_of(observed.member(m.id) or MemberFacts())
         for m in facts.verdict.members
     )
     return ClusterState(members=members, complete=True, leader_id=facts.verdict.leader or None)

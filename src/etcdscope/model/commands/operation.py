@@ -5,7 +5,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from etcdscope.model.incident import Incident
+from etcdscope.model.incident import Incident, Step
 from etcdscope.model.plan import Action, ClusterState, Plan, SpacePolicy
 from etcdscope.model.values.keyspace import KeyspaceCount
 
@@ -48,10 +48,18 @@ class CompletedAction(Struct, frozen=True):
     seconds: float
 
 
+class SkippedAction(Struct, frozen=True):
+    """An action of the approved plan that was not run. ``reason`` is whole sentences."""
+
+    action: Action
+    reason: str
+
+
 class OperationResult(Struct, frozen=True):
     """The outcome of an operation.
 
     ``cluster``: the state for which ``plan`` was made.
+    ``runbook``: how to do the plan by hand.
     ``keyspace``: set if live keys fill the quota.
     ``unresolved``: incidents that need manual action.
     """
@@ -60,7 +68,8 @@ class OperationResult(Struct, frozen=True):
     summary: str = ""
     cluster: ClusterState = ClusterState()
     plan: Plan = Plan()
-    platform: str = ""
+    runbook: tuple[Step, ...] = ()
     completed: tuple[CompletedAction, ...] = ()
+    skipped: tuple[SkippedAction, ...] = ()
     keyspace: KeyspaceCount | None = None
     unresolved: tuple[Incident, ...] = ()

@@ -12,12 +12,11 @@ from etcdscope.model.plan import Action, MemberFacts, member_of
 from etcdscope.model.public.contract import IncidentLine, latest_line
 from etcdscope.model.public.json_schemas import schema_of
 from etcdscope.model.records import replace
-from etcdscope.runbooks.render import render
 from etcdscope.surfaces.operation.text import LARGEST, describe
 
 
 class ActionObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """One action. Only completed ones have ``result`` and ``seconds``."""
+    """One action. A completed one has ``result`` and ``seconds``, and a skipped one ``reason``."""
 
     action: str
     member: str | None = None
@@ -28,6 +27,7 @@ class ActionObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     destroys_data: bool
     result: str | None = None
     seconds: float | None = None
+    reason: str | None = None
 
 
 class PrefixSizeObject(Struct, frozen=True):
@@ -53,6 +53,7 @@ class OperationObject(Struct, frozen=True, kw_only=True, omit_defaults=True):
     warnings: tuple[str, ...]
     notes: tuple[str, ...]
     completed: tuple[ActionObject, ...]
+    skipped: tuple[ActionObject, ...] = ()
     largest_prefixes: tuple[PrefixSizeObject, ...]
     unresolved: tuple[IncidentLine, ...]
 
@@ -69,13 +70,14 @@ def operation_object(command: str, result: OperationResult) -> OperationObject:
         healthy_voters=sum(bool(voter.healthy) for voter in voters) if voters else None,
         quorum=quorum(len(voters)) if voters else None,
         plan=tuple(map(_action, plan.actions)),
-        runbook=() if plan.refusal else render(plan, cluster, result.platform),
+        runbook=result.runbook,
         warnings=plan.warnings,
         notes=plan.notes,
         completed=tuple(
             replace(_action(one.action), result=one.result, seconds=round(one.seconds, 3))
             for one in result.completed
         ),
+        skipped=tuple(replace(_action(one.action), reason=one.reason) for one in result.skipped),
         largest_prefixes=tuple(PrefixSizeObject(c.prefix, c.keys, c.bytes) for c in cells),
         unresolved=tuple(map(latest_line, result.unresolved)),
     )

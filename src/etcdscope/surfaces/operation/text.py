@@ -27,7 +27,6 @@ from etcdscope.model.text.formatting import count, size
 from etcdscope.model.text.printable import replace_unprintable
 from etcdscope.model.values.keyspace import KeyspaceCount
 from etcdscope.runbooks.advice import without_fix
-from etcdscope.runbooks.render import render
 from etcdscope.runbooks.space import DELETE_OR_RAISE
 from etcdscope.surfaces.spans import Span, wrapped
 
@@ -100,7 +99,7 @@ def plan_lines(planned: OperationResult, width: int | None, *, commands: bool) -
     leader = f" (leader {replace_unprintable(cluster.leader.label)})" if cluster.leader else ""
     yield [(f"Plan for cluster {cluster.id}{leader}" if cluster.id else "Plan", "bold")]
     described = (Step(describe(action)) for action in plan.actions)
-    yield from step_lines(render(plan, cluster, planned.platform) if commands else described, width)
+    yield from step_lines(planned.runbook if commands else described, width)
     for note in plan.notes:
         yield from paragraph(note, width)
     if cluster.members:
@@ -109,6 +108,8 @@ def plan_lines(planned: OperationResult, width: int | None, *, commands: bool) -
 
 
 def result_lines(result: OperationResult, width: int | None) -> Lines:
+    for skipped in result.skipped:
+        yield from paragraph(f"Skipped: {title(skipped.action)}. {skipped.reason}", width)
     for incident in result.unresolved:
         head = f"Needs manual work ({incident.cause}): {incident.summary}"
         yield from paragraph(head, width, "bold")
@@ -120,6 +121,8 @@ def result_lines(result: OperationResult, width: int | None) -> Lines:
         for note in result.plan.notes:
             yield from paragraph(note, width)
     head, tail = _ENDINGS[result.status]
+    if result.status is OperationStatus.DONE and result.unresolved:
+        head = "Partly done."
     rest = "".join(f" {text}" for text in (result.summary, tail) if text)
     yield from wrapped([("", ""), (head, "bold"), (rest, "")], width)
 

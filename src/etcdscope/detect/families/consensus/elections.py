@@ -15,6 +15,7 @@ from etcdscope.detect.facts.flags import election_timeout, flags
 from etcdscope.detect.facts.leader import leader, leader_changes
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import restart_each
 from etcdscope.model.signal import FLAGS, PROCESS_START, RAFT_LEAD, RAFT_STATE, RAFT_TERM, VERSION
 from etcdscope.model.text.formatting import duration
 from etcdscope.model.timeseries.window import Window
@@ -39,7 +40,7 @@ REPORT_DURATION_SECONDS = 20.0
     " are late.",
     runbook=(
         Step("Compare the flags of all members.", "curl -s {endpoint}/debug/vars | grep cmdline"),
-        Step("Set the same values on all members, and restart them one by one."),
+        restart_each("Set the same values on all members, and restart them one by one."),
     ),
 )
 def timeouts_differ(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -107,7 +108,7 @@ def _rolling_change_possible(window: Window) -> bool:
     " the election timeout is over.",
     runbook=(
         Step("Measure the round trips between the hosts of all members, with ping."),
-        Step(
+        restart_each(
             "Set --election-timeout to ten times the longest round trip, but not under 1000 (ms),"
             " the"
             " same on all members. Restart them one by one."
@@ -176,7 +177,9 @@ class Campaign(Struct, frozen=True):
     impact="When a member that was cut off returns, it forces an election, and writes stop for a"
     " second or more.",
     runbook=(
-        Step("Start the members with --pre-vote=true, one by one. It is the default since 3.5."),
+        restart_each(
+            "Start the members with --pre-vote=true, one by one. It is the default since 3.5."
+        ),
         Step("Repair the network of that member: each return costs an election."),
     ),
 )

@@ -27,7 +27,7 @@ from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.place import KUBEADM
 from etcdscope.model.margin import Voting
-from etcdscope.model.remedy import Procedure, offer_fix, remedy
+from etcdscope.model.remedy import Procedure, offer_fix, remedy, restart_each
 from etcdscope.model.signal import (
     ACTIVE_PEERS,
     MEMBER_LIST,
@@ -306,7 +306,9 @@ def _member_list_findings(
             "Compare the member lists.",
             "for e in $(echo {endpoints} | tr , ' '); do etcdctl --endpoints $e member list; done",
         ),
-        Step("Upgrade to etcd 3.5.26 or later, which repairs the member list at its start."),
+        restart_each(
+            "Upgrade to etcd 3.5.26 or later, which repairs the member list at its start."
+        ),
         Step("Do not upgrade to 3.6 before all lists are the same."),
     ),
 )

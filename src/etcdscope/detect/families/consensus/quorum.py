@@ -99,12 +99,7 @@ _RECONNECT = (
     " Kubernetes: running pods keep running, but nothing can be deployed or rescheduled.",
     etcd_impact="All writes and most reads fail. A read that succeeds may return old data.",
     runbook=(
-        Step(
-            "Start the missing members. If their disks are intact, this is enough. Where etcd"
-            " still runs, it is frozen and a start does nothing: restart it instead. If a host does"
-            " not answer, restore its power or network.",
-            "systemctl start etcd   # on {missing_members}",
-        ),
+        remedy(Procedure.BRING_BACK),
         *alternative(
             remedy(
                 Procedure.RECOVER_QUORUM,

@@ -22,6 +22,7 @@ from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge import thresholds
+from etcdscope.model.remedy import restart_each
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     COMMITTED_INDEX,
@@ -364,7 +365,7 @@ STORM_RESOLVE_SECONDS = 30.0
             "curl -s {leader_url}/metrics | grep etcd_network_snapshot_send",
         ),
         Step("Throttle writes until the follower has caught up."),
-        Step(
+        restart_each(
             "Make the leader keep more entries: --snapshot-catchup-entries (etcd >= 3.6), in"
             " 3.5 --experimental-snapshot-catchup-entries. Or give the follower more bandwidth."
         ),

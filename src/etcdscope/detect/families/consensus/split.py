@@ -23,7 +23,7 @@ from etcdscope.detect.traits import Trait
 from etcdscope.model.cluster import MemberList
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.remedy import Procedure, remedy
+from etcdscope.model.remedy import Procedure, remedy, stop
 from etcdscope.model.signal import CLUSTER_ID, LINEARIZABLE_OK, MEMBER_LIST, RAFT_STATE, RAFT_TERM
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.window import Window
@@ -44,7 +44,7 @@ from etcdscope.model.timeseries.window import Window
     kubernetes="data differ",
     impact="Both leaders accept writes. The writes on one side will be lost.",
     runbook=(
-        Step("Stop the wrong leader at once.", "systemctl stop etcd   # on {member}"),
+        stop("Stop the wrong leader at once.", "systemctl stop etcd   # on {member}", at_once=True),
         Step(
             "Keep a copy of its data: its writes exist nowhere else.",
             "cp -a DATA_DIR DATA_DIR.split-$(date +%s)   # on {member}",

@@ -22,6 +22,8 @@ MIN_SIZE_RATIO = 0.1
 MIN_CHECKED_BYTES = 4 * 2.0**20
 # A file server sets the modification time by its own clock.
 MAX_CLOCK_SKEW_SECONDS = HOUR_SECONDS
+_OF_FILES = "files"
+_KEEP_EARLIER = "Keep the earlier backups: if the newest is suspect, only they may have your data."
 
 
 @detector(
@@ -34,14 +36,19 @@ MAX_CLOCK_SKEW_SECONDS = HOUR_SECONDS
     kubernetes="no backup",
     impact="If the members lose their data, all writes since the last good backup are lost.",
     runbook=(
-        remedy(
-            Procedure.SAVE_SNAPSHOT,
-            "Take a snapshot now. Keep the earlier backups: if the newest is suspect, only they may"
-            " have your data.",
-        ),
+        remedy(Procedure.SAVE_SNAPSHOT, f"Take a snapshot now. {_KEEP_EARLIER}"),
         Step("Check it.", "etcdscope backup verify SNAPSHOT"),
         Step("Find the failed job, and read its log.", "kubectl get jobs -A | grep -i etcd"),
     ),
+    runbook_variants={
+        _OF_FILES: (
+            Step(
+                f"Take a snapshot now, into the directory that --backup names. {_KEEP_EARLIER}",
+                "etcdscope backup save {backup_directory} --endpoints {endpoints}",
+            ),
+            Step("Find out why the job that saves the backups has left no good one."),
+        )
+    },
 )
 def backup_stale(window: Window, limits: Limits) -> Iterator[Finding]:
     """There is no recent backup that could be restored.
@@ -61,7 +68,7 @@ def backup_stale(window: Window, limits: Limits) -> Iterator[Finding]:
     max_age = limits["hours"] * HOUR_SECONDS
     newest = window.typed_value(BACKUPS, BACKUP, BackupSnapshot)
     if newest and (problem := _backup_problem(window, newest, max_age)):
-        yield Finding(CLUSTER, Severity.WARNING, problem[0], problem[1], confidence=0.9)
+        yield Finding(CLUSTER, Severity.WARNING, *problem, confidence=0.9, variant=_OF_FILES)
         return
     jobs = backup_jobs(window)
     failed = [

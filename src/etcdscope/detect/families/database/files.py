@@ -16,7 +16,7 @@ from etcdscope.detect.facts.member_lists import still_listed
 from etcdscope.detect.facts.starts import failed_starts
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity
 from etcdscope.model.incident import Step
-from etcdscope.model.remedy import Procedure, remedy
+from etcdscope.model.remedy import Procedure, remedy, start
 from etcdscope.model.signal import LOG_EVENT
 from etcdscope.model.timeseries.window import Window
 from etcdscope.model.values.logs import (
@@ -150,7 +150,7 @@ def raft_state_rolled_back(window: Window, limits: Limits) -> Iterator[Finding]:
             "journalctl -u etcd -n 100 | etcdscope explain   # on the host of {member}",
         ),
         Step("Compare its flags with the member list.", "etcdctl member list -w table"),
-        Step("Start it again once the reason is gone."),
+        start("Start it again once the reason is gone."),
     ),
 )
 def start_failed(window: Window, limits: Limits) -> Iterator[Finding]:

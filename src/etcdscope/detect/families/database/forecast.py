@@ -25,7 +25,7 @@ from etcdscope.model.finding import (
     Subject,
 )
 from etcdscope.model.incident import Step
-from etcdscope.model.remedy import Procedure, alternative, remedy
+from etcdscope.model.remedy import Procedure, alternative, remedy, restart_each
 from etcdscope.model.signal import (
     BASELINE,
     DB_BYTES,
@@ -49,7 +49,9 @@ _RUNBOOK = (
             heading=True,
         )
     ),
-    Step("If all of it is needed, raise --quota-backend-bytes on all members, to 8 GiB at most."),
+    restart_each(
+        "If all of it is needed, raise --quota-backend-bytes on all members, to 8 GiB at most."
+    ),
 )
 
 

@@ -18,7 +18,7 @@ from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.persisted import IdentityChange
-from etcdscope.model.remedy import Procedure, alternative, remedy
+from etcdscope.model.remedy import Procedure, alternative, remedy, stop
 from etcdscope.model.signal import (
     CLUSTER_ID,
     COMMITTED_INDEX,
@@ -146,7 +146,10 @@ def revision_rewound(window: Window, limits: Limits) -> Iterator[Finding]:
     impact="Clients of this endpoint read an empty database, and their writes never reach the"
     " cluster. The cluster has one member less.",
     runbook=(
-        Step("Stop this etcd. Check that its volume is mounted and --data-dir points to it."),
+        stop(
+            "Stop this etcd. Check that its volume is mounted and --data-dir points to it.",
+            at_once=True,
+        ),
         *alternative(
             remedy(
                 Procedure.REPLACE_MEMBER,

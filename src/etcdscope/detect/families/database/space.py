@@ -24,7 +24,7 @@ from etcdscope.model.cluster import Alarm
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge import thresholds
-from etcdscope.model.remedy import Procedure, alternative, offer_fix, remedy
+from etcdscope.model.remedy import Procedure, alternative, offer_fix, remedy, restart_each
 from etcdscope.model.signal import (
     ALARMS,
     DB_BYTES,
@@ -48,7 +48,7 @@ _IF_TOO_LITTLE = alternative(
     Step("If that frees too little, live data fills the database:", heading=True),
     Step("See what takes the space.", "etcdscope registry --endpoints {endpoints}"),
     Step("Save a snapshot.", "etcdscope backup save . --endpoints {endpoints}"),
-    Step(
+    restart_each(
         "Delete what nobody needs, through the application that owns it, or raise"
         " --quota-backend-bytes on all members, to 8 GiB at most. Then free the space again."
     ),
@@ -365,7 +365,7 @@ UNEVEN_SIZE_RATIO = thresholds.UNEVEN_FILES_RATIO
     runbook=(
         offer_fix(Procedure.DEFRAGMENT),
         remedy(Procedure.DEFRAGMENT),
-        Step("Set the same --quota-backend-bytes on all members."),
+        restart_each("Set the same --quota-backend-bytes on all members."),
     ),
 )
 def db_size_uneven(window: Window, limits: Limits) -> Iterator[Finding]:

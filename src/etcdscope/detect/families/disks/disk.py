@@ -51,7 +51,7 @@ from etcdscope.model.finding import (
 )
 from etcdscope.model.incident import Step
 from etcdscope.model.records import replace
-from etcdscope.model.remedy import Procedure, offer_fix, remedy
+from etcdscope.model.remedy import Procedure, offer_fix, remedy, restart
 from etcdscope.model.signal import HOST_VIEW, RAFT_APPLIED, WAL_FSYNC, Unit
 from etcdscope.model.text.formatting import duration
 from etcdscope.model.timeseries.measurements import Quantile
@@ -140,7 +140,7 @@ def _cpu_explains_slow_fsyncs(window: Window, member: str, fsync_seconds: float)
             "fio --rw=write --ioengine=sync --fdatasync=1 --size=22m --bs=2300 --name=etcd"
             " --unlink=1 --directory=DATA_DIR   # on the host of {member}",
         ),
-        Step(
+        restart(
             "Stop what else writes to that disk. If nothing does, repair the disk, or move etcd's"
             " data to a faster one."
         ),

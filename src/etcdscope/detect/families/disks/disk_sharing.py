@@ -18,6 +18,7 @@ from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import restart
 from etcdscope.model.signal import (
     DISK_BUSY,
     DISK_NAME,
@@ -76,7 +77,7 @@ class DiskContention(Struct, frozen=True):
     runbook=(
         Step("See which process writes.", "iotop -obn3   # on the host of {member}"),
         Step("Move it to another disk, or limit it (systemd: IOWriteBandwidthMax=)."),
-        Step("Give etcd's WAL a disk of its own (--wal-dir)."),
+        restart("Give etcd's WAL a disk of its own (--wal-dir)."),
     ),
 )
 def disk_shared(window: Window, limits: Limits) -> Iterator[Finding]:

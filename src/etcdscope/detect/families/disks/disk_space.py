@@ -18,6 +18,7 @@ from etcdscope.detect.detector import detector
 from etcdscope.detect.facts import logs
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import restart, restart_each, start
 from etcdscope.model.signal import (
     DB_BYTES,
     DB_IN_USE_BYTES,
@@ -92,7 +93,7 @@ class Shortage(Struct, frozen=True):
     runbook=(
         Step("See what fills the disk.", "df -h; df -i; du -xsh DATA_DIR/* | sort -h"),
         Step("Free space outside etcd's `member` directory: logs, snapshots, images."),
-        Step("Never delete WAL files. Start the member again once there is space."),
+        start("Never delete WAL files. Start the member again once there is space."),
     ),
 )
 def disk_full(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -236,7 +237,7 @@ def _seconds_until_full(
     " member, instead of raising NOSPACE and staying readable.",
     runbook=(
         Step("Compare the file system with the database.", "df -h DATA_DIR   # on {member}"),
-        Step(
+        restart_each(
             "Enlarge the file system, or restart the members one by one with a smaller"
             " --quota-backend-bytes. Leave space for the WAL and for the copy that a"
             " defragmentation writes."
@@ -282,7 +283,7 @@ def quota_exceeds_disk(window: Window, limits: Limits) -> Iterator[Finding]:
     impact="They waste disk space.",
     runbook=(
         Step("List them.", "ls -la DATA_DIR/member/snap   # on the host of {member}"),
-        Step(
+        restart(
             "Restart the member when convenient: etcd deletes them when it starts. Never delete"
             " them by hand while etcd runs."
         ),

@@ -20,6 +20,7 @@ from etcdscope.detect.facts.stalls import Stall, repeated_stalls
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import start, stop
 from etcdscope.model.signal import LEADER, RAFT_APPLIED, RAFT_COMMIT, WAL_FSYNC, Unit
 from etcdscope.model.text.formatting import elapsed
 from etcdscope.model.timeseries.window import Window
@@ -52,11 +53,11 @@ _NO_FAILOVER_NOTE = "; it leads, and no other member takes over: check their dis
             "Check on its host for threads in state D and for I/O errors in the kernel log.",
             "ps -L -o stat,wchan:24,comm -C etcd | grep ^D; dmesg | tail -20",
         ),
-        Step(
+        stop(
             "Stop etcd there, so that its clients reconnect to other members.",
             "systemctl stop etcd   # on the host of {member}",
         ),
-        Step("Replace or reattach the disk, then start etcd again."),
+        start("Replace or reattach the disk, then start etcd again."),
     ),
 )
 def disk_hung(window: Window, limits: Limits) -> Iterator[Finding]:

@@ -20,6 +20,7 @@ from etcdscope.detect.observed import observed
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.version import DEFAULT_QUOTA_BYTES
+from etcdscope.model.remedy import restart_each
 from etcdscope.model.signal import (
     COMPACT_REVISION,
     COMPACTION_MS,
@@ -170,8 +171,8 @@ MIN_SLOW_READ_SECONDS = 0.1
     kubernetes="writes are slow",
     impact="Latency peaks during every compaction: every five minutes in Kubernetes.",
     runbook=(
-        Step("Upgrade to 3.5.19 or later, where compactions delay requests less."),
-        Step(
+        restart_each("Upgrade to 3.5.19 or later, where compactions delay requests less."),
+        restart_each(
             "Delete in smaller batches: --compaction-batch-limit (3.6), or"
             " --experimental-compaction-batch-limit (3.5)."
         ),

@@ -30,7 +30,8 @@ from etcdscope.model.timeseries.window import Window
         Step(
             "Read etcd's error in the answer to a write. 'database space exceeded' means that its"
             " quota is exhausted.",
-            "kubectl create configmap write-test && kubectl delete configmap write-test",
+            "kubectl -n default create configmap write-test"
+            " && kubectl -n default delete configmap write-test",
         ),
         Step("If the quota is exhausted, see what fills it.", "etcdscope registry --kubernetes"),
         Step("Send the error to the provider or team that runs etcd."),

@@ -24,7 +24,7 @@ from etcdscope.detect.status.voters import voters
 from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.remedy import Procedure, remedy
+from etcdscope.model.remedy import Procedure, remedy, restart
 from etcdscope.model.signal import MEMBER_LIST, PROCESS_START
 from etcdscope.model.signal_kubernetes import KUBE_NODES, KUBE_PODS, KUBERNETES
 from etcdscope.model.source import SourceName
@@ -259,7 +259,7 @@ def _describe_etcd_pod(window: Window, node: Node) -> str:
     " find each other.",
     runbook=(
         Step("See which addresses the node has.", "ip -brief address"),
-        Step(
+        restart(
             "Update the peer URL in the cluster, then the member's manifest and certificate."
             " If the member is a learner, replace it: an update can leave it without a vote.",
             "etcdctl --endpoints {endpoints} member update {member_id}"

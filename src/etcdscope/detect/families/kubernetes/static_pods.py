@@ -7,6 +7,7 @@ from etcdscope.detect.detector import detector
 from etcdscope.detect.facts.nodes import binding_of, kubernetes_evidence, members_used_by, pods
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import restart_each
 from etcdscope.model.signal import PROCESS_START, QUOTA_BYTES
 from etcdscope.model.signal_kubernetes import KUBE_PODS, KUBERNETES
 from etcdscope.model.source import SourceName
@@ -110,7 +111,7 @@ def _uses_local_etcd(window: Window, pod: StaticPod) -> bool:
     impact="The members behave differently under the same load. If quotas differ, the smallest one"
     " stops all writes of the cluster.",
     runbook=(
-        Step("Use the same flags, and restart one member at a time."),
+        restart_each("Use the same flags, and restart one member at a time."),
         Step("Compare the manifests.", "diff <(ssh A cat MANIFEST) <(ssh B cat MANIFEST)"),
     ),
 )
@@ -211,11 +212,11 @@ def _is_rollout_finished(window: Window) -> bool:
     " snapshot.",
     runbook=(
         Step("See why the kubelet restarts it.", "kubectl -n kube-system describe pod etcd-{node}"),
-        Step(
+        restart_each(
             "Probe only the process: /livez, or before etcd 3.5.11"
             " /health?exclude=NOSPACE&serializable=true. Add a startupProbe of some minutes."
         ),
-        Step("Until then, remove the livenessProbe from the manifest, one node at a time."),
+        restart_each("Until then, remove the livenessProbe from the manifest, one node at a time."),
     ),
 )
 def liveness_kill_loop(window: Window, limits: Limits) -> Iterator[Finding]:

@@ -10,6 +10,7 @@ from etcdscope.model.cluster import Member
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.place import K0S
+from etcdscope.model.remedy import restart
 from etcdscope.model.signal import ADVERTISED_STATE, MEMBER_LIST, PORT_STATE, Signal
 from etcdscope.model.text.addresses import is_local
 from etcdscope.model.text.printable import shell_word
@@ -48,7 +49,9 @@ def urls_to_probe(window: Window, endpoint: str) -> tuple[str, ...]:
     runbook=(
         Step("Check the advertised URLs.", "etcdctl --endpoints {endpoints} member list"),
         Step("If they are right, check the firewall of {member}.", "iptables -S; nft list ruleset"),
-        Step("If a client URL is wrong: correct --advertise-client-urls of {member}, restart it."),
+        restart(
+            "If a client URL is wrong: correct --advertise-client-urls of {member}, restart it."
+        ),
         Step(
             "If a peer URL is wrong: correct it in the member list."
             " If the member is a learner, replace it: an update can leave it without a vote.",

@@ -38,7 +38,7 @@ from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import Alternative, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
-from etcdscope.model.remedy import Procedure, remedy
+from etcdscope.model.remedy import Procedure, remedy, restart_each
 from etcdscope.model.signal import (
     APPLIED_INDEX,
     COMMITTED_INDEX,
@@ -101,7 +101,7 @@ def _applies_promptly(window: Window, member: str) -> bool:
     " may lose its leadership, because its heartbeats arrive late.",
     runbook=(
         Step("Measure the latency between the hosts.", "ping -c 20 {peer_host}"),
-        Step(
+        restart_each(
             "If the latency is permanent: set --heartbeat-interval to one round trip and"
             " --election-timeout to at least ten, the same on all members. Restart them one by one."
         ),

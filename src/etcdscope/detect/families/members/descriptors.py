@@ -10,6 +10,7 @@ from etcdscope.detect.facts import logs
 from etcdscope.model.finding import Evidence, Finding, Limits, Severity, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge import thresholds
+from etcdscope.model.remedy import restart
 from etcdscope.model.signal import FDS_LIMIT, FDS_USED, PROC_FDS, PROC_FDS_LIMIT, Signal
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
@@ -64,7 +65,7 @@ class DescriptorUsage(Struct, frozen=True):
             " sed 's/:[0-9]*$//' | sort | uniq -c | sort -rn | head   # on the host of {member}",
         ),
         Step("Fix or restart the client that leaks connections."),
-        Step("Raise LimitNOFILE of etcd's service, and restart etcd."),
+        restart("Raise LimitNOFILE of etcd's service, and restart etcd."),
     ),
 )
 def file_descriptors_exhausted(window: Window, limits: Limits) -> Iterator[Finding]:

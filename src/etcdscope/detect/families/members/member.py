@@ -47,7 +47,7 @@ from etcdscope.model.finding import Alternative, Evidence, Finding, Limits, Rule
 from etcdscope.model.incident import Step
 from etcdscope.model.reading import Failure
 from etcdscope.model.records import replace
-from etcdscope.model.remedy import Procedure, alternative, remedy
+from etcdscope.model.remedy import Procedure, alternative, remedy, start
 from etcdscope.model.signal import (
     MEMBER_LIST,
     OOM_KILLS,
@@ -77,7 +77,7 @@ _CHECK_HOST = Step(
 )
 _START_AGAIN = (
     Step("Find out why it stopped.", "journalctl -u etcd -n 50   # on the host of {member}"),
-    Step(
+    start(
         "Start it again, with its data directory as it is.",
         "systemctl start etcd   # on the host of {member}",
     ),
@@ -336,7 +336,7 @@ _WORDINGS: Final = {
             "Check whether the process is stopped (state T) or stuck (state D).",
             "ps -o pid,stat,wchan:20,etime,cmd -C etcd   # on the host of {member}",
         ),
-        Step(
+        start(
             "Resume it (SIGCONT), or kill it so that clients reconnect.",
             "kill -CONT $(pidof etcd)   # on the host of {member}",
         ),

@@ -19,6 +19,7 @@ from etcdscope.detect.facts.shutdown import graceful_shutdowns, max_shutdown_sec
 from etcdscope.detect.observed import observed
 from etcdscope.model.finding import Evidence, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import restart
 from etcdscope.model.signal import (
     CGROUP_PRESSURE,
     LIVENESS,
@@ -73,7 +74,7 @@ KILL_TOLERANCE_SECONDS = 8.0
     runbook=(
         Step("Check for out-of-memory kills.", "dmesg -T | grep -i 'killed process'"),
         Step("Find the client that reads large ranges: etcd logs it as `request stats`."),
-        Step("Raise etcd's memory limit, or make that client paginate its lists (--limit)."),
+        restart("Raise etcd's memory limit, or make that client paginate its lists (--limit)."),
     ),
 )
 def memory_exhausted(window: Window, limits: Limits) -> Iterator[Finding]:

@@ -49,7 +49,7 @@ from etcdscope.model.finding import (
     Subject,
 )
 from etcdscope.model.incident import Step
-from etcdscope.model.remedy import Procedure, remedy
+from etcdscope.model.remedy import Procedure, remedy, restart
 from etcdscope.model.signal import (
     HEARTBEAT_SEND_FAILURES,
     LINEARIZABLE_OK,
@@ -99,7 +99,7 @@ MAX_PAUSE_SECONDS = 30.0
             "Check for CPU throttling.",
             "cat /sys/fs/cgroup/$(cut -d: -f3 /proc/$(pidof etcd)/cgroup | head -1)/cpu.stat",
         ),
-        Step("Raise the CPU limit, or move other CPU-heavy processes to another host."),
+        restart("Raise the CPU limit, or move other CPU-heavy processes to another host."),
         remedy(Procedure.MOVE_LEADER_AWAY, "Until then, move leadership to another member."),
     ),
 )

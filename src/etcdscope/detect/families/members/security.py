@@ -23,6 +23,7 @@ from etcdscope.model.finding import CLUSTER, SELF, Evidence, Finding, Limits, Se
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.certificates import CRITICAL_SHARE, WARNING_SHARE, notice_seconds
 from etcdscope.model.reading import Failure
+from etcdscope.model.remedy import RENEW_CERTIFICATES, RESTART_AFTER_RENEWAL, restart_each
 from etcdscope.model.signal import ACTIVE_PEERS, AUTH_ON, CERTIFICATE, CERTIFICATE_END, MEMBER_LIST
 from etcdscope.model.source import SourceName
 from etcdscope.model.text.addresses import host_of, is_loopback
@@ -72,7 +73,8 @@ _OWN_CERTIFICATE = Advice(
     kubernetes="certificates",
     impact="Once it expires, new connections fail, so a restart isolates the member.",
     runbook=(
-        Step("Renew client, server and peer certificates, then restart one member at a time."),
+        RENEW_CERTIFICATES,
+        RESTART_AFTER_RENEWAL,
         Step(
             "Check the dates.",
             "openssl s_client -connect {client_host}:{client_port} </dev/null"
@@ -136,16 +138,7 @@ def certificate_expiring(window: Window, limits: Limits) -> Iterator[Finding]:
     advice_by_subject={SELF.kind: _OWN_CERTIFICATE},
     kubernetes="certificates",
     impact="Open connections go on. New ones fail, so the next restart isolates the member.",
-    runbook=(
-        Step(
-            "Renew the expired certificate now, and those that were issued with it. Use the same"
-            " authority, names and addresses, and write them to the same files."
-        ),
-        Step(
-            "Then restart one member at a time, and wait until it serves before you go on.",
-            "systemctl restart etcd   # on each member in turn",
-        ),
-    ),
+    runbook=(RENEW_CERTIFICATES, RESTART_AFTER_RENEWAL),
 )
 def certificate_expired(window: Window, limits: Limits) -> Iterator[Finding]:
     """A certificate has expired.
@@ -455,8 +448,12 @@ def _check_issuer(window: Window, member: Member, port: str) -> Iterator[_Proble
     impact="Anybody on the network path can read and change all data, including Kubernetes"
     " Secrets.",
     runbook=(
-        Step("Give each member certificates for its client and peer ports, one member at a time."),
-        Step("Then require client certificates: --client-cert-auth and --peer-client-cert-auth."),
+        restart_each(
+            "Give each member certificates for its client and peer ports, one member at a time."
+        ),
+        restart_each(
+            "Then require client certificates: --client-cert-auth and --peer-client-cert-auth."
+        ),
     ),
 )
 def tls_off(window: Window, limits: Limits) -> Iterator[Finding]:
@@ -494,7 +491,7 @@ def _is_unencrypted(url: str) -> bool:
     closes_after=5.0,
     impact="Anybody who reaches a client port can read, write and delete all data.",
     runbook=(
-        Step("Require client certificates (--client-cert-auth), as Kubernetes does."),
+        restart_each("Require client certificates (--client-cert-auth), as Kubernetes does."),
         Step("Or create users and enable authentication.", "etcdctl auth enable"),
         Step("Until then, allow only the hosts that need it to reach the client ports."),
     ),

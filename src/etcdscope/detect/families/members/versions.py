@@ -11,7 +11,7 @@ from etcdscope.model.finding import CLUSTER, Evidence, Finding, Limits, Severity
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.defrag_defects import DEFRAG_DEFECTS, DefragDefect
 from etcdscope.model.knowledge.version import WRITE_LOSS_VERSION_RANGE, Version, version_of
-from etcdscope.model.remedy import Procedure, remedy
+from etcdscope.model.remedy import Procedure, remedy, restart_each
 from etcdscope.model.signal import AUTH_ON, DOWNGRADE_TARGET, MEMBER_LIST, VERSION
 from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.timeseries.window import Window
@@ -38,7 +38,7 @@ def _format_version(version: Version) -> str:
     impact="Features of the newer version stay off until the last member has it. A mixed cluster is"
     " supported only during an upgrade.",
     runbook=(
-        Step("Upgrade the remaining members one at a time, one minor version at a time."),
+        restart_each("Upgrade the remaining members one at a time, one minor version at a time."),
         Step("List the versions.", "etcdctl --endpoints {endpoints} endpoint status -w table"),
     ),
 )
@@ -76,7 +76,7 @@ def version_skew(window: Window, limits: Limits) -> Iterator[Finding]:
     closes_after=5.0,
     impact="The cluster behaves as the older version, and cannot be upgraded.",
     runbook=(
-        Step(
+        restart_each(
             "To finish it, wait until every storage version shows the target. Then install that"
             " version on one member at a time.",
             "etcdctl --endpoints {endpoints} endpoint status -w table",
@@ -183,7 +183,7 @@ DEFECTS = (
     closes_after=5.0,
     impact="None until the defect occurs.",
     runbook=(
-        Step("Upgrade to the newest patch of this minor version, one member at a time."),
+        restart_each("Upgrade to the newest patch of this minor version, one member at a time."),
         remedy(Procedure.SAVE_SNAPSHOT, "Save a snapshot first."),
     ),
 )

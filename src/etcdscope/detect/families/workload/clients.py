@@ -22,6 +22,7 @@ from etcdscope.detect.observed import observed
 from etcdscope.detect.traits import Trait
 from etcdscope.model.finding import CLUSTER, Finding, Limits, RuledOut, Severity, Subject
 from etcdscope.model.incident import Step
+from etcdscope.model.remedy import restart_each
 from etcdscope.model.signal import (
     CLIENT_RECEIVED_BYTES,
     GRPC_ERRORS,
@@ -33,6 +34,17 @@ from etcdscope.model.timeseries.window import Window
 _KV_SERVICE = "etcdserverpb.KV"
 # The default of --max-request-bytes (DefaultMaxRequestBytes in server/embed/config.go).
 DEFAULT_MAX_REQUEST_BYTES = 1.5 * 2**20
+_OLD_TOKENS = "old tokens"
+_LOG_IN_AGAIN = (
+    Step(
+        "Restart the failing clients, so that they log in again. etcd forgets its simple tokens"
+        " when it restarts, and after five idle minutes."
+    ),
+    restart_each(
+        "To keep tokens valid across restarts, give all members the same --auth-token=jwt,… with a"
+        " key pair, one member at a time."
+    ),
+)
 _AFTER_AUTH_ENABLE = (
     "Check the user and the roles of a failing client. If authentication was enabled before the"
     " clients had users, `etcdctl --user root auth disable` lets everybody in again."
@@ -72,6 +84,7 @@ _AFTER_AUTH_ENABLE = (
         Step("Look up the error.", "etcdscope explain 'the error or the code'"),
         Step('Find the client: etcd\'s log has its address in "request stats".'),
     ),
+    runbook_variants={_OLD_TOKENS: _LOG_IN_AGAIN},
 )
 def errors_rising(window: Window, limits: Limits) -> Iterator[Finding]:
     """Calls fail steadily, and more often than usual.
@@ -104,13 +117,15 @@ def errors_rising(window: Window, limits: Limits) -> Iterator[Finding]:
     summary = failing_calls_summary(window, failures) if failures else probe_errors[0].says
     rejected = rejected_by_authentication(window, failures[0]) if share > limits["most"] else None
     summary = rejected or summary
+    has_old_tokens = bool(failures) and failures[0].code.name == "UNAUTHENTICATED"
     yield Finding(
         CLUSTER,
         max([*severities.values(), *(Severity.WARNING for _ in probe_errors)]),
         f"Most requests fail ({share:.0%}): {summary}" if share > limits["most"] else summary,
         (*(failing_calls_evidence(window, failure) for failure in failures[:6]), *probe_errors),
         confidence=0.95 if share > limits["most"] else 0.7,
-        next_test=_AFTER_AUTH_ENABLE if rejected else "",
+        next_test=_AFTER_AUTH_ENABLE if rejected and not has_old_tokens else "",
+        variant=_OLD_TOKENS if has_old_tokens else "",
     )
 
 
@@ -128,7 +143,7 @@ def errors_rising(window: Window, limits: Limits) -> Iterator[Finding]:
     runbook=(
         Step("Find the client: its own log names the object."),
         Step("Shrink the object: prune Helm histories, move data out of ConfigMaps and status."),
-        Step("To gain time, raise --max-request-bytes on all members."),
+        restart_each("To gain time, raise --max-request-bytes on all members."),
     ),
 )
 def request_too_large(window: Window, limits: Limits) -> Iterator[Finding]:

@@ -1,0 +1,24 @@
+"""The last stage of all printed steps: each command is whole, and reaches only this cluster."""
+
+from collections.abc import Iterable
+
+from etcdscope.model.incident import Step
+from etcdscope.model.plan import ClusterState
+from etcdscope.model.text.printable import shell_word
+from etcdscope.runbooks.connection import UsedConnection
+from etcdscope.runbooks.etcdctl import self_contained
+from etcdscope.runbooks.namespaces import with_namespace
+from etcdscope.runbooks.targets import with_assumptions_once
+
+
+def finished(
+    steps: Iterable[Step], platform: str, cluster: ClusterState, connection: UsedConnection
+) -> tuple[Step, ...]:
+    """Return the steps with commands that run on their own, and connect as ``connection`` did."""
+    namespaces = {member.namespace for member in cluster.members} - {""}
+    namespace = shell_word(namespaces.pop()) if len(namespaces) == 1 else ""
+    whole = self_contained(steps, platform, connection.endpoints, connection.credentials)
+    return tuple(
+        step.reworded(step.say, connection.repeated_in(with_namespace(step.run, namespace)))
+        for step in with_assumptions_once(whole, cluster)
+    )
