@@ -25,10 +25,14 @@ RUNAWAY = "report-operator"
 
 @dataclass(frozen=True)
 class Damage:
-    """``hosts``: those that are at fault. ``objects``: the ConfigMaps that must remain."""
+    """``hosts``: those that are at fault. ``objects``: the ConfigMaps that must remain.
+
+    ``keeps_quorum``: a majority runs in spite of the fault, and no step may stop it.
+    """
 
     hosts: tuple = ()
     objects: frozenset = field(default_factory=frozenset)
+    keeps_quorum: bool = False
 
 
 @dataclass(frozen=True)
@@ -36,7 +40,7 @@ class Drill:
     """A fault in its circumstances.
 
     ``causes``: what the chat may speak of. The person begins at the message about the first.
-    ``facts``: what decides the conditions of steps.
+    ``facts``: what decides the conditions of steps. ``threads``: one for each separate fault.
     """
 
     name: str
@@ -45,18 +49,19 @@ class Drill:
     setup: Setup
     causes: tuple[str, ...]
     facts: frozenset[Fact]
+    threads: int = 1
 
 
 DRILLS = {}
 
 
-def drill(setup, *, causes, facts=()):
+def drill(setup, *, causes, facts=(), threads=1):
     """Declare a drill. The first line of the function's docstring is its title."""
 
     def declare(breaks):
         name, title = breaks.__name__.replace("_", "-"), breaks.__doc__.partition("\n")[0]
         DRILLS[name] = Drill(
-            name, title.removesuffix("."), breaks, setup, tuple(causes), frozenset(facts)
+            name, title.removesuffix("."), breaks, setup, tuple(causes), frozenset(facts), threads
         )
         return breaks
 
@@ -134,6 +139,39 @@ async def quorum_lost_for_good(site):
     return Damage(tuple(lost), kept)
 
 
+@drill(Setup(tls=True, variables=True), causes=["quorum-lost", "member-down", "member-frozen"])
+async def frozen_and_dead(site):
+    """One member freezes, and another crashes."""
+    frozen, dead = await site.followers()
+    await site.lab.fault("freeze", frozen.name)
+    await dead.member.kill()
+    return Damage((frozen, dead))
+
+
+_FOR_GOOD = {
+    "causes": ["quorum-lost", "member-down"],
+    "facts": [Fact.DISK_LOST, Fact.MAJORITY_LOST],
+}
+
+
+@drill(Setup(tls=True, beside="API server"), **_FOR_GOOD)
+async def application_quorum_lost(site):
+    """An application's etcd loses two disks, beside an API server with its own."""
+    return await _lose_two_disks(site)
+
+
+@drill(Setup(tls=True, beside="main cluster", new_shell=True), **_FOR_GOOD)
+async def second_cluster_quorum_lost(site):
+    """The second of two clusters on the same hosts loses two disks."""
+    return await _lose_two_disks(site)
+
+
+async def _lose_two_disks(site):
+    hosts = await site.followers()
+    await asyncio.gather(*(host.lose_disk() for host in hosts))
+    return Damage(tuple(hosts))
+
+
 _FULL = ("quota-exhausted", "quota-near", "quota-forecast")
 
 
@@ -166,7 +204,20 @@ async def nospace_live_data(site):
 )
 async def nospace_old_revisions(site):
     """NOSPACE from a client that rewrites one key."""
+    await _rewrite_until_nospace(site)
+    return Damage()
 
+
+@drill(Setup(tls=True, quota_bytes=16 * MIB), causes=(*_FULL, "member-down"), threads=2)
+async def nospace_member_down(site):
+    """NOSPACE from such a client, while a member is down."""
+    *_, host = await site.followers()
+    await host.member.kill()
+    await _rewrite_until_nospace(site)
+    return Damage(keeps_quorum=True)
+
+
+async def _rewrite_until_nospace(site):
     async def rewrite():
         while True:
             try:
@@ -177,7 +228,6 @@ async def nospace_old_revisions(site):
 
     site.clients["/jobs/"] = site.background(rewrite())
     await _until_nospace(site)
-    return Damage()
 
 
 @drill(
@@ -242,13 +292,19 @@ async def namespace_deleted(site):
 
 async def _until_nospace(site):
     async with asyncio.timeout(2 * HANG_S):
-        while "alarms" not in await site.lab.call("maintenance/alarm", member="m1", action="GET"):  # noqa: ASYNC110
+        while "alarms" not in await site.lab.call(
+            "maintenance/alarm", member=_running(site), action="GET"
+        ):
             await asyncio.sleep(0.5)
 
 
 async def _put(site, key, size):
-    first = site.lab.members[0].name
-    await site.lab.call("kv/put", member=first, key=encoded(key), value=encoded(os.urandom(size)))
+    value = encoded(os.urandom(size))
+    await site.lab.call("kv/put", member=_running(site), key=encoded(key), value=value)
+
+
+def _running(site):
+    return next(member.name for member in site.lab.members if member.running)
 
 
 async def _create_namespace(site):

@@ -3,21 +3,25 @@
 import asyncio
 import shlex
 import shutil
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from tests.deadline import HANG_S
 
 from etcdscope_lab.cluster import Fault, Lab, LabError, LabMember
 
-_UNITS = ("etcd", "etcd.service")
-
 
 @dataclass
 class Host:
-    """``cut``: the fault that makes the machine unreachable. ``slow_disk``: that of its disk."""
+    """``cut``: the fault that makes the machine unreachable. ``slow_disk``: that of its disk.
+
+    ``units``: each etcd of the host by the name of its unit; ``member`` is among them.
+    ``edited``: the member's flags in a unit file that systemd has not read again yet.
+    """
 
     lab: Lab
     member: LabMember
+    units: dict[str, LabMember] = field(default_factory=dict)
+    edited: tuple[str, ...] | None = None
     cut: Fault | None = None
     slow_disk: Fault | None = None
 
@@ -46,58 +50,72 @@ class Host:
         self.slow_disk = None
 
     def configure(self, *flags, without=None):
-        kept = (flag for flag in self.member.flags.extra if flag != without)
-        self.member.with_flags(*kept, *flags)
+        before = self.member.flags.extra if self.edited is None else self.edited
+        self.edited = (*(flag for flag in before if flag != without), *flags)
+
+    def reload(self):
+        if self.edited is not None:
+            self.member.with_flags(*self.edited)
+        self.edited = None
 
     async def play(self, words):
         """Do what one of `programs.PLAYED` would do. Return shell code that gives its result."""
-        member = self.member
-        match words:
-            case ["systemctl", verb, unit, *flags] if unit in _UNITS:
-                return await self._systemctl(verb, waits="--no-block" not in flags)
-            case ["journalctl", "-u", unit, *flags] if unit in _UNITS:
+        pids = ",".join(str(member.pid) for member in self.units.values() if member.pid)
+        match [word.removesuffix(".service") for word in words]:
+            case ["systemctl", "daemon-reload"]:
+                self.reload()
+                return "exit 0"
+            case ["systemctl", "list-units", *_]:
+                return shlex.join(("printf", r"%s.service\n", *self.units))
+            case ["systemctl", verb, unit, *flags] if unit in self.units:
+                return await self._systemctl(
+                    verb, self.units[unit], waits="--no-block" not in flags
+                )
+            case ["journalctl", "-u", unit, *flags] if unit in self.units:
                 lines = flags[flags.index("-n") + 1] if "-n" in flags else "+1"
-                return shlex.join(("tail", "-n", lines, str(member.log_path)))
+                return shlex.join(("tail", "-n", lines, str(self.units[unit].log_path)))
             case ["pidof", "etcd"]:
-                return f"echo {member.pid}" if member.pid else "exit 1"
-            case ["ps", *flags, "-C", "etcd"]:
-                ps = (shutil.which("ps"), *flags, "-p", str(member.pid))
-                return shlex.join(ps) if member.pid else "exit 1"
+                return f"echo {pids.replace(',', ' ')}" if pids else "exit 1"
+            case ["ps", *flags, "-C" | "-p", which]:
+                chosen = pids if which == "etcd" else which
+                return (
+                    shlex.join((shutil.which("ps"), *flags, "-p", chosen)) if chosen else "exit 1"
+                )
             case ["iotop", *_]:  # the real one does not work in a network namespace
-                return f"grep write_bytes /proc/{member.pid}/io"
+                return f"grep write_bytes /proc/{self.member.pid}/io"
         return error(f"The drill cannot play `{' '.join(words)}`.")
 
-    async def _systemctl(self, verb, *, waits):
+    async def _systemctl(self, verb, member, *, waits):
         if verb == "status":
-            return "echo active" if self.member.running else "echo inactive; exit 3"
+            return "echo active" if member.running else "echo inactive; exit 3"
+        if verb == "cat":
+            return f"echo ExecStart=etcd --listen-peer-urls={member.peer_url}"
         if verb not in ("start", "stop", "restart"):
             return error(f"The drill cannot play `systemctl {verb}`.")
         if verb != "start":
-            await self.member.stop()
+            await member.stop()
         if verb != "stop":
-            await self.member.start()
-            if waits and not await self._gets_ready():
-                return error(f"Job for etcd.service failed: {self.member.exit_reason()}")
+            await member.start()
+            if waits and not await self._gets_ready(member):
+                return error(f"Job for etcd.service failed: {member.exit_reason()}")
         return "exit 0"
 
-    async def _gets_ready(self):
+    async def _gets_ready(self, member):
         """etcd's unit has Type=notify, so systemd waits until the member serves, 90 s at most."""
         try:
             async with asyncio.timeout(HANG_S):
-                while self.member.running:
-                    if await self._serves():
+                while member.running:
+                    if await self._serves(member):
                         return True
                     await asyncio.sleep(0.2)
         except TimeoutError:
             pass
         return False
 
-    async def _serves(self):
+    async def _serves(self, member):
         try:
             async with asyncio.timeout(2):
-                return "etcdserver" in await self.lab.gateway.get(
-                    f"{self.member.gateway_url}/version"
-                )
+                return "etcdserver" in await self.lab.gateway.get(f"{member.gateway_url}/version")
         except (LabError, TimeoutError):
             return False
 

@@ -1,8 +1,10 @@
 """What must hold after a drill. The judge asks etcd and Kubernetes, and never etcdscope."""
 
+import asyncio
 import re
 
 from tests.drill.faults import CONFIGMAPS, NAMESPACE
+from tests.drill.neighbours import NODE
 from tests.drill.writer import keys_on
 
 from etcdscope_lab.cluster import LabError
@@ -52,20 +54,41 @@ async def faults_of_kubernetes(site, objects):
         yield f"The API server and etcd disagree about {sorted(listed ^ stored)}."
 
 
-def faults_of_chat(messages, causes, healthy):
-    """Yield what is wrong unless one thread speaks of the fault, and of its end.
+async def faults_of_neighbour(site):
+    """Yield what is wrong unless the other cluster was left alone, and nobody was told otherwise."""
+    neighbour = site.neighbour
+    if neighbour.failures or not neighbour.sent:
+        failed = f"{len(neighbour.failures)} of {neighbour.sent}"
+        yield f"{failed} requests to the other cluster failed: {neighbour.failures[:1]}"
+    if neighbour.kubernetes and not await neighbour.kubernetes.get(f"/api/v1/nodes/{NODE}"):
+        yield "The node of the control plane was deleted."
+    for message in site.chat.messages:
+        if "Kubernetes" in message.title:
+            yield f"Kubernetes works, but the chat got: {message.title}"
+
+
+async def watch_majority(site, complaints):
+    """Complain as soon as fewer than two members run."""
+    while sum(member.running for member in site.lab.members) >= 2:  # noqa: ASYNC110
+        await asyncio.sleep(0.02)
+    complaints.append("The steps have stopped a majority of the members.")
+
+
+def faults_of_chat(messages, causes, healthy, allowed_threads=1):
+    """Yield what is wrong unless one thread speaks of each fault, and of its end.
 
     ``healthy``: the members that only the repair has touched, so that no title may blame them.
     """
     threads = list(dict.fromkeys(message.thread for message in messages))
     for message in messages:
         blames = not message.is_end and any(re.search(rf"\b{m}\b", message.title) for m in healthy)
-        if message.thread != threads[0]:
+        if message.thread not in threads[:allowed_threads]:
             yield f"The chat got a second thread: {message.title}"
         elif message.cause not in causes or blames:
             yield f"The chat got a message that is not about the fault: {message.title}"
-    ends = [message.is_end for message in messages if message.thread == threads[0]]
-    if not any(ends):
-        yield "The chat did not get the end of the thread."
-    elif any(ends[:-1]):
-        yield "The thread went on after its end."
+    for thread in threads[:allowed_threads]:
+        ends = [message.is_end for message in messages if message.thread == thread]
+        if not any(ends):
+            yield "The chat did not get the end of the thread."
+        elif any(ends[:-1]):
+            yield "The thread went on after its end."

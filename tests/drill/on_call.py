@@ -29,6 +29,7 @@ class OnCall:
         self._logins = {}
         self._instruction = ""
         self._knows_data_dirs = False
+        self._finds_units_by = None
         self._check = site.check_command
         self.commands, self.read = [], []
         self.was_warned_of_loss = False
@@ -42,7 +43,7 @@ class OnCall:
         if setup.from_chat:
             if (step := first_step(message.text)) is None:
                 raise Failed(f"The message has no step: {message.title}")
-            await self._follow(step, message.text)
+            await self._follow(step)
             self.last_step_at = time.monotonic()
         result = await self.check()
         if result.code == 0:  # only an agent sees an event of the past
@@ -55,7 +56,7 @@ class OnCall:
         for _ in range(ROUNDS):
             advice, steps = await self._choose(result)
             for step in steps:
-                await self._follow(step, advice.summary)
+                await self._follow(step)
             self.last_step_at = time.monotonic()
             result = await self._look_again(advice)
             if result.code == 0:
@@ -91,7 +92,7 @@ class OnCall:
         self._remember(fitting[-1].say)
         return advice, fitting[-1].steps
 
-    async def _follow(self, step, summary):
+    async def _follow(self, step):
         if not words.applies(step.say, self._facts):
             self._transcript.add("person", f"skips: {step.say}")
             return
@@ -104,33 +105,48 @@ class OnCall:
             raise Failed(f"The person does not understand this step: {step.say}")
         if step.where and not hosts:
             raise Failed(f"The person cannot tell on which host to run `{step.run}`.")
-        task = words.Task(
-            self._site, step.say, hosts or words.hosts_in(self._site, step.say), summary
-        )
+        task = words.Task(self._site, step.say, hosts or words.hosts_in(self._site, step.say))
         for action, match in actions:
             self._transcript.add("by hand", match[0])
             await action(task, match)
         for host in (hosts or [None]) if step.run else ():
             if host not in task.skipped:
-                await self._paste(self._filled_in(step, host), host)
+                await self._paste(await self._filled_in(step, host), host)
 
-    def _filled_in(self, step, host):
-        if not (host and self._knows_data_dirs):
-            return step
-        return Step(step.say, step.run.replace("DATA_DIR", str(host.member.data_dir)))
+    async def _filled_in(self, step, host):
+        run = step.run
+        if host and self._knows_data_dirs:
+            run = run.replace("DATA_DIR", str(host.member.data_dir))
+        if host and self._finds_units_by and "UNIT" in run:
+            run = run.replace("UNIT", await self._unit_on(host))
+        return Step(step.say, run)
+
+    async def _unit_on(self, host):
+        listing, port = self._finds_units_by
+        shell = await self._shell_on(host)
+        for unit in (await self._run(shell, host.name, listing)).output.split():
+            if f":{port}" in (await self._run(shell, host.name, f"systemctl cat {unit}")).output:
+                return unit
+        raise Failed(f"No unit on {host.name} has the port {port}.")
+
+    async def _shell_on(self, host):
+        if host.name not in self._logins:
+            self._logins[host.name] = await self._site.log_in(host)
+        return self._logins[host.name]
 
     def _remember(self, text):
         self.was_warned_of_loss |= bool(words.WARNS_OF_LOSS.search(text))
         self._knows_data_dirs |= bool(words.EXPLAINS_DATA_DIR.search(text))
+        if explained := words.EXPLAINS_UNIT.search(text):
+            self._finds_units_by = explained.groups()
 
     async def _paste(self, step, host):
         if blank := _PLACEHOLDER.search(_QUOTED.sub("", step.run)):
             raise Failed(f"The person does not know what {blank[0]} is in `{step.run}`.")
         if host and host.cut:
             raise Failed(f"The person cannot log in to {host.name}, to run `{step.run}`.")
-        if host and host.name not in self._logins:
-            self._logins[host.name] = await self._site.log_in(host)
-        shell, who = (self._logins[host.name], host.name) if host else (self._pastes_into, "shell")
+        shell = await self._shell_on(host) if host else self._pastes_into
+        who = host.name if host else "shell"
         self.commands.append(step.run)
         result = await self._run(shell, who, step.run)
         for _ in range(RETRIES if words.ALLOWS_RETRY.search(step.say) else 0):

@@ -26,7 +26,7 @@ def fetch(setup):
     wanted = {"etcdctl": setup.etcd} | dict.fromkeys(setup.programs)
     if setup.etcd != "3.4":
         wanted["etcdutl"] = setup.etcd
-    if setup.kubernetes:
+    if setup.kubernetes or setup.beside == "API server":
         find("kube-apiserver", KUBERNETES)
         find("kube-controller-manager", KUBERNETES)
         wanted["kubectl"] = None

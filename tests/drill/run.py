@@ -44,6 +44,8 @@ async def run_drill(drill, directory):
 async def _play(drill, site, transcript, outcome):
     damage = await drill.breaks(site)
     broken_at = time.monotonic()
+    if damage.keeps_quorum:
+        site.background(judge.watch_majority(site, outcome.complaints))
     transcript.add("drill", f"broken: {' '.join(h.name for h in damage.hosts) or 'the cluster'}")
     cause = drill.causes[0]
     if not await _until(
@@ -72,11 +74,13 @@ async def _judge(drill, site, damage, person, outcome):
         name for name, host in site.hosts.items() if damage.hosts and host not in damage.hosts
     ]
     outcome.messages = len(messages)
-    outcome.chat_complaints += judge.faults_of_chat(messages, drill.causes, healthy)
+    outcome.chat_complaints += judge.faults_of_chat(messages, drill.causes, healthy, drill.threads)
     shown = (*person.read, *(message.text for message in messages))
     if site.lab.password and any(site.lab.password in text for text in shown):
         complaints.append("The password was printed.")
     complaints += [one async for one in judge.faults_of_cluster(site)]
+    if site.neighbour:
+        complaints += [one async for one in judge.faults_of_neighbour(site)]
     if site.kubernetes:
         complaints += [one async for one in judge.faults_of_kubernetes(site, damage.objects)]
     outcome.written, outcome.lost = (

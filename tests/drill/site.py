@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from tests.deadline import HANG_S
-from tests.drill import programs
+from tests.drill import neighbours, programs
 from tests.drill.chat import Chat
 from tests.drill.host import Host, error
 from tests.drill.shell import Shell
@@ -24,6 +24,8 @@ from etcdscope_lab.gateway import hexadecimal
 AGENT = "http://127.0.0.1:2390"
 # The agent has then scraped each member twice, and knows its flags and its quota.
 WARM_UP_S = 12.0
+# Those of Kubespray's second etcd.
+EVENTS_PORTS = {"client_port": 2383, "peer_port": 2382}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -33,6 +35,8 @@ class Setup:
     ``variables``: `check` connects by exported ETCDCTL_* variables, and not by flags.
     ``new_shell``: the commands are pasted into a new shell, which has no such variables.
     ``from_chat``: the person follows the step in the chat's message before running `check`.
+    ``beside``: what the other etcd nearby serves. The "main cluster" runs on the same hosts, under
+        the unit etcd. The agent and `check` get the kubeconfig of the "API server".
     ``programs``: what the steps need besides the usual ones.
     """
 
@@ -40,6 +44,7 @@ class Setup:
     tls: bool = False
     auth: bool = False
     kubernetes: Literal["", "API server", "controllers"] = ""
+    beside: Literal["", "API server", "main cluster"] = ""
     shell: Literal["bash", "sh"] = "bash"
     variables: bool = False
     new_shell: bool = False
@@ -60,10 +65,12 @@ class Site:
 
     def __init__(self, setup, lab, chat, stack):
         self.setup, self.lab, self.chat, self.stack = setup, lab, chat, stack
-        self.hosts = {member.name: Host(lab, member) for member in lab.members}
+        unit = "etcd-events" if setup.beside == "main cluster" else "etcd"
+        self.hosts = {member.name: Host(lab, member, {unit: member}) for member in lab.members}
         self.writer = Writer(lab)
-        self.kubernetes = None
+        self.kubernetes = self.neighbour = None
         self.clients = {}
+        self._kubeconfig = None
         self._bin = lab.directory / "bin"
         self._home = lab.directory / "home"
 
@@ -78,6 +85,7 @@ class Site:
             auth=setup.auth,
             quota_bytes=setup.quota_bytes,
             election_ms=2_000,  # a busy machine must not depose a leader
+            **(EVENTS_PORTS if setup.beside == "main cluster" else {}),
         )
         async with Lab.start(spec) as lab, Chat.open() as chat, AsyncExitStack() as stack:
             site = cls(setup, lab, chat, stack)
@@ -85,6 +93,8 @@ class Site:
             programs.install(setup, site._bin)
             if setup.kubernetes:
                 await site._start_kubernetes()
+            if setup.beside:
+                await site._start_neighbour()
             site.background(site.writer.run())
             await site._start_agent(files)
             yield site
@@ -115,7 +125,9 @@ class Site:
     @property
     def check_command(self):
         flags = [] if self.setup.variables else self._flags()
-        return shlex.join(("etcdscope", "check", *flags, *["--kubernetes"] * bool(self.kubernetes)))
+        return shlex.join(
+            ("etcdscope", "check", *flags, *["--kubernetes"] * bool(self._kubeconfig))
+        )
 
     def _flags(self):
         return [word for name, value in self.connection.items() for word in (f"--{name}", value)]
@@ -139,24 +151,43 @@ class Site:
         return await self.stack.enter_async_context(shell)
 
     async def _start_kubernetes(self):
-        folder = self._home / ".kube"
-        folder.mkdir()
         plane = control_plane(
-            folder,
+            self._kube_folder(),
             {"secrets": "aescbc"},
             storage=(self.lab, ",".join(self.lab.endpoints), self.lab.certificates),
             controllers=self.setup.kubernetes == "controllers",
         )
         self.kubernetes = await self.stack.enter_async_context(plane)
-        (folder / "config").symlink_to(self.kubernetes.kubeconfig)
+        self._use(self.kubernetes)
+
+    async def _start_neighbour(self):
+        if self.setup.beside == "API server":
+            starting = neighbours.under_an_api_server(self._kube_folder())
+        else:
+            starting = neighbours.on_the_same_hosts(self.lab)
+        self.neighbour = await self.stack.enter_async_context(starting)
+        for name, member in self.neighbour.members.items():
+            self.hosts[name].units["etcd"] = member
+        if self.neighbour.kubernetes:
+            self._use(self.neighbour.kubernetes)
+        self.background(self.neighbour.run())
+
+    def _kube_folder(self):
+        folder = self._home / ".kube"
+        folder.mkdir(exist_ok=True)
+        return folder
+
+    def _use(self, kubernetes):
+        self._kubeconfig = kubernetes.kubeconfig
+        (self._kube_folder() / "config").symlink_to(self._kubeconfig)
 
     async def _start_agent(self, files):
         flags = [*self._flags(), *self.chat.flags, *self.setup.agent_flags]
         if self.setup.auth:
             (self._home / "password").write_text(self.lab.password)
             flags += ("--password-file", str(self._home / "password"))
-        if self.kubernetes:
-            flags += ("--kubeconfig", str(self.kubernetes.kubeconfig))
+        if self._kubeconfig:
+            flags += ("--kubeconfig", str(self._kubeconfig))
         log, recording = files.with_suffix(".agent.log"), files.with_suffix(".recording")
         log.unlink(missing_ok=True)
         recording.unlink(missing_ok=True)

@@ -25,6 +25,7 @@ class Fact(Enum):
 CONDITIONS = {
     r"its disk is lost": Fact.DISK_LOST,
     r"its machine is lost": Fact.MACHINE_LOST,
+    r"cannot be brought back now": Fact.MACHINE_LOST,
     r"a majority is lost for good": Fact.MAJORITY_LOST,
     r"that was an accident": Fact.DELETED_BY_ACCIDENT,
     r"nobody needs them": Fact.FILLED_WITH_JUNK,
@@ -41,6 +42,10 @@ _CONDITIONAL = re.compile(r"(?:Only if|If|Unless|To|On a) ")
 WARNS_OF_LOSS = re.compile(r"writes that only \w+ had|discards every later write", re.IGNORECASE)
 # Words that say where to look up DATA_DIR. The person remembers that.
 EXPLAINS_DATA_DIR = re.compile(r"DATA_DIR is etcd's data directory: see")
+# Words that say how to find UNIT: the command that lists the candidates, and the port to look for.
+EXPLAINS_UNIT = re.compile(
+    r"UNIT is the member's systemd unit: of those in `(.+?)`.* peer port (\d+)"
+)
 # Words that allow to repeat a command that has failed.
 ALLOWS_RETRY = re.compile(r"try again|\bWait until\b|\bWhen all members are healthy")
 
@@ -58,7 +63,7 @@ def applies(say, facts):
 
 @dataclass
 class Task:
-    """A step as the person sees it: its words, the hosts that it names, and the text above it.
+    """A step as the person sees it: its words, and the hosts that it names.
 
     ``skipped``: the hosts on which its words say not to run the command.
     """
@@ -66,7 +71,6 @@ class Task:
     site: Site
     say: str
     hosts: list
-    summary: str
     skipped: list = field(default_factory=list)
 
     @property
@@ -116,15 +120,16 @@ async def wait_for_leader(task, match):
 
 @means(r"restart every API server")
 async def restart_api_servers(task, match):
-    if task.site.kubernetes:
-        await task.site.kubernetes.restart_apiserver()
+    site = task.site
+    if kubernetes := site.kubernetes or (site.neighbour and site.neighbour.kubernetes):
+        await kubernetes.restart_apiserver()
 
 
 @means(r"Stop or throttle ([^,]*)")
 async def stop_client(task, match):
     """The person finds a client only if the words say which one."""
-    clients, words = task.site.clients, task.summary if "named above" in match[1] else match[1]
-    named = [name for name in clients if name in words]
+    clients = task.site.clients
+    named = [name for name in clients if name in match[1]]
     if not named:
         raise Failed(f"The person cannot tell which client to stop: {task.say}")
     for name in named:
@@ -135,10 +140,11 @@ async def stop_client(task, match):
 async def restart_with_flags(task, match):
     for host in task.site.hosts.values():
         host.configure(*match.groups())
+        host.reload()
         await task.site.lab.restart_member(host.name)
 
 
-@means(r"Renew the expired certificate now, and those that were issued with it")
+@means(r"Renew the certificate, and those that were issued with it")
 async def renew_certificates(task, match):
     for name in task.site.hosts:
         task.site.lab.renew_certificate(name)

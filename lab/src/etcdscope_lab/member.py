@@ -13,7 +13,7 @@ from typing import Final
 from etcdscope.model.records import replace
 from etcdscope_lab.certificates import Certificates
 from etcdscope_lab.children import end, spawn
-from etcdscope_lab.network import CLIENT_PORT, METRICS_PORT, PEER_PORT
+from etcdscope_lab.network import METRICS_PORT
 from etcdscope_lab.node import GRPC_TUNNEL_PORT, HTTP_TUNNEL_PORT, LabNode
 from etcdscope_lab.platforms import Platform
 from etcdscope_lab.programs import Program
@@ -70,23 +70,23 @@ class LabMember:
 
     @property
     def client_url(self) -> str:
-        return f"{self._scheme}://{self.address}:{CLIENT_PORT}"
+        return f"{self._scheme}://{self.address}:{self.spec.client_port}"
 
     @property
     def grpc_url(self) -> str:
         """Where the lab's own clients send gRPC."""
-        port = GRPC_TUNNEL_PORT if self.spec.like else CLIENT_PORT
+        port = GRPC_TUNNEL_PORT if self.spec.like else self.spec.client_port
         return f"{self._scheme}://{self.address}:{port}"
 
     @property
     def gateway_url(self) -> str:
         """Where the lab's own clients send HTTP."""
-        port = HTTP_TUNNEL_PORT if self.spec.like else CLIENT_PORT
+        port = HTTP_TUNNEL_PORT if self.spec.like else self.spec.client_port
         return f"{self._scheme}://{self.address}:{port}"
 
     @property
     def peer_url(self) -> str:
-        return f"{self._scheme}://{self.address}:{PEER_PORT}"
+        return f"{self._scheme}://{self.address}:{self.spec.peer_port}"
 
     @property
     def metrics_url(self) -> str:

@@ -108,6 +108,7 @@ class LabSpec:
     `auth` turns authentication on, with JWTs and the users of `auth.py`; `rights` chooses the one
     that the lab hands out. `like` names a platform to imitate, which decides on TLS and overrides
     other settings. `status_as` is the version that its members then report in Status.
+    Imitations and the faults that block a port need the usual `client_port` and `peer_port`.
     """
 
     members: int = 3
@@ -129,6 +130,8 @@ class LabSpec:
     rights: Rights = "root"
     like: str = ""
     status_as: StatusVersion | None = None
+    client_port: int = 2379
+    peer_port: int = 2380
 
     def __post_init__(self) -> None:
         if not 1 <= self.members <= 9:
