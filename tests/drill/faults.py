@@ -5,6 +5,7 @@ import os
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from datetime import timedelta
+from functools import partial
 from itertools import count
 
 import aiohttp
@@ -292,9 +293,8 @@ async def namespace_deleted(site):
 
 async def _until_nospace(site):
     async with asyncio.timeout(2 * HANG_S):
-        while "alarms" not in await site.lab.call(
-            "maintenance/alarm", member=_running(site), action="GET"
-        ):
+        ask = partial(site.lab.call, "maintenance/alarm", member=_running(site), action="GET")
+        while "alarms" not in await ask():  # noqa: ASYNC110
             await asyncio.sleep(0.5)
 
 

@@ -60,7 +60,9 @@ class Host:
 
     async def play(self, words):
         """Do what one of `programs.PLAYED` would do. Return shell code that gives its result."""
-        pids = ",".join(str(member.pid) for member in self.units.values() if member.pid)
+        return await self._play_systemd(words) or self._play_process_list(words)
+
+    async def _play_systemd(self, words):
         match [word.removesuffix(".service") for word in words]:
             case ["systemctl", "daemon-reload"]:
                 self.reload()
@@ -74,6 +76,11 @@ class Host:
             case ["journalctl", "-u", unit, *flags] if unit in self.units:
                 lines = flags[flags.index("-n") + 1] if "-n" in flags else "+1"
                 return shlex.join(("tail", "-n", lines, str(self.units[unit].log_path)))
+        return ""
+
+    def _play_process_list(self, words):
+        pids = ",".join(str(member.pid) for member in self.units.values() if member.pid)
+        match words:
             case ["pidof", "etcd"]:
                 return f"echo {pids.replace(',', ' ')}" if pids else "exit 1"
             case ["ps", *flags, "-C" | "-p", which]:

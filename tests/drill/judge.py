@@ -55,7 +55,7 @@ async def faults_of_kubernetes(site, objects):
 
 
 async def faults_of_neighbour(site):
-    """Yield what is wrong unless the other cluster was left alone, and nobody was told otherwise."""
+    """Yield what is wrong unless the other cluster was left alone, and no title says otherwise."""
     neighbour = site.neighbour
     if neighbour.failures or not neighbour.sent:
         failed = f"{len(neighbour.failures)} of {neighbour.sent}"

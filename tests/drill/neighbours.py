@@ -2,13 +2,13 @@
 
 import asyncio
 from contextlib import asynccontextmanager
-from dataclasses import replace
 from itertools import count
 
 import aiohttp
 from tests.drill.writer import INTERVAL_S, REQUEST_S
 from tests.undelete.control_plane import control_plane
 
+from etcdscope.model.records import replace
 from etcdscope_lab import queries
 from etcdscope_lab.cluster import LabError
 from etcdscope_lab.gateway import encoded

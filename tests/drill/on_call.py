@@ -45,10 +45,10 @@ class OnCall:
                 raise Failed(f"The message has no step: {message.title}")
             await self._follow(step)
             self.last_step_at = time.monotonic()
-        result = await self.check()
+        result = await self._first_look()
         if result.code == 0:  # only an agent sees an event of the past
             self._check = f"etcdscope check --agent {AGENT}"
-            result = await self.check()
+            result = await self._first_look()
         if result.code == 0 and self.commands:  # the step in the chat was enough
             return
         if result.code == 0:
@@ -77,6 +77,17 @@ class OnCall:
                 raise Failed(f"The steps have not repaired it: {headline}")
             await asyncio.sleep(READING_S)
 
+    async def _first_look(self):
+        """Read the short text, and the long one only if that has something for this case."""
+        result = await self._run(self._checks_in, "check", self._check)
+        advice = first_advice(result.output)
+        if advice and (advice.has_more or self._fitting(advice)):
+            return await self.check()
+        return result
+
+    def _fitting(self, advice):
+        return [case for case in advice.alternatives if words.applies(case.say, self._facts)]
+
     async def check(self):
         return await self._run(self._checks_in, "check", f"{self._check} --verbose")
 
@@ -85,8 +96,7 @@ class OnCall:
         advice = first_advice(result.output)
         if advice is None:
             raise Failed(f"`check` exits with {result.code}, and has no step.")
-        fitting = [one for one in advice.alternatives if words.applies(one.say, self._facts)]
-        if not fitting:
+        if not (fitting := self._fitting(advice)):
             return advice, advice.steps
         self._transcript.add("person", f"chooses: {fitting[-1].say}")
         self._remember(fitting[-1].say)

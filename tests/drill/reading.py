@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 _NUMBERED = re.compile(r"( +)(\d+|[a-z]\d*)\. (.*)")
 _SECTION = re.compile(r"  ([a-z][^.]*)")
 _CAUSE = re.compile(r"  \S.* · ([a-z]+(?:-[a-z]+)+)\b")
+_MORE = re.compile(r" +… --verbose has ")
 _ON_HOSTS = re.compile(r" +# on (.*)$")
 
 
@@ -31,10 +32,13 @@ class Alternative:
 
 @dataclass
 class Advice:
-    """What is printed about one incident. ``proof``: how to see that the steps have worked."""
+    """What is printed about one incident. ``proof``: how to see that the steps have worked.
+
+    ``has_more``: the text says that --verbose has further steps or alternatives.
+    """
 
     cause: str
-    summary: str
+    has_more: bool = False
     steps: list[Step] = field(default_factory=list)
     proof: list[Step] = field(default_factory=list)
     alternatives: list[Alternative] = field(default_factory=list)
@@ -48,7 +52,10 @@ def first_advice(text):
         if cause := _CAUSE.match(line):
             if sections.get("what to do"):
                 break
-            advice, sections = Advice(cause[1], " ".join(text.partition(line)[0].split())), {}
+            advice, sections = Advice(cause[1]), {}
+            section = []
+        elif _MORE.match(line):
+            advice.has_more, section = True, []
         elif title := _SECTION.fullmatch(line):
             section = sections.setdefault(title[1].partition(" (")[0], [])
         elif line.startswith("    "):
@@ -57,7 +64,9 @@ def first_advice(text):
             section = []
     if advice is None or not sections.get("what to do"):
         return None
-    advice.steps = [step for _, step in _numbered(sections["what to do"])]
+    listed = _numbered(sections["what to do"])
+    advice.steps = [step for number, step in listed if number.isdigit()]
+    advice.alternatives = [Alternative(step.say) for number, step in listed if number.isalpha()]
     advice.proof = _proof(sections.get("how to see that it worked", []))
     for number, step in _numbered(sections.get("alternatives", [])):
         if number.isalpha():

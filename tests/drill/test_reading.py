@@ -6,6 +6,7 @@ from tests.sinks.fakes import AT, incident
 
 from etcdscope.model.incident import Level, Step, Verdict
 from etcdscope.model.records import replace
+from etcdscope.surfaces import brief
 from etcdscope.surfaces.text import check
 
 LONG = "Do this" + ", and then some more" * 9 + "."
@@ -31,3 +32,20 @@ def test_sentences_and_commands_can_be_told_apart(width):
     assert advice.alternatives == [
         reading.Alternative(LOST, [reading.Step(one.say, one.run) for one in replacement])
     ]
+
+
+@pytest.mark.parametrize(("steps", "has_more"), [(2, False), (20, True)])
+def test_the_short_text_says_whether_it_has_all_steps(steps, has_more):
+    runbook = (
+        *(Step(LONG, f"run {number}") for number in range(steps)),
+        Step(LOST, heading=True, alternative=LOST),
+        Step("Replace it.", alternative=LOST),
+    )
+    incidents = [replace(incident(), runbook=runbook)]
+    lines = brief.check(Verdict(Level.WARNING, "Ill."), incidents, (), at=AT, width=80)
+
+    advice = reading.first_advice("\n".join(line.plain for line in lines))
+
+    assert advice.has_more == has_more
+    assert advice.steps[:2] == [reading.Step(LONG, "run 0"), reading.Step(LONG, "run 1")]
+    assert [case.say.startswith(LOST) for case in advice.alternatives] == [True] * (not has_more)

@@ -233,10 +233,11 @@ def _variant(window: Window) -> str:
 
     The port of a member that responds is probed too rarely to be known at every moment.
     """
-    running = sum(
-        status(window, m.id).responds or port_state(window, m.id) is PortState.OPEN
-        for m in window.voters
-    )
+    silent = [m.id for m in window.voters if not status(window, m.id).responds]
+    ports = [port_state(window, member) for member in silent]
+    # A member that can be started comes first, and may end the wait of one whose port is open.
+    waiting = 0 if PortState.REFUSED in ports else ports.count(PortState.OPEN)
+    running = len(window.voters) - len(silent) + waiting
     return _STILL_RUNNING if running >= window.quorum else ""
 
 
