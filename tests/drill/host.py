@@ -22,6 +22,7 @@ class Host:
     member: LabMember
     units: dict[str, LabMember] = field(default_factory=dict)
     edited: tuple[str, ...] | None = None
+    has_lost_disk: bool = False
     cut: Fault | None = None
     slow_disk: Fault | None = None
 
@@ -30,6 +31,7 @@ class Host:
         return self.member.name
 
     async def lose_disk(self):
+        self.has_lost_disk = True
         await self.member.kill()
         await asyncio.to_thread(shutil.rmtree, self.member.data_dir)
         self.member.data_dir.mkdir(mode=0o700)

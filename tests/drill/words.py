@@ -162,6 +162,11 @@ async def repair_disk(task, match):
         await host.repair_disk()
 
 
-@means(r"Skip the command on a host that is lost|each voter whose disk can still be read")
+@means(r"each voter whose disk can still be read")
+async def skip_lost_disks(task, match):
+    task.skipped += [host for host in task.hosts if host.has_lost_disk]
+
+
+@means(r"Skip the command on a host that is lost")
 async def skip_lost_hosts(task, match):
     task.skipped += [host for host in task.hosts if host.cut]

@@ -33,7 +33,7 @@ def printed(cause, *members, platform="", **facts):
         pytest.param(
             (member(1), member(2, **DOWN), member(3)),
             "etcd",
-            "This assumes the systemd unit etcd.service",
+            "shows only etcd.service",
             id="unknown, on the usual port",
         ),
         pytest.param(

@@ -94,7 +94,9 @@ def _unit_of(member: MemberFacts, cluster: ClusterState) -> tuple[str, str]:
     own = {shell_word(candidate.unit) for candidate in meant}
     if len(own) == 1 and "" not in own:
         return own.pop(), ""
-    if likely := _likely_unit(meant, cluster):
+    if (likely := _likely_unit(meant, cluster)) == _USUAL_UNIT:
+        return likely, f"This assumes that {_LIST_UNITS} shows only etcd.service."
+    if likely:
         return likely, (
             f"This assumes the systemd unit {likely}.service. If {_LIST_UNITS} shows several, take"
             f" the one whose configuration has {_peer_address(meant)}."
