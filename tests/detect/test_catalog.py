@@ -11,7 +11,7 @@ from etcdscope.detect.detector import Detector
 BLANKS = frozenset(
     {
         "apiserver_url", "client_host", "client_port", "endpoint", "endpoints",
-        "leader_url", "member", "member_id", "missing_members", "namespace", "node",
+        "leader_url", "member", "member_id", "backup_directory", "namespace", "node",
         "peer_host", "peer_port", "peer_scheme", "peer_url", "prefix", "resource", "revision",
         "same_id_urls",
     }

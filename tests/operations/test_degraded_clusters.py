@@ -55,6 +55,8 @@ async def test_with_two_of_three_voters_a_refusal_and_ctrl_c_name_the_outage_unt
 
         ran = await run(*words, "--allow-downtime")
         assert (ran.code, await alarms(lab)) == (0, set()), ran.told
+        ending = " ".join(ran.out.partition("Partly done.")[2].split())
+        assert ("still needs work" in ending, "complete" in ending) == (True, False), ran.told
         await lab.call("kv/put", key=encoded(b"/after"))
 
 

@@ -1,15 +1,19 @@
 """Printed commands connect in the way in which the user did, and have no secret."""
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from etcdscope.app.access import EtcdRoute
 from etcdscope.app.connection import connection_of, credentials_of
 from etcdscope.app.settings import Settings
+from etcdscope.detect.families.database.backups import backup_stale
 from etcdscope.etcd.settings import Access, Security, access_from
 from etcdscope.kubernetes.kubeconfig import KubernetesSettings
+from etcdscope.model.timeseries.window import Window
 from etcdscope.runbooks.connection import UsedConnection
+from etcdscope.runbooks.incidents import fit_to
 from etcdscope.sources.kubernetes.discovery import DiscoveredEtcd
 
 FIX = "etcdscope fix --endpoints https://a:2379,https://b:2379"
@@ -146,3 +150,29 @@ def test_the_printed_user_keeps_the_password_of_the_exported_one():
     access, notices = access_from({"user": "root"}, {"ETCDCTL_USER": "root:secret"})
 
     assert (access.security.user, access.security.password, notices) == ("root", "secret", ())
+
+
+def test_kubectl_gets_the_context_that_was_current():
+    kubernetes = SimpleNamespace(client=SimpleNamespace(context="prod"))
+    settings = Settings(access=ACCESS, kubernetes=KubernetesSettings())
+
+    connection = connection_of(EtcdRoute(ACCESS, kubernetes), settings, {})
+
+    assert connection.repeated_in("kubectl get nodes") == "kubectl --context prod get nodes"
+    assert connection.repeated_in("helm history a") == "helm --kube-context prod history a"
+
+
+def test_a_command_that_prints_steps_repeats_the_platform():
+    connection = connection_of(EtcdRoute(ACCESS), Settings(access=ACCESS, runs_in="k3s"), {})
+
+    assert connection.repeated_in(FIX) == f"{FIX} --runs-in k3s"
+    assert connection.repeated_in(UNDELETE) == UNDELETE
+
+
+def test_a_missing_backup_is_saved_where_the_agent_looks_for_it(tmp_path):
+    settings = Settings(access=ACCESS, backups=(tmp_path,))
+    (written,) = backup_stale.runbook_variants.values()
+
+    save, _ = fit_to(Window(), written, {}, (), connection_of(EtcdRoute(ACCESS), settings, {}))
+
+    assert save.run == f"etcdscope backup save {tmp_path} --endpoints https://a:2379"

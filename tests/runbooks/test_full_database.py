@@ -44,6 +44,7 @@ def sample(*, writes=100, created=100, deletions=0, uncompacted=1_000, **row):
     ("changes", "keys", "share"),
     [
         pytest.param(sample(), 1_000, 1.0, id="only new keys"),
+        pytest.param(sample(uncompacted=100), 0, 1.0, id="new keys since the last scrape"),
         pytest.param(sample(created=0), 10, 0.0, id="only rewrites"),
         pytest.param(sample(deletions=100, uncompacted=2_000), 10, 0.0, id="created and deleted"),
         pytest.param(sample(created=0, uncompacted=100), 900, 0.9, id="rewrites, but compacted"),

@@ -19,7 +19,9 @@ def connection_of(
     route: "EtcdRoute", settings: "Settings", environ: Mapping[str, str]
 ) -> UsedConnection:
     kubernetes = settings.kubernetes
-    kubectl = _kubectl_flags(kubernetes, environ)
+    has_context = kubernetes and not kubernetes.in_cluster
+    context = route.kubernetes.client.context if route.kubernetes and has_context else ""
+    kubectl = _kubectl_flags(kubernetes, context, environ)
     return UsedConnection(
         credentials=credentials_of(route.access.security, environ),
         endpoints=shell_word(",".join(route.access.endpoints)),
@@ -31,6 +33,7 @@ def connection_of(
         kubectl=kubectl,
         namespace=kubernetes.namespace if kubernetes else "",
         backup_directory=_backup_directory(settings, environ),
+        runs_in=settings.runs_in,
     )
 
 
@@ -59,16 +62,18 @@ def _has_private_files(environ: Mapping[str, str]) -> bool:
 
 
 def _kubectl_flags(
-    kubernetes: "KubernetesSettings | None", environ: Mapping[str, str]
+    kubernetes: "KubernetesSettings | None", used_context: str, environ: Mapping[str, str]
 ) -> tuple[str, ...]:
-    """Name the file of $KUBECONFIG too, which a new shell does not know."""
+    """Name the file of $KUBECONFIG and the current context too: the reader's may be others."""
     exported = environ.get("KUBECONFIG", "")
     file = kubernetes.kubeconfig if kubernetes else None
     if file is None and exported and os.pathsep not in exported:
         file = Path(exported).expanduser()
+    is_private = _has_private_files(environ)
+    given_context = kubernetes.context if kubernetes else ""
     named = {
-        "--kubeconfig": "" if _has_private_files(environ) else _absolute(file),
-        "--context": kubernetes.context if kubernetes else "",
+        "--kubeconfig": "" if is_private else _absolute(file),
+        "--context": given_context or ("" if is_private else used_context),
     }
     words = (word for flag, value in named.items() if value for word in (flag, value))
     return (*words, *(kubernetes.impersonation.flags if kubernetes else ()))

@@ -13,7 +13,6 @@ from etcdscope.model.finding import Evidence, Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.signal_kubernetes import KUBE_LEASES
 from etcdscope.model.text.addresses import split_url
-from etcdscope.model.text.formatting import join_with_and
 from etcdscope.model.text.printable import shell_word
 from etcdscope.model.text.regex import regex
 from etcdscope.model.timeseries.window import Window
@@ -60,10 +59,7 @@ def placeholder_values(window: Window) -> Mapping[str, Values]:
 def _values_for_any_member(window: Window, urls: Values) -> dict[str, str]:
     """Return the values for a finding about the whole cluster: the addresses of one voter."""
     silent = [m for m in window.voters if not status(window, m.id).responds]
-    names = sorted(shell_word(m.label, m.id) for m in silent)
-    values: dict[str, str] = {
-        "missing_members": _ShellText(join_with_and(names) or "each missing member")
-    }
+    values: dict[str, str] = {}
     for member in sorted(window.voters, key=lambda m: (m in silent, m.label))[:1]:
         addresses = _member_values(member, urls.get(member.id, ""))
         values |= {name: url for name, url in addresses.items() if not name.startswith("member")}

@@ -39,6 +39,7 @@ class KubernetesClient:
 
     def __init__(self, credentials: Credentials) -> None:
         self.server = credentials.server
+        self.context = credentials.context
         # Whether a server must prove who it is before it gets the credentials.
         self.verifies = self.server.startswith("https:") and not credentials.insecure
         self.clock_ahead = 0.0  # seconds by which our clock is ahead of the server's

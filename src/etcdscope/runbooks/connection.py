@@ -11,6 +11,7 @@ from etcdscope.model.text.regex import regex
 _CONNECTS: Final = regex(
     r"^etcdscope (check|fix|defrag|registry(?: changes)?(?! diff)|undelete|backup save)\b"
 )
+_PRINTS_STEPS: Final = regex(r"etcdscope (?:check|fix|defrag)\b[^|;#]*$")
 _ADDRESS: Final = regex(r" --endpoints \S+| --kubernetes\b")
 _UP_TO_ENDPOINTS: Final = regex(r"^etcdscope [^|;]*? --endpoints \S+")
 _NEEDS_THE_API: Final = regex(
@@ -74,6 +75,7 @@ class UsedConnection(Struct, frozen=True, kw_only=True):
     ``through_pods``: there is no direct connection to it.
     ``kubernetes``: etcdscope's flags that select the Kubernetes cluster. ``kubectl``: kubectl's.
     ``namespace``: of etcd's pods. ``backup_directory``: where it looks for the newest backup.
+    ``runs_in``: the platform, if the user has named it.
     """
 
     credentials: ClientIdentity = ClientIdentity()
@@ -85,9 +87,12 @@ class UsedConnection(Struct, frozen=True, kw_only=True):
     kubectl: tuple[str, ...] = ()
     namespace: str = ""
     backup_directory: str = ""
+    runs_in: str = ""
 
     def repeated_in(self, command: str) -> str:
         """Return the command with the flags that it needs to reach the same cluster."""
+        if self.runs_in and "--runs-in" not in command and _PRINTS_STEPS.match(command):
+            command += f" --runs-in {self.runs_in}"
         if command.startswith("etcdscope "):
             return self._discovering(command) if self.discovered else self._direct(command)
         if self.kubectl and not _ON_A_NODE.search(command):

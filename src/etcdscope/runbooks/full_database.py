@@ -21,6 +21,10 @@ from etcdscope.runbooks.space import filled_by_live_data, plan_reclaim, sufficie
 
 # With this share of live data in its file, a database that is nearly full cannot be shrunk.
 _MOSTLY_LIVE: Final = 0.9
+_NOT_KNOWN: Final = (
+    "It is not known yet whether old revisions fill the database. etcdscope fix measures that"
+    " first, and changes nothing if live data fills it."
+)
 _LIST: Final = "to-delete.txt"
 _SAVE: Final = "etcdscope backup save . --endpoints {endpoints}"
 _FIND_AND_DELETE: Final = (
@@ -112,7 +116,9 @@ def _fault(window: Window, member: MemberFacts, live: int | None) -> str:
     if in_use < size / 2:
         return f"Free pages fill the database: {mib(size - in_use)} of {mib(size)}."
     mostly_old = describe_history(window, member.id) if live is None else live < in_use / 2
-    return "Old revisions fill the database." if mostly_old else ""
+    if mostly_old:
+        return "Old revisions fill the database."
+    return _NOT_KNOWN if live is None else ""
 
 
 def _with_fault(

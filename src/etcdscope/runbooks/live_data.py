@@ -60,6 +60,8 @@ def from_sample(changes: ChangeSummary, in_use: int, keys: int) -> int | None:
     uncompacted = changes.to_revision - changes.oldest_revision
     scale = max(uncompacted / (changes.to_revision - changes.from_revision), 1.0)
     rewrites = changes.writes - sum(row.created for row in changes.rows)
+    # The count of the keys comes from the last scrape, and may miss those that have just arrived.
+    keys = max(keys, changes.writes - rewrites - changes.deletions)
     records = scale * (rewrites + 2 * changes.deletions)
     if records + keys / 10 < _TYPICAL_SHARE * (uncompacted - keys):
         return None

@@ -159,6 +159,13 @@ def test_authentication_is_named_if_it_rejects_most_requests(code, auth_calls, n
     assert ("authentication is enabled" in finding.summary) is named
 
 
+def test_clients_with_forgotten_tokens_are_restarted_and_authentication_stays_on():
+    (finding,) = errors_rising(seen(calls("Put", "Unauthenticated", 20)))
+
+    assert errors_rising.runbook_variants[finding.variant][0].say.startswith("Restart the failing")
+    assert "auth disable" not in finding.next_test
+
+
 @pytest.mark.parametrize(
     ("failure", "detail", "since", "expected"),
     [

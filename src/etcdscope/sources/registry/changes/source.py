@@ -8,7 +8,7 @@ from etcdscope.diagnose.load import WRITE_CAUSES
 from etcdscope.etcd.caller import Caller
 from etcdscope.etcd.errors import EtcdError
 from etcdscope.model.commands.changes import CHANGES_ENDPOINT
-from etcdscope.model.finding import Finding
+from etcdscope.model.finding import Finding, Severity
 from etcdscope.model.protocols import Clock, Schedule
 from etcdscope.model.reading import Failure, Observation, Reading
 from etcdscope.model.records import replace
@@ -23,6 +23,7 @@ from etcdscope.sources.registry.reader.member import MemberReader
 # The member already has a problem, so it sends at most about this much.
 _BUDGET: Final = Budget(32e6, 2_000)
 _PAUSE_SECONDS, _RETRY_SECONDS, _CHECK_SECONDS = 10.0, 60.0, 1.0
+_FULL: Final = ("quota-exhausted", Severity.CRITICAL)
 
 
 class ChangesSource:
@@ -43,6 +44,7 @@ class ChangesSource:
         self._window, self._findings = window, findings
         self._summarized: set[Hashable] = set()
         self._paused_until = self._wanted_at = 0.0
+        self._has_failed = False
 
     def when_needed(self) -> Mapping[str, Self]:
         """Return this source, keyed by its endpoint, while there is such a finding."""
@@ -60,10 +62,14 @@ class ChangesSource:
     async def read(self, endpoint: str, at: float) -> Reading:
         while (now := self._clock.now()) - at < self.schedule.timeout / 2:
             reasons = self._reasons()
-            is_due = now >= self._paused_until and not reasons <= self._summarized
+            new = reasons - self._summarized
+            # The steps for a full database depend on the summary, so it skips the pause.
+            is_urgent = _FULL in new and not self._has_failed
+            is_due = bool(new) and (now >= self._paused_until or is_urgent)
             if is_due and (member := member_to_read(self._window())):
                 reading = await self._read(member, Poll(self.name, endpoint, now))
-                if reading.failure is None:
+                self._has_failed = reading.failure is not None
+                if not self._has_failed:
                     self._summarized |= reasons
                 pause = _RETRY_SECONDS if reading.failure else _PAUSE_SECONDS
                 self._paused_until = self._clock.now() + pause
