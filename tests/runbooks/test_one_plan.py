@@ -14,7 +14,7 @@ from tests.runbooks.simulation import QUOTA, Simulation, cluster_of, member
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.margin import FollowerLinks
-from etcdscope.model.plan import Absence, Disarm, HostEffect, Manual
+from etcdscope.model.plan import Disarm, HostEffect, HowMissing, Manual
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import HostWork, Remedy
 from etcdscope.model.runbook import outline
@@ -45,10 +45,10 @@ def missing(absence):
 
 
 FAULTS = {
-    "crashed": Fault("member-down", missing(Absence.STOPPED)),
-    "frozen": Fault("member-frozen", missing(Absence.FROZEN)),
-    "host lost": Fault("member-down", missing(Absence.HOST_SILENT), "host-silent"),
-    "damaged WAL": Fault("wal-corrupt", missing(Absence.STOPPED)),
+    "crashed": Fault("member-down", missing(HowMissing.STOPPED)),
+    "frozen": Fault("member-frozen", missing(HowMissing.FROZEN)),
+    "host lost": Fault("member-down", missing(HowMissing.HOST_SILENT), "host-silent"),
+    "damaged WAL": Fault("wal-corrupt", missing(HowMissing.STOPPED)),
     "isolated": Fault("member-isolated", {"caught_up": False}),
     "hung disk": Fault("disk-hung", {"caught_up": False}),
     "slow disk": Fault("wal-fsync-slow"),
@@ -199,7 +199,7 @@ def test_a_lost_quorum_has_the_right_command_for_each_missing_member():
 
 
 def test_a_lost_quorum_does_not_start_a_member_that_must_not_vote():
-    rolled_back = Fault("raft-state-rolled-back", missing(Absence.STOPPED))
+    rolled_back = Fault("raft-state-rolled-back", missing(HowMissing.STOPPED))
     cluster, _ = broken(3, [rolled_back, FAULTS["crashed"]])
 
     assert [step.run for step in printed("quorum-lost", cluster, "").steps] == [

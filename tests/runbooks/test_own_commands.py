@@ -8,14 +8,14 @@ from tests.runbooks.simulation import cluster_of, member
 
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.model.cluster import Alarm
-from etcdscope.model.plan import Absence
+from etcdscope.model.plan import HowMissing
 from etcdscope.reference import places
 from etcdscope.runbooks.connection import UsedConnection
 from etcdscope.runbooks.incidents import cause_runbook
 
 RUNBOOKS = {detector.id: detector.runbook for detector in DETECTORS}
-STOPPED = {"up": False, "absence": Absence.STOPPED}
-FROZEN = {"up": False, "absence": Absence.FROZEN}
+STOPPED = {"up": False, "absence": HowMissing.STOPPED}
+FROZEN = {"up": False, "absence": HowMissing.FROZEN}
 SITUATIONS = {
     "member-down": cluster_of(member(1), member(2, **STOPPED), member(3)),
     "quorum-lost": cluster_of(member(1), member(2, **STOPPED), member(3, **FROZEN), leader_id=None),

@@ -4,12 +4,12 @@ import pytest
 from tests.runbooks.simulation import cluster_of, member
 
 from etcdscope.detect.catalog import DETECTORS
-from etcdscope.model.plan import Absence
+from etcdscope.model.plan import HowMissing
 from etcdscope.model.runbook import outline
 from etcdscope.runbooks.incidents import cause_runbook
 
 RUNBOOKS = {detector.id: detector.runbook for detector in DETECTORS}
-DOWN = {"up": False, "absence": Absence.STOPPED}
+DOWN = {"up": False, "absence": HowMissing.STOPPED}
 
 
 def on_port(number, port, **facts):
@@ -145,3 +145,9 @@ def test_the_recovery_of_an_application_s_etcd_restarts_no_api_server(stores_kub
     runbook = printed("quorum-lost", *members, leader_id=None, kubernetes=stores_kubernetes)
 
     assert any("API server" in step.say for step in runbook) == expected
+
+
+def test_a_wal_outside_the_data_directory_is_moved_away_too():
+    runbook = printed("member-down", member(1), member(2, wal_dir="/wal/", **DOWN), member(3))
+
+    assert any("mv /wal /wal.old-" in step.run for step in runbook)

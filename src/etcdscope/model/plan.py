@@ -18,7 +18,7 @@ NOSPACE: Final = "NOSPACE"
 CORRUPT: Final = "CORRUPT"
 
 
-class Absence(Enum):
+class HowMissing(Enum):
     """How a member is missing, which decides what brings it back."""
 
     STOPPED = "stopped"
@@ -51,7 +51,7 @@ class MemberFacts(Struct, frozen=True, kw_only=True):
     is_learner: bool = False
     started: bool | None = None  # False: added, but it has never joined
     up: bool | None = None  # it responds
-    absence: Absence = Absence.UNKNOWN
+    absence: HowMissing = HowMissing.UNKNOWN
     caught_up: bool | None = None  # it follows the leader, and has applied what is committed
     problem: str = ""  # why it is not up or not caught up, or why that is unknown
     defragmenting: bool | None = None

@@ -11,7 +11,7 @@ from etcdscope.diagnose.tracks import Key
 from etcdscope.model.finding import Subject
 from etcdscope.model.incident import Step
 from etcdscope.model.knowledge.place import KUBEADM
-from etcdscope.model.plan import Absence, ClusterState, MemberFacts
+from etcdscope.model.plan import ClusterState, HowMissing, MemberFacts
 from etcdscope.model.records import replace
 from etcdscope.model.remedy import Remedy
 from etcdscope.model.status import Condition, Indication
@@ -25,10 +25,10 @@ _DATA_DIR: Final = (
     " --data-dir or ETCD_DATA_DIR in its configuration."
 )
 _ABSENCES: Final = {
-    Indication.REFUSES: Absence.STOPPED,
-    Indication.SHUT_DOWN: Absence.STOPPED,
-    Indication.HOST_SILENT: Absence.HOST_SILENT,
-    Indication.NODE_SILENT: Absence.HOST_SILENT,
+    Indication.REFUSES: HowMissing.STOPPED,
+    Indication.SHUT_DOWN: HowMissing.STOPPED,
+    Indication.HOST_SILENT: HowMissing.HOST_SILENT,
+    Indication.NODE_SILENT: HowMissing.HOST_SILENT,
 }
 
 
@@ -79,14 +79,14 @@ def _with_faults(cluster: ClusterState, window: Window, faults: Collection[Key])
     return replace(cluster, members=tuple(map(with_own, cluster.members)))
 
 
-def _absence(window: Window, member: MemberFacts) -> Absence:
+def _absence(window: Window, member: MemberFacts) -> HowMissing:
     """A failed scrape does not tell a stopped member from a frozen one."""
     if not member.down or window.interval:
-        return Absence.UNKNOWN
+        return HowMissing.UNKNOWN
     seen = status(window, member.id)
     if seen.condition is Condition.FROZEN:
-        return Absence.FROZEN
-    return _ABSENCES.get(seen.indication, Absence.UNKNOWN)
+        return HowMissing.FROZEN
+    return _ABSENCES.get(seen.indication, HowMissing.UNKNOWN)
 
 
 def _with_nodes(

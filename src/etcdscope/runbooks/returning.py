@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
-from etcdscope.model.plan import Absence, ClusterState, HostEffect, Manual, MemberFacts, Plan
+from etcdscope.model.plan import ClusterState, HostEffect, HowMissing, Manual, MemberFacts, Plan
 from etcdscope.model.records import replace
 from etcdscope.model.text.printable import shell_word
 
@@ -23,22 +23,22 @@ _NEEDS_REPAIR: Final = frozenset(
 _START: Final = "systemctl start etcd"
 _STARTS: Final = (HostEffect.STARTS,)
 _BY_ABSENCE: Final = {
-    Absence.STOPPED: Manual(
+    HowMissing.STOPPED: Manual(
         "Start etcd where it has stopped. If the disks are intact, this is enough.",
         _START,
         effects=_STARTS,
     ),
-    Absence.FROZEN: Manual(
+    HowMissing.FROZEN: Manual(
         "Restart etcd where it is frozen. A start would do nothing there.",
         "systemctl restart etcd",
         effects=(HostEffect.STOPS, HostEffect.STARTS),
     ),
-    Absence.HOST_SILENT: Manual(
+    HowMissing.HOST_SILENT: Manual(
         "Restore the power or the network of each host that does not answer, and start etcd there.",
         _START,
         effects=_STARTS,
     ),
-    Absence.UNKNOWN: Manual(
+    HowMissing.UNKNOWN: Manual(
         "Start the missing members. If their disks are intact, this is enough. Where etcd still"
         " runs, it is frozen and a start does nothing: restart it instead. If a host does not"
         " answer, restore its power or network.",
@@ -58,7 +58,7 @@ def missing_voters(cluster: ClusterState) -> tuple[MemberFacts, ...]:
 
 def returns_by_command(member: MemberFacts) -> bool:
     """Return whether one command on its host is likely to bring a missing member back."""
-    is_at_hand = member.absence in (Absence.STOPPED, Absence.FROZEN)
+    is_at_hand = member.absence in (HowMissing.STOPPED, HowMissing.FROZEN)
     return is_at_hand and may_start(member)
 
 
@@ -88,7 +88,7 @@ def plan_return(cluster: ClusterState, member_ids: Collection[str] = ()) -> Plan
         return Plan((*_bring_back(members, may_be_back=True), *waits))
     if missing := missing_voters(cluster):
         return Plan(tuple(_bring_back(missing, may_be_back=False)))
-    return Plan((_BY_ABSENCE[Absence.UNKNOWN],))
+    return Plan((_BY_ABSENCE[HowMissing.UNKNOWN],))
 
 
 def _bring_back(members: Iterable[MemberFacts], *, may_be_back: bool) -> Iterator[Manual]:
@@ -100,7 +100,7 @@ def _bring_back(members: Iterable[MemberFacts], *, may_be_back: bool) -> Iterato
     for absence, action in _BY_ABSENCE.items():
         for member in sound:
             if member.absence is absence and not _repair_needed(member):
-                is_gentle = absence is Absence.FROZEN and (may_be_back or member.db_deleted)
+                is_gentle = absence is HowMissing.FROZEN and (may_be_back or member.db_deleted)
                 yield replace(_RESUME if is_gentle else action, member=member)
     for member in sound:
         if cause := _repair_needed(member):

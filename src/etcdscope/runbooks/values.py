@@ -39,6 +39,7 @@ def command_values(
         "pod": member.pod,
         "member_id": member.id,
         "node": member.node,
+        "wal_dir": member.wal_dir.rstrip("/"),
         "node_ip": split_url(member.peer_url.partition(",")[0]).hostname or "",
         "peer_url": member.peer_url,
         "one_endpoint": member.endpoint,

@@ -51,8 +51,9 @@ from etcdscope.model.persisted import (
     PersistedState,
     QuotaFiller,
 )
+from etcdscope.model.plan import HostEffect
 from etcdscope.model.reading import Failure, Histogram
-from etcdscope.model.remedy import Procedure, Remedy
+from etcdscope.model.remedy import HostWork, Procedure, Remedy
 from etcdscope.model.roster import RosterEntry
 from etcdscope.model.source import SourceName
 from etcdscope.model.title import Clause, Title
@@ -164,6 +165,8 @@ STORED_TYPES: Final[Mapping[str, type[Any]]] = {
     "persisted.QuotaFiller": QuotaFiller,
     "reading.Failure": Failure,
     "reading.Histogram": Histogram,
+    "plan.HostEffect": HostEffect,
+    "remedy.HostWork": HostWork,
     "remedy.Procedure": Procedure,
     "remedy.Remedy": Remedy,
     "roster.RosterEntry": RosterEntry,

@@ -28,6 +28,7 @@ from etcdscope.model.signal import (
 )
 from etcdscope.model.source import SourceName
 from etcdscope.model.timeseries.window import Window
+from etcdscope.runbooks.incidents import fit_to
 
 LEADS: Signals = {RAFT_LEAD: ["m1"] * 4, RAFT_STATE: ["leader"] * 4}
 FOLLOWS: Signals = {RAFT_LEAD: ["m1"] * 4, RAFT_STATE: ["follower"] * 4}
@@ -62,9 +63,18 @@ def test_members_that_are_running_are_not_to_be_started(ports, away, starts) -> 
 
     for detector, seen in ((quorum_lost, two), (cluster_unreachable, never_answered(three))):
         (finding,) = detector(seen)
-        steps = detector.runbook_variants.get(finding.variant, detector.runbook)
+        written = detector.runbook_variants.get(finding.variant, detector.runbook)
+        steps = fit_to(seen, written, {})
         assert any(step.say.startswith("Start ") for step in steps) is starts
         assert any("clientAuth" in step.say for step in steps) is not starts
+
+
+def test_a_stopped_member_is_started_first_also_beside_a_silent_one() -> None:
+    away = {"m1": refused(9.0), "m2": timing_out(9.0)}
+
+    (finding,) = quorum_lost(window({"m1": CLOSED, "m2": OPEN, "m3": LEADERLESS}, away=away))
+
+    assert not finding.variant
 
 
 def test_members_that_respond_are_running_without_a_recent_probe_of_their_ports() -> None:
