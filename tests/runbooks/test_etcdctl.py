@@ -16,7 +16,7 @@ from etcdscope.app.connection import credentials_of
 from etcdscope.detect.catalog import DETECTORS
 from etcdscope.model.cluster import Alarm
 from etcdscope.model.incident import Step
-from etcdscope.model.plan import Compact, Defragment, Disarm, MemberFacts, MoveLeader, Plan
+from etcdscope.model.plan import Compact, Defragment, Disarm, Manual, MemberFacts, MoveLeader, Plan
 from etcdscope.model.records import replace
 from etcdscope.reference import places
 from etcdscope.runbooks.connection import ClientIdentity, UsedConnection
@@ -68,12 +68,13 @@ def test_a_command_sets_the_variables_itself(written, expected):
 @pytest.mark.parametrize("platform", ["", *places()])
 def test_no_step_only_sets_up_the_shell_and_no_flag_can_meet_its_variable(platform):
     flag = re.compile(r"(?<!-- )(?<!exec etcd )(?<!CONTAINER )(?<!ENDPOINTS )etcdctl --[ec]")
+    connection = UsedConnection(credentials=TLS, endpoints="a")
     runs = [
         step.run
         for cause in DETECTORS
         for written in (cause.runbook, *cause.runbook_variants.values())
-        for step in self_contained(
-            cause_runbook(platform, CLUSTER, written, {"member_id": "a1"}), platform, "a", TLS
+        for step in cause_runbook(
+            platform, CLUSTER, written, {"member_id": "a1"}, connection=connection
         )
     ]
 
@@ -89,9 +90,7 @@ def test_no_step_only_sets_up_the_shell_and_no_flag_can_meet_its_variable(platfo
     ],
 )
 def test_a_command_includes_the_set_up_of_its_platform(platform, begins):
-    steps = render(Plan((Compact(5),)), CLUSTER, platform)
-
-    (step,) = self_contained(steps, platform, "", ClientIdentity())
+    (step,) = render(Plan((Compact(5),)), CLUSTER, platform)
 
     assert step.run.startswith(begins)
     assert step.run.endswith(" compact --physical 5")
@@ -136,8 +135,7 @@ async def test_the_commands_run_in_every_shell(version, tmp_path):
         only = MemberFacts(id=lab.members[0].member_id, endpoint=url, up=True)
         cluster = cluster_of(only, leader_id=only.id)
         actions = (Defragment(only), Disarm(), MoveLeader(only, only))
-        commands = [step.run for step in render(Plan(actions), cluster)]
-        commands.append("etcdctl member list | grep started")
+        plan = Plan((*actions, Manual("List them.", "etcdctl member list | grep started")))
         (file := tmp_path / "pass word").write_text(f"{password}\n")
         typed = credentials_of(security_of(lab), {})
         exported = {f"ETCDCTL_{name}": "/nonexistent" for name in ("CACERT", "CERT", "KEY")} | {
@@ -153,7 +151,8 @@ async def test_the_commands_run_in_every_shell(version, tmp_path):
         ]
 
         for credentials, environment, prompts in shells:
-            for command in (printed(one, credentials, url) for one in commands):
+            connection = UsedConnection(credentials=credentials, endpoints=url)
+            for command in (step.run for step in render(plan, cluster, "", connection)):
                 assert password not in command
                 asked = await in_thread(lambda: paste(command, version, environment, password))  # noqa: B023
                 assert asked == prompts, command
