@@ -1,5 +1,7 @@
 """An application's etcd, or that for Events, is not taken for the main one of a real API server."""
 
+from base64 import b64encode
+
 import pytest
 import yaml
 from tests.e2e.agents import configured
@@ -83,6 +85,17 @@ async def test_it_is_judged_alone_in_every_state_by_its_endpoints_and_by_its_nam
                 await lab.member(killed).kill()
             for flags in (("--endpoints", ",".join(lab.endpoints)), ("-n", "shop")):
                 assert await causes(plane, *flags) == expected, flags
+
+
+@pytest.mark.live
+async def test_an_etcd_with_older_keys_of_kubernetes_is_still_compared(plane):
+    async with Lab.start(replace(SPEC, members=1)) as lab:
+        await lab.call("kv/put", key=b64encode(b"/registry/namespaces/default").decode())
+        flags = ("--kubeconfig", plane.kubeconfig, "--endpoints", lab.endpoints[0])
+
+        ran = await run("check", "--json", *flags)
+
+    assert "apiserver-view-differs" in {incident["cause"] for incident in ran.json["incidents"]}
 
 
 @pytest.fixture

@@ -21,7 +21,6 @@ _DIRECTORIES = (
     "usr/lib/systemd/system",
     "lib/systemd/system",
 )
-_SETTING = re.compile(r"^\s*(\w+)\s*=\s*(.*?)\s*$", re.MULTILINE)
 _VARIABLE = re.compile(r"\$\{(\w+)\}|\$(\w+)")
 _MAX_FILE_CHARS = 1 << 16
 _RESCAN_SECONDS = 60.0
@@ -78,12 +77,12 @@ class UnitFiles:
     def _etcd_settings(self, unit: str) -> Mapping[str, str]:
         """Return etcd's settings by the names of its flags; none if the unit starts no member."""
         lists: dict[str, list[str]] = {}
-        for name, value in _SETTING.findall(unit.replace("\\\n", " ")):
+        for name, value in _assignments(unit.replace("\\\n", " ")):
             lists[name] = [*lists.get(name, ()), value] if value else []
         assignments = [word for line in lists.get("Environment", ()) for word in _words(line)]
         variables = dict(word.partition("=")[::2] for word in assignments)
         for path in lists.get("EnvironmentFile", ()):
-            pairs = _SETTING.findall(_read(self._root / path.lstrip("-/")))
+            pairs = _assignments(_read(self._root / path.lstrip("-/")))
             variables |= {name: " ".join(_words(value)) for name, value in pairs}
         command = "".join(lists.get("ExecStart", ())[-1:])
         argv = _words(_VARIABLE.sub(lambda m: variables.get(m[1] or m[2], ""), command))
@@ -96,6 +95,14 @@ class UnitFiles:
         if config := settings.get("config-file"):  # etcd then ignores flags and variables
             return file_settings(_read(self._root / config.lstrip("/")).encode()) or {}
         return settings
+
+
+def _assignments(text: str) -> Iterator[tuple[str, str]]:
+    """Yield name and value of each line NAME=VALUE, except in comments."""
+    for line in text.splitlines():
+        name, equals, value = map(str.strip, line.partition("="))
+        if equals and name.isidentifier():
+            yield name, value
 
 
 def _words(text: str) -> list[str]:
